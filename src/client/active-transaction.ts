@@ -121,6 +121,10 @@ export class ActiveTransaction implements Transaction {
     return Math.max(0, this.dueMs - this.#parts.clock.monotonicMs())
   }
 
+  get ageMs(): number {
+    return this.#parts.timeoutMs - this.remainingMs
+  }
+
   enlist(service: Service): Promise<ServiceBranch>
   enlist(store: KeyValueStore): Promise<KeyValueBranch>
   enlist<Session>(resource: AnyResource<Session>): Promise<Session>

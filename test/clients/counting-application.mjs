@@ -53,8 +53,11 @@ const [left] = resources
 const result = {
   fleet: await lowestCounts(new Concordat({ coordinators }), ...resources),
   embedded: await lowestCounts(await Concordat.embedded({ dataDir, resources }), ...resources),
-  deciding: await lowestCounts(new Concordat({ decideIn: left, resources, create: true }), ...resources),
   oneDatabase: await lowestCounts(new Concordat({ decideIn: left, resources: [left] }), left),
 }
+// Time stands still, because a slow machine would make the client send the commit row separately.
+const nowMs = performance.now()
+performance.now = () => nowMs
+result.deciding = await lowestCounts(new Concordat({ decideIn: left, resources, create: true }), ...resources)
 console.log(JSON.stringify(result))
 await Promise.all(pools.map((pool) => pool.end()))

@@ -9,7 +9,7 @@ import { TestProcess } from '../support/test-process.support.ts'
 const COUNTS_MAX = {
   fleet: { promises: 66, timers: 1, writes: 6, statements: 16 },
   embedded: { promises: 70, timers: 1, writes: 6, statements: 16 },
-  deciding: { promises: 70, timers: 1, writes: 6, statements: 16 },
+  deciding: { promises: 66, timers: 1, writes: 5, statements: 14 },
   oneDatabase: { promises: 34, timers: 1, writes: 2, statements: 5 },
 }
 

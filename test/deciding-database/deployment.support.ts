@@ -3,6 +3,7 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { onTestFinished } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
+import { type Clock, systemClock } from '../../src/base/index.ts'
 import { Concordat, type DecidingDatabaseOptions } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -111,7 +112,12 @@ export interface Replica {
   book(id: number): Promise<string>
 }
 
-export type ReplicaOptions = Partial<DecidingDatabaseOptions> & { readonly flightsUrl?: string; readonly max?: number }
+export type ReplicaOptions = Partial<DecidingDatabaseOptions> & {
+  readonly flightsUrl?: string
+  readonly hotelsUrl?: string
+  readonly max?: number
+  readonly clock?: Clock
+}
 
 /** An application with two databases: `flights` decides, and `hotels` is a PostgreSQL that prepares. */
 export class Deployment {
@@ -130,9 +136,15 @@ export class Deployment {
     this.hotels = connect('pg', hotelsUrl, 'hotels')
   }
 
-  replica({ flightsUrl = this.flightsUrl, max, ...options }: ReplicaOptions = {}): Replica {
+  replica({
+    flightsUrl = this.flightsUrl,
+    hotelsUrl = this.hotelsUrl,
+    max,
+    clock = systemClock,
+    ...options
+  }: ReplicaOptions = {}): Replica {
     const flights = connect(this.driver, flightsUrl, 'flights', max)
-    const hotels = connect('pg', this.hotelsUrl, 'hotels', max)
+    const hotels = connect('pg', hotelsUrl, 'hotels', max)
     const warnings: string[] = []
     const logger = {
       debug() {},
@@ -141,14 +153,15 @@ export class Deployment {
       warn: (_: object, message: string) => void warnings.push(message),
     }
     const resources = [flights.resource, hotels.resource]
-    const concordat = new Concordat({
+    const deciding: DecidingDatabaseOptions = {
       decideIn: flights.resource,
       resources,
       create: true,
       logger,
       closeTimeoutMs: 1_000,
       ...options,
-    })
+    }
+    const concordat = new Concordat(deciding, undefined, { clock })
     onTestFinished(() => concordat.close())
     const book = (id: number): Promise<string> =>
       concordat.transaction(async ({ txid }) => {

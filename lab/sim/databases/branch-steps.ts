@@ -4,10 +4,12 @@ import {
   type BranchIdentity,
   type BranchSteps,
   type CommitRow,
+  type DeferredCommitRow,
   type InsertResult,
   type PhaseTwoVerb,
   type PrepareResult,
   phaseTwoStep,
+  type RefusedInsert,
   ResourceExhaustedError,
   type SettleResult,
   type StatementQueue,
@@ -36,6 +38,7 @@ export class SimSteps implements BranchSteps<DatabaseConnection> {
   readonly closesAtHandOver: boolean
   readonly #parts: StepParts
   #hasRow = false
+  #deferred: { readonly row: CommitRow; refusal: RefusedInsert | undefined } | undefined
 
   constructor(parts: StepParts) {
     this.#parts = parts
@@ -61,11 +64,23 @@ export class SimSteps implements BranchSteps<DatabaseConnection> {
   }
 
   insertCommitRow(held: DatabaseConnection, _table: string, row: CommitRow): Promise<InsertResult> {
+    this.#deferred = undefined
     return insertCommitRow(held, row)
+  }
+
+  /** As in PostgreSQL, but the insert and the COMMIT are two messages. */
+  deferCommitRow(_table: string, row: CommitRow): DeferredCommitRow | undefined {
+    if (this.#parts.rules.errorsFailAll) this.#deferred = { row, refusal: undefined }
+    return this.#deferred
   }
 
   async commitOnePhase(held: DatabaseConnection): Promise<Error | undefined> {
     const { resource, gid, queue, witness } = this.#parts
+    const inserted = this.#deferred && (await insertCommitRow(held, this.#deferred.row))
+    if (this.#deferred !== undefined && inserted !== 'inserted') {
+      this.#deferred.refusal = inserted
+      throw new BranchAbortedError(gid)
+    }
     const cause = witness && queue.work.mayHaveWritten ? await this.#leaveRow(held) : undefined
     if (cause !== undefined) throw new BranchAbortedError(gid, { cause })
     const isCommitted = await withCrashPoints('one-phase', gid, resource, () => held.run({ kind: 'commit' }))

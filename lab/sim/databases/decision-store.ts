@@ -40,6 +40,7 @@ export function simDecisionStore(access: Access<DatabaseConnection>): DecisionSt
         }
       }),
     insertCommitRow: (branch, row) => branch.insertCommitRow!(DECISION_TABLE, row),
+    deferCommitRow: (branch, row) => branch.deferCommitRow?.(DECISION_TABLE, row),
   }
 }
 

@@ -33,7 +33,7 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   variant(
     'decide-without-row',
     'the client sends COMMIT although an abort row has refused its commit row',
-    edit(BRANCH, "if (result === 'inserted') return", "if (result !== 'otherServer') return"),
+    edit(BRANCH, "result === 'inserted' ?", "result !== 'otherServer' ?"),
   ),
   variant(
     'rollback-without-answer',

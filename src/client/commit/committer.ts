@@ -115,7 +115,7 @@ export class Committer {
     if (outcome.kind === 'aborted') throw await this.#explain(tx, outcome)
   }
 
-  /** The other databases prepare while the deciding branch inserts the commit row. **Its COMMIT commits the transaction.** */
+  /** The other databases prepare, and the deciding branch inserts the commit row. **Its COMMIT commits the transaction.** */
   async #commitInDatabase(tx: ActiveTransaction, client: DecisionClient): Promise<void> {
     const { tracing, decisionTimeoutMs } = this.#parts
     const { txid } = tx
@@ -128,7 +128,10 @@ export class Committer {
     const votes = this.#prepareDatabases(txid, others, row)
     try {
       await tx.allUnlessAborted(votes)
+      const lateRow = deciding?.endVote()
+      if (lateRow !== undefined) await tx.unlessAborted(lateRow)
     } catch (refusal) {
+      void deciding?.endVote()
       throw await this.#afterOtherVotes(tx, votes, refusal)
     }
     hit('client.prepare.voted', txid)

@@ -5,7 +5,7 @@ import type { Decisions, Verdict } from './decisions.ts'
 import { DECIDING_CLUSTER } from './options.ts'
 
 /**
- * How long a branch is left alone after its PREPARE. It only has to cover the insert of the commit row, which is sent at the same time:
+ * How long a branch is left alone after its PREPARE. It only has to cover the time until the commit row is inserted (see `DeferredRows`):
  * from then on that row protects the transaction.
  */
 export const GRACE_MS = 500

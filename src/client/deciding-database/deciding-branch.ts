@@ -1,5 +1,5 @@
 import { assert, type Clock, sleep, toError } from '../../base/index.ts'
-import type { InsertResult } from '../../databases/sql/index.ts'
+import type { CommitRow, DecidingSession, DeferredCommitRow, RefusedInsert } from '../../databases/sql/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
@@ -15,7 +15,7 @@ export type DecidingResult =
   | { readonly kind: 'unknown'; readonly what: string; readonly cause: unknown }
 
 /**
- * The branch whose commit decides a transaction. Its vote is the insert of the commit row. It is never prepared.
+ * The branch whose commit decides a transaction. It inserts the commit row, and is never prepared.
  *
  * It is the application's own branch in the deciding database. A branch for the row alone is opened if there is none, or if the
  * application's only took locks: those must be held until the other databases have committed.
@@ -26,6 +26,9 @@ export class DecidingBranch {
   readonly #others: readonly string[]
   readonly #tx: ActiveTransaction
   readonly #client: DecisionClient
+  #deferred: DeferredCommitRow | undefined
+  /** The insert of a deferred row whose votes were late. */
+  #lateInsert: Promise<void> | undefined
 
   private constructor(
     tx: ActiveTransaction,
@@ -79,20 +82,34 @@ export class DecidingBranch {
     return new DecidingBranch(tx, client, branch, others)
   }
 
-  /** Inserts the commit row. @throws TransactionAbortedError */
-  vote(idleMsMax: number): Promise<void> {
-    const { txid, issuer, isClaimed } = this.#tx
-    const { session, resource } = this.branch
+  /**
+   * Inserts the commit row, or leaves that to `commit`. Call `endVote` when the other branches have voted, or one has refused.
+   *
+   * @returns undefined if the row is deferred
+   * @throws TransactionAbortedError
+   */
+  vote(idleMsMax: number): Promise<void> | undefined {
+    const { txid, issuer, isClaimed, ageMs } = this.#tx
+    const { store, deferredRows } = this.#client
+    const { session } = this.branch
     assert(session !== undefined && issuer?.logId !== undefined, 'the branch is open, and its txid was claimed')
     const row = { txid, others: this.#others, server: serverOf(issuer.logId), idleMsMax }
     // The issuer may have met another server since the claim.
-    const inserting = isClaimed
-      ? this.#client.store.insertCommitRow(session, row)
-      : Promise.resolve<InsertResult>('otherServer')
-    return inserting.then(
-      (result) => this.#assertInserted(result),
-      (cause: unknown) => Promise.reject(votedAbort(txid, resource.name, cause)),
-    )
+    if (!isClaimed) return Promise.reject(this.#refused('otherServer'))
+    this.#deferred = deferredRows.allows(ageMs) ? store.deferCommitRow?.(session, row) : undefined
+    if (this.#deferred === undefined) return this.#insert(session, row)
+    deferredRows.add(txid, () => {
+      this.#lateInsert = this.#insert(session, row)
+      // If a vote fails, no one waits for it.
+      this.#lateInsert.catch(() => {})
+    })
+    return undefined
+  }
+
+  /** @returns the insert of a deferred row, if that has begun. It must succeed before `commit` */
+  endVote(): Promise<void> | undefined {
+    if (this.#deferred !== undefined) this.#client.deferredRows.delete(this.#tx.txid)
+    return this.#lateInsert
   }
 
   /**
@@ -113,6 +130,8 @@ export class DecidingBranch {
     const { txid } = this.#tx
     const { cause } = end
     const participant = this.branch.resource.name
+    const refusal = this.#deferred?.refusal
+    if (refusal !== undefined) return { kind: 'aborted', error: this.#refused(refusal) }
     if (end.kind === 'aborted') return { kind: 'aborted', error: votedAbort(txid, participant, cause) }
     const what = `"${participant}" did not answer to COMMIT (${toError(cause).message})`
     const dueMs = clock.monotonicMs() + inquiryMs
@@ -137,17 +156,23 @@ export class DecidingBranch {
     return { kind: 'unknown', what, cause }
   }
 
-  #assertInserted(result: InsertResult): void {
-    if (result === 'inserted') return
+  #insert(session: DecidingSession, row: CommitRow): Promise<void> {
+    return this.#client.store.insertCommitRow(session, row).then(
+      (result) => (result === 'inserted' ? undefined : Promise.reject(this.#refused(result))),
+      (cause: unknown) => Promise.reject(votedAbort(row.txid, this.branch.resource.name, cause)),
+    )
+  }
+
+  #refused(result: RefusedInsert): Error {
     const { txid, issuer } = this.#tx
     if (result === 'duplicate') {
       const what = 'another process found it prepared without a decision, and aborted it'
-      throw new TransactionAbortedError(what, { txid, reason: 'presumed', retryable: true })
+      return new TransactionAbortedError(what, { txid, reason: 'presumed', retryable: true })
     }
     issuer?.retire()
     const participant = this.branch.resource.name
     const what = `"${participant}" has restarted, leads to another server, or has new decision tables since the transaction began`
-    throw new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
+    return new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
   }
 }
 

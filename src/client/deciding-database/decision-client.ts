@@ -29,6 +29,7 @@ import type {
 } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { Decisions, isSame, type Verdict } from './decisions.ts'
+import { DeferredRows } from './deferred-rows.ts'
 import { DECIDING_CLUSTER, type DecidingSettings } from './options.ts'
 import { Recovery } from './recovery.ts'
 
@@ -60,6 +61,7 @@ export class DecisionClient implements CoordinatorClient {
   readonly settings: DecidingSettings
   readonly store: DecisionStore
   readonly recovery: Recovery
+  readonly deferredRows: DeferredRows
   readonly #parts: DecisionClientParts
   readonly #decisions: Decisions
   readonly #unreserve: readonly ((() => void) | undefined)[]
@@ -78,6 +80,7 @@ export class DecisionClient implements CoordinatorClient {
     this.store = decideIn.decisionStore({ table, create: create && this.needsClaims })
     this.#decisions = new Decisions(this.store, settings.synchronousFailover)
     this.recovery = new Recovery({ ...parts, store: this.store, decisions: this.#decisions })
+    this.deferredRows = new DeferredRows(parts.clock)
     // Otherwise every session of a pool could be waiting for the very branch that recovery must end.
     this.#unreserve = this.needsClaims ? resources.map((resource) => resource.reserveSession?.()) : []
   }

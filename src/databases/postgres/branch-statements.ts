@@ -1,6 +1,6 @@
 import type { Gid } from '../../base/index.ts'
 import { type CommitRow, formatNames } from '../sql/index.ts'
-import { BEFORE_COMMIT_ROW, commitRowInsertion } from './decisions.ts'
+import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from './decisions.ts'
 import { literal, type OwnStatement } from './driver.ts'
 import type { ServerProfile } from './setup-check.ts'
 import { WITH_CACHED_POSITION, WITH_POSITION } from './wal-position.ts'
@@ -30,7 +30,7 @@ export class BranchStatements {
    * the role that is current when they fire.
    */
   readonly #resetRole: readonly OwnStatement[]
-  #insertion: { readonly table: string; readonly text: string } | undefined
+  #insertions: CommitRowInsertions | undefined
 
   constructor(profile: ServerProfile, witness: PostgresWitness | undefined) {
     this.profile = profile
@@ -61,17 +61,26 @@ export class BranchStatements {
   }
 
   /** See `BEFORE_COMMIT_ROW`. The application's own role may not write the row. */
-  insertCommitRow(
-    marker: Gid | '',
-    table: string,
-    { txid, others, server, idleMsMax }: CommitRow,
-  ): readonly OwnStatement[] {
-    if (this.#insertion?.table !== table) this.#insertion = { table, text: commitRowInsertion(table) }
-    const [claimedOn = '', file = ''] = server.split('/')
+  insertCommitRow(marker: Gid | '', table: string, row: CommitRow): readonly OwnStatement[] {
     return [
-      { text: BEFORE_COMMIT_ROW, values: [marker, String(idleMsMax)] },
+      { text: BEFORE_COMMIT_ROW, values: [marker, String(row.idleMsMax)] },
       ...this.#resetRole,
-      { text: this.#insertion.text, values: [marker, claimedOn, file, txid, formatNames(others)] },
+      { text: this.#insertionsInto(table).alone, values: [marker, ...valuesOf(row)] },
     ]
   }
+
+  /** The same in a transaction that is known to be the branch's, and that commits next. */
+  deferredCommitRow(table: string, row: CommitRow): readonly OwnStatement[] {
+    return [...this.#resetRole, { text: this.#insertionsInto(table).withCommit, values: valuesOf(row) }]
+  }
+
+  #insertionsInto(table: string): CommitRowInsertions {
+    if (this.#insertions?.table !== table) this.#insertions = commitRowInsertions(table)
+    return this.#insertions
+  }
+}
+
+function valuesOf({ txid, others, server }: CommitRow): readonly string[] {
+  const [claimedOn = '', file = ''] = server.split('/')
+  return [claimedOn, file, txid, formatNames(others)]
 }

@@ -4,10 +4,12 @@ import type {
   Access,
   BranchSession,
   CommitRow,
+  DeferredCommitRow,
   InsertResult,
   PreparedSlotGate,
   PreparedSlots,
   PrepareResult,
+  RefusedInsert,
   SettleResult,
   StatementQueue,
   StatementRules,
@@ -66,6 +68,12 @@ interface Parts<Client> {
   readonly phaseTwo: PostgresDriver<Client> | undefined
 }
 
+interface DeferredRow {
+  readonly table: string
+  readonly row: CommitRow
+  refusal: RefusedInsert | undefined
+}
+
 /** A branch in PostgreSQL: BEGIN … PREPARE TRANSACTION … COMMIT PREPARED. */
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
   const { gid, client, queue, access, held, statements, slots, phaseTwo } = parts
@@ -100,6 +108,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #slotsOf: Parts<unknown>['slotsOf']
   /** Whether the insert of the commit row has shown that the transaction is still ours. */
   #hasCommitRow = false
+  #deferredRow: DeferredRow | undefined
 
   constructor({ access, gid, queue, opening, statements, slots, slotsOf, prepareObstacle }: Parts<unknown>) {
     this.#gate = slots
@@ -138,7 +147,14 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return this.#send(held, statements).then(inserted, (error) => refusedCommitRow(table, error))
   }
 
+  /** Only the pipeline can know without asking that the transaction is still ours, and skips the COMMIT if the insert fails. */
+  deferCommitRow(table: string, row: CommitRow): DeferredCommitRow | undefined {
+    if (this.#opening?.isIntact === true) this.#deferredRow = { table, row, refusal: undefined }
+    return this.#deferredRow
+  }
+
   commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {
+    if (this.#deferredRow !== undefined && !this.#hasCommitRow) return this.#commitWithRow(held, this.#deferredRow)
     if (this.#opening?.isSent === false) return Promise.resolve(undefined)
     const statements = () => (this.#isUnmarked ? [COMMIT] : [IDENTIFY, COMMIT])
     const commit = () => (this.#hasCommitRow ? held.run('COMMIT') : this.#send(held, statements))
@@ -176,6 +192,21 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
       return Promise.resolve(opening.send(() => this.#send(held, statements)))
     const pipeline = this.#statements.profile.hasServerSessionId ? held.pipeline : undefined
     return pipeline?.isIdle === true ? pipeline.run(statements()) : held.run(asOneString(statements()))
+  }
+
+  #commitWithRow({ pipeline }: DriverSession<unknown>, deferred: DeferredRow): Promise<Error | undefined> {
+    // The connection is closing.
+    if (pipeline === undefined || this.#opening?.isIntact !== true)
+      return Promise.reject(new BranchAbortedError(this.#gid))
+    const { table, row } = deferred
+    const commit = () => pipeline.run([...this.#statements.deferredCommitRow(table, row), COMMIT])
+    return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then(
+      ({ command }) => (command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)),
+      (error: unknown) => {
+        deferred.refusal = refusedCommitRow(table, error)
+        throw error
+      },
+    )
   }
 
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {

@@ -1,4 +1,4 @@
-import type { DecisionDialect, InsertResult, Query, TableNames } from '../sql/index.ts'
+import type { DecisionDialect, Query, RefusedInsert, TableNames } from '../sql/index.ts'
 import { HIDDEN_TIMELINE } from '../sql/index.ts'
 import { literal } from './driver.ts'
 import { isRefusal, sqlStateOf } from './errors.ts'
@@ -106,19 +106,34 @@ const IS_OURS = `$1::text IN ('', current_setting('concordat.branch', true))`
 export const BEFORE_COMMIT_ROW = `SELECT ${IS_OURS} AS ours, ${DURABLE},
   set_config('idle_in_transaction_session_timeout', $2, true)`
 
-/**
- * If the application has ended the branch's transaction, the INSERT would commit by itself; so it writes only in that transaction.
- * Parameters: the marker, the server and the table's file at the claim, the txid, and the other databases.
- */
-export function commitRowInsertion(table: string): string {
+/** The parameters of both: the server and the table's file at the claim, the txid, and the other databases. */
+export interface CommitRowInsertions {
+  readonly table: string
+  /**
+   * Follows `BEFORE_COMMIT_ROW`, and takes the marker as its first parameter. If the application has ended the branch's transaction, the
+   * INSERT would commit by itself; so it writes only in that transaction.
+   */
+  readonly alone: string
+  /** P1: it has no WHERE clause, because COMMIT follows unless it fails. */
+  readonly withCommit: string
+}
+
+export function commitRowInsertions(table: string): CommitRowInsertions {
+  const into = `INSERT INTO ${table} (txid, committed, others, asked)`
   // Another server, or a table that was emptied since the claim, may lack abort rows. Only the INSERT locks the table, so there a null key
   // reports both.
-  const key = `CASE WHEN ${SERVER} = $2 AND ${fileOf(table)}::text = $3 THEN $4::uuid END`
-  return `INSERT INTO ${table} (txid, committed, others, asked) SELECT ${key}, true, $5, 0 WHERE ${IS_OURS}`
+  const key = (first: number): string =>
+    `CASE WHEN ${SERVER} = $${first} AND ${fileOf(table)}::text = $${first + 1} THEN $${first + 2}::uuid END`
+  return {
+    table,
+    alone: `${into} SELECT ${key(2)}, true, $5, 0 WHERE ${IS_OURS}`,
+    // The value of `committed` is always true.
+    withCommit: `${into} VALUES (${key(1)}, (${DURABLE}) IS DISTINCT FROM '', $4, 0)`,
+  }
 }
 
 /** What an error of these statements says about the row. @throws the error if it says nothing */
-export function refusedCommitRow(table: string, error: unknown): InsertResult {
+export function refusedCommitRow(table: string, error: unknown): RefusedInsert {
   // A deferred constraint of the application raises the same state.
   const { table: violated, table_name = violated } = error as { table?: unknown; table_name?: unknown }
   const state = table.endsWith(`"${String(table_name)}"`) ? sqlStateOf(error) : undefined

@@ -1,5 +1,5 @@
 import { assert, ConcordatError, type Gid, settleWithin, toError, waitAtMost, withinTime } from '../../base/index.ts'
-import type { CommitRow, InsertResult } from './decisions/decision-store.ts'
+import type { CommitRow, DeferredCommitRow, InsertResult } from './decisions/decision-store.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
 import { type Access, type PooledSession, withSession } from './pooled-session.ts'
 import type { SettleResult } from './prepared-branches.ts'
@@ -57,6 +57,8 @@ export interface BranchSteps<Session extends PooledSession> {
   prepareObstacle?(held: Session): Promise<string | undefined> | undefined
   /** See `DecisionStore`. @throws what the driver threw */
   insertCommitRow?(held: Session, table: string, row: CommitRow): Promise<InsertResult>
+  /** See `DecisionStore`. */
+  deferCommitRow?(table: string, row: CommitRow): DeferredCommitRow | undefined
   /**
    * @returns an error if the result shows that the commit did not succeed
    * @throws what the driver threw: a refusal is an abort, anything else leaves the outcome unknown
@@ -224,6 +226,10 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
         throw isLost ? this.#access.errors.explainAccess(this.#access.resource, error) : error
       },
     )
+  }
+
+  deferCommitRow(table: string, row: CommitRow): DeferredCommitRow | undefined {
+    return this.#steps.deferCommitRow?.(table, row)
   }
 
   async commitOnePhase(waitMs?: number): Promise<void> {

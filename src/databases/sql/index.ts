@@ -38,9 +38,11 @@ export {
   type DecisionStoreOptions,
   type DecisionTables,
   DecisionTablesError,
+  type DeferredCommitRow,
   HIDDEN_TIMELINE,
   type History,
   type InsertResult,
+  type RefusedInsert,
   type StoredClaim,
   type StoreState,
 } from './decisions/decision-store.ts'

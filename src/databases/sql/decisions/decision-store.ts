@@ -24,12 +24,26 @@ export interface DecisionStore {
    * @throws the database's error; then the branch must be rolled back
    */
   insertCommitRow(branch: DecidingSession, row: CommitRow): Promise<InsertResult>
+
+  /**
+   * Makes the branch's `commitOnePhase` insert the row in the same round trip, unless `insertCommitRow` is called before. If that insert
+   * fails, the branch does not commit.
+   *
+   * @returns undefined if the branch can't do that
+   */
+  deferCommitRow?(branch: DecidingSession, row: CommitRow): DeferredCommitRow | undefined
+}
+
+export interface DeferredCommitRow {
+  /** Defined if `commitOnePhase` has failed because the row was refused. */
+  readonly refusal: RefusedInsert | undefined
 }
 
 /** The session of a branch in a database that has a `DecisionStore`. */
 export interface DecidingSession {
   /** Called by the store, which knows the table's qualified name. */
   insertCommitRow?(table: string, row: CommitRow): Promise<InsertResult>
+  deferCommitRow?(table: string, row: CommitRow): DeferredCommitRow | undefined
 }
 
 export interface DecisionStoreOptions {
@@ -51,12 +65,13 @@ export interface CommitRow {
 }
 
 /**
- * After anything but `inserted` the branch must be rolled back.
+ * Why a commit row was not inserted. The branch must be rolled back.
  *
  * - `duplicate`: an inquiry has written an abort row.
  * - `otherServer`: the branch is not on the server that has the claim.
  */
-export type InsertResult = 'inserted' | 'duplicate' | 'otherServer'
+export type RefusedInsert = 'duplicate' | 'otherServer'
+export type InsertResult = 'inserted' | RefusedInsert
 
 /** The operations of one transaction on the tables. Reads see only committed rows, and wait for no lock. */
 export interface DecisionTables {

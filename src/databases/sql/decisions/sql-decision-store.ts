@@ -8,6 +8,7 @@ import {
   type DecisionStoreOptions,
   type DecisionTables,
   DecisionTablesError,
+  type DeferredCommitRow,
   type InsertResult,
 } from './decision-store.ts'
 import { type DecisionDialect, type Query, SqlDecisionTables, type TableNames, VERSION } from './sql-decision-tables.ts'
@@ -56,6 +57,10 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
     assert(this.#names !== undefined, 'a txid is claimed before its commit row is inserted')
     assert(branch.insertCommitRow !== undefined, 'a database with a decision store can insert commit rows')
     return branch.insertCommitRow(this.#names.decision, row)
+  }
+
+  deferCommitRow(branch: DecidingSession, row: CommitRow): DeferredCommitRow | undefined {
+    return this.#names && branch.deferCommitRow?.(this.#names.decision, row)
   }
 
   /** @returns undefined if there are no tables. An error would close the session */

@@ -1,0 +1,69 @@
+import { ChurnMap, type Clock, type Txid } from '../../base/index.ts'
+
+/**
+ * Only a transaction that is younger than this may defer its commit row. In an older one, the deciding database may have stopped
+ * answering since its last statement. A separate insert finds that out while the client can still roll back.
+ */
+const DEFERRING_AGE_MS_MAX = 200
+
+/** A row is inserted after one to two of these periods, well within the grace time of recovery. */
+const SWEEP_MS = 100
+
+/** A sweep that is later than this shows that the process can stall for most of the grace time. */
+const STALL_MS = 250
+
+interface Deferred {
+  readonly sinceMs: number
+  readonly insert: () => void
+}
+
+/**
+ * The commit rows that wait for their COMMIT, so that both share one round trip. Until its row is inserted, nothing protects a prepared
+ * branch from the recovery of other processes. That can only abort a transaction needlessly, and two rules make it rare:
+ *
+ * 1. If the votes are late, the row is inserted without them.
+ * 2. A process that has stalled while it deferred rows defers no more.
+ */
+export class DeferredRows {
+  readonly #clock: Clock
+  readonly #waiting = new ChurnMap<Txid, Deferred>()
+  #isSweepDue = false
+  #hasStalled = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  allows(ageMs: number): boolean {
+    return ageMs < DEFERRING_AGE_MS_MAX && !this.#hasStalled
+  }
+
+  /** Calls `insert` unless `delete` is called soon. */
+  add(txid: Txid, insert: () => void): void {
+    this.#waiting.set(txid, { sinceMs: this.#clock.monotonicMs(), insert })
+    if (!this.#isSweepDue) this.#scheduleSweep()
+  }
+
+  delete(txid: Txid): void {
+    this.#waiting.delete(txid)
+  }
+
+  #scheduleSweep(): void {
+    const dueMs = this.#clock.monotonicMs() + SWEEP_MS
+    this.#isSweepDue = true
+    this.#clock.after(SWEEP_MS, () => this.#sweep(dueMs))
+  }
+
+  #sweep(dueMs: number): void {
+    const nowMs = this.#clock.monotonicMs()
+    this.#isSweepDue = false
+    this.#hasStalled ||= nowMs - dueMs > STALL_MS
+    for (const txid of [...this.#waiting.keys()]) {
+      const { sinceMs, insert } = this.#waiting.get(txid)!
+      if (nowMs - sinceMs < SWEEP_MS) break
+      this.#waiting.delete(txid)
+      insert()
+    }
+    if (this.#waiting.size > 0) this.#scheduleSweep()
+  }
+}
