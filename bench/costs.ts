@@ -9,8 +9,9 @@ import { inTurns, warmUp } from './lib/samples.ts'
 import { pidsOf, resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
 import { type Median, median } from './lib/statistics.ts'
 
-/** The rows take turns in this many slices, and each round gives one difference between two rows. */
-const SLICES = 21
+/** The rows take turns in slices, and each round gives one difference between two rows. A longer run has more rounds, not longer ones. */
+const SLICE_SECONDS = 0.2
+const SLICES_MIN = 6
 /** The rows also warm up in turns, because V8 discards optimized code when another row first passes through it. */
 const WARM_UP_ROUNDS = 3
 
@@ -55,11 +56,12 @@ export async function benchCosts(run: Run): Promise<Report> {
   await inTurns(ways, WARM_UP_ROUNDS, ({ row, load }) =>
     warmUp(run.warmUp / WARM_UP_ROUNDS, async (seconds) => (await load.run(row, seconds)).count),
   )
-  progress(`costs: ${ways.length} rows, ${SLICES} slices each`)
-  const measured = await inTurns(ways, SLICES, async ({ row, load }): Promise<Slice> => {
+  const slices = Math.max(SLICES_MIN, Math.round(run.seconds / SLICE_SECONDS))
+  progress(`costs: ${ways.length} rows, ${slices} slices each`)
+  const measured = await inTurns(ways, slices, async ({ row, load }): Promise<Slice> => {
     const coordinators = row === 'fleet' ? pidsOf(fleet.processes) : []
     const groups = { application: [load.pid], databases: pidsOf(servers), coordinators }
-    const { cpuMs, count, elapsedMs } = await withCpu(groups, () => load.run(row, run.seconds / SLICES))
+    const { cpuMs, count, elapsedMs } = await withCpu(groups, () => load.run(row, SLICE_SECONDS))
     const us = (part: Part): number => (cpuMs[part] / count) * 1000
     return {
       perSecond: (count / elapsedMs) * 1000,

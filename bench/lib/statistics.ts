@@ -19,6 +19,14 @@ export function median(values: readonly number[]): Median {
   }
 }
 
+/** The same for the mean, in which rare large values count. @param values independent of each other, at least thirty */
+export function mean(values: readonly number[]): Median {
+  const value = sum(values) / values.length
+  const variance = sum(values.map((each) => (each - value) ** 2)) / (values.length - 1)
+  const reach = 2 * Math.sqrt(variance / values.length)
+  return { value, low: value - reach, high: value + reach }
+}
+
 /** How a set of durations is distributed. */
 export interface Spread {
   readonly count: number
