@@ -15,7 +15,7 @@ test('what users named stays text, in the page and in the data for its script', 
       young: [],
       more: 0,
       unseen: [{ name: EVIL, error: EVIL }],
-      attention: [{ txid: EVIL, text: EVIL }],
+      attention: [{ txid: EVIL, lines: [EVIL] }],
     },
   }
   const html = renderPage(page, './', 0)

@@ -190,7 +190,14 @@ export function decidingTransaction(
   found: StoredTransaction | Error,
   { nowMs, showsSessions }: { readonly nowMs: number; readonly showsSessions: boolean },
 ): TransactionView {
-  const base = { kind: 'transaction', txid, begunMs: txidTimeMs(txid), settlements: [], cause: undefined } as const
+  const base = {
+    kind: 'transaction',
+    txid,
+    begunMs: txidTimeMs(txid),
+    settlements: [],
+    attention: [],
+    cause: undefined,
+  } as const
   if (found instanceof Error)
     return {
       ...base,

@@ -22,6 +22,10 @@ export interface Link {
 }
 
 export const SHOW_BRANCHES: Link = { text: 'Show the branches', path: 'in-doubt' }
+export const HEURISTIC_OUTCOMES: Link = {
+  text: 'Heuristic outcomes',
+  path: 'operating/incidents.md#heuristic-outcomes',
+}
 
 const LEVELS: readonly Finding['level'][] = ['bad', 'warn', 'ok']
 

@@ -1,10 +1,13 @@
 import { leaderOf, type NodeStatus, problemsOf } from '../../../../coordinator/admin-api/index.ts'
 import type { FleetObservation } from '../sources/fleet-observer.ts'
 import { branchFindings } from './branch-findings.ts'
-import { type Finding, type Link, ranked, SHOW_BRANCHES } from './finding.ts'
+import { type Finding, HEURISTIC_OUTCOMES, type Link, ranked, SHOW_BRANCHES } from './finding.ts'
 import { formatList, pluralize } from './format.ts'
+import { briefly } from './rows.ts'
 
 const link: Link = { text: 'Show the fleet', path: 'fleet' }
+const NO_LEADER = 'There is no leader, so transactions over several databases wait.'
+const NO_RESERVE = 'The next loss stops all decisions.'
 
 /** What is wrong with the fleet, most severe first. */
 export function fleetFindings(seen: FleetObservation): readonly Finding[] {
@@ -19,7 +22,8 @@ export function fleetFindings(seen: FleetObservation): readonly Finding[] {
 }
 
 function deciding({ coordinators, error }: FleetObservation, leader: NodeStatus | undefined): readonly Finding[] {
-  if (coordinators.length === 0) return [{ level: 'bad', text: 'No coordinator answers.', advice: `Cause: ${error}` }]
+  if (coordinators.length === 0)
+    return [{ level: 'bad', text: 'No coordinator answers.', advice: error && `Cause: ${briefly(error)}` }]
   // A node that runs at a wrong address has a finding of its own, and starting it would not help.
   const misplaced = (leader?.members ?? []).filter((each) =>
     problemsOf(each).some(({ kind }) => kind === 'unreachable'),
@@ -30,9 +34,11 @@ function deciding({ coordinators, error }: FleetObservation, leader: NodeStatus 
   const who = `${silent.length === 1 ? 'Node' : 'Nodes'} ${formatList(silent)}`
   const away = silent.length === 1 ? `${who} does not answer` : `${who} do not answer`
   const them = silent.length === 1 ? 'it' : 'them'
+  if (coordinators.some(({ status }) => status?.log.kind === 'etcd'))
+    return decidingOnEtcd(leader, silent.length === 0 ? undefined : away, them, coordinators.length - silent.length)
   if (leader === undefined) {
     const why = silent.length === 0 ? 'The coordinators are electing one.' : `${away}.`
-    const text = `There is no leader, so transactions over several databases wait. ${why}`
+    const text = `${NO_LEADER} ${why}`
     const election = 'An election takes about a second. If this persists, read the coordinators’ logs.'
     if (silent.length === 0) return [{ level: 'bad', text, advice: election, link }]
     if (isMajorityLeft(coordinators))
@@ -41,9 +47,29 @@ function deciding({ coordinators, error }: FleetObservation, leader: NodeStatus 
     return [{ level: 'bad', text, advice: `Start ${them} again if you can.`, link, manual }]
   }
   if (silent.length === 0) return []
-  const text = leader.log.kind === 'etcd' ? `${away}.` : textFor(away, silent, leader)
+  const text = textFor(away, silent, leader)
   const manual = { text: 'Replace a node', path: 'operating/deploy.md#replace-a-node' }
   return [{ level: 'warn', text, advice: `Start ${them}, or replace ${them}.`, link, manual }]
+}
+
+/** With a log in etcd, the coordinators need no majority: any one that reaches etcd can lead. */
+function decidingOnEtcd(
+  leader: NodeStatus | undefined,
+  away: string | undefined,
+  them: string,
+  runningCount: number,
+): readonly Finding[] {
+  const unreached: Finding = {
+    level: 'bad',
+    text: NO_LEADER,
+    advice:
+      'A coordinator takes over within seconds if it reaches etcd. If this persists, check etcd, and run concordat doctor.',
+    link,
+    manual: { text: 'The log in etcd', path: 'operating/etcd.md' },
+  }
+  const text = runningCount === 1 && leader !== undefined ? `${away}. ${NO_RESERVE}` : `${away}.`
+  const silent: Finding = { level: 'warn', text, advice: `Start ${them} again.`, link }
+  return [...(leader === undefined ? [unreached] : []), ...(away === undefined ? [] : [silent])]
 }
 
 function isMajorityLeft(coordinators: FleetObservation['coordinators']): boolean {
@@ -56,7 +82,7 @@ function textFor(away: string, silent: readonly number[], leader: NodeStatus): s
   const voters = leader.members.filter(({ role }) => role === 'voter')
   const alive = voters.filter(({ node }) => !silent.includes(node)).length
   const isLast = alive <= Math.floor(voters.length / 2) + 1
-  return isLast ? `${away}. The next loss stops all decisions.` : `${away}.`
+  return isLast ? `${away}. ${NO_RESERVE}` : `${away}.`
 }
 
 function doubts({ inDoubt, atMs }: FleetObservation, leader: NodeStatus | undefined): readonly Finding[] {
@@ -77,8 +103,9 @@ function halfDone({ inDoubt }: FleetObservation): readonly Finding[] {
   const { transactions = [], settlements = [] } = inDoubt?.attention ?? {}
   const txids = new Set([...transactions, ...settlements].map(({ txid }) => txid))
   if (txids.size === 0) return []
-  const text = `${pluralize(txids.size, 'transaction')} did not end as decided in every database.`
-  return [{ level: 'bad', text, advice: 'Correct the data, then acknowledge it.', link: SHOW_BRANCHES }]
+  const text = `${pluralize(txids.size, 'transaction')} may have left inconsistent data.`
+  const advice = 'A branch ended against the decision, without it, or in an unknown way.'
+  return [{ level: 'bad', text, advice, link: SHOW_BRANCHES, manual: HEURISTIC_OUTCOMES }]
 }
 
 function members(leader: NodeStatus | undefined): readonly Finding[] {
@@ -92,7 +119,7 @@ function members(leader: NodeStatus | undefined): readonly Finding[] {
 function disks({ coordinators }: FleetObservation): readonly Finding[] {
   const full = coordinators.flatMap(({ status }) => (status?.log.spaceLow === true ? [status] : []))
   if (full.some(({ log }) => log.kind === 'etcd')) {
-    const text = 'The store of etcd has reached its quota, so nothing can be decided.'
+    const text = 'etcd has reached its quota, so nothing can be decided.'
     return [{ level: 'bad', text, manual: { text: 'Space in etcd', path: 'operating/etcd.md#space' } }]
   }
   return full.map(({ node }) => {

@@ -9,13 +9,13 @@ import {
   type SettlementsAnswer,
   SLOW_TRANSACTION_MS,
 } from '../../../../coordinator/admin-api/index.ts'
-import type { Settlement } from '../../../../protocol/index.ts'
 import type { FleetHistory } from '../sources/fleet-history.ts'
 import type { FleetObservation } from '../sources/fleet-observer.ts'
 import { branchCard, sortedCards } from './branch-card.ts'
 import { describeCause } from './causes.ts'
 import { chartsOf } from './charts.ts'
 import { fleetFindings } from './fleet-findings.ts'
+import { describeAttention, describeOverride, needsAttention } from './overrides.ts'
 import type {
   FleetView,
   InDoubtView,
@@ -25,7 +25,8 @@ import type {
   TransactionsView,
   TransactionView,
 } from './pages.ts'
-import { countInDoubt, nodeRows, type ResourceRow, resourceRows } from './rows.ts'
+import { briefly, countInDoubt, nodeRows, type ResourceRow, resourceRows } from './rows.ts'
+import { indented } from './saga.ts'
 import { displayName, sequenceOf } from './sequence.ts'
 
 const ROWS_MAX = 50
@@ -73,18 +74,26 @@ export function fleetView(seen: FleetObservation, { elections }: Pick<FleetHisto
     kind: 'fleet',
     nodes: nodeRows(seen),
     isOnEtcd: statuses.some(({ log }) => log.kind === 'etcd'),
+    isEtcdFull: statuses.some(({ log }) => log.kind === 'etcd' && log.spaceLow),
     places: placesOf(seen),
     elections: isRecorded ? elections.slice(0, ELECTIONS_MAX) : undefined,
-    error: seen.error,
+    error: seen.error && `No coordinator answers. Cause: ${briefly(seen.error)}`,
   }
 }
 
 export function overridesView(answer: SettlementsAnswer | Error): OverridesView {
   if (answer instanceof Error) return { kind: 'overrides', entries: [], error: answer.message }
   const entries = answer.settlements.map((each) => {
-    const { txid, atMs, reason, evidence, action, standing, acknowledged } = each
-    const needsAttention = action !== 'acknowledge' && standing !== 'asDecided' && !acknowledged
-    return { txid, atMs, text: describeOverride(each), reason, evidence, needsAttention }
+    const { txid, atMs, by, reason, evidence } = each
+    return {
+      txid,
+      atMs,
+      text: describeOverride(each),
+      by,
+      reason,
+      evidence: indented(evidence),
+      needsAttention: needsAttention(each),
+    }
   })
   entries.sort((a, b) => Number(b.needsAttention) - Number(a.needsAttention) || b.atMs - a.atMs)
   return { kind: 'overrides', entries, error: undefined }
@@ -94,10 +103,7 @@ export function inDoubtView({ inDoubt, atMs, coordinators }: FleetObservation, s
   const isCurrent = leaderOf(coordinators) !== undefined && inDoubt?.current === true
   const sight = { atMs, isCurrent, showsSessions, all: inDoubt?.branches }
   const { branches = [], branchCount = 0, resources = [], attention } = inDoubt ?? {}
-  const findings = (attention?.transactions ?? []).flatMap(({ txid, heuristics }) =>
-    heuristics.map(({ branch, found }) => ({ txid, text: `branch ${branch} ${FOUND[found]}` })),
-  )
-  const orders = (attention?.settlements ?? []).map((each) => ({ txid: each.txid, text: describeOverride(each) }))
+  const { transactions = [], settlements = [] } = attention ?? {}
   const ownView = `No leader answers, so this is what node ${inDoubt?.node} sees. A decision is final; the rest may be out of date.`
   return {
     kind: 'in-doubt',
@@ -112,7 +118,13 @@ export function inDoubtView({ inDoubt, atMs, coordinators }: FleetObservation, s
     ),
     more: branchCount - branches.length,
     unseen: resources.flatMap(({ name, error }) => (error === undefined ? [] : [{ name, error }])),
-    attention: [...orders, ...findings],
+    attention: [...new Set([...settlements, ...transactions].map(({ txid }) => txid))].map((txid) => ({
+      txid,
+      lines: describeAttention(
+        transactions.find((each) => each.txid === txid),
+        settlements.filter((each) => each.txid === txid),
+      ),
+    })),
   }
 }
 
@@ -193,6 +205,7 @@ export function transactionView(
       branches: [],
       unseen: [],
       settlements: [],
+      attention: [],
       cause: undefined,
       held,
       decision,
@@ -204,12 +217,16 @@ export function transactionView(
   const sight = { atMs, isCurrent: true, showsSessions, all: prepared }
   const held = prepared.map((branch) => branchCard(branch, placeOf(branch.resource), sight, forcing))
   const branches = (transaction?.branches ?? []).map(({ branch, participant, vote }) => {
-    const proof = ended.find((each) => each.branch === branch)?.evidence
-    const byHand = settlements.findLast((each) => each.branch === branch && each.action !== 'acknowledge')?.found
+    const ends = [
+      ended.find((each) => each.branch === branch)?.evidence,
+      transaction?.heuristics.find((each) => each.branch === branch)?.found,
+      settlements.findLast((each) => each.branch === branch)?.found,
+    ]
+    const end = ends.find((each) => each !== undefined && each !== 'none') ?? 'none'
     const where = displayName(participant)
     if (held.some((card) => card.branch === branch)) return { branch, where, state: 'prepared, and keeps its locks' }
     if (vote === 'readOnly') return { branch, where, state: 'read only' }
-    return { branch, where, state: decision.kind === 'preparing' ? 'not prepared' : ENDED[proof ?? byHand ?? 'none'] }
+    return { branch, where, state: decision.kind === 'preparing' ? 'not prepared' : ENDED[end] }
   })
   // The log lists every branch of a committed transaction, for as long as one of them is open.
   const mayHoldMore = ({ resource }: { readonly resource: string }): boolean =>
@@ -223,7 +240,11 @@ export function transactionView(
     held,
     branches,
     unseen: unseen.filter(mayHoldMore).map(({ resource, error }) => ({ name: resource, error })),
-    settlements: settlements.map((each) => ({ atMs: each.atMs, text: describeOverride(each), reason: each.reason })),
+    settlements: settlements.map((each) => {
+      const { atMs, by, reason } = each
+      return { atMs, text: describeOverride(each, transaction), by, reason }
+    }),
+    attention: describeAttention(transaction, settlements),
     sequence:
       times === undefined ? (answer.watchedSinceMs === undefined ? NOT_RECORDING : NO_TIMES) : sequenceOf(times),
     error: undefined,
@@ -232,11 +253,4 @@ export function transactionView(
 
 const NO_TIMES =
   'The leader has no times for this transaction. It keeps them for open, slow, aborted and the very latest transactions whose commit was requested from it.'
-const FOUND = { committed: 'was committed', aborted: 'was rolled back', none: 'ended in an unknown way' } as const
 const ENDED = { committed: 'committed', aborted: 'rolled back', none: 'ended' } as const
-
-function describeOverride({ branch, action, found, by }: Settlement): string {
-  if (action === 'acknowledge') return `acknowledged by ${by}`
-  const end = found === undefined ? `was ordered to ${action}, with an unknown result` : FOUND[found]
-  return `branch ${branch} ${end}, by ${by}`
-}

@@ -172,7 +172,7 @@ test('no page says that a database that can’t be read blocks nothing, or has n
 })
 
 test('a branch whose vote is missing has not ended', () => {
-  const transaction = { branches: [{ branch: 0, participant: 'payments' }] }
+  const transaction = { branches: [{ branch: 0, participant: 'payments' }], heuristics: [] }
   const answer = { decision: { kind: 'preparing' }, transaction, prepared: [], ended: [], unseen: [], settlements: [] }
   const page = transactionView(TXID, answer as never, fleet([]), true)
   expect(page.branches[0]?.state).toBe('not prepared')
@@ -213,7 +213,8 @@ test('an orphan is reported once', () => {
 test('a node that is down is explained without repeating its address', () => {
   const error = 'a:1 does not answer (cannot connect to a:1: connect ECONNREFUSED a:1; is the process running there?)'
   const seen = { ...fleet([]), coordinators: [{ node: 1, address: 'a:1', status: undefined, error }] }
-  expect(nodeRows(seen)[0]?.error).toBe('It refuses connections. Check that its process is running.')
+  expect(nodeRows(seen)[0]?.error).toBe('connection refused. Check that the process is running.')
+  expect(fleetFindings({ ...seen, coordinators: [], error })[0]?.advice).toMatch(/^Cause: a:1 refuses connections/)
 })
 
 test('the verdict names a branch in doubt and its cause in one finding', () => {
@@ -245,4 +246,39 @@ test('the verdict tells a node that runs at a wrong address from one that has ju
   expect(lines(seen)).toEqual(['warn: Node 3 runs, but can’t be reached.'])
   Object.assign(third, { alive: false })
   expect(lines(seen)).toEqual(['warn: Node 3 does not answer. The next loss stops all decisions.'])
+})
+
+test('with a log in etcd, the coordinators are followers and need no majority', () => {
+  const onEtcd = (dead: readonly number[], serving: boolean): FleetObservation => {
+    const seen = fleet(dead)
+    for (const { node, status } of seen.coordinators) {
+      const members = status?.members.map((each) => ({ ...each, role: 'learner', lag: undefined }))
+      Object.assign(status ?? {}, { log: { kind: 'etcd' }, role: 'follower', members, serving: serving && node === 1 })
+    }
+    return seen
+  }
+  expect(nodeRows(onEtcd([3], true)).map(({ role }) => role)).toEqual(['leader', 'follower', 'down'])
+  expect(lines(onEtcd([3], true))).toEqual(['warn: Node 3 does not answer.'])
+  expect(lines(onEtcd([2, 3], true))).toEqual(['warn: Nodes 2 and 3 do not answer. The next loss stops all decisions.'])
+  for (const dead of [[], [2, 3]]) expect(fleetFindings(onEtcd(dead, false))[0]?.advice).toContain('check etcd')
+})
+
+test('a heuristic outcome is reported once, by the name of its database, and on the page of its transaction too', () => {
+  const branches = ['flights', 'hotels'].map((participant, at) => ({ branch: at, participant }))
+  const heuristics = [
+    { branch: 0, found: 'none' },
+    { branch: 1, found: 'aborted' },
+  ]
+  const transaction = { txid: TXID, outcome: { kind: 'committed' }, branches, heuristics }
+  const override = { txid: TXID, atMs: AT_MS, branch: 1, action: 'abort', found: 'aborted', standing: 'against' }
+  const settlements = [{ ...override, by: 'anna', evidence: '' }]
+  const expected = [
+    'Branch 1 in hotels was rolled back against the decision. Overridden by anna.',
+    'Branch 0 in flights ended in an unknown way. The decision was to commit.',
+  ]
+  const seen = fleet([], { attention: { transactions: [transaction], settlements } as never })
+  expect(inDoubtView(seen, true).attention).toEqual([{ txid: TXID, lines: expected }])
+  const answer = { decision: transaction.outcome, transaction, settlements, prepared: [], ended: [], unseen: [] }
+  const page = html(transactionView(TXID, answer as never, seen, true))
+  for (const words of [...expected, '/acknowledge']) expect(page).toContain(words)
 })

@@ -77,7 +77,8 @@ export interface InDoubtView extends Aged {
   /** Older ones than those listed do not exist; there may be more young ones. */
   readonly more: number
   readonly unseen: readonly Unread[]
-  readonly attention: readonly { readonly txid: string; readonly text: string }[]
+  /** Transactions with heuristic outcomes or overrides that an operator must acknowledge. */
+  readonly attention: readonly { readonly txid: string; readonly lines: readonly string[] }[]
 }
 
 export interface TransactionRow {
@@ -112,7 +113,9 @@ export interface TransactionView {
   readonly held: readonly BranchCard[]
   readonly branches: readonly { readonly branch: number; readonly where: string; readonly state: string }[]
   readonly unseen: readonly Unread[]
-  readonly settlements: readonly { readonly atMs: number; readonly text: string; readonly reason: string }[]
+  readonly settlements: readonly Pick<OverridesView['entries'][number], 'atMs' | 'text' | 'by' | 'reason'>[]
+  /** Its heuristic outcomes and overrides that an operator must acknowledge. */
+  readonly attention: readonly string[]
   /** What happened when, or a sentence that says why that is not known. */
   readonly sequence: Sequence | string | undefined
   /** Why the source did not answer. `held` is then what another coordinator sees. */
@@ -123,6 +126,7 @@ export interface FleetView {
   readonly kind: 'fleet'
   readonly nodes: readonly NodeRow[]
   readonly isOnEtcd: boolean
+  readonly isEtcdFull: boolean
   readonly places: readonly ResourceRow[]
   /** The newest first; undefined if no coordinator records them. */
   readonly elections: readonly Election[] | undefined
@@ -138,6 +142,7 @@ export interface OverridesView {
     readonly txid: string
     readonly atMs: number
     readonly text: string
+    readonly by: string
     readonly reason: string
     readonly evidence: string
     readonly needsAttention: boolean

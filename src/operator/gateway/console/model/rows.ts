@@ -80,6 +80,14 @@ export function resourceRows(
   })
 }
 
+const IS_IT_RUNNING = 'Check that the process is running.'
+
+/** The usual error of a coordinator that is down names its address three times. */
+export function briefly(error: string): string {
+  const address = /ECONNREFUSED ([^\s;)]+)/.exec(error)?.[1]
+  return address === undefined ? error : `${address} refuses connections. ${IS_IT_RUNNING}`
+}
+
 export function nodeRows({ coordinators, atMs }: FleetObservation): readonly NodeRow[] {
   const leader = leaderOf(coordinators)
   const longest = Math.max(...coordinators.map(({ status }) => status?.lastIndex ?? 0))
@@ -96,21 +104,24 @@ export function nodeRows({ coordinators, atMs }: FleetObservation): readonly Nod
       term: status?.term,
       lastIndex,
       lag: lastIndex === undefined ? undefined : Math.max(0, (leader?.lastIndex ?? longest) - lastIndex),
-      hasProblem: status?.log.spaceLow === true || (member !== undefined && problemsOf(member).length > 0),
+      hasProblem:
+        (status?.log.spaceLow === true && status.log.kind !== 'etcd') ||
+        (member !== undefined && problemsOf(member).length > 0),
       version: status?.version,
       logBytes: status?.log.bytesOnDisk,
       memoryBytes: status && Math.round(status.residentBytes / 1e6) * 1e6,
       lastSeenMs: lastSeen?.atMs,
       upSinceMs: status && wholeSeconds(atMs - status.uptimeMs),
-      // The usual error names the address three times, and the table has it already.
-      error: error?.includes('ECONNREFUSED') ? 'It refuses connections. Check that its process is running.' : error,
+      // The table has the address already, and nodes with the same error share one line.
+      error: error?.includes('ECONNREFUSED') ? `connection refused. ${IS_IT_RUNNING}` : error,
     }
   })
 }
 
 /** A node that has won an election counts as a candidate until it makes decisions. */
-function roleOf({ role, removed, node, members }: NodeStatus): NodeRow['role'] {
+function roleOf({ role, removed, node, members, log }: NodeStatus): NodeRow['role'] {
   if (removed) return 'removed'
-  if (members.find((each) => each.node === node)?.role === 'learner') return 'learner'
+  // With a log in etcd no coordinator votes, so all are listed as learners.
+  if (log.kind !== 'etcd' && members.find((each) => each.node === node)?.role === 'learner') return 'learner'
   return role === 'follower' ? 'follower' : 'candidate'
 }

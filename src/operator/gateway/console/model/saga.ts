@@ -55,7 +55,7 @@ export function payloadOf(value: StoredValue | undefined, isAllowed: boolean): P
 }
 
 /** Short values stay on one line, and so do those that indentation would inflate. */
-function indented(json: string): string {
+export function indented(json: string): string {
   try {
     const text = JSON.stringify(JSON.parse(json), undefined, 2)
     // Parsing rounds a large number that another program has stored.
@@ -117,9 +117,13 @@ function stepEntry(
 }
 
 /** Compensations run in reverse order, and confirmations after them. */
-function followUps({ steps, state, overrides }: SagaDetails): readonly SagaEntry[] {
+function followUps({ steps, state, overrides, isGoingForward, hasReturned }: SagaDetails): readonly SagaEntry[] {
   const isSkipped = (step: string): boolean => overrides.some((each) => each.action === 'skip' && each.step === step)
-  const confirmations = steps.filter(({ step, state }) => step.endsWith(CONFIRMATION) && state !== 'undone')
+  // A saga that compensates confirms nothing.
+  const mayConfirm = isGoingForward || hasReturned
+  const confirmations = steps.filter(
+    ({ step, state }) => mayConfirm && step.endsWith(CONFIRMATION) && state !== 'undone',
+  )
   const compensations = steps.filter(
     (each) => !each.step.endsWith(CONFIRMATION) && (each.state === 'undone' || each.isPending || isSkipped(each.step)),
   )

@@ -33,7 +33,11 @@ export function Heading({
 }
 
 export function ManualLink({ text, path }: Link) {
-  return <a href={`${usePage().home}manual/${path}`}>Manual: {text}</a>
+  return (
+    <a class="unbroken" href={`${usePage().home}manual/${path}`}>
+      Manual: {text}
+    </a>
+  )
 }
 
 export function Card({
@@ -194,8 +198,7 @@ export function Command({ text }: { readonly text: string }) {
 }
 
 export function PayloadText({ payload }: { readonly payload: Payload | undefined }) {
-  if (payload === undefined) return null
-  if (payload === 'hidden') return <p class="quiet small">Payloads are shown only to operators.</p>
+  if (payload === undefined || payload === 'hidden') return null
   return (
     <>
       {/* A long value scrolls, also by keyboard. */}

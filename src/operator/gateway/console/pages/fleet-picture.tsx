@@ -21,7 +21,7 @@ const DOTS_MAX = 12
 const ROW_MAX = 7
 
 /** The coordinators in a fixed order, so that the leadership visibly moves; and below them what they decide for. */
-export function FleetPicture({ nodes, places, isOnEtcd }: FleetView) {
+export function FleetPicture({ nodes, places, isOnEtcd, isEtcdFull }: FleetView) {
   const leader = nodes.findIndex(({ role }) => role === 'leader')
   const from = centreOf(leader, nodes.length)
   const isRow = places.length <= ROW_MAX
@@ -30,13 +30,23 @@ export function FleetPicture({ nodes, places, isOnEtcd }: FleetView) {
       <figcaption>
         {leader === -1 ? (
           <Badge tone="bad">No leader: nothing can be decided</Badge>
+        ) : isEtcdFull ? (
+          <Badge tone="bad">etcd is full: nothing can be decided</Badge>
         ) : (
           <span class="quiet">
-            Node {nodes[leader]!.node} is the leader of term {nodes[leader]!.term}
+            Node {nodes[leader]!.node} is the leader{!isOnEtcd && ` of term ${nodes[leader]!.term}`}
           </span>
         )}
       </figcaption>
+      {isOnEtcd && (
+        <p class="store">
+          <strong>etcd</strong> <span class="quiet">stores the log</span>
+        </p>
+      )}
       <Wires kind="replication">
+        {leader !== -1 && isOnEtcd && (
+          <path class={isEtcdFull ? 'cut' : undefined} d={`M${from} 40C${from} 14 50 26 50 0`} />
+        )}
         {leader !== -1 &&
           !isOnEtcd &&
           nodes.map(({ node, role }, at) => {
@@ -55,7 +65,7 @@ export function FleetPicture({ nodes, places, isOnEtcd }: FleetView) {
       </Wires>
       <ul class="nodes" aria-label="Coordinators">
         {nodes.map((row) => (
-          <Node key={row.address} {...row} />
+          <Node key={row.address} {...row} isOnEtcd={isOnEtcd} />
         ))}
       </ul>
       {places.length > 0 && (
@@ -102,7 +112,20 @@ function Wires({ kind, children }: { readonly kind: string; readonly children: C
   )
 }
 
-function Node({ node, role, term, lastIndex, lag, hasProblem, lastSeenMs }: NodeRow) {
+export function Role({ role }: Pick<NodeRow, 'role'>) {
+  return <Badge tone={TONES[role]}>{role}</Badge>
+}
+
+function Node({
+  node,
+  role,
+  term,
+  lastIndex,
+  lag,
+  hasProblem,
+  lastSeenMs,
+  isOnEtcd,
+}: NodeRow & Pick<FleetView, 'isOnEtcd'>) {
   const { nowMs, home } = usePage()
   // Each missing cell doubles the lag, so that both a few entries and many thousands are visible.
   const filled = lag === undefined ? 0 : Math.max(1, LOG_CELLS - Math.ceil(Math.log2(lag + 1)))
@@ -110,18 +133,27 @@ function Node({ node, role, term, lastIndex, lag, hasProblem, lastSeenMs }: Node
   return (
     <li>
       <div class={`node ${role}`}>
-        <strong>Node {node}</strong> <Badge tone={TONES[role]}>{role}</Badge>{' '}
-        <span class="quiet">{role === 'down' ? seen : `term ${term}`}</span>{' '}
-        <span class="log" aria-hidden="true">
-          {Array.from({ length: LOG_CELLS }, (_, at) => (
-            <i key={at} class={at < filled ? 'filled' : undefined} />
-          ))}
-        </span>
-        <span class="position">
-          <span>{lastIndex === undefined ? 'log unknown' : `entry ${formatCount(lastIndex)}`}</span>{' '}
-          {lag !== undefined && role !== 'leader' && <span class="quiet">lag {formatCount(lag)}</span>}
-        </span>
-        {hasProblem && <a href={home}>Has a problem</a>}
+        <strong>Node {node}</strong> <Role role={role} />{' '}
+        {role === 'down' ? <span class="quiet">{seen}</span> : !isOnEtcd && <span class="quiet">term {term}</span>}{' '}
+        {/* A coordinator on etcd has no log of its own. */}
+        {!isOnEtcd && (
+          <>
+            <span class="log" aria-hidden="true">
+              {Array.from({ length: LOG_CELLS }, (_, at) => (
+                <i key={at} class={at < filled ? 'filled' : undefined} />
+              ))}
+            </span>
+            <span class="position">
+              <span>{lastIndex === undefined ? 'log unknown' : `entry ${formatCount(lastIndex)}`}</span>{' '}
+              {lag !== undefined && role !== 'leader' && <span class="quiet">lag {formatCount(lag)}</span>}
+            </span>
+          </>
+        )}
+        {hasProblem && (
+          <a class="bad" href={home}>
+            Has a problem
+          </a>
+        )}
       </div>
     </li>
   )

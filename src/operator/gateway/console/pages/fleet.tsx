@@ -1,8 +1,18 @@
-import { formatBytes, formatDuration, formatTime } from '../model/format.ts'
+import { formatBytes, formatDuration, formatList, formatTime } from '../model/format.ts'
 import type { FleetView, OverridesView } from '../model/pages.ts'
-import { Ago, Badge, Card, Empty, ErrorNotice, Heading, TransactionLink, Untrusted } from './components.tsx'
+import {
+  Ago,
+  Badge,
+  Card,
+  Empty,
+  ErrorNotice,
+  Heading,
+  PayloadText,
+  TransactionLink,
+  Untrusted,
+} from './components.tsx'
 import { usePage } from './context.ts'
-import { FleetPicture } from './fleet-picture.tsx'
+import { FleetPicture, Role } from './fleet-picture.tsx'
 import { Acknowledge } from './override-forms.tsx'
 import { Table } from './table.tsx'
 
@@ -11,7 +21,14 @@ export function Fleet(view: FleetView) {
   const { nowMs } = usePage()
   return (
     <>
-      <Heading title="Fleet" manual={{ text: 'How a commit works', path: 'concepts/commit.md' }}>
+      <Heading
+        title="Fleet"
+        manual={
+          isOnEtcd
+            ? { text: 'The log in etcd', path: 'operating/etcd.md' }
+            : { text: 'How a commit works', path: 'concepts/commit.md' }
+        }
+      >
         The leader writes each decision to {isOnEtcd ? 'etcd' : 'a majority of the coordinators’ logs'}. If it dies,
         another coordinator is elected, and ends the branches that were left in doubt.
       </Heading>
@@ -27,6 +44,7 @@ export function Fleet(view: FleetView) {
                 keyOf={({ address }) => address}
                 columns={[
                   { head: 'Node', cell: ({ node }) => `Node ${node}` },
+                  { head: 'Role', kind: 'state', cell: (row) => <Role {...row} /> },
                   { head: 'Address', cell: ({ address }) => <Untrusted>{address}</Untrusted> },
                   { head: 'Release', cell: ({ version }) => version },
                   {
@@ -46,14 +64,14 @@ export function Fleet(view: FleetView) {
                   },
                 ]}
               />
-              {nodes.map(
-                ({ node, error: why }) =>
-                  why !== undefined && (
-                    <p key={node} class="quiet small">
-                      Node {node}: <Untrusted>{why}</Untrusted>
-                    </p>
-                  ),
-              )}
+              {[...new Set(nodes.flatMap(({ error: why }) => why ?? []))].map((why) => {
+                const ids = nodes.filter((each) => each.error === why).map(({ node }) => node)
+                return (
+                  <p key={why} class="quiet small">
+                    {ids.length === 1 ? 'Node' : 'Nodes'} {formatList(ids)}: <Untrusted>{why}</Untrusted>
+                  </p>
+                )
+              })}
             </Card>
             <Card title="Leader changes">
               {elections === undefined || elections.length === 0 ? (
@@ -66,7 +84,7 @@ export function Fleet(view: FleetView) {
                   {elections.map(({ term, node, atMs }) => (
                     <li key={term} class="spread">
                       <span>
-                        <strong>Node {node}</strong> won term {term}
+                        <strong>Node {node}</strong> {isOnEtcd ? 'took over at revision' : 'won term'} {term}
                       </span>
                       <span class="quiet">
                         <Ago atMs={atMs} />
@@ -88,7 +106,7 @@ export function Overrides({ entries, error }: OverridesView) {
   return (
     <>
       <Heading title="Overrides" manual={{ text: 'Incidents', path: 'operating/incidents.md' }}>
-        The branches that operators have ended manually, as the coordinators’ log records them.
+        The branches that operators have ended manually or acknowledged, as the coordinators’ log records them.
       </Heading>
       <ErrorNotice error={error} />
       {error === undefined && entries.length === 0 && (
@@ -96,11 +114,11 @@ export function Overrides({ entries, error }: OverridesView) {
           <Empty title="No operator has ended a branch" />
         </section>
       )}
-      {entries.map(({ txid, atMs, text, reason, evidence, needsAttention }) => (
+      {entries.map(({ txid, atMs, text, by, reason, evidence, needsAttention }) => (
         <Card
           key={`${atMs} ${txid} ${text}`}
-          title={<span class="sentence">{text}</span>}
-          aside={needsAttention && <Badge tone="bad">not as decided</Badge>}
+          title={<Untrusted>{text}</Untrusted>}
+          aside={needsAttention && <Badge tone="bad">not acknowledged</Badge>}
         >
           <dl>
             <dt>Transaction</dt>
@@ -109,6 +127,10 @@ export function Overrides({ entries, error }: OverridesView) {
             </dd>
             <dt>Time</dt>
             <dd>{formatTime(atMs)}</dd>
+            <dt>By</dt>
+            <dd>
+              <Untrusted>{by}</Untrusted>
+            </dd>
             <dt>Reason</dt>
             <dd>
               <Untrusted>{reason}</Untrusted>
@@ -117,10 +139,10 @@ export function Overrides({ entries, error }: OverridesView) {
           {evidence !== '' && (
             <details>
               <summary>What was known</summary>
-              <pre dir="ltr">{evidence}</pre>
+              <PayloadText payload={{ text: evidence, isCut: false }} />
             </details>
           )}
-          {needsAttention && <p>Correct the data, then acknowledge it.</p>}
+          {needsAttention && <p>Check the data and correct it. It is reported until an operator acknowledges it.</p>}
           {needsAttention && mayOperate && <Acknowledge txid={txid} />}
         </Card>
       ))}

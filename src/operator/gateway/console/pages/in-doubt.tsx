@@ -2,9 +2,9 @@ import type { ComponentChildren } from 'preact'
 import type { BranchCard } from '../model/branch-card.ts'
 import { formatDuration, pluralize } from '../model/format.ts'
 import type { InDoubtView } from '../model/pages.ts'
-import { Badge, Card, Command, Empty, ErrorNotice, Heading, Notice, TransactionLink, Untrusted } from './components.tsx'
+import { Badge, Command, Empty, ErrorNotice, Heading, Notice, TransactionLink, Untrusted } from './components.tsx'
 import { usePage } from './context.ts'
-import { Acknowledge } from './override-forms.tsx'
+import { Attention } from './override-forms.tsx'
 
 export function InDoubt({ error, caveat, old, young, more, unseen, attention }: InDoubtView) {
   const { home, frame } = usePage()
@@ -15,21 +15,7 @@ export function InDoubt({ error, caveat, old, young, more, unseen, attention }: 
       </Heading>
       <ErrorNotice error={error ?? caveat} />
       <Obstacles cards={old} unseen={unseen} />
-      {attention.length > 0 && (
-        <Card title="Did not end as decided">
-          <p>Correct the data, then acknowledge each transaction.</p>
-          <ul class="lines">
-            {attention.map(({ txid, text }) => (
-              <li key={txid + text}>
-                <TransactionLink txid={txid} />: <Untrusted>{text}</Untrusted>
-                <Command text={`concordat settle ${txid} --acknowledge`} />
-                {frame.mayOperate && <Acknowledge txid={txid} />}
-              </li>
-            ))}
-          </ul>
-        </Card>
-      )}
-      {error === undefined && old.length === 0 && (
+      {error === undefined && old.length + attention.length === 0 && (
         <section class="card">
           <Empty
             title={
@@ -50,6 +36,8 @@ export function InDoubt({ error, caveat, old, young, more, unseen, attention }: 
           ) : undefined}
         </BranchDetails>
       ))}
+      {/* Locks are more urgent. */}
+      {attention.length > 0 && <Attention transactions={attention} />}
       {young.length > 0 && (
         <details class="moving">
           <summary>{pluralize(young.length, 'branch')} younger than a second, which is normal under load</summary>
@@ -59,7 +47,7 @@ export function InDoubt({ error, caveat, old, young, more, unseen, attention }: 
         </details>
       )}
       {more > 0 && <p class="quiet">{pluralize(more, 'younger branch')} more.</p>}
-      {old.length + attention.length > 0 && <TerminalNote />}
+      <TerminalNote cards={old} />
     </>
   )
 }
@@ -178,10 +166,12 @@ export function BranchDetails({
   )
 }
 
-export function TerminalNote() {
+export function TerminalNote({ cards }: { readonly cards: readonly BranchCard[] }) {
+  const { hasFleet } = usePage().frame
+  if (cards.every(({ byHand }) => byHand.command === undefined)) return null
   return (
     <p class="quiet small">
-      {usePage().frame.hasFleet ? (
+      {hasFleet ? (
         <>
           Commands find the fleet through <code>CONCORDAT_COORDINATORS</code> or <code>--coordinators</code>.
         </>

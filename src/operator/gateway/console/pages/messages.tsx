@@ -42,7 +42,7 @@ export function Messages({ databases, unread, outboxes }: MessagesView) {
 function Outbox(outbox: ShownOutbox) {
   const { database, table, state, pendingCount, setAsideCount, publisher, lastError, blocking, pending, setAside } =
     outbox
-  const { nowMs } = usePage()
+  const { nowMs, frame } = usePage()
   const [[tone, label], [oldest]] = [STATES[state], pending]
   return (
     <Card
@@ -100,6 +100,9 @@ function Outbox(outbox: ShownOutbox) {
       )}
       <MessageTable title="Oldest pending messages" messages={pending} />
       <MessageTable title="Set aside" messages={setAside} />
+      {!frame.mayOperate && pending.length + setAside.length > 0 && (
+        <p class="quiet small">Keys, values and headers are shown only to operators.</p>
+      )}
     </Card>
   )
 }
@@ -162,7 +165,7 @@ function MessageTable({ title, messages }: { readonly title: string; readonly me
 function Value({ body, headers }: ShownMessage) {
   return (
     <details>
-      <summary>Show</summary>
+      <summary>Show the value</summary>
       <PayloadText payload={body} />
       {headers !== undefined && 'Headers:'}
       <PayloadText payload={headers} />

@@ -1,7 +1,9 @@
 import type { BranchCard } from '../model/branch-card.ts'
-import type { Approval } from '../model/pages.ts'
+import { HEURISTIC_OUTCOMES } from '../model/finding.ts'
+import { pluralize } from '../model/format.ts'
+import type { Approval, InDoubtView } from '../model/pages.ts'
 import { Action, ActionForm } from './action-form.tsx'
-import { Card, Command, TransactionLink, Untrusted } from './components.tsx'
+import { Card, Command, ManualLink, Notice, TransactionLink, Untrusted } from './components.tsx'
 import { usePage } from './context.ts'
 
 const MEANS = {
@@ -44,7 +46,41 @@ export function Acknowledge({ txid }: { readonly txid: string }) {
   return (
     <Action title="Acknowledge">
       <ActionForm path={`v1/transactions/${txid}/acknowledge`} body={{}} button="Acknowledge" />
+      <Command text={`concordat settle ${txid} --acknowledge`} />
     </Action>
+  )
+}
+
+/** Transactions whose data an operator must check, and then acknowledge. */
+export function Attention({
+  transactions,
+  isItsPage,
+}: {
+  readonly transactions: InDoubtView['attention']
+  readonly isItsPage?: boolean
+}) {
+  const { mayOperate } = usePage().frame
+  const subject = isItsPage ? 'This transaction' : pluralize(transactions.length, 'transaction')
+  return (
+    <Notice tone="bad" title={`${subject} may have left inconsistent data.`}>
+      <ul class="lines">
+        {transactions.map(({ txid, lines }) => (
+          <li key={txid}>
+            {!isItsPage && <TransactionLink txid={txid} />}
+            {lines.map((line) => (
+              <p key={line}>
+                <Untrusted>{line}</Untrusted>
+              </p>
+            ))}
+            {mayOperate && <Acknowledge txid={txid} />}
+          </li>
+        ))}
+      </ul>
+      <p class="quiet">
+        Check the data and correct it. A transaction is reported until an operator acknowledges it.{' '}
+        <ManualLink {...HEURISTIC_OUTCOMES} />
+      </p>
+    </Notice>
   )
 }
 

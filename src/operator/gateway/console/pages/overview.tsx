@@ -41,7 +41,14 @@ function FindingList({ findings }: { readonly findings: readonly Finding[] }) {
               <span class="unseen">{LEVELS[level]}</span>
               <Untrusted>{text}</Untrusted>
               {/* Screen readers announce what is new, and not each second. */}
-              {sinceMs !== undefined && <span aria-live="off"> Oldest: {formatDuration(nowMs - sinceMs)}.</span>}
+              {sinceMs !== undefined && (
+                <>
+                  {' '}
+                  <span class="unbroken" aria-live="off">
+                    Oldest: {formatDuration(nowMs - sinceMs)}.
+                  </span>
+                </>
+              )}
             </strong>
             {(advice ?? manual) !== undefined && (
               <p>

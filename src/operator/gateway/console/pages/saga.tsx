@@ -73,6 +73,7 @@ export function Saga(view: SagaView) {
 }
 
 function Timeline({ state, problem, begunMs, changedMs, input, result, timeline, stepsOmitted }: ShownSaga) {
+  const { mayOperate } = usePage().frame
   const hasEnded = state === 'done' || state === 'compensated'
   const forward = timeline.filter(({ kind }) => kind !== 'compensation' && kind !== 'confirmation')
   // A stuck saga's reason is at the top of the page.
@@ -123,6 +124,7 @@ function Timeline({ state, problem, begunMs, changedMs, input, result, timeline,
           </>
         )}
         The journal records the order of the steps, but not their times.
+        {!mayOperate && ' Inputs, results and event data are shown only to operators.'}
       </p>
     </>
   )
@@ -161,6 +163,9 @@ function Entry({
         <p>
           <Untrusted>{error}</Untrusted>
         </p>
+      )}
+      {tone === 'busy' && (attempts ?? 0) > 1 && (
+        <p class="quiet small">The application’s log has the errors of the earlier attempts.</p>
       )}
       <PayloadText payload={payload} />
     </Point>

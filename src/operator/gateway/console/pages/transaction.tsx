@@ -3,7 +3,7 @@ import type { TransactionView } from '../model/pages.ts'
 import { Ago, Card, Empty, ErrorNotice, Heading, Untrusted } from './components.tsx'
 import { usePage } from './context.ts'
 import { BranchDetails, Obstacles, TerminalNote } from './in-doubt.tsx'
-import { OverrideForms } from './override-forms.tsx'
+import { Attention, OverrideForms } from './override-forms.tsx'
 import { SequenceDiagram } from './sequence.tsx'
 
 const HEADLINES = {
@@ -28,6 +28,7 @@ export function Transaction({
   branches,
   unseen,
   settlements,
+  attention,
   error,
   sequence,
 }: TransactionView) {
@@ -51,7 +52,15 @@ export function Transaction({
         Transaction <code>{txid}</code> began <Ago atMs={begunMs} />. <Untrusted>{cause}</Untrusted>
       </Heading>
       <ErrorNotice error={error} />
+      {attention.length > 0 && <Attention transactions={[{ txid, lines: attention }]} isItsPage />}
       <Obstacles cards={held} unseen={unseen} />
+      {decision === 'unknown' && held.length === 0 && (
+        <section class="card">
+          <Empty title="No commit was requested">
+            The transaction may still be running, may have been rolled back, or may have written to only one database.
+          </Empty>
+        </section>
+      )}
       {typeof sequence === 'object' ? (
         <Card
           title="Sequence"
@@ -60,28 +69,30 @@ export function Transaction({
           <SequenceDiagram sequence={sequence} decision={decision} />
         </Card>
       ) : (
-        // A branch in doubt matters more than a missing diagram.
+        // A branch in doubt or an override matters more than a missing diagram.
         sequence !== undefined &&
-        held.length === 0 && (
+        decision !== 'unknown' &&
+        held.length + attention.length + settlements.length === 0 && (
           <section class="card">
             <Empty title="No sequence was recorded">{sequence}</Empty>
           </section>
         )
       )}
-      {branches.length > held.length && (typeof sequence !== 'object' || held.length + settlements.length > 0) && (
-        <Card title="Branches">
-          <ul class="lines">
-            {branches.map(({ branch, where, state }) => (
-              <li key={branch}>
-                <strong>
-                  <Untrusted>{where}</Untrusted>
-                </strong>{' '}
-                (branch {branch}): {state}
-              </li>
-            ))}
-          </ul>
-        </Card>
-      )}
+      {branches.length > held.length &&
+        (typeof sequence !== 'object' || held.length + settlements.length + attention.length > 0) && (
+          <Card title="Branches">
+            <ul class="lines">
+              {branches.map(({ branch, where, state }) => (
+                <li key={branch}>
+                  <strong>
+                    <Untrusted>{where}</Untrusted>
+                  </strong>{' '}
+                  (branch {branch}): {state}
+                </li>
+              ))}
+            </ul>
+          </Card>
+        )}
       {held.map((card) => (
         <BranchDetails key={card.branch} card={card}>
           {mayOperate && card.orders.length > 0 ? <OverrideForms card={card} /> : undefined}
@@ -90,15 +101,26 @@ export function Transaction({
       {settlements.length > 0 && (
         <Card title="Overrides">
           <ul class="lines">
-            {settlements.map(({ atMs, text, reason }) => (
+            {settlements.map(({ atMs, text, by, reason }) => (
               <li key={`${atMs} ${text}`}>
-                {formatTime(atMs)}: <Untrusted>{text}</Untrusted>: “<Untrusted>{reason}</Untrusted>”
+                <div class="spread">
+                  <strong>
+                    <Untrusted>{text}</Untrusted>
+                  </strong>{' '}
+                  <span class="quiet small">{formatTime(atMs)}</span>
+                </div>
+                <p>
+                  “<Untrusted>{reason}</Untrusted>”
+                </p>
+                <p class="quiet small">
+                  By <Untrusted>{by}</Untrusted>
+                </p>
               </li>
             ))}
           </ul>
         </Card>
       )}
-      {held.length > 0 && <TerminalNote />}
+      <TerminalNote cards={held} />
     </>
   )
 }

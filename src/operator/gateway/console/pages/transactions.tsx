@@ -53,7 +53,7 @@ export function Transactions({ show, filter, rows, causes, limits, error }: Tran
           aside={filter !== undefined && <a href={`${home}transactions?show=${show}`}>Show all</a>}
         >
           {rows.length === 0 ? (
-            <Empty title={show === 'recent' ? 'No transactions yet' : `No ${show} transactions`} />
+            <Empty title={`No ${show} transactions`} />
           ) : (
             <Table
               label={`${LABELS[show]} transactions`}
@@ -62,7 +62,7 @@ export function Transactions({ show, filter, rows, causes, limits, error }: Tran
               isMoving
               columns={[
                 { head: 'Transaction', cell: ({ txid }) => <TransactionLink txid={txid} /> },
-                {
+                show === 'recent' && {
                   head: 'Outcome',
                   kind: 'state',
                   cell: ({ outcome }) => <Badge tone={outcome === 'committed' ? 'ok' : 'warn'}>{outcome}</Badge>,
