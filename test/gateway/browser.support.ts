@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
-import { expect } from 'vitest'
+import { expect, onTestFinished } from 'vitest'
 import { isLongRun } from '../../lab/support/base/extent.ts'
 import { atEndOfFile } from '../support/end-of-file.support.ts'
 
@@ -15,22 +15,57 @@ export const chromiumPath: string | undefined =
 if (chromiumPath === undefined)
   console.warn('the tests with a browser are skipped; to run them: apt-get install chromium')
 
+/**
+ * Without these, Chromium renders its address bar's hidden pop-ups for each page, which costs more than most tests. The flag
+ * replaces Playwright's own list, so the second line repeats what matters of that.
+ */
+const DISABLED_FEATURES = [
+  'WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,InitialWebUI,SpareRendererForSitePerProcess,RenderDocument',
+  'AimEnabled,HttpsUpgrades,MediaRouter,NetworkTimeServiceQuerying,OptimizationHints,PaintHolding,PreconnectToSearch',
+]
+const FLAGS = [
+  ...['background-networking', 'component-update', 'sync', 'quic', 'gpu', 'software-rasterizer'].map(
+    (name) => `--disable-${name}`,
+  ),
+  `--disable-features=${DISABLED_FEATURES.join(',')}`,
+  '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+]
+
+export const SCREENS = { phone: { width: 375, height: 720 }, desktop: { width: 1280, height: 720 } } as const
+
 let browser: Browser | undefined
 
-/** A page in a real browser, which reaches this machine only. */
+/** A page with its own cookies, on a phone's screen, until the test ends. The tests of a file share the browser. */
 export async function openPage(options: Parameters<Browser['newPage']>[0] = {}): Promise<Page> {
   if (browser === undefined) {
-    const args = ['--disable-background-networking', '--disable-component-update', '--disable-sync', '--disable-quic']
-    browser = await chromium.launch({ executablePath: chromiumPath!, args })
+    browser = await chromium.launch({ executablePath: chromiumPath!, args: FLAGS, timeout: 300_000 })
     atEndOfFile(async () => {
       await browser?.close()
       browser = undefined
     })
   }
-  const page = await browser.newPage(options)
+  const page = await browser.newPage({ viewport: SCREENS.phone, reducedMotion: 'reduce', ...options })
+  onTestFinished(() => page.close())
   // A busy machine is no mistake of the page.
   page.setDefaultTimeout(300_000)
   return page
+}
+
+/** The visible text. Unlike a locator, this does not load Playwright's large script into each new page. */
+export function textOf(page: Page): Promise<string> {
+  return page.evaluate('document.body.innerText.replace(/\\s+/g, " ")')
+}
+
+/** Waits until the page shows these words, and takes its `picture`. */
+export async function see(page: Page, name: string, words: string | RegExp): Promise<void> {
+  await expect.poll(() => textOf(page), { message: name, interval: 200 }).toMatch(words)
+  await picture(page, name)
+}
+
+/** Opens a page, and waits as `see` does. */
+export async function visit(page: Page, name: string, url: string, words: string | RegExp): Promise<void> {
+  await page.goto(url)
+  await see(page, name, words)
 }
 
 /** A name that would run a script if a page took it for markup. */
@@ -48,8 +83,6 @@ export function watchFaults(page: Page, origin: string): readonly string[] {
   )
   return faults
 }
-
-export const SCREENS = { phone: { width: 375, height: 720 }, desktop: { width: 1280, height: 720 } } as const
 
 /**
  * Expects the page to fit its screen; in the long run, both screens. If CONCORDAT_PICTURES names a folder, keeps screenshots there:

@@ -1,128 +1,174 @@
-// The console in a real browser. These are the tests of `npm test`; console*.test.ts have those of the long run.
-import { expect, test } from 'vitest'
-import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
-import { testServers } from '../support/fixtures.support.ts'
-import { chromiumPath, MARKUP, openPage, picture, SCREENS, watchFaults } from './browser.support.ts'
-import { gatewayFleet, listening } from './gateway.support.ts'
-import { databaseAt, openShop, SECRET, startConsole } from './shop.support.ts'
+// `concordat console` without a fleet, in a real browser. Its parts share the servers, the consoles and the page.
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import type { Page } from 'playwright-core'
+import { expect, onTestFinished, test } from 'vitest'
+import { type BranchId, makeGid } from '../../src/base/index.ts'
+import { DECIDING_CLUSTER } from '../../src/client/index.ts'
+import { newTxid } from '../support/decisions.support.ts'
+import { testPool, testServers } from '../support/fixtures.support.ts'
+import { chromiumPath, MARKUP, openPage, picture, see, textOf, visit, watchFaults } from './browser.support.ts'
+import {
+  commitInBoth,
+  databaseAt,
+  JOURNAL,
+  openShop,
+  SECRET,
+  sagaPath,
+  startConsole,
+  type TestConsole,
+} from './shop.support.ts'
 
 /** Routers of other consoles have tripped over each of these characters. */
 const ODD_ID = `../a/b?c=1&d#e %2F+'${MARKUP}`
 
+type Shop = Awaited<ReturnType<typeof openShop>>
+
 test.skipIf(chromiumPath === undefined)(
-  'without a fleet, an operator finds a stuck saga and retries it by keyboard on a small screen, and a viewer sees it without payloads',
+  'without a fleet, an operator follows a shop from its first table to an outage, and a viewer sees no payloads',
   async () => {
-    const url = (await testServers().startPostgres()).url()
-    const shop = await openShop(databaseAt(url, 'shop'))
-    await shop.events.start()
-    await shop.events.sendAll(['invoices', 'mails'].map((topic) => ({ topic, key: SECRET, value: { card: SECRET } })))
-    const [operator, viewer] = await Promise.all([
-      startConsole(`shop=${url}`, '--by', 'anna'),
-      startConsole(`shop=${url}`, '--read-only'),
-      shop.begin(ODD_ID, 'stuck'),
-      shop.begin('order-2', 'done'),
+    const servers = testServers()
+    const [first, second] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
+    const urls = [`shop=${first.url()}`, `stock=${second.url()}`]
+    const [operator, viewer, page] = await Promise.all([
+      startConsole(...urls, '--by', 'anna'),
+      startConsole(...urls, '--read-only', '--by', 'ben'),
+      openPage({ colorScheme: 'dark' }),
     ])
-    const page = await openPage({ viewport: SCREENS.phone, colorScheme: 'dark' })
-    const faults = watchFaults(page, operator.origin)
+    const faults = watchFaults(page, 'http://127.0.0.1:')
+    const tour = async (state: string, expected: Readonly<Record<string, string>>): Promise<void> => {
+      for (const [path, words] of Object.entries(expected)) {
+        const name = path.replace(/\?journal.*id=|\?show=/, '-').replace(/s\/.*/, '') || 'overview'
+        await visit(page, `${state}-${name}`, `${operator.home}/${path}`, words)
+      }
+    }
 
-    await page.goto(operator.origin)
-    await page.getByRole('heading', { name: 'Sign in' }).waitFor()
-    await picture(page, 'signed-out')
-    await page.goto(operator.link)
-    await page.getByText('1 saga is stuck.').waitFor()
-    await page.getByText('Cause: the topic invoices does not exist').waitFor()
-    await picture(page, 'overview-stuck')
-    await page.getByRole('link', { name: 'Show the saga' }).press('Enter')
-    const stuck = page.getByRole('table', { name: 'Stuck sagas' })
-    expect(await stuck.textContent()).toContain('the payment service rejects refunds')
-    await picture(page, 'sagas')
-    await stuck.getByRole('link', { name: ODD_ID }).press('Enter')
-    await page.getByText('Compensate charge-card stuck').waitFor()
-    await page.getByText(`receipt for ${SECRET}`).waitFor()
-    await picture(page, 'saga-stuck')
-
-    const path = page.url().slice(operator.home.length + 1)
-    for (const each of ['', 'sagas', path, 'messages'])
-      expect(JSON.stringify(await viewer.ask(each))).not.toContain(SECRET)
-    expect(await viewer.ask(path)).toMatchObject({ saga: { state: 'stuck', input: 'hidden' } })
-    const target = { journal: 'shop/concordat_saga', name: 'order', id: ODD_ID, reason: 'a try' }
-    expect(await viewer.ask('saga/retry', target)).toMatchObject({ status: 403 })
-
-    const skip = page.locator('details', { hasText: 'Skip charge-card' })
-    await skip.locator('summary').press('Enter')
-    await skip.getByLabel('Type skip charge-card').fill('yes')
-    expect(await skip.locator('[name=words]:invalid').count(), 'a phrase with a hyphen is checked too').toBe(1)
-
-    shop.fix()
-    await page.getByLabel('Reason').first().fill('refunds work again')
-    await page.keyboard.press('Enter')
-    await page.getByRole('heading', { name: /compensated$/ }).waitFor()
-    expect(await page.getByRole('main').textContent()).toMatch(/anna \(console\) retried it.*“refunds work again”/)
-    expect(shop.refunded).toEqual([`receipt for ${SECRET}`])
-    await picture(page, 'saga-compensated')
-
-    await page.getByRole('link', { name: 'Messages', exact: true }).click()
-    await page.getByText('A message to invoices can’t be published, and blocks 1 later message with its key.').waitFor()
-    await page.getByText(`process ${process.pid} on`).waitFor()
-    await picture(page, 'messages-failing')
-
-    const cookies = await page.context().cookies()
-    await page.getByRole('button', { name: 'Sign out' }).click()
-    await page.getByRole('heading', { name: 'Sign in' }).waitFor()
-    await page.context().addCookies(cookies)
-    expect((await page.goto(`${operator.home}/`))?.status(), 'the server has ended the session').toBe(401)
-    expect(faults).toEqual([])
-  },
-)
-
-test.skipIf(chromiumPath === undefined)(
-  'a coordinator shows charts, its fleet, and transactions without a txid',
-  async () => {
-    const { fleet, urls } = await gatewayFleet(1)
-    const [url = ''] = urls
-    fleet.startAll()
-    await Promise.all([fleet.leader(), listening(url)])
-    const [clusterId, committed, port] = [asCluster('test'), newTxid(), fleet.port()]
-    await port.commit({
-      clusterId,
-      txid: committed,
-      timeoutMs: 60_000,
-      branches: [votedBranch(0, 'flights'), votedBranch(1, 'hotels')],
+    await visit(page, 'signed-out', operator.origin, 'Sign in')
+    await visit(page, 'empty-overview', operator.link, 'No Concordat tables')
+    await tour('empty', {
+      transactions: 'No decision table',
+      sagas: 'No saga journal found',
+      messages: 'No outbox found',
     })
-    const branches = [
-      votedBranch(0, 'flights'),
-      { ...votedBranch(1, 'payments'), kind: 'service', vote: undefined } as const,
-    ]
-    await port.commit({ clusterId, txid: newTxid(), timeoutMs: 300, branches })
-    const page = await openPage({ reducedMotion: 'reduce' })
-    const faults = watchFaults(page, url)
 
-    await page.goto(url)
-    await page
-      .getByRole('img', { name: /Commits at most (?!0,)/ })
-      .locator('canvas')
-      .waitFor()
-    await picture(page, 'overview-one-node')
-    await page.getByRole('link', { name: 'Transactions', exact: true }).click()
-    await page.getByRole('link', { name: 'Aborted', exact: true }).click()
-    await page
-      .getByRole('table', { name: 'By reason and participant' })
-      .getByRole('row', { name: /payments 1/ })
-      .getByRole('link')
-      .click()
-    await page.waitForURL(/participant=payments/)
-    await picture(page, 'transactions-aborted')
-    await page.getByRole('table', { name: 'Aborted transactions' }).getByRole('link').click()
-    await page.getByText(/^decided to abort at/).waitFor()
-    await picture(page, 'transaction-aborted')
-    await page.getByRole('searchbox').fill(`cdt_test_${committed}_1`)
-    await page.keyboard.press('Enter')
-    await page.getByText(/^decided to commit at/).waitFor()
-    await page.getByRole('link', { name: 'Fleet', exact: true }).click()
-    await page.getByText(/^Node 1 is the leader of term/).waitFor()
-    await page.getByRole('link', { name: /^Manual: / }).click()
-    await page.locator('.manual h1').waitFor()
-    await picture(page, 'manual')
-    expect(faults).toEqual([])
+    const [own, other] = [databaseAt(first.url(), 'shop'), databaseAt(second.url(), 'stock')]
+    const shop = await openShop(own, [other])
+    await shop.events.start()
+    await Promise.all([shop.begin('order-1', 'done'), shop.begin('order-2', 'waiting')])
+    const txid = await commitInBoth(shop.concordat, own, other)
+    await keepsItsSessionFromOtherServers(page, operator)
+    await see(page, 'healthy-overview', 'All is well')
+    await tour('healthy', {
+      transactions: txid,
+      'transactions?show=slow': 'Not recorded without a fleet',
+      [`transactions/${txid}`]: 'It wrote to shop and stock',
+      'in-doubt': 'Nothing is in doubt',
+      messages: 'up to date',
+      [sagaPath('gone')]: 'There is no such saga',
+      [sagaPath('order-2')]: 'times out in',
+    })
+    await shop.events.sendAll(['invoices', 'mails'].map((topic) => ({ topic, key: SECRET, value: { card: SECRET } })))
+    await shop.begin(ODD_ID, 'stuck')
+    await tellsAnEvent(page)
+    await showsAViewerNoPayloads(page, viewer)
+    const gid = makeGid(DECIDING_CLUSTER, newTxid(), 1 as BranchId)
+    await testPool({ connectionString: second.url() }).query(
+      `begin; insert into items values (2); prepare transaction '${gid}'`,
+    )
+    await retriesByKeyboard(page, operator, shop)
+    await tour('failing', {
+      messages: `process ${process.pid} on`,
+      'in-doubt': 'branches are ended only from a terminal',
+    })
+
+    await first.kill()
+    const down = 'shop can’t be read'
+    await tour('down', { 'in-doubt': down, sagas: down, messages: down, transactions: down, '': down })
+    expect((await textOf(page)).match(/ECONNREFUSED/g), 'each error once').toHaveLength(1)
+    await first.restart()
+    await see(page, 'recovered', 'Open sagas')
+    expect(await operator.process.kill('SIGINT')).toBe(0)
+    await see(page, 'console-stopped', 'The page below is out of date')
+    await signsOut(page, viewer)
+    expect(faults.filter((each) => !each.includes('ERR_CONNECTION_REFUSED'))).toEqual([])
   },
 )
+
+/** Ends on the overview. */
+async function keepsItsSessionFromOtherServers(page: Page, { origin, home }: TestConsole): Promise<void> {
+  const other = createServer(({ headers }, response) => response.end(`cookie: ${headers.cookie ?? 'none'}`))
+  await once(other.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void other.close())
+  const answer = await page.goto(`http://127.0.0.1:${(other.address() as AddressInfo).port}/`)
+  expect(await answer?.text()).toBe('cookie: none')
+
+  const signOut = await fetch(`${origin}/v1/sign-out`, { method: 'POST' })
+  expect(signOut.headers.get('set-cookie'), 'the path is a secret').not.toContain(new URL(home).pathname)
+  await visit(page, 'wrong-link', `${home}/sign-in#mistyped`, 'or is incomplete')
+  expect((await page.goto(`${home}/nothing/here`))?.status()).toBe(404)
+  await picture(page, 'not-found')
+  await page.getByRole('link', { name: 'Back to the console' }).click()
+}
+
+/** Begins on the page of a saga that waits. */
+async function tellsAnEvent(page: Page): Promise<void> {
+  await page.getByText('Tell it an event').click()
+  await page.getByLabel('Data, as JSON').fill('{"by": "anna"}')
+  await page.getByLabel('Reason').first().fill('approved by phone')
+  // What an operator has typed survives the updates.
+  await page.locator('h1').click()
+  await page.waitForResponse((answer) => answer.request().headers().accept === 'application/json')
+  await picture(page, 'saga-tell')
+  await page.getByRole('button', { name: 'Send the event' }).click()
+  await see(page, 'saga-told', 'Event approved received {"by":"anna"}')
+}
+
+async function showsAViewerNoPayloads(page: Page, { link, home, ask }: TestConsole): Promise<void> {
+  await visit(page, 'viewer-overview', link, 'ben · viewer')
+  for (const [name, path, words] of [
+    ['viewer-saga', sagaPath(ODD_ID), 'Only an operator can retry it'],
+    [
+      'viewer-messages',
+      'messages',
+      'A message to invoices can’t be published, and blocks 1 later message with its key.',
+    ],
+  ] as const) {
+    await visit(page, name, `${home}/${path}`, words)
+    expect(await page.content()).not.toMatch(new RegExp(`${SECRET}|method="post"`))
+  }
+  for (const path of ['', 'sagas', sagaPath(ODD_ID), 'messages'])
+    expect(JSON.stringify(await ask(path))).not.toContain(SECRET)
+  expect(await ask(sagaPath(ODD_ID))).toMatchObject({ saga: { state: 'stuck', input: 'hidden' } })
+  expect(await ask('saga/retry', { ...JOURNAL, id: ODD_ID, reason: 'a try' })).toMatchObject({ status: 403 })
+}
+
+async function retriesByKeyboard(page: Page, { home }: TestConsole, shop: Shop): Promise<void> {
+  await visit(page, 'overview-stuck', `${home}/`, /1 saga is stuck\..*Cause: the topic invoices does not exist/)
+  await page.getByRole('link', { name: 'Show the saga' }).press('Enter')
+  const stuck = page.getByRole('table', { name: 'Stuck sagas' })
+  expect(await stuck.textContent()).toContain('the payment service rejects refunds')
+  await see(page, 'sagas', 'order-1')
+  await stuck.getByRole('link', { name: ODD_ID }).press('Enter')
+  await see(page, 'saga-stuck', new RegExp(`receipt for ${SECRET}.*Compensate charge-card stuck`))
+
+  const skip = page.locator('details', { hasText: 'Skip charge-card' })
+  await skip.locator('summary').press('Enter')
+  await skip.getByLabel('Type skip charge-card').fill('yes')
+  expect(await skip.locator('[name=words]:invalid').count(), 'a phrase with a hyphen is checked too').toBe(1)
+
+  shop.fix()
+  await page.getByLabel('Reason').first().fill('refunds work again')
+  await page.keyboard.press('Enter')
+  await see(page, 'saga-compensated', /Compensated after .*anna \(console\) retried it.*“refunds work again”/)
+  expect(shop.refunded).toEqual([`receipt for ${SECRET}`])
+}
+
+async function signsOut(page: Page, { home }: TestConsole): Promise<void> {
+  await page.goto(`${home}/`)
+  const cookies = await page.context().cookies()
+  await page.getByRole('button', { name: 'Sign out' }).click()
+  await see(page, 'sign-in', 'To sign in')
+  await page.context().addCookies(cookies)
+  expect((await page.goto(`${home}/`))?.status(), 'the server has ended the session').toBe(401)
+}

@@ -1,20 +1,10 @@
-// `concordat console` with the URLs of databases, on PostgreSQL and MariaDB.
-import { once } from 'node:events'
-import { createServer as createHttpServer } from 'node:http'
-import { type AddressInfo, createServer } from 'node:net'
+import { createServer } from 'node:net'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { type BranchId, makeGid } from '../../src/base/index.ts'
-import { DECIDING_CLUSTER } from '../../src/client/index.ts'
 import { findMariadb, freePorts } from '../../src/demo/local-databases/index.ts'
 import { openDatabaseUrl } from '../../src/workflows/sql-tables/index.ts'
-import { newTxid } from '../support/decisions.support.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
-import { chromiumPath, openPage, picture, watchFaults } from './browser.support.ts'
-import { databaseAt, openShop, SECRET, startConsole } from './shop.support.ts'
-
-const JOURNAL = { journal: 'shop/concordat_saga', name: 'order' }
-const sagaPath = (id: string): string => `saga?${new URLSearchParams({ ...JOURNAL, id })}`
+import { commitInBoth, databaseAt, JOURNAL, openShop, SECRET, sagaPath, startConsole } from './shop.support.ts'
 
 describe.each(findMariadb() === undefined ? ['PostgreSQL'] : ['PostgreSQL', 'MariaDB'])('on %s', (kind) => {
   async function start() {
@@ -184,110 +174,6 @@ describe.each(findMariadb() === undefined ? ['PostgreSQL'] : ['PostgreSQL', 'Mar
   })
 })
 
-type Queried = { query(text: string): Promise<unknown> }
-
-async function commitInBoth(
-  client: Awaited<ReturnType<typeof openShop>>['concordat'],
-  ...databases: readonly unknown[]
-): Promise<string> {
-  for (const each of databases as Queried[]) await each.query('create table if not exists items (n int)')
-  return client.transaction(async ({ txid }) => {
-    for (const each of databases as Queried[]) await each.query('insert into items values (1)')
-    return txid
-  })
-}
-
-test.skipIf(chromiumPath === undefined)(
-  'every page says what it does not know: without tables, with a database down, and as a viewer',
-  async () => {
-    const servers = testServers()
-    const [first, second] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
-    const urls = [`shop=${first.url()}`, `stock=${second.url()}`]
-    const [operator, viewer] = await Promise.all([
-      startConsole(...urls, '--by', 'anna'),
-      startConsole(...urls, '--read-only', '--by', 'ben'),
-    ])
-    const page = await openPage()
-    const faults = watchFaults(page, 'http://127.0.0.1:')
-    const visit = async (state: string, expected: Record<string, string>, { home } = operator): Promise<void> => {
-      for (const [path, words] of Object.entries(expected)) {
-        await page.goto(`${home}/${path}`)
-        await page.getByText(words).first().waitFor()
-        await picture(
-          page,
-          `${state}-${path.replace(/\?journal.*id=|\?show=/, '-').replace(/s\/.*/, '') || 'overview'}`,
-        )
-      }
-    }
-    for (const { link } of [operator, viewer]) {
-      await page.goto(link)
-      await page.getByRole('button', { name: 'Sign out' }).waitFor()
-    }
-    await visit('empty', {
-      '': 'No Concordat tables',
-      transactions: 'No decision table',
-      sagas: 'No saga journal found',
-      messages: 'No outbox found',
-    })
-
-    const [own, other] = [databaseAt(first.url(), 'shop'), databaseAt(second.url(), 'stock')]
-    const shop = await openShop(own, [other])
-    await shop.events.start()
-    await Promise.all([shop.begin('order-1', 'done'), shop.begin('order-2', 'waiting')])
-    const txid = await commitInBoth(shop.concordat, own, other)
-    await visit('healthy', {
-      '': 'All is well',
-      transactions: txid,
-      'transactions?show=slow': 'Not recorded without a fleet',
-      [`transactions/${txid}`]: 'It wrote to shop and stock',
-      'in-doubt': 'Nothing is in doubt',
-      sagas: 'order-2',
-      [sagaPath('order-2')]: 'times out in',
-      [sagaPath('gone')]: 'There is no such saga',
-      messages: 'up to date',
-    })
-
-    await page.goto(`${operator.home}/${sagaPath('order-2')}`)
-    await page.getByText('Tell it an event').click()
-    await page.getByLabel('Data, as JSON').fill('{"by": "anna"}')
-    await page.getByLabel('Reason').first().fill('approved by phone')
-    // What an operator has typed survives the updates.
-    await page.locator('h1').click()
-    await page.waitForResponse((answer) => answer.request().headers().accept === 'application/json')
-    await picture(page, 'saga-tell')
-    await page.getByRole('button', { name: 'Send the event' }).click()
-    await page.getByText('Event approved received').waitFor()
-    await page.getByText('{"by":"anna"}').first().waitFor()
-    await picture(page, 'saga-told')
-
-    await shop.begin('order-3', 'stuck')
-    await shop.events.send({ topic: 'invoices', value: SECRET })
-    await visit(
-      'viewer',
-      { [sagaPath('order-3')]: 'Only an operator can retry it', messages: 'can’t be published' },
-      viewer,
-    )
-    expect(await page.content()).not.toContain(SECRET)
-
-    const gid = makeGid(DECIDING_CLUSTER, newTxid(), 1 as BranchId)
-    await testPool({ connectionString: second.url() }).query(
-      `begin; insert into items values (2); prepare transaction '${gid}'`,
-    )
-    await visit('foreign', { 'in-doubt': 'branches are ended only from a terminal' })
-    await first.kill()
-    const down = 'shop can’t be read'
-    await visit('down', { '': down, 'in-doubt': down, sagas: down, messages: down, transactions: down })
-    await page.goto(`${operator.home}/`)
-    expect((await page.getByRole('main').textContent())?.match(/ECONNREFUSED/g), 'each error once').toHaveLength(1)
-    await first.restart()
-    await page.getByText('1 saga is stuck.').waitFor()
-    expect(await operator.process.kill('SIGINT')).toBe(0)
-    await page.getByText('The page below is out of date').waitFor()
-    await picture(page, 'console-stopped')
-    expect(faults.filter((each) => !each.includes('ERR_CONNECTION_REFUSED'))).toEqual([])
-  },
-)
-
 const DECISION_COLUMNS = '(txid text, committed int, others text, asked int)'
 
 test('a decision table that can’t be opened is reported, and the console keeps running', async () => {
@@ -312,29 +198,6 @@ test('a second decision table is noticed although its database was down at first
   await expect.poll(async () => (await ask('transactions?show=slow')).error).toBeUndefined()
   await second.restart()
   await expect.poll(async () => (await ask('transactions')).error).toContain('several decision tables')
-})
-
-test.skipIf(chromiumPath === undefined)('other servers on loopback do not receive the session', async () => {
-  const [closed] = await freePorts(1)
-  const { link, origin, home } = await startConsole(`postgres://ann@127.0.0.1:${closed}/shop`)
-  const other = createHttpServer(({ headers }, response) => response.end(`cookie: ${headers.cookie ?? 'none'}`))
-  await once(other.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void other.close())
-  const page = await openPage()
-  await page.goto(link)
-  await page.getByRole('button', { name: 'Sign out' }).waitFor()
-  const answer = await page.goto(`http://127.0.0.1:${(other.address() as AddressInfo).port}/`)
-  expect(await answer?.text()).toBe('cookie: none')
-
-  const signOut = await fetch(`${origin}/v1/sign-out`, { method: 'POST' })
-  expect(signOut.headers.get('set-cookie'), 'the path is a secret').not.toContain(new URL(home).pathname)
-  expect((await page.goto(`${home}/nothing/here`))?.status()).toBe(404)
-  await picture(page, 'not-found')
-  await page.getByRole('link', { name: 'Back to the console' }).click()
-  await page.getByRole('button', { name: 'Sign out' }).waitFor()
-  await page.goto(`${home}/sign-in#mistyped`)
-  await page.getByText('or is incomplete').waitFor()
-  await picture(page, 'wrong-link')
 })
 
 test('the command refuses what it can’t serve, and never repeats a password', async () => {

@@ -15,6 +15,12 @@ import { TestProcess } from '../support/test-process.support.ts'
 /** Occurs in every payload of the shop, and nowhere else. */
 export const SECRET = 'card-4242'
 
+export const JOURNAL = { journal: 'shop/concordat_saga', name: 'order' }
+
+export function sagaPath(id: string): string {
+  return `saga?${new URLSearchParams({ ...JOURNAL, id })}`
+}
+
 export function databaseAt(url: string, name: string): Resource<unknown> {
   if (url.startsWith('postgres')) return postgres(testPool({ connectionString: url }), { name })
   const pool = mysql2.createPool(url)
@@ -71,6 +77,17 @@ export async function openShop(shop: Resource<unknown>, others: readonly Resourc
       await expect.poll(() => stateOf(id)).toBe(ending)
     },
   }
+}
+
+type Queried = { query(text: string): Promise<unknown> }
+
+/** Commits a row in the table `items` of each database. @returns the txid */
+export async function commitInBoth(client: Concordat, ...databases: readonly unknown[]): Promise<string> {
+  for (const each of databases as Queried[]) await each.query('create table if not exists items (n int)')
+  return client.transaction(async ({ txid }) => {
+    for (const each of databases as Queried[]) await each.query('insert into items values (1)')
+    return txid
+  })
 }
 
 export interface TestConsole {
