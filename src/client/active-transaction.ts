@@ -183,7 +183,7 @@ export class ActiveTransaction implements Transaction {
   /** The id of the cluster that decides the transaction. */
   cluster(): ClusterId | Promise<ClusterId> {
     // Ends before the deadline, because the error "no coordinator answers" tells the caller more than "deadline exceeded".
-    return detached(() => this.#parts.clusterId(this.remainingMs * 0.9, this.cancellation))
+    return this.#parts.clusterId(this.remainingMs * 0.9, this.cancellation)
   }
 
   get decideIn(): string | undefined {

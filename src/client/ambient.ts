@@ -44,9 +44,9 @@ export class Ambient implements AmbientTransaction {
   #isClosed = false
   /** Running statements by the resource's name. */
   readonly #underWay = new Map<string, UnderWay>()
-  readonly #unsent = new Set<Unsent>()
+  #unsent: Set<Unsent> | undefined
   /** Rejected promises that no code has handled yet. */
-  readonly #unhandled = new Set<{ readonly reason: unknown }>()
+  #unhandled: Set<{ readonly reason: unknown }> | undefined
   /** Whether calls still ran at the end, so they may fail afterwards. */
   #hasLeftWork = false
 
@@ -91,15 +91,17 @@ export class Ambient implements AmbientTransaction {
 
   unsent(participant: string, isPart: () => boolean): () => void {
     const unsent = { participant, isPart, site: usualSite() }
+    this.#unsent ??= new Set()
     this.#unsent.add(unsent)
-    return () => void this.#unsent.delete(unsent)
+    return () => void this.#unsent?.delete(unsent)
   }
 
   unhandled(reason: unknown): (() => void) | undefined {
     if (this.transaction !== undefined) {
       const rejection = { reason }
+      this.#unhandled ??= new Set()
       this.#unhandled.add(rejection)
-      return () => void this.#unhandled.delete(rejection)
+      return () => void this.#unhandled?.delete(rejection)
     }
     if (this.#tx?.isDeciding === false) {
       this.#tx.abortWith(notAwaited(this.txid, rejected(reason)))
@@ -135,10 +137,10 @@ export class Ambient implements AmbientTransaction {
   /** The first call that the callback did not await. */
   get unawaited(): Unawaited | undefined {
     if (this.running !== undefined) return this.running
-    for (const { participant, isPart, site } of this.#unsent) {
+    for (const { participant, isPart, site } of this.#unsent ?? []) {
       if (!isPart()) return { kind: 'unsent', participant, place: atPlace(neededSite(site)) }
     }
-    for (const { reason } of this.#unhandled) return rejected(reason)
+    for (const { reason } of this.#unhandled ?? []) return rejected(reason)
     return undefined
   }
 
@@ -150,8 +152,7 @@ export class Ambient implements AmbientTransaction {
   close(hasLeftWork = false): void {
     this.#hasLeftWork ||= hasLeftWork || this.#underWay.size > 0
     this.#isClosed = true
-    this.#unsent.clear()
-    this.#unhandled.clear()
+    this.#unsent = this.#unhandled = undefined
   }
 
   /** Drops the transaction, after it has ended. */
