@@ -328,7 +328,7 @@ test('an order that its database refused is no longer shown once the coordinator
   expect(shown).toMatch(
     new RegExp(`^Manual overrides, result unknown .*\\n +${txid} branch 0: requested to commit, result unknown`, 'm'),
   )
-  expect(shown, 'it is as decided').not.toContain('Did not end as decided')
+  expect(shown, 'it is as decided').not.toContain('not acknowledged yet')
   await sql('alter role settler superuser')
   await until('nothing is left to be seen to', async () => (await inDoubt(fleet)).attention?.settlements.length === 0)
   expect(await book(fleet)).toMatchObject([{ txid, found: 'committed', standing: 'asDecided' }])

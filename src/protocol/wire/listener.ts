@@ -105,10 +105,11 @@ class StreamListener implements Listener {
   refused(error: Error, remoteAddress: string): void {
     const { code } = error as NodeJS.ErrnoException
     // A health probe connects and disconnects every few seconds, which is not worth a warning.
-    const level = error instanceof ConnectionClosedError ? 'info' : 'warn'
+    const mayBeProbe = error instanceof ConnectionClosedError
+    const why = `: ${error.message}${mayBeProbe ? ' (Port checks and `concordat doctor` also close early.)' : ''}`
     // Removes bytes and numbers, which differ each time.
     const kind = error.message.replace(/\(.*?\)|\d+/g, '')
-    this.#refusals.add({ level, remoteAddress, kind, code, why: `: ${error.message}` })
+    this.#refusals.add({ level: mayBeProbe ? 'info' : 'warn', remoteAddress, kind, code, why })
   }
 
   enter(stream: ByteStream): void {

@@ -113,7 +113,8 @@ function printAttention({ attention }: InDoubtAnswer): void {
   )
   const ended = attention.settlements.filter((each) => !isOpen(each)).map(describeOverride)
   const hint = 'concordat settle TXID --acknowledge --reason "…"'
-  printSection('Did not end as decided, not acknowledged yet', hint, [...ended, ...found])
+  printSection('Ended by hand, not acknowledged yet', hint, ended)
+  printSection('Did not end as decided, not acknowledged yet', hint, found)
 }
 
 function describeOverride(settlement: Settlement): string {

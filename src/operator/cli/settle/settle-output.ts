@@ -18,7 +18,7 @@ const GUARDED = 'the decision may be in another log, or in a lost part of this o
 const STANDING: Readonly<Record<ForceStanding, string>> = {
   asDecided: 'follows the decision.',
   against: 'goes AGAINST the decision: the transaction would be half done. Needs --against-decision.',
-  noDecision: 'may be wrong, because the decision is not known. Needs --without-decision.',
+  noDecision: 'is your own decision, because this log has none. Check the evidence. Needs --without-decision.',
   tooEarly: 'is not possible yet: votes are still missing.',
 }
 
