@@ -161,7 +161,8 @@ const NO_LEADER: ByHand = {
 function nextOf({ decision, guarded, orphan, endedBy, resource }: InDoubtBranch): string {
   if (orphan)
     return 'Nothing, until its own log returns or an operator ends it: it is an orphan, begun against another log.'
-  if (guarded) return 'Nothing, until an operator ends it: a part of the log was lost, perhaps with its decision.'
+  if (guarded)
+    return 'Nothing, until an operator ends it: it is guarded, because its decision may be in a lost part of the log.'
   const who = endedBy === 'participant' ? resource : 'The coordinators'
   const verb = endedBy === 'participant' ? ['commits', 'rolls'] : ['commit', 'roll']
   switch (decision.kind) {

@@ -92,8 +92,10 @@ function doubts({ inDoubt, atMs }: FleetObservation, leader: NodeStatus | undefi
   }
   const guard: Finding = {
     level: 'bad',
-    text: 'A part of the log was lost, so some transactions are not decided.',
-    advice: 'Run concordat guard.',
+    text: 'The guard is set, because a recovery or restore may have lost part of the log.',
+    advice: inDoubt.branches.some(({ guarded }) => guarded)
+      ? 'New transactions work normally. End the guarded branches manually, then run concordat guard lift.'
+      : 'New transactions work normally. If no database holds a guarded branch, run concordat guard lift.',
     manual: { text: 'The guard', path: 'operating/incidents.md#the-guard' },
   }
   return [...(inDoubt.guard === null ? [] : [guard]), ...branchFindings(inDoubt, atMs)]
@@ -124,6 +126,7 @@ function disks({ coordinators }: FleetObservation): readonly Finding[] {
   }
   return full.map(({ node }) => {
     const text = `The disk of node ${node} is too full for new transactions.`
-    return { level: 'bad', text, advice: 'Free space outside of its data directory.', link }
+    const manual = { text: 'A full disk', path: 'operating/incidents.md#a-slow-or-full-disk' }
+    return { level: 'bad', text, advice: 'Free space outside its data directory, or enlarge the volume.', link, manual }
   })
 }

@@ -263,6 +263,18 @@ test('with a log in etcd, the coordinators are followers and need no majority', 
   for (const dead of [[], [2, 3]]) expect(fleetFindings(onEtcd(dead, false))[0]?.advice).toContain('check etcd')
 })
 
+test('the row of a node says that its disk is full', () => {
+  const seen = fleet([])
+  Object.assign(seen.coordinators[1]!.status!.log, { spaceLow: true })
+  expect(nodeRows(seen).map(({ problem }) => problem)).toEqual([undefined, 'diskFull', undefined])
+})
+
+test('the advice about the guard depends on whether a guarded branch is left', () => {
+  const advice = (...branches: InDoubtBranch[]) => fleetFindings(fleet([], { guard: {} as never, branches }))[0]?.advice
+  expect(advice(branch({ guarded: true }))).toContain('End the guarded branches')
+  expect(advice(branch())).toContain('If no database holds a guarded branch')
+})
+
 test('a heuristic outcome is reported once, by the name of its database, and on the page of its transaction too', () => {
   const branches = ['flights', 'hotels'].map((participant, at) => ({ branch: at, participant }))
   const heuristics = [

@@ -35,7 +35,8 @@ export interface NodeRow {
   /** The last entry of its log, and how far that is behind the leader's. */
   readonly lastIndex: number | undefined
   readonly lag: number | undefined
-  readonly hasProblem: boolean
+  /** The overview has the details. */
+  readonly problem: 'diskFull' | 'other' | undefined
   readonly version: string | undefined
   readonly logBytes: number | undefined
   readonly memoryBytes: number | undefined
@@ -97,6 +98,7 @@ export function nodeRows({ coordinators, atMs }: FleetObservation): readonly Nod
     const known = member?.lag === undefined ? undefined : leader!.lastIndex - member.lag
     // A new leader knows nothing about the log of a member that has not answered it.
     const lastIndex = known || (status ?? lastSeen)?.lastIndex
+    const isDiskFull = status?.log.spaceLow === true && status.log.kind !== 'etcd'
     return {
       node,
       address,
@@ -104,9 +106,7 @@ export function nodeRows({ coordinators, atMs }: FleetObservation): readonly Nod
       term: status?.term,
       lastIndex,
       lag: lastIndex === undefined ? undefined : Math.max(0, (leader?.lastIndex ?? longest) - lastIndex),
-      hasProblem:
-        (status?.log.spaceLow === true && status.log.kind !== 'etcd') ||
-        (member !== undefined && problemsOf(member).length > 0),
+      problem: isDiskFull ? 'diskFull' : member !== undefined && problemsOf(member).length > 0 ? 'other' : undefined,
       version: status?.version,
       logBytes: status?.log.bytesOnDisk,
       memoryBytes: status && Math.round(status.residentBytes / 1e6) * 1e6,

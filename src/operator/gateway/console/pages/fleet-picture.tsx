@@ -32,6 +32,8 @@ export function FleetPicture({ nodes, places, isOnEtcd, isEtcdFull }: FleetView)
           <Badge tone="bad">No leader: nothing can be decided</Badge>
         ) : isEtcdFull ? (
           <Badge tone="bad">etcd is full: nothing can be decided</Badge>
+        ) : nodes[leader]!.problem === 'diskFull' ? (
+          <Badge tone="bad">The leader refuses new transactions</Badge>
         ) : (
           <span class="quiet">
             Node {nodes[leader]!.node} is the leader{!isOnEtcd && ` of term ${nodes[leader]!.term}`}
@@ -41,6 +43,7 @@ export function FleetPicture({ nodes, places, isOnEtcd, isEtcdFull }: FleetView)
       {isOnEtcd && (
         <p class="store">
           <strong>etcd</strong> <span class="quiet">stores the log</span>
+          {leader === -1 && <span class="bad">Check that it is reachable</span>}
         </p>
       )}
       <Wires kind="replication">
@@ -53,7 +56,8 @@ export function FleetPicture({ nodes, places, isOnEtcd, isEtcdFull }: FleetView)
             const to = centreOf(at, nodes.length)
             const top = 40 - Math.min(52, 26 + Math.abs(to - from) / 2)
             return (
-              at !== leader && (
+              at !== leader &&
+              role !== 'removed' && (
                 <path
                   key={node}
                   class={role === 'down' ? 'cut' : undefined}
@@ -122,7 +126,7 @@ function Node({
   term,
   lastIndex,
   lag,
-  hasProblem,
+  problem,
   lastSeenMs,
   isOnEtcd,
 }: NodeRow & Pick<FleetView, 'isOnEtcd'>) {
@@ -149,9 +153,9 @@ function Node({
             </span>
           </>
         )}
-        {hasProblem && (
+        {problem !== undefined && (
           <a class="bad" href={home}>
-            Has a problem
+            {problem === 'diskFull' ? 'Disk full' : 'Has a problem'}
           </a>
         )}
       </div>

@@ -16,6 +16,11 @@ import { FleetPicture, Role } from './fleet-picture.tsx'
 import { Acknowledge } from './override-forms.tsx'
 import { Table } from './table.tsx'
 
+const ROLE_NOTES = {
+  learner: 'A learner receives the log, but does not vote until it is promoted.',
+  removed: 'A removed node is no longer a member. Stop its process.',
+} as const
+
 export function Fleet(view: FleetView) {
   const { nodes, elections, isOnEtcd, error } = view
   const { nowMs } = usePage()
@@ -64,6 +69,14 @@ export function Fleet(view: FleetView) {
                   },
                 ]}
               />
+              {Object.entries(ROLE_NOTES).map(
+                ([role, note]) =>
+                  nodes.some((each) => each.role === role) && (
+                    <p key={role} class="quiet small">
+                      {note}
+                    </p>
+                  ),
+              )}
               {[...new Set(nodes.flatMap(({ error: why }) => why ?? []))].map((why) => {
                 const ids = nodes.filter((each) => each.error === why).map(({ node }) => node)
                 return (

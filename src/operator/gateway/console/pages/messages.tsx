@@ -32,11 +32,17 @@ export function Messages({ databases, unread, outboxes }: MessagesView) {
       </Heading>
       <UnreadNotices unread={unread} effect="its outboxes are not shown" />
       {outboxes.length + unread.length === 0 && <NoTables what="outbox" databases={databases} />}
-      {outboxes.map((outbox) => (
-        <Outbox key={`${outbox.database}/${outbox.table}`} {...outbox} />
-      ))}
+      {outboxes
+        .toSorted((a, b) => Number(isHealthy(a)) - Number(isHealthy(b)))
+        .map((outbox) => (
+          <Outbox key={`${outbox.database}/${outbox.table}`} {...outbox} />
+        ))}
     </>
   )
+}
+
+function isHealthy({ state }: ShownOutbox): boolean {
+  return STATES[state][0] === 'ok'
 }
 
 function Outbox(outbox: ShownOutbox) {
@@ -86,6 +92,14 @@ function Outbox(outbox: ShownOutbox) {
         <Notice tone="bad" title="No process publishes these messages.">
           <p>
             Start a process that calls <code>start()</code> on this outbox.
+          </p>
+        </Notice>
+      )}
+      {state === 'behind' && (
+        <Notice title="The oldest message has waited for more than a minute.">
+          <p>
+            A publisher is running. If the backlog does not shrink, check the broker and how long <code>publish</code>{' '}
+            takes.
           </p>
         </Notice>
       )}

@@ -1,6 +1,6 @@
 import type { SagaView, ShownSaga } from '../model/saga.ts'
 import { Action, ActionForm } from './action-form.tsx'
-import { Card, Untrusted } from './components.tsx'
+import { Card, ManualLink, Untrusted } from './components.tsx'
 import { usePage } from './context.ts'
 
 interface Props {
@@ -24,7 +24,8 @@ export function Retry({ target, saga }: Props) {
       <p class="quiet">
         {saga.hasDiverged
           ? 'Deploy code that matches its steps. It then continues by itself within a minute, or at once if you retry it.'
-          : 'Fix the cause, then retry. A running process of the application continues the saga.'}
+          : 'Fix the cause, then retry. A running process of the application continues the saga.'}{' '}
+        {saga.hasDiverged && <ManualLink text="Changing the code" path="guides/sagas.md#changing-the-code" />}
       </p>
       <ActionForm path="saga/retry" body={target} button="Retry">
         <Name />

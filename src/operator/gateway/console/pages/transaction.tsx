@@ -12,7 +12,7 @@ const HEADLINES = {
   preparing: 'Not decided yet',
   unknown: 'No coordinator has a record of it',
   forgotten: 'It ended long ago',
-  lost: 'Its decision is in another log, or may be lost',
+  lost: 'Its decision may be lost or in another log',
   orphan: 'Its decision is in another log',
   unsure: 'Its decision is not known here',
   noRow: 'It has no decision row',
@@ -45,7 +45,7 @@ export function Transaction({
         title={
           <>
             {HEADLINES[decision]}
-            {locks}
+            {locks || (attention.length > 0 && ', but its data must be checked')}
           </>
         }
       >
