@@ -59,7 +59,7 @@ export async function buildBundles(root) {
     mkdirSync(dirname(path), { recursive: true })
     writeFileSync(
       join(dirname(path), renamed(basename(path))),
-      path.endsWith('.map') ? withOwnSources(text) : renamed(text),
+      path.endsWith('.map') ? withOwnSources(text) : requiringBuiltins(renamed(text)),
     )
   }
   return Object.keys(metafile.inputs)
@@ -71,6 +71,17 @@ function checkRequires({ outputs }) {
     .flatMap(({ imports }) => imports)
     .find(({ kind, path }) => kind === 'require-call' && !isBuiltin(path))
   if (foreign !== undefined) throw new Error(`a bundled package requires ${foreign.path}, which is not bundled`)
+}
+
+/**
+ * An `import` of one of Node's own modules evaluates all of its lazy exports, such as Web Crypto and the file streams, and `require` does
+ * not. Each line keeps its number, so the source maps stay valid.
+ */
+function requiringBuiltins(text) {
+  return text.replace(
+    /^import (?:\* as )?(\w+|\{[^}]*\}) from ("node:[\w/]+");$/gm,
+    (_, names, module) => `const ${names.replaceAll(' as ', ': ')} = require(${module});`,
+  )
 }
 
 /** Names each chunk after the folder or package that contributes most to it, because stack traces show these names. */

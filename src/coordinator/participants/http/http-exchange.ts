@@ -1,11 +1,5 @@
-import {
-  type AgentOptions,
-  type ClientRequest,
-  Agent as HttpAgent,
-  request as httpRequest,
-  type IncomingMessage,
-} from 'node:http'
-import { Agent as HttpsAgent, request as httpsRequest, type RequestOptions } from 'node:https'
+import type { Agent, AgentOptions, ClientRequest, IncomingMessage } from 'node:http'
+import type { RequestOptions } from 'node:https'
 import { readAtMost, toError } from '../../../base/index.ts'
 import { TlsMaterial } from '../../../protocol/wire/index.ts'
 
@@ -51,9 +45,9 @@ export interface HttpExchange {
  */
 export class NodeHttpExchange implements HttpExchange {
   readonly #url: string
-  readonly #agent: HttpAgent | HttpsAgent
+  readonly #agent: Agent
   /** Opens a new connection for each request. */
-  readonly #freshAgent: HttpAgent | HttpsAgent
+  readonly #freshAgent: Agent
   readonly #authority: TlsMaterial | undefined
 
   constructor({ url, ca, idleMax: maxFreeSockets }: HttpPlace) {
@@ -61,7 +55,7 @@ export class NodeHttpExchange implements HttpExchange {
     this.#authority = ca === undefined ? undefined : TlsMaterial.of({ ca })
     const tls = { minVersion: 'TLSv1.2' } as const
     const make = (settings: AgentOptions) =>
-      url.startsWith('https:') ? new HttpsAgent({ ...settings, ...tls }) : new HttpAgent(settings)
+      new (moduleFor(url).Agent)(url.startsWith('https:') ? { ...settings, ...tls } : settings)
     this.#agent = make({ keepAlive: true, maxFreeSockets })
     this.#freshAgent = make({ keepAlive: false })
   }
@@ -83,7 +77,7 @@ export class NodeHttpExchange implements HttpExchange {
     this.#freshAgent.destroy()
   }
 
-  #open({ method, target, headers, signal }: HttpRequest, agent: HttpAgent | HttpsAgent): ClientRequest {
+  #open({ method, target, headers, signal }: HttpRequest, agent: Agent): ClientRequest {
     const ca = this.#authority?.current.ca
     return open(`${this.#url}${target}`, { method, headers, agent, signal, ...(ca !== undefined && { ca }) })
   }
@@ -106,7 +100,7 @@ export async function sendOnce(
 }
 
 function open(url: string, options: RequestOptions): ClientRequest {
-  return url.startsWith('https:') ? httpsRequest(url, options) : httpRequest(url, options)
+  return moduleFor(url).request(url, options)
 }
 
 async function answerTo(
@@ -146,4 +140,9 @@ function isReset(thrown: unknown): boolean {
 function reasonOf(error: Error): string {
   const { code } = error as { readonly code?: string }
   return error.message === '' ? (code ?? error.name) : error.message
+}
+
+/** Loaded on demand, because many coordinators call no HTTP service. */
+function moduleFor(url: string): Pick<typeof import('node:http'), 'Agent' | 'request'> {
+  return url.startsWith('https:') ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http')
 }
