@@ -79,6 +79,8 @@ async function measureRound(run: Run, round: number, pairs: number): Promise<Rou
     const after = await slice(on)
     const lost = 1 - polled / ((before + after) / 2)
     open.push(1 - (lost * SLICE_SECONDS) / POLL_SECONDS)
+    // Four slices make the time between two polls.
+    await slice(on)
     before = await slice(on)
   }
   return { closed: sum(closed) / pairs, none: sum(none) / pairs, open }

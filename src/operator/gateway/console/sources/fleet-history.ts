@@ -24,6 +24,12 @@ export class FleetHistory {
     return this.#samples
   }
 
+  /** The decisions per second in the sample that was added last. */
+  get latestPerSecond(): number {
+    const [, commits = 0, aborts = 0] = this.#samples.at(-1) ?? []
+    return commits + aborts
+  }
+
   /** The newest first. */
   get elections(): readonly Election[] {
     return [...this.#elections.values()].sort((a, b) => b.term - a.term)

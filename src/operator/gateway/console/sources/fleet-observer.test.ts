@@ -5,7 +5,7 @@ import { listen, tcpNetwork, welcomeOf } from '../../../../protocol/wire/index.t
 import { FleetObserver } from './fleet-observer.ts'
 
 /** Observes a server that answers every request with the status of a leader of this version. */
-async function observeLeader(version: string) {
+async function observeLeader(version: string, perSecond = 0) {
   const seen = { connections: 0 }
   const listener = await listen({
     ...{ network: tcpNetwork(undefined), host: '127.0.0.1', port: 0, clock: systemClock },
@@ -13,7 +13,15 @@ async function observeLeader(version: string) {
       welcomeOf({ clusterId: 'test' as ClusterId, node: { nodeId: 1, storeId: '', durableIndex: 0 } as never }),
     onConnection: (connection) => {
       seen.connections++
-      const json = JSON.stringify({ version, node: 1, term: 1, serving: true, members: [{ node: 1, address }] })
+      const history = { samples: [[clock.wallMs(), perSecond, 0, 1, 1, 0]], terms: [] }
+      const json = JSON.stringify({
+        version,
+        node: 1,
+        term: 1,
+        serving: true,
+        members: [{ node: 1, address }],
+        history,
+      })
       connection.onMessage = () => connection.send({ kind: 'adminResult', requestId: 1, json })
     },
   })
@@ -37,4 +45,10 @@ test('a leader of 0.3.0, which scans its databases whenever a connection ends, i
   // Each observation is a status and a survey.
   expect(await observeLeader('0.3.0')).toBeLessThanOrEqual(2 * 5)
   expect(await observeLeader('0.4.0')).toBeGreaterThanOrEqual(2 * 20)
+})
+
+test('the branches of a busy leader are surveyed only every five seconds', async () => {
+  // The history is still copied every second.
+  expect(await observeLeader('0.4.0', 500)).toBeLessThanOrEqual(21 + 2 * 5)
+  expect(await observeLeader('0.4.0', 499)).toBeGreaterThanOrEqual(2 * 20)
 })

@@ -39,6 +39,8 @@ export interface FleetObservation {
 
 /** All viewers share one observation, because each one queries every database. */
 const FRESH_MS = 900
+/** A busy leader has less time to spare, so it is asked less often. */
+const BUSY_LEADER = { perSecond: 500, freshMs: 5_000 }
 /**
  * Before 0.4.0, a leader scans all its databases whenever a connection ends. It records no history, so while no page
  * is open it is asked only to notice its successor.
@@ -73,6 +75,7 @@ export class FleetObserver {
   #last: { readonly atMs: number; readonly seen: Promise<FleetObservation> } | undefined
   #askedMs = Number.NEGATIVE_INFINITY
   #hasOldLeader = false
+  #freshMs = FRESH_MS
   #cluster: string | undefined
   #addresses: ReadonlyMap<number, string>
   /** Given addresses at which a node has answered. They may be tunnels, so they win over those of the member list. */
@@ -96,11 +99,10 @@ export class FleetObserver {
     return this.#cluster
   }
 
-  /** Returns an observation that is at most a second old, or five with a leader of an older release. */
+  /** Returns an observation that is at most a second old, or five if the leader is busy or of an older release. */
   observe(): Promise<FleetObservation> {
     const nowMs = this.#parts.clock.monotonicMs()
-    const freshMs = this.#hasOldLeader ? OLD_LEADER.freshMs : FRESH_MS
-    if (this.#last === undefined || nowMs - this.#last.atMs > freshMs)
+    if (this.#last === undefined || nowMs - this.#last.atMs > this.#freshMs)
       this.#last = { atMs: nowMs, seen: this.#observe() }
     return this.#last.seen
   }
@@ -157,6 +159,8 @@ export class FleetObserver {
     const leader = leaderOf(coordinators)
     if (leader !== undefined) this.#learn(leader)
     this.#hasOldLeader = OLD_LEADER.version.test(leader?.version ?? '')
+    const isBusy = leader !== undefined && this.history.latestPerSecond >= BUSY_LEADER.perSecond
+    this.#freshMs = this.#hasOldLeader ? OLD_LEADER.freshMs : isBusy ? BUSY_LEADER.freshMs : FRESH_MS
     return { coordinators, error }
   }
 
