@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto'
 import type { Page } from 'playwright-core'
 import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { pemFile } from '../../lab/support/certificates/index.ts'
 import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../../src/base/index.ts'
 import { noMariadb } from '../joining/joining.support.ts'
@@ -83,182 +82,166 @@ describe.skipIf(chromiumPath === undefined)('in a browser', () => {
     })
   })
 
-  test.runIf(isLongRun)(
-    'an operator ends a branch that blocks a session, and a viewer watches the fleet fail',
-    async () => {
-      const database = await testServers().startPostgres()
-      const resources = [{ name: 'flights', kind: 'postgres', url: database.url() } as const]
-      const { fleet, urls } = await gatewayFleet(3, { resources, resolver: NO_RECOVERY })
-      const [url = ''] = urls
-      fleet.startAll()
-      await logIsCreated(fleet)
-      const pool = testPool({ connectionString: database.url() })
-      await pool.query(
-        `create table "${MARKUP}" (id int primary key, n int); insert into "${MARKUP}" values (1, 0), (2, 0), (3, 0)`,
-      )
-      // The orphan began before this log existed.
-      const [committed, unknown, orphan] = [newTxid(), newTxid(), issueTxid(Date.now() - 600_000, 7 as IssuerId, 0)]
-      for (const [at, txid] of [committed, unknown, orphan].entries())
-        await pool.query(
-          `begin; update "${MARKUP}" set n = 1 where id = ${at + 1}; prepare transaction '${gidOf(txid)}'`,
-        )
-      const port = fleet.port()
-      await port.commit({ clusterId, txid: committed, timeoutMs: 60_000, branches: [votedBranch(0, 'flights')] })
-      void pool.query(`update "${MARKUP}" set n = 2 where id = 1`).catch(() => {})
-      const [viewer, page] = await Promise.all([
-        startConsole('--coordinators', fleet.addresses.join(','), '--read-only'),
-        openPage(),
-        ...urls.map(listening),
-      ])
-      const faults = watchFaults(page, 'http://127.0.0.1:')
+  test('an operator ends a branch that blocks a session, and a viewer watches the fleet fail', async () => {
+    const database = await testServers().startPostgres()
+    const resources = [{ name: 'flights', kind: 'postgres', url: database.url() } as const]
+    const { fleet, urls } = await gatewayFleet(3, { resources, resolver: NO_RECOVERY })
+    const [url = ''] = urls
+    fleet.startAll()
+    await logIsCreated(fleet)
+    const pool = testPool({ connectionString: database.url() })
+    await pool.query(
+      `create table "${MARKUP}" (id int primary key, n int); insert into "${MARKUP}" values (1, 0), (2, 0), (3, 0)`,
+    )
+    // The orphan began before this log existed.
+    const [committed, unknown, orphan] = [newTxid(), newTxid(), issueTxid(Date.now() - 600_000, 7 as IssuerId, 0)]
+    for (const [at, txid] of [committed, unknown, orphan].entries())
+      await pool.query(`begin; update "${MARKUP}" set n = 1 where id = ${at + 1}; prepare transaction '${gidOf(txid)}'`)
+    const port = fleet.port()
+    await port.commit({ clusterId, txid: committed, timeoutMs: 60_000, branches: [votedBranch(0, 'flights')] })
+    void pool.query(`update "${MARKUP}" set n = 2 where id = 1`).catch(() => {})
+    const [viewer, page] = await Promise.all([
+      startConsole('--coordinators', fleet.addresses.join(','), '--read-only'),
+      openPage(),
+      ...urls.map(listening),
+    ])
+    const faults = watchFaults(page, 'http://127.0.0.1:')
 
-      await visit(page, 'sagas-not-configured', `${url}/sagas`, /No database is connected.*http\.databases/)
-      await visit(page, 'orphan-operator', `${url}/transactions/${orphan}`, 'Commit flights without the decision')
-      await visit(page, 'viewer-fleet-overview', viewer.link, '· viewer')
-      await visit(page, 'no-overrides', `${viewer.home}/by-hand`, 'No operator has ended a branch')
-      await visit(page, 'no-transactions', `${viewer.home}/transactions?show=aborted`, 'No aborted transactions')
-      await visit(page, 'orphan-viewer', `${viewer.home}/transactions/${orphan}`, 'flights: in doubt')
-      expect(await page.content()).not.toContain('method="post"')
-      await visit(
-        page,
-        'overview-blocked',
-        url,
-        /1 orphaned branch.*flights: 3 branches in doubt, blocking 1 session\./,
-      )
-      await endsTheBlockingBranch(page, committed)
-      await visit(page, 'by-hand', `${url}/by-hand`, /Branch 0 in flights was committed .*By the console/)
-      expect(faults).toEqual([])
+    await visit(page, 'sagas-not-configured', `${url}/sagas`, /No database is connected.*http\.databases/)
+    await visit(page, 'orphan-operator', `${url}/transactions/${orphan}`, 'Commit flights without the decision')
+    await visit(page, 'viewer-fleet-overview', viewer.link, '· viewer')
+    await visit(page, 'no-overrides', `${viewer.home}/by-hand`, 'No operator has ended a branch')
+    await visit(page, 'no-transactions', `${viewer.home}/transactions?show=aborted`, 'No aborted transactions')
+    await visit(page, 'orphan-viewer', `${viewer.home}/transactions/${orphan}`, 'flights: in doubt')
+    expect(await page.content()).not.toContain('method="post"')
+    await visit(page, 'overview-blocked', url, /1 orphaned branch.*flights: 3 branches in doubt, blocking 1 session\./)
+    await endsTheBlockingBranch(page, committed)
+    await visit(page, 'by-hand', `${url}/by-hand`, /Branch 0 in flights was committed .*By the console/)
+    expect(faults).toEqual([])
 
-      await visit(page, 'fleet', `${viewer.home}/fleet`, 'is the leader of term')
-      const { node } = await fleet.leader()
-      await fleet.kill(node)
-      await see(page, 'new-leader', new RegExp(`Node [^${node}] is the leader.*last seen`))
-      const [second = 0, last = 0] = fleet.running
-      await fleet.kill(second)
-      await see(page, 'two-dead-fleet', 'No leader: nothing can be decided')
-      const survivor = urls[last - 1]!
-      await visit(page, 'two-dead-overrides', `${survivor}/by-hand`, 'no leader answers')
-      await visit(page, 'two-dead-in-doubt', `${survivor}/in-doubt`, `this is what node ${last} sees`)
-      await visit(
-        page,
-        'two-dead-transaction',
-        `${survivor}/transactions/${unknown}`,
-        'Nothing, until the coordinators have a leader again',
-      )
-      await database.kill()
-      await visit(page, 'database-down-in-doubt', `${survivor}/in-doubt`, 'can’t be read')
-      await visit(page, 'two-dead', survivor, /There is no leader.* Nodes \d and \d do not answer.*unreadable/)
-      expect(await textOf(page), 'not 0').toMatch(/Branches in doubt \S+ not known/)
-      await fleet.kill(last)
-      await see(page, 'all-dead', 'This coordinator does not answer')
-      expect(faults.filter((each) => !each.includes('net::ERR_'))).toEqual([])
-    },
-  )
+    await visit(page, 'fleet', `${viewer.home}/fleet`, 'is the leader of term')
+    const { node } = await fleet.leader()
+    await fleet.kill(node)
+    await see(page, 'new-leader', new RegExp(`Node [^${node}] is the leader.*last seen`))
+    const [second = 0, last = 0] = fleet.running
+    await fleet.kill(second)
+    await see(page, 'two-dead-fleet', 'No leader: nothing can be decided')
+    const survivor = urls[last - 1]!
+    await visit(page, 'two-dead-overrides', `${survivor}/by-hand`, 'no leader answers')
+    await visit(page, 'two-dead-in-doubt', `${survivor}/in-doubt`, `this is what node ${last} sees`)
+    await visit(
+      page,
+      'two-dead-transaction',
+      `${survivor}/transactions/${unknown}`,
+      'Nothing, until the coordinators have a leader again',
+    )
+    await database.kill()
+    await visit(page, 'database-down-in-doubt', `${survivor}/in-doubt`, 'can’t be read')
+    await visit(page, 'two-dead', survivor, /There is no leader.* Nodes \d and \d do not answer.*unreadable/)
+    expect(await textOf(page), 'not 0').toMatch(/Branches in doubt \S+ not known/)
+    await fleet.kill(last)
+    await see(page, 'all-dead', 'This coordinator does not answer')
+    expect(faults.filter((each) => !each.includes('net::ERR_'))).toEqual([])
+  })
 
-  test.runIf(isLongRun)(
-    'browsers sign in with a password or a link that works once, and a second operator approves an override',
-    async () => {
-      const tokens = Object.entries({ wall: 'viewer', anna: 'operator', ben: 'operator' } as const).map(
-        ([name, role]) => {
-          return { name, role, sha256: createHash('sha256').update(`for-${name}`).digest('hex') }
-        },
-      )
-      const database = (await testServers().startPostgres()).url()
-      const { fleet, urls } = await gatewayFleet(1, {
-        tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
-        access: { approvals: 'againstDecision', tokens },
-        resources: [{ name: 'flights', kind: 'postgres', url: database }],
-        resolver: NO_RECOVERY,
-      })
-      fleet.startAll()
-      const [url = ''] = urls
-      const trust = ['--tls-ca', pemFile('authority')]
-      const as = (name: string) => [...trust, '--token', `for-${name}`]
-      const linkOf = (name: string) =>
-        until('the gateway answers', async () => {
-          const { code, stdout } = await concordat(['console', url, ...as(name)])
-          return code === 0 && stdout.trim()
-        }) as Promise<string>
-      const [anna, ben] = [await openPage({ ignoreHTTPSErrors: true }), await openPage({ ignoreHTTPSErrors: true })]
-      await logIsCreated(fleet, ...as('anna'))
-      const [txid, pool] = [newTxid(), testPool({ connectionString: database })]
-      await pool.query(
-        `create table seats (who text); begin; insert into seats values ('Eve'); prepare transaction '${gidOf(txid)}'`,
-      )
-      const abort = () => fleet.operator('outcome', txid, '--settle', ...as('anna'))
-      await until('it is aborted', async () => (await abort()).stdout.includes('aborted'))
+  test('browsers sign in with a password or a link that works once, and a second operator approves an override', async () => {
+    const tokens = Object.entries({ wall: 'viewer', anna: 'operator', ben: 'operator' } as const).map(
+      ([name, role]) => {
+        return { name, role, sha256: createHash('sha256').update(`for-${name}`).digest('hex') }
+      },
+    )
+    const database = (await testServers().startPostgres()).url()
+    const { fleet, urls } = await gatewayFleet(1, {
+      tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
+      access: { approvals: 'againstDecision', tokens },
+      resources: [{ name: 'flights', kind: 'postgres', url: database }],
+      resolver: NO_RECOVERY,
+    })
+    fleet.startAll()
+    const [url = ''] = urls
+    const trust = ['--tls-ca', pemFile('authority')]
+    const as = (name: string) => [...trust, '--token', `for-${name}`]
+    const linkOf = (name: string) =>
+      until('the gateway answers', async () => {
+        const { code, stdout } = await concordat(['console', url, ...as(name)])
+        return code === 0 && stdout.trim()
+      }) as Promise<string>
+    const [anna, ben] = [await openPage({ ignoreHTTPSErrors: true }), await openPage({ ignoreHTTPSErrors: true })]
+    await logIsCreated(fleet, ...as('anna'))
+    const [txid, pool] = [newTxid(), testPool({ connectionString: database })]
+    await pool.query(
+      `create table seats (who text); begin; insert into seats values ('Eve'); prepare transaction '${gidOf(txid)}'`,
+    )
+    const abort = () => fleet.operator('outcome', txid, '--settle', ...as('anna'))
+    await until('it is aborted', async () => (await abort()).stdout.includes('aborted'))
 
-      const link = await linkOf('anna')
-      await visit(anna, 'signed-in', link, 'anna · operator')
-      expect(await concordat(['console', url, ...trust])).toMatchObject({
-        code: 2,
-        stderr: expect.stringContaining('may not do this'),
-      })
-      await visit(ben, 'used-link', link, /this link was used before/i)
-      await anna.goto(`${url}/transactions/${txid}`)
-      for (const path of ['outcome', 'branches/0/settle']) {
-        const forged = `fetch('../v1/transactions/${txid}/${path}', { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"action":"abort","reason":"x"}' }).then((a) => a.status)`
-        expect(await anna.evaluate(forged), 'a cookie alone changes nothing').toBe(401)
-      }
-      const order = anna.locator('details', { hasText: 'half done, for good' })
-      await order.locator('summary').click()
-      await order.getByLabel('Reason').fill('she has paid')
-      await order.getByLabel('Type').fill('commit flights against the decision')
-      await order.getByRole('button', { name: 'Commit this branch' }).click()
-      await see(anna, 'approval-requested', /this needs a second person/i)
-      await visit(anna, 'approval-own', url, 'another operator must approve it')
-      await anna.context().clearCookies()
+    const link = await linkOf('anna')
+    await visit(anna, 'signed-in', link, 'anna · operator')
+    expect(await concordat(['console', url, ...trust])).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('may not do this'),
+    })
+    await visit(ben, 'used-link', link, /this link was used before/i)
+    await anna.goto(`${url}/transactions/${txid}`)
+    for (const path of ['outcome', 'branches/0/settle']) {
+      const forged = `fetch('../v1/transactions/${txid}/${path}', { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"action":"abort","reason":"x"}' }).then((a) => a.status)`
+      expect(await anna.evaluate(forged), 'a cookie alone changes nothing').toBe(401)
+    }
+    const order = anna.locator('details', { hasText: 'half done, for good' })
+    await order.locator('summary').click()
+    await order.getByLabel('Reason').fill('she has paid')
+    await order.getByLabel('Type').fill('commit flights against the decision')
+    await order.getByRole('button', { name: 'Commit this branch' }).click()
+    await see(anna, 'approval-requested', /this needs a second person/i)
+    await visit(anna, 'approval-own', url, 'another operator must approve it')
+    await anna.context().clearCookies()
 
-      // A new link in the same tab differs only behind the `#`.
-      await visit(ben, 'approval', await linkOf('ben'), 'anna wants to commit branch 0 against the decision')
-      await ben.getByLabel('Type').fill('commit branch 0 against the decision')
-      await ben.getByRole('button', { name: 'Approve' }).click()
-      await see(ben, 'approved', 'Branch 0 is committed, against the decision.')
-      expect((await pool.query('select * from seats')).rowCount).toBe(1)
-      const { stdout: book } = await fleet.operator('settle', '--json', ...as('ben'))
-      expect(JSON.parse(book)[0].by).toMatch(/^anna \(.*, by the console of node-1, anna; approved by .*, ben\)$/)
-      await see(anna, 'sign-in-ended', 'Your sign-in has ended')
+    // A new link in the same tab differs only behind the `#`.
+    await visit(ben, 'approval', await linkOf('ben'), 'anna wants to commit branch 0 against the decision')
+    await ben.getByLabel('Type').fill('commit branch 0 against the decision')
+    await ben.getByRole('button', { name: 'Approve' }).click()
+    await see(ben, 'approved', 'Branch 0 is committed, against the decision.')
+    expect((await pool.query('select * from seats')).rowCount).toBe(1)
+    const { stdout: book } = await fleet.operator('settle', '--json', ...as('ben'))
+    expect(JSON.parse(book)[0].by).toMatch(/^anna \(.*, by the console of node-1, anna; approved by .*, ben\)$/)
+    await see(anna, 'sign-in-ended', 'Your sign-in has ended')
 
-      const wall = await openPage({
-        ignoreHTTPSErrors: true,
-        httpCredentials: { username: 'any', password: 'for-wall' },
-      })
-      const news = wall.waitForResponse((answer) => answer.request().headers().accept === 'application/json')
-      const warning = /may have left inconsistent data\..*Branch 0 .*was committed against the decision/
-      await visit(wall, 'heuristic-viewer', `${url}/in-doubt`, warning)
-      expect(await textOf(wall)).toMatch(/^(?!.*Acknowledge).*wall · viewer/)
-      await visit(ben, 'heuristic', `${url}/transactions/${txid}`, warning)
-      await ben.locator('summary', { hasText: 'Acknowledge' }).click()
-      await ben.getByLabel('Reason').fill('she keeps the seat')
-      await ben.keyboard.press('Enter')
-      await see(ben, 'acknowledged', /^(?!.*inconsistent).*Acknowledged that branch 0/)
-      expect([200, 304], 'the script of a page with a password is let in, too').toContain((await news).status())
-    },
-  )
+    const wall = await openPage({
+      ignoreHTTPSErrors: true,
+      httpCredentials: { username: 'any', password: 'for-wall' },
+    })
+    const news = wall.waitForResponse((answer) => answer.request().headers().accept === 'application/json')
+    const warning = /may have left inconsistent data\..*Branch 0 .*was committed against the decision/
+    await visit(wall, 'heuristic-viewer', `${url}/in-doubt`, warning)
+    expect(await textOf(wall)).toMatch(/^(?!.*Acknowledge).*wall · viewer/)
+    await visit(ben, 'heuristic', `${url}/transactions/${txid}`, warning)
+    await ben.locator('summary', { hasText: 'Acknowledge' }).click()
+    await ben.getByLabel('Reason').fill('she keeps the seat')
+    await ben.keyboard.press('Enter')
+    await see(ben, 'acknowledged', /^(?!.*inconsistent).*Acknowledged that branch 0/)
+    expect([200, 304], 'the script of a page with a password is let in, too').toContain((await news).status())
+  })
 
-  test.runIf(isLongRun && !noMariadb)(
-    'each real reason why a decided branch stays is shown with its remedy',
-    async () => {
-      const [{ url, databases, services }, page] = await Promise.all([stageObstacles(), openPage()])
-      await visit(page, 'obstacles-databases', `${url}/transactions/${databases}`, 'Committed, and')
-      await visit(page, 'obstacles-services', `${url}/transactions/${services}`, 'Committed, and')
-      await visit(page, 'obstacles-fleet', `${url}/fleet`, 'boats')
-      await visit(page, 'obstacles-overview', url, 'boats')
-      await page.goto(`${url}/in-doubt`)
-      for (const [name, words] of Object.entries({
-        flights: /the user may not do this.*GRANT/,
-        hotels: /still connected.*KILL CONNECTION/,
-        cars: /not available.*Bring it back/,
-        savings: /does not acknowledge.*Read what the service says/,
-        payments: /no instance is connected.*Start it/,
-        boats: /Add it to resources/,
-      })) {
-        const notice = page.locator('.notice', { hasText: `${name} can’t` })
-        await expect.poll(() => notice.textContent(), { message: name }).toMatch(words)
-      }
-      await picture(page, 'obstacles-in-doubt')
-    },
-  )
+  test.skipIf(noMariadb)('each real reason why a decided branch stays is shown with its remedy', async () => {
+    const [{ url, databases, services }, page] = await Promise.all([stageObstacles(), openPage()])
+    await visit(page, 'obstacles-databases', `${url}/transactions/${databases}`, 'Committed, and')
+    await visit(page, 'obstacles-services', `${url}/transactions/${services}`, 'Committed, and')
+    await visit(page, 'obstacles-fleet', `${url}/fleet`, 'boats')
+    await visit(page, 'obstacles-overview', url, 'boats')
+    await page.goto(`${url}/in-doubt`)
+    for (const [name, words] of Object.entries({
+      flights: /the user may not do this.*GRANT/,
+      hotels: /still connected.*KILL CONNECTION/,
+      cars: /not available.*Bring it back/,
+      savings: /does not acknowledge.*Read what the service says/,
+      payments: /no instance is connected.*Start it/,
+      boats: /Add it to resources/,
+    })) {
+      const notice = page.locator('.notice', { hasText: `${name} can’t` })
+      await expect.poll(() => notice.textContent(), { message: name }).toMatch(words)
+    }
+    await picture(page, 'obstacles-in-doubt')
+  })
 })
 
 /** Begins on the overview. */
