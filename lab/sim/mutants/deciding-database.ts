@@ -139,8 +139,8 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
     'the client commits on another server than the one that has the claim',
     edit(
       BRANCH,
-      "if (result === 'inserted') return",
-      "if (result === 'inserted' || (result === 'otherServer' && this.#tx.isClaimed)) return",
+      "result === 'inserted' ?",
+      "result === 'inserted' || (result === 'otherServer' && this.#tx.isClaimed) ?",
     ),
   ),
   variant(
