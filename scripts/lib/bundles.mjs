@@ -59,7 +59,7 @@ export async function buildBundles(root) {
     mkdirSync(dirname(path), { recursive: true })
     writeFileSync(
       join(dirname(path), renamed(basename(path))),
-      path.endsWith('.map') ? withOwnSources(text) : requiringBuiltins(renamed(text)),
+      path.endsWith('.map') ? withOwnSources(text) : withAsciiComments(requiringBuiltins(renamed(text))),
     )
   }
   return Object.keys(metafile.inputs)
@@ -82,6 +82,12 @@ function requiringBuiltins(text) {
     /^import (?:\* as )?(\w+|\{[^}]*\}) from ("node:[\w/]+");$/gm,
     (_, names, module) => `const ${names.replaceAll(' as ', ': ')} = require(${module});`,
   )
+}
+
+/** One other character in a file makes Node.js decode it slowly, and keep it with two bytes a character. esbuild escapes only the code. */
+function withAsciiComments(text) {
+  const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return text.replace(/^ *(?:\/\/|\/?\*).*/gm, (comment) => comment.replace(/[\u0080-\uffff]/g, escaped))
 }
 
 /** Names each chunk after the folder or package that contributes most to it, because stack traces show these names. */
