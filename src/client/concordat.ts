@@ -149,7 +149,8 @@ export class Concordat {
       deadlockDetection,
       decideIn: deciding?.settings.decideIn.name,
       tracing,
-      clusterId: (waitMs, cancellation) => this.#clusterId ?? detached(() => this.#askClusterId(waitMs, cancellation.signal)),
+      clusterId: (waitMs, cancellation) =>
+        this.#clusterId ?? detached(() => this.#askClusterId(waitMs, cancellation.signal)),
     })
   }
 
