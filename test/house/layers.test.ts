@@ -20,7 +20,12 @@ const EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
   'operator/cli/demo-command.ts': ['demo'],
 }
 /** Imported by name, so that their importers load nothing else. */
-const WITHOUT_INDEX = ['base/terminal.ts', 'base/package-files.ts', 'databases/from-url.ts', 'databases/mysql/own-statements.ts']
+const WITHOUT_INDEX = [
+  'base/terminal.ts',
+  'base/package-files.ts',
+  'databases/from-url.ts',
+  'databases/mysql/own-statements.ts',
+]
 /** All that a pure core may import besides itself. */
 const FOR_CORES = ['base/index.ts', 'protocol/raft-messages.ts', 'protocol/transaction.ts']
 

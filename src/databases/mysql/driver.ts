@@ -4,12 +4,7 @@ import { assertPool, CALL_MS_MAX } from '../sql/index.ts'
 import { errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
 import { overridesFor, ownValue, type SessionOverrides, SHOW_SETTINGS } from './own-statements.ts'
-import type {
-  CoreConnectionShape,
-  CorePoolShape,
-  PromiseConnectionShape,
-  PromisePoolShape,
-} from './shapes.ts'
+import type { CoreConnectionShape, CorePoolShape, PromiseConnectionShape, PromisePoolShape } from './shapes.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
