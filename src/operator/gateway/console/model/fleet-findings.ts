@@ -17,7 +17,7 @@ export function fleetFindings(seen: FleetObservation): readonly Finding[] {
     ...doubts(seen, leader),
     ...halfDone(seen),
     ...members(leader),
-    ...disks(seen),
+    ...disks(seen, leader),
   ])
 }
 
@@ -118,15 +118,26 @@ function members(leader: NodeStatus | undefined): readonly Finding[] {
   )
 }
 
-function disks({ coordinators }: FleetObservation): readonly Finding[] {
+function disks({ coordinators }: FleetObservation, leader: NodeStatus | undefined): readonly Finding[] {
   const full = coordinators.flatMap(({ status }) => (status?.log.spaceLow === true ? [status] : []))
   if (full.some(({ log }) => log.kind === 'etcd')) {
     const text = 'etcd has reached its quota, so nothing can be decided.'
     return [{ level: 'bad', text, manual: { text: 'Space in etcd', path: 'operating/etcd.md#space' } }]
   }
-  return full.map(({ node }) => {
-    const text = `The disk of node ${node} is too full for new transactions.`
-    const manual = { text: 'A full disk', path: 'operating/incidents.md#a-slow-or-full-disk' }
-    return { level: 'bad', text, advice: 'Free space outside its data directory, or enlarge the volume.', link, manual }
+  if (full.length === 0) return []
+  const nodes = formatList(full.map(({ node }) => node))
+  const what = full.length === 1 ? `The disk of node ${nodes} is full.` : `The disks of nodes ${nodes} are full.`
+  const finding = (level: Finding['level'], effect: string): Finding => ({
+    level,
+    text: `${what} ${effect}`,
+    advice: 'Free space outside the data directory, or enlarge the volume.',
+    link,
+    manual: { text: 'A full disk', path: 'operating/incidents.md#a-slow-or-full-disk' },
   })
+  if (leader === undefined) return [finding('bad', 'A leader with a full disk refuses new transactions.')]
+  if (leader.log.spaceLow) return [finding('bad', 'The leader refuses new transactions.')]
+  // A follower stores entries until its reserve is used up, and then falls behind.
+  return isMajorityLeft(coordinators.filter(({ status }) => status?.log.spaceLow !== true))
+    ? [finding('warn', 'The other nodes still decide transactions.')]
+    : [finding('bad', 'Decisions stop when the reserved space is used up.')]
 }

@@ -294,3 +294,17 @@ test('a heuristic outcome is reported once, by the name of its database, and on 
   const page = html(transactionView(TXID, answer as never, seen, true))
   for (const words of [...expected, '/acknowledge']) expect(page).toContain(words)
 })
+
+test('a follower’s full disk is critical only if the nodes with space are no majority', () => {
+  const findings = (full: readonly number[], dead: readonly number[] = []): readonly string[] => {
+    const seen = fleet(dead)
+    for (const node of full) Object.assign(seen.coordinators[node - 1]!.status!.log, { spaceLow: true })
+    return lines(seen).filter((line) => line.includes('disk'))
+  }
+  expect(findings([3])).toEqual(['warn: The disk of node 3 is full. The other nodes still decide transactions.'])
+  expect(findings([1])).toEqual(['bad: The disk of node 1 is full. The leader refuses new transactions.'])
+  expect(findings([3], [2])).toEqual([expect.stringMatching(/^bad: The disk of node 3 is full\. Decisions stop/)])
+  expect(findings([2, 3])).toEqual([
+    expect.stringMatching(/^bad: The disks of nodes 2 and 3 are full\. Decisions stop/),
+  ])
+})
