@@ -155,9 +155,11 @@ export class FleetObserver {
   async #askAll(): Promise<Pick<FleetObservation, 'coordinators' | 'error'>> {
     this.#askedMs = this.#parts.clock.monotonicMs()
     const error = this.#addresses.size === 0 ? await this.#findMembers() : undefined
-    const coordinators = await Promise.all([...this.#addresses].map(([node, address]) => this.#ask(node, address)))
-    const leader = leaderOf(coordinators)
+    const asked = await Promise.all([...this.#addresses].map(([node, address]) => this.#ask(node, address)))
+    const leader = leaderOf(asked)
     if (leader !== undefined) this.#learn(leader)
+    // A former member is not down, and after a forced recovery it must not be started again.
+    const coordinators = asked.filter(({ node, status }) => status !== undefined || this.#addresses.has(node))
     this.#hasOldLeader = OLD_LEADER.version.test(leader?.version ?? '')
     const isBusy = leader !== undefined && this.history.latestPerSecond >= BUSY_LEADER.perSecond
     this.#freshMs = this.#hasOldLeader ? OLD_LEADER.freshMs : isBusy ? BUSY_LEADER.freshMs : FRESH_MS
