@@ -22,6 +22,7 @@ export interface Link {
 }
 
 export const SHOW_BRANCHES: Link = { text: 'Show the branches', path: 'in-doubt' }
+export const THE_GUARD: Link = { text: 'The guard', path: 'operating/incidents.md#the-guard' }
 export const HEURISTIC_OUTCOMES: Link = {
   text: 'Heuristic outcomes',
   path: 'operating/incidents.md#heuristic-outcomes',

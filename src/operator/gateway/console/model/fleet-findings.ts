@@ -1,7 +1,7 @@
-import { leaderOf, type NodeStatus, problemsOf } from '../../../../coordinator/admin-api/index.ts'
+import { type InDoubtAnswer, leaderOf, type NodeStatus, problemsOf } from '../../../../coordinator/admin-api/index.ts'
 import type { FleetObservation } from '../sources/fleet-observer.ts'
 import { branchFindings } from './branch-findings.ts'
-import { type Finding, HEURISTIC_OUTCOMES, type Link, ranked, SHOW_BRANCHES } from './finding.ts'
+import { type Finding, HEURISTIC_OUTCOMES, type Link, ranked, SHOW_BRANCHES, THE_GUARD } from './finding.ts'
 import { formatList, pluralize } from './format.ts'
 import { briefly } from './rows.ts'
 
@@ -90,15 +90,22 @@ function doubts({ inDoubt, atMs }: FleetObservation, leader: NodeStatus | undefi
     const text = 'The leader did not report the branches in doubt in time.'
     return leader === undefined ? [] : [{ level: 'warn', text, advice: 'If this persists, run concordat in-doubt.' }]
   }
-  const guard: Finding = {
-    level: 'bad',
+  return [...(inDoubt.guard === null ? [] : [guardFinding(inDoubt)]), ...branchFindings(inDoubt, atMs)]
+}
+
+function guardFinding({ branches, branchCount, resources, current }: InDoubtAnswer): Finding {
+  const finding = (level: Finding['level'], advice: string): Finding => ({
+    level,
     text: 'The guard is set, because a recovery or restore may have lost part of the log.',
-    advice: inDoubt.branches.some(({ guarded }) => guarded)
-      ? 'New transactions work normally. End the guarded branches manually, then run concordat guard lift.'
-      : 'New transactions work normally. If no database holds a guarded branch, run concordat guard lift.',
-    manual: { text: 'The guard', path: 'operating/incidents.md#the-guard' },
-  }
-  return [...(inDoubt.guard === null ? [] : [guard]), ...branchFindings(inDoubt, atMs)]
+    advice: `New transactions work normally. ${advice}`,
+    manual: THE_GUARD,
+  })
+  if (branches.some(({ guarded }) => guarded))
+    return finding('bad', 'End the guarded branches manually, then run concordat guard lift.')
+  const isComplete = current && branchCount <= branches.length && resources.every(({ error }) => error === undefined)
+  return isComplete
+    ? finding('warn', 'No guarded branch was found, so you can run concordat guard lift.')
+    : finding('bad', 'If no database holds a guarded branch, run concordat guard lift.')
 }
 
 function halfDone({ inDoubt }: FleetObservation): readonly Finding[] {

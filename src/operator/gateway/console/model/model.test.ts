@@ -270,9 +270,23 @@ test('the row of a node says that its disk is full', () => {
 })
 
 test('the advice about the guard depends on whether a guarded branch is left', () => {
-  const advice = (...branches: InDoubtBranch[]) => fleetFindings(fleet([], { guard: {} as never, branches }))[0]?.advice
-  expect(advice(branch({ guarded: true }))).toContain('End the guarded branches')
-  expect(advice(branch())).toContain('If no database holds a guarded branch')
+  const guard = (inDoubt: Partial<InDoubtAnswer>): string => {
+    const [finding] = fleetFindings(fleet([], { guard: {} as never, ...inDoubt }))
+    return `${finding?.level}: ${finding?.advice}`
+  }
+  expect(guard({ branches: [branch({ guarded: true })] })).toMatch(/^bad: .*End the guarded branches/)
+  expect(guard({ branches: [branch()], branchCount: 1 })).toMatch(/^warn: .*No guarded branch was found/)
+  const resources = [{ name: 'flights', error: 'it is down', notes: [] }] as never
+  for (const incomplete of [{ resources }, { current: false }, { branchCount: 201 }])
+    expect(guard(incomplete)).toMatch(/^bad: .*If no database holds a guarded branch/)
+})
+
+test('the page of a guarded transaction without prepared branches says where to find its outcome', () => {
+  const answer = { decision: { kind: 'unknown' }, guarded: true, prepared: [], ended: [], unseen: [], settlements: [] }
+  const page = html(transactionView(TXID, answer as never, fleet([]), true))
+  expect(page).toContain('No prepared branch was found')
+  expect(page).toContain('#the-guard')
+  expect(page).not.toContain('No sequence was recorded')
 })
 
 test('a heuristic outcome is reported once, by the name of its database, and on the page of its transaction too', () => {

@@ -1,6 +1,7 @@
+import { THE_GUARD } from '../model/finding.ts'
 import { formatList, formatTime } from '../model/format.ts'
 import type { TransactionView } from '../model/pages.ts'
-import { Ago, Card, Empty, ErrorNotice, Heading, Untrusted } from './components.tsx'
+import { Ago, Card, Empty, ErrorNotice, Heading, ManualLink, Untrusted } from './components.tsx'
 import { usePage } from './context.ts'
 import { BranchDetails, Obstacles, TerminalNote } from './in-doubt.tsx'
 import { Attention, OverrideForms } from './override-forms.tsx'
@@ -61,6 +62,14 @@ export function Transaction({
           </Empty>
         </section>
       )}
+      {decision === 'lost' && held.length + settlements.length === 0 && (
+        <section class="card">
+          <Empty title="No prepared branch was found">
+            The coordinators can’t tell whether it committed. Determine its outcome from your data and the application’s
+            records. <ManualLink {...THE_GUARD} />
+          </Empty>
+        </section>
+      )}
       {typeof sequence === 'object' ? (
         <Card
           title="Sequence"
@@ -72,6 +81,7 @@ export function Transaction({
         // A branch in doubt or an override matters more than a missing diagram.
         sequence !== undefined &&
         decision !== 'unknown' &&
+        decision !== 'lost' &&
         held.length + attention.length + settlements.length === 0 && (
           <section class="card">
             <Empty title="No sequence was recorded">{sequence}</Empty>
