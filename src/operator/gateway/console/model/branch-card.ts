@@ -63,6 +63,8 @@ export interface Viewpoint {
   readonly atMs: number
   /** A leader reported the decision. Only a leader can settle a branch. */
   readonly isCurrent: boolean
+  /** The log accepts no entry: neither a decision nor the record that precedes an override. */
+  readonly isLogFull?: boolean
   /** Viewers learn how many sessions a branch blocks, but not whose they are. */
   readonly showsSessions: boolean
   /** All branches that were seen, for the siblings of an orphan. */
@@ -72,11 +74,11 @@ export interface Viewpoint {
 export function branchCard(
   branch: InDoubtBranch,
   place: InDoubtResource | undefined,
-  { atMs, isCurrent, showsSessions, all = [] }: Viewpoint,
+  { atMs, isCurrent, isLogFull, showsSessions, all = [] }: Viewpoint,
   forcing?: Forcing,
 ): BranchCard {
   const { txid, branch: number, resource, ageMs, ageIsBound, sessionCount, holds } = branch
-  return {
+  const card: BranchCard = {
     txid,
     branch: number,
     where: resource,
@@ -97,6 +99,15 @@ export function branchCard(
     byHand: isCurrent ? byHandOf(branch, all) : NO_LEADER,
     orders: forcing === undefined ? [] : overridesFor(branch, forcing),
   }
+  return isCurrent && isLogFull ? whileLogIsFull(card) : card
+}
+
+/** A branch that the log does not know may have a commit request that is waiting for space. */
+function whileLogIsFull(card: BranchCard): BranchCard {
+  const text = 'Not possible now: the log can’t record an override. Do not end it in the database itself.'
+  const locked = { ...card, byHand: { isSafe: false, text, command: undefined }, orders: [] }
+  if (card.decision !== 'unknown' && card.decision !== 'preparing') return locked
+  return { ...locked, decision: 'preparing', next: 'Nothing, until the log has space for its decision.' }
 }
 
 /** Sets young branches apart. Of the others, those that block most sessions come first, and then the oldest. */

@@ -3,10 +3,11 @@ import type { FleetObservation } from '../sources/fleet-observer.ts'
 import { branchFindings } from './branch-findings.ts'
 import { type Finding, HEURISTIC_OUTCOMES, type Link, ranked, SHOW_BRANCHES, THE_GUARD } from './finding.ts'
 import { formatList, pluralize } from './format.ts'
-import { briefly } from './rows.ts'
+import { briefly, isEtcdFull } from './rows.ts'
 
 const link: Link = { text: 'Show the fleet', path: 'fleet' }
 const NO_LEADER = 'There is no leader, so transactions over several databases wait.'
+export const ETCD_IS_FULL = 'etcd has reached its quota, so nothing can be decided'
 const NO_RESERVE = 'The next loss stops all decisions.'
 
 /** What is wrong with the fleet, most severe first. */
@@ -35,7 +36,7 @@ function deciding({ coordinators, error }: FleetObservation, leader: NodeStatus 
   const away = silent.length === 1 ? `${who} does not answer` : `${who} do not answer`
   const them = silent.length === 1 ? 'it' : 'them'
   if (coordinators.some(({ status }) => status?.log.kind === 'etcd'))
-    return decidingOnEtcd(leader, silent.length === 0 ? undefined : away, them, coordinators.length - silent.length)
+    return decidingOnEtcd(leader, silent.length === 0 ? undefined : away, them, coordinators)
   if (leader === undefined) {
     const why = silent.length === 0 ? 'The coordinators are electing one.' : `${away}.`
     const text = `${NO_LEADER} ${why}`
@@ -57,7 +58,7 @@ function decidingOnEtcd(
   leader: NodeStatus | undefined,
   away: string | undefined,
   them: string,
-  runningCount: number,
+  coordinators: FleetObservation['coordinators'],
 ): readonly Finding[] {
   const unreached: Finding = {
     level: 'bad',
@@ -67,9 +68,12 @@ function decidingOnEtcd(
     link,
     manual: { text: 'The log in etcd', path: 'operating/etcd.md' },
   }
+  const runningCount = coordinators.filter(({ status }) => status !== undefined).length
   const text = runningCount === 1 && leader !== undefined ? `${away}. ${NO_RESERVE}` : `${away}.`
   const silent: Finding = { level: 'warn', text, advice: `Start ${them} again.`, link }
-  return [...(leader === undefined ? [unreached] : []), ...(away === undefined ? [] : [silent])]
+  // A full etcd has a finding of its own.
+  const isUnexplained = leader === undefined && !isEtcdFull(coordinators)
+  return [...(isUnexplained ? [unreached] : []), ...(away === undefined ? [] : [silent])]
 }
 
 function isMajorityLeft(coordinators: FleetObservation['coordinators']): boolean {
@@ -126,11 +130,12 @@ function members(leader: NodeStatus | undefined): readonly Finding[] {
 }
 
 function disks({ coordinators }: FleetObservation, leader: NodeStatus | undefined): readonly Finding[] {
-  const full = coordinators.flatMap(({ status }) => (status?.log.spaceLow === true ? [status] : []))
-  if (full.some(({ log }) => log.kind === 'etcd')) {
-    const text = 'etcd has reached its quota, so nothing can be decided.'
-    return [{ level: 'bad', text, manual: { text: 'Space in etcd', path: 'operating/etcd.md#space' } }]
+  if (isEtcdFull(coordinators)) {
+    const text = `${ETCD_IS_FULL}${leader === undefined ? ', and no leader can be elected' : ''}.`
+    const advice = 'Compact and defragment etcd, then clear its alarm. The coordinators resume automatically.'
+    return [{ level: 'bad', text, advice, manual: { text: 'Space in etcd', path: 'operating/etcd.md#space' } }]
   }
+  const full = coordinators.filter(({ status }) => status?.log.spaceLow === true)
   if (full.length === 0) return []
   const nodes = formatList(full.map(({ node }) => node))
   const what = full.length === 1 ? `The disk of node ${nodes} is full.` : `The disks of nodes ${nodes} are full.`

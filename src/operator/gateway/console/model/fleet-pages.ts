@@ -14,7 +14,7 @@ import type { FleetObservation } from '../sources/fleet-observer.ts'
 import { branchCard, sortedCards } from './branch-card.ts'
 import { describeCause } from './causes.ts'
 import { chartsOf } from './charts.ts'
-import { fleetFindings } from './fleet-findings.ts'
+import { ETCD_IS_FULL, fleetFindings } from './fleet-findings.ts'
 import { describeAttention, describeOverride, needsAttention } from './overrides.ts'
 import type {
   FleetView,
@@ -25,12 +25,13 @@ import type {
   TransactionsView,
   TransactionView,
 } from './pages.ts'
-import { briefly, countInDoubt, nodeRows, type ResourceRow, resourceRows } from './rows.ts'
+import { briefly, countInDoubt, isEtcdFull, nodeRows, type ResourceRow, resourceRows } from './rows.ts'
 import { indented } from './saga.ts'
 import { displayName, sequenceOf } from './sequence.ts'
 
 const ROWS_MAX = 50
 const ELECTIONS_MAX = 8
+const NO_SPACE = `${ETCD_IS_FULL}. Free space in etcd first.`
 const NOT_RECORDING =
   'The leader records no history, because it runs an older release or its configuration has no http.listen.'
 
@@ -74,7 +75,7 @@ export function fleetView(seen: FleetObservation, { elections }: Pick<FleetHisto
     kind: 'fleet',
     nodes: nodeRows(seen),
     isOnEtcd: statuses.some(({ log }) => log.kind === 'etcd'),
-    isEtcdFull: statuses.some(({ log }) => log.kind === 'etcd' && log.spaceLow),
+    isEtcdFull: isEtcdFull(seen.coordinators),
     places: placesOf(seen),
     elections: isRecorded ? elections.slice(0, ELECTIONS_MAX) : undefined,
     error: seen.error && `No coordinator answers. Cause: ${briefly(seen.error)}`,
@@ -101,14 +102,15 @@ export function overridesView(answer: SettlementsAnswer | Error): OverridesView 
 
 export function inDoubtView({ inDoubt, atMs, coordinators }: FleetObservation, showsSessions: boolean): InDoubtView {
   const isCurrent = leaderOf(coordinators) !== undefined && inDoubt?.current === true
-  const sight = { atMs, isCurrent, showsSessions, all: inDoubt?.branches }
+  const isLogFull = isEtcdFull(coordinators)
+  const sight = { atMs, isCurrent, isLogFull, showsSessions, all: inDoubt?.branches }
   const { branches = [], branchCount = 0, resources = [], attention } = inDoubt ?? {}
   const { transactions = [], settlements = [] } = attention ?? {}
   const ownView = `No leader answers, so this is what node ${inDoubt?.node} sees. A decision is final; the rest may be out of date.`
   return {
     kind: 'in-doubt',
     error: inDoubt === undefined ? 'No coordinator reported the branches in doubt in time.' : undefined,
-    caveat: inDoubt === undefined || isCurrent ? undefined : ownView,
+    caveat: inDoubt === undefined || isCurrent ? (isLogFull ? NO_SPACE : undefined) : ownView,
     ...sortedCards(branches, (branch) =>
       branchCard(
         branch,
@@ -188,7 +190,7 @@ function rowOf({ txid, outcome, atMs, cause, times }: RecentTransaction): Transa
 export function transactionView(
   txid: Txid,
   answer: SettleAnswer | Error,
-  { atMs, inDoubt }: FleetObservation,
+  { atMs, inDoubt, coordinators }: FleetObservation,
   showsSessions: boolean,
   listed?: RecentTransaction,
 ): TransactionView {
@@ -214,7 +216,8 @@ export function transactionView(
     }
   }
   const { decision, guarded, prepared, transaction, ended, unseen, settlements, forcing } = answer
-  const sight = { atMs, isCurrent: true, showsSessions, all: prepared }
+  const isLogFull = isEtcdFull(coordinators)
+  const sight = { atMs, isCurrent: true, isLogFull, showsSessions, all: prepared }
   const held = prepared.map((branch) => branchCard(branch, placeOf(branch.resource), sight, forcing))
   const branches = (transaction?.branches ?? []).map(({ branch, participant, vote }) => {
     const ends = [
@@ -231,11 +234,13 @@ export function transactionView(
   // The log lists every branch of a committed transaction, for as long as one of them is open.
   const mayHoldMore = ({ resource }: { readonly resource: string }): boolean =>
     decision.kind !== 'committed' || branches.some(({ where }) => where === displayName(resource))
+  // The commit request may be waiting for space in the log.
+  const kind = isLogFull && decision.kind === 'unknown' && held.length > 0 ? 'preparing' : decision.kind
   const times = answer.times ?? listed?.times
   const cause = decision.kind === 'aborted' ? decision : listed?.cause
   return {
     ...base,
-    decision: prepared.some(({ orphan }) => orphan) ? 'orphan' : guarded ? 'lost' : decision.kind,
+    decision: prepared.some(({ orphan }) => orphan) ? 'orphan' : guarded ? 'lost' : kind,
     cause: cause && describeCause({ ...cause, participant: cause.participant && displayName(cause.participant) }),
     held,
     branches,
@@ -247,7 +252,7 @@ export function transactionView(
     attention: describeAttention(transaction, settlements),
     sequence:
       times === undefined ? (answer.watchedSinceMs === undefined ? NOT_RECORDING : NO_TIMES) : sequenceOf(times),
-    error: undefined,
+    error: isLogFull && held.length > 0 ? NO_SPACE : undefined,
   }
 }
 

@@ -11,7 +11,7 @@ import { renderPage } from '../render.tsx'
 import type { FleetObservation } from '../sources/fleet-observer.ts'
 import { branchCard, type Forcing } from './branch-card.ts'
 import { fleetFindings } from './fleet-findings.ts'
-import { fleetSummary, inDoubtView, transactionView } from './fleet-pages.ts'
+import { fleetSummary, fleetView, inDoubtView, transactionView } from './fleet-pages.ts'
 import { formatDuration } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
 import type { View } from './pages.ts'
@@ -321,4 +321,32 @@ test('a follower’s full disk is critical only if the nodes with space are no m
   expect(findings([2, 3])).toEqual([
     expect.stringMatching(/^bad: The disks of nodes 2 and 3 are full\. Decisions stop/),
   ])
+})
+
+function withFullEtcd(seen: FleetObservation): FleetObservation {
+  for (const { status } of seen.coordinators) Object.assign(status?.log ?? {}, { kind: 'etcd', spaceLow: true })
+  return seen
+}
+
+test('while etcd is full, no page offers an override or claims that no commit was requested', () => {
+  const prepared = [0, 1].map((at) => branch({ branch: at as never, decision: { kind: 'unknown' } }))
+  const seen = withFullEtcd(fleet([], { branches: prepared, branchCount: 2 }))
+  const forcing = { commit: 'against', abort: 'asDecided' }
+  const answer = { decision: { kind: 'unknown' }, prepared, forcing, ended: [], unseen: [], settlements: [] }
+  for (const view of [inDoubtView(seen, true), transactionView(TXID, answer as never, seen, true)]) {
+    expect(html(view)).not.toMatch(/no commit was requested|has a record|Safe:|concordat settle|coordinators abort/)
+    expect(html(view).match(/etcd has reached its quota/g), 'each error once').toHaveLength(1)
+  }
+  const decided = withFullEtcd(fleet([], { branches: [branch()] }))
+  expect(inDoubtView(decided, true).old).toMatchObject([{ decision: 'committed', byHand: { command: undefined } }])
+})
+
+test('a full etcd is named as the reason why there is no leader, with its remedy', () => {
+  const seen = withFullEtcd(fleet([1]))
+  expect(fleetFindings(seen).filter(({ level }) => level === 'bad')).toMatchObject([
+    { text: expect.stringMatching(/quota.*no leader can be elected/), advice: expect.stringContaining('defragment') },
+  ])
+  const page = html(fleetView(seen, { elections: [] }))
+  expect(page).toContain('etcd is full')
+  expect(page).not.toContain('Check that it is reachable')
 })

@@ -70,7 +70,7 @@ export interface InDoubtView extends Aged {
   readonly kind: 'in-doubt'
   /** Why nothing is known. Then the empty lists prove nothing. */
   readonly error: string | undefined
-  /** Why the lists may be incomplete or out of date. */
+  /** Why the lists may be incomplete or out of date, or why nothing can be decided. */
   readonly caveat: string | undefined
   readonly old: readonly BranchCard[]
   readonly young: readonly BranchCard[]
@@ -118,7 +118,7 @@ export interface TransactionView {
   readonly attention: readonly string[]
   /** What happened when, or a sentence that says why that is not known. */
   readonly sequence: Sequence | string | undefined
-  /** Why the source did not answer. `held` is then what another coordinator sees. */
+  /** Why nothing can be decided, or why the source did not answer. In that case `held` is what another coordinator sees. */
   readonly error: string | undefined
 }
 

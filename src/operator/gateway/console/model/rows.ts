@@ -81,6 +81,10 @@ export function resourceRows(
   })
 }
 
+export function isEtcdFull(coordinators: FleetObservation['coordinators']): boolean {
+  return coordinators.some(({ status }) => status?.log.kind === 'etcd' && status.log.spaceLow)
+}
+
 const IS_IT_RUNNING = 'Check that the process is running.'
 
 /** The usual error of a coordinator that is down names its address three times. */

@@ -28,10 +28,10 @@ export function FleetPicture({ nodes, places, isOnEtcd, isEtcdFull }: FleetView)
   return (
     <figure class="card picture">
       <figcaption>
-        {leader === -1 ? (
-          <Badge tone="bad">No leader: nothing can be decided</Badge>
-        ) : isEtcdFull ? (
+        {isEtcdFull ? (
           <Badge tone="bad">etcd is full: nothing can be decided</Badge>
+        ) : leader === -1 ? (
+          <Badge tone="bad">No leader: nothing can be decided</Badge>
         ) : nodes[leader]!.problem === 'diskFull' ? (
           <Badge tone="bad">The leader refuses new transactions</Badge>
         ) : (
@@ -43,7 +43,7 @@ export function FleetPicture({ nodes, places, isOnEtcd, isEtcdFull }: FleetView)
       {isOnEtcd && (
         <p class="store">
           <strong>etcd</strong> <span class="quiet">stores the log</span>
-          {leader === -1 && <span class="bad">Check that it is reachable</span>}
+          {leader === -1 && !isEtcdFull && <span class="bad">Check that it is reachable</span>}
         </p>
       )}
       <Wires kind="replication">
