@@ -117,9 +117,14 @@ export function sortedCards<Branch extends InDoubtBranch>(
 ): Readonly<Record<'old' | 'young', readonly BranchCard[]>> {
   const old = branches.filter(({ ageMs }) => ageMs >= YOUNG_MS).map(cardOf)
   return {
-    old: old.sort((a, b) => b.sessionCount - a.sessionCount || a.sinceMs - b.sinceMs),
+    old: old.sort((a, b) => b.sessionCount - a.sessionCount || a.sinceMs - b.sinceMs || byId(a, b)),
     young: branches.filter(({ ageMs }) => ageMs < YOUNG_MS).map(cardOf),
   }
+}
+
+/** The leader lists branches by age, which varies with the time that each database takes to answer. */
+export function byId(a: BranchCard, b: BranchCard): number {
+  return a.txid.localeCompare(b.txid) || a.branch - b.branch
 }
 
 function decisionOf(

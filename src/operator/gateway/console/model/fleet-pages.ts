@@ -11,7 +11,7 @@ import {
 } from '../../../../coordinator/admin-api/index.ts'
 import type { FleetHistory } from '../sources/fleet-history.ts'
 import type { FleetObservation } from '../sources/fleet-observer.ts'
-import { branchCard, sortedCards } from './branch-card.ts'
+import { branchCard, byId, sortedCards } from './branch-card.ts'
 import { describeCause } from './causes.ts'
 import { chartsOf } from './charts.ts'
 import { ETCD_IS_FULL, fleetFindings } from './fleet-findings.ts'
@@ -199,7 +199,7 @@ export function transactionView(
   if (answer instanceof Error) {
     const sight = { atMs, isCurrent: false, showsSessions, all: inDoubt?.branches }
     const own = inDoubt?.branches.filter((branch) => branch.txid === txid) ?? []
-    const held = own.map((branch) => branchCard(branch, placeOf(branch.resource), sight))
+    const held = own.map((branch) => branchCard(branch, placeOf(branch.resource), sight)).sort(byId)
     const decision = listed?.outcome ?? held[0]?.decision ?? 'unsure'
     const sequence = listed?.times && sequenceOf(listed.times)
     return {
@@ -218,7 +218,7 @@ export function transactionView(
   const { decision, guarded, prepared, transaction, ended, unseen, settlements, forcing } = answer
   const isLogFull = isEtcdFull(coordinators)
   const sight = { atMs, isCurrent: true, isLogFull, showsSessions, all: prepared }
-  const held = prepared.map((branch) => branchCard(branch, placeOf(branch.resource), sight, forcing))
+  const held = prepared.map((branch) => branchCard(branch, placeOf(branch.resource), sight, forcing)).sort(byId)
   const branches = (transaction?.branches ?? []).map(({ branch, participant, vote }) => {
     const ends = [
       ended.find((each) => each.branch === branch)?.evidence,

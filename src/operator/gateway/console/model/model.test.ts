@@ -16,6 +16,7 @@ import { formatDuration } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
 import type { View } from './pages.ts'
 import { nodeRows } from './rows.ts'
+import { sequenceOf } from './sequence.ts'
 
 const TXID = '01a1ff9d-b5a2-7a6e-8dc3-a0e3d0eb4c45' as Txid
 const AT_MS = 1_700_000_000_000
@@ -349,4 +350,16 @@ test('a full etcd is named as the reason why there is no leader, with its remedy
   const page = html(fleetView(seen, { elections: [] }))
   expect(page).toContain('etcd is full')
   expect(page).not.toContain('Check that it is reachable')
+})
+
+test('branches of one transaction keep their order, whichever database answers first', () => {
+  const prepared = [1, 0].map((at) => branch({ branch: at as never }))
+  const answer = { decision: { kind: 'committed' }, prepared, ended: [], unseen: [], settlements: [] }
+  const seen = fleet([], { branches: prepared })
+  for (const cards of [inDoubtView(seen, true).old, transactionView(TXID, answer as never, seen, true).held])
+    expect(cards.map((card) => card.branch)).toEqual([0, 1])
+})
+
+test('the time of the commit request is truncated like other times, so that no later event seems to precede it', () => {
+  expect(sequenceOf({ requestedAtMs: AT_MS + 900, decidedMs: 1, branches: [] }).requestedAtMs).toBe(AT_MS)
 })

@@ -1,5 +1,6 @@
 import type { TransactionTimesView } from '../../../../coordinator/admin-api/index.ts'
 import { resourceOfJoined } from '../../../../protocol/index.ts'
+import { wholeSeconds } from './finding.ts'
 
 /** A transaction over time. Times are in ms after the commit request; undefined if it has not happened. */
 export interface Sequence {
@@ -29,7 +30,7 @@ export function sequenceOf({ requestedAtMs, decidedMs, branches }: TransactionTi
   const lastMs = Math.max(0, ...votes)
   const hasAllVotes = votes.length === branches.length && lastMs <= (decidedMs ?? lastMs)
   return {
-    requestedAtMs: Math.round(requestedAtMs / 1_000) * 1_000,
+    requestedAtMs: wholeSeconds(requestedAtMs),
     lastVoteMs: hasAllVotes ? lastMs : decidedMs,
     decidedMs,
     lanes: branches.map(({ branch, participant, votedMs, endedMs }) => {
