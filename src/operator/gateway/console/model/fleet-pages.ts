@@ -15,7 +15,7 @@ import { branchCard, byId, sortedCards } from './branch-card.ts'
 import { describeCause } from './causes.ts'
 import { chartsOf } from './charts.ts'
 import { ETCD_IS_FULL, fleetFindings } from './fleet-findings.ts'
-import { describeAttention, describeOverride, needsAttention } from './overrides.ts'
+import { describeAcknowledged, describeAttention, describeOverride, namesOf, needsAttention } from './overrides.ts'
 import type {
   FleetView,
   InDoubtView,
@@ -86,10 +86,11 @@ export function overridesView(answer: SettlementsAnswer | Error): OverridesView 
   if (answer instanceof Error) return { kind: 'overrides', entries: [], error: answer.message }
   const entries = answer.settlements.map((each) => {
     const { txid, atMs, by, reason, evidence } = each
+    const names = namesOf(answer.settlements.filter((other) => other.txid === txid))
     return {
       txid,
       atMs,
-      text: describeOverride(each),
+      text: describeOverride(each, names),
       by,
       reason,
       evidence: indented(evidence),
@@ -237,6 +238,7 @@ export function transactionView(
   // The commit request may be waiting for space in the log.
   const kind = isLogFull && decision.kind === 'unknown' && held.length > 0 ? 'preparing' : decision.kind
   const times = answer.times ?? listed?.times
+  const names = namesOf(settlements, transaction?.branches ?? times?.branches)
   const cause = decision.kind === 'aborted' ? decision : listed?.cause
   return {
     ...base,
@@ -247,9 +249,10 @@ export function transactionView(
     unseen: unseen.filter(mayHoldMore).map(({ resource, error }) => ({ name: resource, error })),
     settlements: settlements.map((each) => {
       const { atMs, by, reason } = each
-      return { atMs, text: describeOverride(each, transaction), by, reason }
+      return { atMs, text: describeOverride(each, names), by, reason }
     }),
     attention: describeAttention(transaction, settlements),
+    acknowledged: describeAcknowledged(settlements, names),
     sequence:
       times === undefined ? (answer.watchedSinceMs === undefined ? NOT_RECORDING : NO_TIMES) : sequenceOf(times),
     error: isLogFull && held.length > 0 ? NO_SPACE : undefined,

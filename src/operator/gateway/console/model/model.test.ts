@@ -11,7 +11,7 @@ import { renderPage } from '../render.tsx'
 import type { FleetObservation } from '../sources/fleet-observer.ts'
 import { branchCard, type Forcing } from './branch-card.ts'
 import { fleetFindings } from './fleet-findings.ts'
-import { fleetSummary, fleetView, inDoubtView, transactionView } from './fleet-pages.ts'
+import { fleetSummary, fleetView, inDoubtView, overridesView, transactionView } from './fleet-pages.ts'
 import { formatDuration } from './format.ts'
 import { obstacleOf } from './obstacle.ts'
 import type { View } from './pages.ts'
@@ -362,4 +362,40 @@ test('branches of one transaction keep their order, whichever database answers f
 
 test('the time of the commit request is truncated like other times, so that no later event seems to precede it', () => {
   expect(sequenceOf({ requestedAtMs: AT_MS + 900, decidedMs: 1, branches: [] }).requestedAtMs).toBe(AT_MS)
+})
+
+const ACKNOWLEDGEMENT = { txid: TXID, atMs: AT_MS, branch: 1, action: 'acknowledge', evidence: '', acknowledged: true }
+const OVERRIDE = { ...ACKNOWLEDGEMENT, action: 'abort', evidence: '{"resource":"hotels","ageMs":1}' }
+
+test('the heading of a transaction keeps saying that a branch did not end as decided after that is acknowledged', () => {
+  const pageOf = (settlements: readonly object[], times?: object): string => {
+    const answer = { decision: { kind: 'committed' }, settlements, times, prepared: [], ended: [], unseen: [] }
+    return html(transactionView(TXID, answer as never, fleet([]), true))
+  }
+  const heading = (page: string): string | undefined => /<h1.*?<\/h1>/.exec(page)?.[0].replace(/<.*?>/g, '')
+  const rolledBack = { ...ACKNOWLEDGEMENT, found: 'aborted' }
+  const unclear = { ...ACKNOWLEDGEMENT, found: 'none' }
+  const named = 'Committed, but a branch in hotels ended against the decision (acknowledged)'
+  expect(heading(pageOf([rolledBack]))).toBe('Committed, but a branch ended against the decision (acknowledged)')
+  expect(heading(pageOf([unclear]))).toBe('Committed, but a branch ended in an unknown way (acknowledged)')
+  expect(heading(pageOf([{ ...OVERRIDE, found: 'aborted', standing: 'against' }, rolledBack]))).toBe(named)
+  const late = { ...OVERRIDE, action: 'commit', found: 'committed', standing: 'asDecided' }
+  expect(heading(pageOf([late, unclear])), 'its result arrived after the acknowledgement').toBe('Committed')
+
+  const timed = pageOf([rolledBack], { requestedAtMs: AT_MS, branches: [{ branch: 1, participant: 'hotels' }] })
+  expect(heading(timed)).toBe(named)
+  expect(timed).toContain('Acknowledged that branch 1 in hotels was rolled back')
+})
+
+test('an acknowledgement names the database that an override of the same transaction recorded', () => {
+  const rolledBack = { ...ACKNOWLEDGEMENT, found: 'aborted' }
+  const evidence = '{"resource":"hotels","ageMs":1,"branches":[{"branch":0,"kind":"local","participant":"flights"}]}'
+  const others = [rolledBack, { ...rolledBack, branch: 0 }, { ...rolledBack, txid: 'another' }]
+  const settlements = [{ ...OVERRIDE, evidence, found: 'aborted', standing: 'against' }, ...others]
+  expect(overridesView({ settlements } as never).entries.map(({ text }) => text)).toEqual([
+    'Branch 1 in hotels was rolled back against the decision',
+    'Acknowledged that branch 1 in hotels was rolled back',
+    'Acknowledged that branch 0 in flights was rolled back',
+    'Acknowledged that branch 1 was rolled back',
+  ])
 })

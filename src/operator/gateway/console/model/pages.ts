@@ -116,6 +116,8 @@ export interface TransactionView {
   readonly settlements: readonly Pick<OverridesView['entries'][number], 'atMs' | 'text' | 'by' | 'reason'>[]
   /** Its heuristic outcomes and overrides that an operator must acknowledge. */
   readonly attention: readonly string[]
+  /** The heuristic outcomes that an operator has acknowledged, as a clause of the heading. */
+  readonly acknowledged?: string | undefined
   /** What happened when, or a sentence that says why that is not known. */
   readonly sequence: Sequence | string | undefined
   /** Why nothing can be decided, or why the source did not answer. In that case `held` is what another coordinator sees. */

@@ -30,6 +30,7 @@ export function Transaction({
   unseen,
   settlements,
   attention,
+  acknowledged,
   error,
   sequence,
 }: TransactionView) {
@@ -40,13 +41,18 @@ export function Transaction({
       , and <Untrusted>{formatList(holders)}</Untrusted> still {holders.length === 1 ? 'keeps' : 'keep'} locks
     </>
   )
+  const heuristic = acknowledged !== undefined && (
+    <>
+      , but <Untrusted>{acknowledged}</Untrusted> (acknowledged)
+    </>
+  )
   return (
     <>
       <Heading
         title={
           <>
             {HEADLINES[decision]}
-            {locks || (attention.length > 0 && ', but its data must be checked')}
+            {locks || (attention.length > 0 && ', but its data must be checked') || heuristic}
           </>
         }
       >
