@@ -238,7 +238,7 @@ export function transactionView(
   // The commit request may be waiting for space in the log.
   const kind = isLogFull && decision.kind === 'unknown' && held.length > 0 ? 'preparing' : decision.kind
   const times = answer.times ?? listed?.times
-  const names = namesOf(settlements, transaction?.branches ?? times?.branches)
+  const names = namesOf(settlements, [...(times?.branches ?? []), ...(transaction?.branches ?? [])])
   const cause = decision.kind === 'aborted' ? decision : listed?.cause
   return {
     ...base,
@@ -251,7 +251,7 @@ export function transactionView(
       const { atMs, by, reason } = each
       return { atMs, text: describeOverride(each, names), by, reason }
     }),
-    attention: describeAttention(transaction, settlements),
+    attention: describeAttention(transaction, settlements, names),
     acknowledged: describeAcknowledged(settlements, names),
     sequence:
       times === undefined ? (answer.watchedSinceMs === undefined ? NOT_RECORDING : NO_TIMES) : sequenceOf(times),

@@ -369,7 +369,17 @@ const OVERRIDE = { ...ACKNOWLEDGEMENT, action: 'abort', evidence: '{"resource":"
 
 test('the heading of a transaction keeps saying that a branch did not end as decided after that is acknowledged', () => {
   const pageOf = (settlements: readonly object[], times?: object): string => {
-    const answer = { decision: { kind: 'committed' }, settlements, times, prepared: [], ended: [], unseen: [] }
+    // The log forgets the branches of a finished transaction.
+    const transaction = { branches: [], heuristics: [] }
+    const answer = {
+      decision: { kind: 'committed' },
+      transaction,
+      settlements,
+      times,
+      prepared: [],
+      ended: [],
+      unseen: [],
+    }
     return html(transactionView(TXID, answer as never, fleet([]), true))
   }
   const heading = (page: string): string | undefined => /<h1.*?<\/h1>/.exec(page)?.[0].replace(/<.*?>/g, '')
@@ -397,5 +407,22 @@ test('an acknowledgement names the database that an override of the same transac
     'Acknowledged that branch 1 in hotels was rolled back',
     'Acknowledged that branch 0 in flights was rolled back',
     'Acknowledged that branch 1 was rolled back',
+  ])
+})
+
+test('the page of a finished transaction names the participant of a heuristic outcome from the leader’s times', () => {
+  const transaction = { branches: [], heuristics: [{ branch: 1, found: 'aborted' }] }
+  const times = { requestedAtMs: AT_MS, branches: [{ branch: 1, participant: 'hotels' }] }
+  const answer = {
+    decision: { kind: 'committed' },
+    transaction,
+    times,
+    settlements: [],
+    prepared: [],
+    ended: [],
+    unseen: [],
+  }
+  expect(transactionView(TXID, answer as never, fleet([]), true).attention).toEqual([
+    'Branch 1 in hotels was rolled back.',
   ])
 })

@@ -44,9 +44,12 @@ export function describeOverride({ branch, action, found, standing }: Settlement
 }
 
 /** One sentence for each branch of a transaction that an operator must check and acknowledge. */
-export function describeAttention(transaction: Logged, overrides: readonly Settlement[]): readonly string[] {
+export function describeAttention(
+  transaction: Logged,
+  overrides: readonly Settlement[],
+  names: Names = namesOf(overrides, transaction?.branches),
+): readonly string[] {
   const open = overrides.filter(needsAttention)
-  const names = namesOf(overrides, transaction?.branches)
   // An override against the decision is a heuristic outcome too.
   const others = (transaction?.heuristics ?? []).filter(({ branch }) => !open.some((each) => each.branch === branch))
   const kind = transaction?.outcome?.kind
