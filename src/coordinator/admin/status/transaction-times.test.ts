@@ -78,3 +78,9 @@ test('rates are those of the last minute', () => {
   now.ms += 60_000
   expect(recent.rates()).toEqual({ perSecond: 0, abortedShare: 0, p99Ms: undefined })
 })
+
+test('transactions that never end do not fill the memory: the oldest are forgotten', () => {
+  const times = new TransactionTimes(watch().clock)
+  for (let number = 0; number <= 100_000; number++) times.requested(String(number) as never, branches)
+  expect(['0', '50000', '100000'].map((txid) => times.of(txid as never) !== undefined)).toEqual([false, true, true])
+})

@@ -1,4 +1,4 @@
-import { type BranchId, type Clock, RecentMap, type Txid } from '../../../base/index.ts'
+import { type BranchId, ChurnMap, type Clock, RecentMap, type Txid } from '../../../base/index.ts'
 import type { BranchRecord, Outcome, Vote } from '../../../protocol/index.ts'
 import {
   type CauseCount,
@@ -43,7 +43,7 @@ interface Times {
  */
 export class TransactionTimes implements CoordinatorObserver {
   readonly #clock: Clock
-  readonly #open = new RecentMap<Txid, Times>(OPEN_MAX)
+  readonly #open = new ChurnMap<Txid, Times>()
   readonly #ended = new RecentMap<Txid, Times>(KEPT_MAX)
   /** A ring. */
   readonly #latest: Times[] = []
@@ -72,6 +72,7 @@ export class TransactionTimes implements CoordinatorObserver {
       return { branch, participant, votedMs: vote === undefined ? undefined : 0, endedMs }
     })
     const requestedMs = this.#clock.monotonicMs()
+    if (this.#open.size >= OPEN_MAX) this.#forgetOldest()
     this.#open.set(txid, {
       txid,
       branches: times,
@@ -161,9 +162,15 @@ export class TransactionTimes implements CoordinatorObserver {
     const { outcome, branches, requestedMs } = times
     const isAborted = outcome === 'aborted'
     if (outcome === undefined || (!isAborted && branches.some(({ endedMs }) => endedMs === undefined))) return
-    if (!this.#open.delete(txid)) return
+    if (!this.#open.has(txid)) return
+    this.#open.delete(txid)
     if (!isAborted && this.#clock.monotonicMs() - requestedMs >= SLOW_TRANSACTION_MS) times.cause = longestWait(times)
     this.#keep(times)
+  }
+
+  /** Many at a time, because a new iterator has to skip the slots of all keys that were deleted before. */
+  #forgetOldest(): void {
+    for (const txid of [...this.#open.keys()].slice(0, OPEN_MAX / 10)) this.#open.delete(txid)
   }
 
   #keep(times: Times): void {
