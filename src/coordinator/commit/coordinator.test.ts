@@ -145,6 +145,19 @@ test.each([
   expect(bench.coordinator.status().openCount).toBe(0)
 })
 
+test('the leader knows since when a prepared transaction has waited for the log', async () => {
+  const bench = await TestCoordinator.leading()
+  bench.log.held = true
+  const sinceMs = bench.clock.monotonicMs()
+  bench.commit(newTxid())
+  await bench.clock.advance(50)
+  bench.commit(newTxid())
+  await settle()
+  expect(bench.coordinator.undecidedSinceMs).toBe(sinceMs)
+  bench.log.commit()
+  expect(bench.coordinator.undecidedSinceMs).toBeUndefined()
+})
+
 test('a request for another cluster is refused', async () => {
   const bench = await TestCoordinator.leading()
   const clusterId = parseClusterId('other')

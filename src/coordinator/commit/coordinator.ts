@@ -276,6 +276,11 @@ export class Coordinator {
     return this.#leadership?.delivery.list() ?? []
   }
 
+  /** See `LeadingCoordinator.undecidedSinceMs`; undefined unless this coordinator leads. */
+  get undecidedSinceMs(): number | undefined {
+    return this.#leadership?.undecidedSinceMs
+  }
+
   /** See `DecisionDelivery.overdue`; empty unless this coordinator leads. */
   overdue(knownMs: number, limit?: number): Iterable<OverdueBranch> {
     return this.#leadership?.delivery.overdue(knownMs, limit) ?? []

@@ -120,6 +120,13 @@ export class LeadingCoordinator {
     return this.#open.size
   }
 
+  /** When the oldest request arrived that waits for its decision and has a prepared branch, by the monotonic clock. */
+  get undecidedSinceMs(): number | undefined {
+    for (const { branches, arrivedMs } of this.#open.values())
+      if (branches?.some(({ vote }) => vote === 'commit')) return arrivedMs
+    return undefined
+  }
+
   /** The number of records that the log has not accepted yet. */
   get queuedCount(): number {
     return this.#queue.length

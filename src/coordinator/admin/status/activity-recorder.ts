@@ -86,7 +86,7 @@ const SCANNED_MAX = 100
  * and null if there may be one in a database that can't be read.
  */
 export function oldestInDoubtMs(
-  coordinator: Pick<Coordinator, 'overdue'>,
+  coordinator: Pick<Coordinator, 'overdue' | 'undecidedSinceMs'>,
   resolver: ResolverStatus,
   nowMs: number,
 ): number | null {
@@ -94,7 +94,10 @@ export function oldestInDoubtMs(
   const scanned = resolver.resources.map(({ oldestMs = 0, scanAgeMs = 0 }) =>
     oldestMs - scanAgeMs < LEFT_BEHIND_MS ? 0 : oldestMs,
   )
-  const oldestMs = Math.round(Math.max(first === undefined ? 0 : nowMs - first[0].sinceMs, ...scanned))
+  // While the log accepts nothing, no scan ends either.
+  const undecidedMs = nowMs - (coordinator.undecidedSinceMs ?? nowMs)
+  const known = [first === undefined ? 0 : nowMs - first[0].sinceMs, undecidedMs < LEFT_BEHIND_MS ? 0 : undecidedMs]
+  const oldestMs = Math.round(Math.max(...known, ...scanned))
   const isUnknown = resolver.resources.some(
     ({ inDoubtCount, error }) => inDoubtCount === undefined && error !== undefined,
   )
