@@ -152,9 +152,9 @@ export class CoordinatorConnections {
     for (const { connection } of this.#members.values()) if (connection !== undefined) yield connection
   }
 
-  /** Describes, for an error message, why no leader is connected. */
+  /** Describes each connection, for the error of a request that no leader answered. */
   describe(): string {
-    const parts = [...this.#members.values()].map((member) => `${member.address}: ${stateOf(member)}`)
+    const parts = [...this.#members.values()].map((member) => `${member.address}: ${stateOf(member, this.#active)}`)
     return parts.length === 0 ? 'not connected yet' : parts.join('; ')
   }
 
@@ -322,7 +322,8 @@ function formatAddress(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-function stateOf({ connection, lastError }: Member): string {
-  if (connection !== undefined) return 'connected, but it names no leader that can be reached'
+function stateOf({ connection, lastError }: Member, leader: Connection | undefined): string {
+  if (connection !== undefined && leader === undefined) return 'connected, but it names no leader that can be reached'
+  if (connection !== undefined) return connection === leader ? 'connected, and it leads' : 'connected'
   return lastError?.message ?? 'connecting'
 }

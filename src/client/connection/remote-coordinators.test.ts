@@ -64,6 +64,13 @@ describe('the leader', () => {
     expect(fleet.nodes.map((node) => node.got('commit').length)).toEqual([0, 1, 0])
   })
 
+  test('error messages do not deny a leader that is connected', async () => {
+    const port = connect()
+    await port.commit(request())
+    expect(port.describe()).toContain(`:${fleet.addresses[0]!.port}: connected, and it leads`)
+    expect(port.describe()).not.toContain('no leader')
+  })
+
   test('while requests wait, coordinators hear that the leader they name can not be reached from here', async () => {
     await fleet.nodes[0]!.stop()
     void connect().commit(request(60_000))
