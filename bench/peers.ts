@@ -19,19 +19,22 @@ import { reportPeers, type Speed } from './peers/report.ts'
 const CALLERS = [CALLERS_MAX, 8, 1]
 /** Java's optimizing compiler starts later than V8's, so the Java applications warm up with this multiple of the transfers. */
 const JAVA_WARM_UP_FACTOR = 2
-/** The contenders also warm up in turns, so that none has been idle for long when the measurement begins. */
-const WARM_UP_ROUNDS = 5
+/**
+ * The callers of each round. The contenders also warm up in turns, so that none has been idle for long when the measurement begins. Code
+ * that runs once for each batch, such as a write to a log, runs too rarely with many callers to be compiled.
+ */
+const WARM_UP_ROUNDS = [CALLERS_MAX, 8, 8, 8, CALLERS_MAX]
 /** Each figure is the median of this many slices. The contenders take turns, so background load affects all of them. */
 const SLICES = 15
 
 /** The speed of Concordat, of other transaction managers and of hand-written transfers, from PostgreSQL to a second database. */
 export async function benchPeers(run: Run, second: SecondDatabase): Promise<Report> {
   const { servers, contenders } = await startContenders(run, second, chooseEntries(run, NAMES))
-  for (let round = 1; round <= WARM_UP_ROUNDS; round++) {
-    progress(`peers: warming up, round ${round} of ${WARM_UP_ROUNDS}`)
+  for (const [round, callers] of WARM_UP_ROUNDS.entries()) {
+    progress(`peers: warming up, round ${round + 1} of ${WARM_UP_ROUNDS.length}`)
     for (const { name, application } of contenders) {
-      const transfers = (run.warmUp / WARM_UP_ROUNDS) * (PEERS.includes(name) ? JAVA_WARM_UP_FACTOR : 1)
-      await warmUp(transfers, async (seconds) => (await application.run(CALLERS_MAX, seconds)).count)
+      const transfers = (run.warmUp / WARM_UP_ROUNDS.length) * (PEERS.includes(name) ? JAVA_WARM_UP_FACTOR : 1)
+      await warmUp(transfers, async (seconds) => (await application.run(callers, seconds)).count)
     }
   }
   const speeds: Speed[] = []
