@@ -123,7 +123,7 @@ test.runIf(isLongRun)(
         for (; isRunning; count++) {
           const id = next++
           const txid = await concordat.transaction({ attempts: 10, timeoutMs: 120_000 }, async (tx) => {
-            for (const { query } of [app.flights, app.hotels]) await query(`INSERT INTO bookings (id) VALUES (${id})`)
+            for (const { book } of [app.flights, app.hotels]) await book(id)
             return tx.txid
           })
           booked.set(id, txid)

@@ -108,6 +108,30 @@ test('if the votes are late, the row is inserted without them, and only once', a
   expect(await app.decisions()).toEqual(['commit', 'commit'])
 })
 
+test('if the late votes overtake that insert, COMMIT waits for it', async () => {
+  const { app, replica, time, toFlights, whileVoting } = await setUp()
+  const inserting = toFlights.hold('\x06hotels')
+  const booking = whileVoting(
+    () => replica.book(1),
+    () => {
+      time.nowMs += 150
+      return inserting
+    },
+  )
+  await expect.poll(() => app.prepared()).toBe(1)
+  await (await inserting).deliver()
+  await booking
+  await expectSettled(app, [0, 1])
+})
+
+test('with full pools, all transactions commit', async () => {
+  const app = await servers.deployment('pg')
+  const replica = app.replica({ max: 3, timeoutMs: 600_000 })
+  const ids = Array.from({ length: 24 }, (_, id) => id)
+  await Promise.all(ids.map(replica.book))
+  await expectSettled(app, ids)
+})
+
 test('an old transaction, and every one after a stall, inserts its row while the others prepare', async () => {
   const { app, replica, time, hasRow, whileVoting, inBoth } = await setUp()
   const inserted = () => expect.poll(hasRow).toBe(true)
