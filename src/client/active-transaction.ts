@@ -14,6 +14,7 @@ import {
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import {
   type AnyResource,
+  type BranchSession,
   Cancellation,
   detached,
   type IsolationLevel,
@@ -129,11 +130,17 @@ export class ActiveTransaction implements Transaction {
   enlist(store: KeyValueStore): Promise<KeyValueBranch>
   enlist<Session>(resource: AnyResource<Session>): Promise<Session>
   enlist<Session>(participant: Participant<Session>): Promise<Session | ServiceBranch | KeyValueBranch> {
-    const branch = this.isOpen ? this.#branchOf(participant) : new TransactionEndedError(this.txid)
+    const branch = this.#branchOf(participant)
     if (branch instanceof Error) return refusedQuietly(branch)
     if (!(branch instanceof DatabaseBranch)) return branch.opening
     // The branch belongs to this resource, so it has the resource's session type.
     return branch.client as Promise<Session>
+  }
+
+  /** As `enlist`, but returns the branch instead of its client. */
+  branchIn(resource: AnyResource<unknown>): Promise<BranchSession<unknown>> {
+    const branch = this.#branchOf(resource)
+    return branch instanceof Error ? refusedQuietly(branch) : (branch as DatabaseBranch).opened
   }
 
   /** Whether the caller asked for `serializable` for the whole transaction, and not for named databases. */
@@ -414,10 +421,10 @@ export class ActiveTransaction implements Transaction {
     return this.#calls
   }
 
-  /** Returns the participant's branch, or opens one. Returns an error when the transaction has too many. */
+  /** Returns the participant's branch, or opens one. Returns an error when the transaction has ended, or has too many. */
   #branchOf(participant: Participant<unknown>): EnlistedBranch | Error {
-    const known = this.branches.find((branch) => isBranchOf(branch, participant))
-    if (known !== undefined) return known
+    if (!this.isOpen) return new TransactionEndedError(this.txid)
+    for (const known of this.branches) if (isBranchOf(known, participant)) return known
     const number = this.#numbers.take()
     if (number === undefined) {
       const error = tooMany()

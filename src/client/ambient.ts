@@ -16,7 +16,7 @@ import type { Transaction } from './transaction.ts'
 
 /** The parts of a transaction that this file uses. */
 type SurroundingTransaction = Transaction &
-  Pick<ActiveTransaction, 'isDeciding' | 'abortWith' | 'isolationOf' | 'usedRaw'>
+  Pick<ActiveTransaction, 'branchIn' | 'isDeciding' | 'abortWith' | 'isolationOf' | 'usedRaw'>
 
 /** How many statements run in one resource, and which line started the first, if that was recorded. */
 interface UnderWay {
@@ -65,6 +65,11 @@ export class Ambient implements AmbientTransaction {
     if (transaction === undefined) return Promise.reject(new TransactionEndedError(this.txid))
     // `enlist` has an overload for each kind, and returns that kind's session.
     return transaction.enlist(participant as AnyResource<Session>)
+  }
+
+  branchIn(resource: AnyResource<unknown>): Promise<{ readonly session: unknown }> {
+    if (this.#isClosed || this.#tx === undefined) return Promise.reject(new TransactionEndedError(this.txid))
+    return this.#tx.branchIn(resource)
   }
 
   started(resource: string): () => void {

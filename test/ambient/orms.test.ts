@@ -10,6 +10,7 @@ import * as prisma from '../../examples/orm/prisma/prisma.ts'
 import * as sequelize from '../../examples/orm/sequelize.ts'
 import * as typeorm from '../../examples/orm/typeorm.ts'
 import { isLongRun } from '../../lab/support/base/extent.ts'
+import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
 import { Concordat } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
@@ -75,9 +76,9 @@ function freshId(): number {
 /** The examples keep their database to themselves. */
 function databaseOf(orm: Bookings): Promise<Resource<unknown>> {
   return world.concordat.transaction(async (tx) => {
-    const enlist = vi.spyOn(tx, 'enlist')
+    const branchIn = vi.spyOn(tx as ActiveTransaction, 'branchIn')
     await orm.who(0)
-    return enlist.mock.calls[0]?.[0] as unknown as Resource<unknown>
+    return branchIn.mock.calls[0]?.[0] as Resource<unknown>
   })
 }
 

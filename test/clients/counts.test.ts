@@ -9,11 +9,17 @@ import { TestProcess } from '../support/test-process.support.ts'
 const COUNTS_MAX = {
   fleet: { promises: 66, timers: 1, writes: 6, statements: 16 },
   embedded: { promises: 70, timers: 1, writes: 6, statements: 16 },
-  deciding: { promises: 66, timers: 1, writes: 5, statements: 14 },
-  oneDatabase: { promises: 34, timers: 1, writes: 2, statements: 5 },
+  deciding: { promises: 64, timers: 1, writes: 5, statements: 14 },
+  oneDatabase: { promises: 32, timers: 1, writes: 2, statements: 5 },
 }
 
-test('a transfer needs few promises, timers, writes to the databases and statements', async () => {
+/**
+ * V8 allocates a function literal that is assigned to a property (`held.release = () => …`) in the old generation. It keeps its whole
+ * branch alive until a full collection, and V8 then allocates all later branches there too. That costs a tenth of the CPU time.
+ */
+const PROMOTED_BYTES_MAX = 2_000
+
+test('a transfer needs few promises, timers, writes to the databases and statements, and its garbage dies young', async () => {
   const servers = new LocalServers()
   onTestFinished(() => servers.close())
   const [server, fleet] = await Promise.all([servers.startPostgres(), Fleet.start({ size: 1 })])
@@ -32,4 +38,8 @@ test('a transfer needs few promises, timers, writes to the databases and stateme
     }
     expect(counts[mode].writes).toBeGreaterThan(0)
   }
+
+  const garbage = TestProcess.node(['--expose-gc', 'test/clients/garbage-application.mjs', server.url()])
+  expect(await garbage.ended, garbage.stderr).toBe(0)
+  expect(Number.parseFloat(garbage.stdout)).toBeLessThan(PROMOTED_BYTES_MAX)
 })

@@ -68,8 +68,8 @@ export function simResource(host: HostProcess, options: SimResourceOptions): Res
         const gid = makeGid(identity.cluster, identity.txid, identity.branch)
         const queue = new StatementQueue({ gid, resource: name, rules: { refused: NOTHING, binding: BINDING }, clock })
         const steps = new SimSteps({ resource: name, gid, identity, queue, rules, witness })
-        const client = new SimSession(held, queue)
-        return new BranchLifecycle({ gid, client, queue, access, held, steps, hasServerSessionId: true })
+        const guard = () => new SimSession(held, queue)
+        return new BranchLifecycle({ gid, guard, queue, access, held, steps, hasServerSessionId: true })
       }),
   }
 }

@@ -38,12 +38,13 @@ export class DatabaseBranch implements SessionBranch {
   readonly branchId: BranchId
   readonly resource: AnyResource<unknown>
   readonly opening: Promise<BranchSession<unknown>>
-  /** The driver's client in the branch, as `enlist()` returns it. Its rejection needs no handler, because it aborts the transaction. */
-  readonly client: Promise<unknown>
+  /** Follows `opening`, when `session` is set or the failure is reported. Its rejection needs no handler: it aborts the transaction. */
+  readonly opened: Promise<BranchSession<unknown>>
   /** Defined as soon as the branch is open. */
   session: BranchSession<unknown> | undefined
   /** Whether it has written messages to an outbox. */
   hasMessages = false
+  #client: Promise<unknown> | undefined
   #phase: BranchPhase = 'open'
   #isRollingBack = false
   /** Whether a PREPARE without an answer may still reach the database, also after a rollback. */
@@ -60,17 +61,29 @@ export class DatabaseBranch implements SessionBranch {
     this.branchId = branchId
     this.resource = resource
     this.opening = opening
-    this.client = opening.then(
+    this.opened = opening.then(
       (session) => {
         this.session = session
-        return session.session
+        return session
       },
       (error: unknown) => {
         onFailure?.(error)
-        this.client.catch(() => {})
+        this.opened.catch(() => {})
         throw error
       },
     )
+  }
+
+  /** The driver's client in the branch, as `enlist()` returns it. Its rejection needs no handler either. */
+  get client(): Promise<unknown> {
+    this.#client ??= this.opening.then(
+      ({ session }) => session,
+      (error: unknown) => {
+        this.#client?.catch(() => {})
+        throw error
+      },
+    )
+    return this.#client
   }
 
   get phase(): BranchPhase {

@@ -73,22 +73,33 @@ export class Committer {
    * @throws TransactionAbortedError, or the abort cause, when the transaction aborts
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; the client goes on asking in the background
    */
-  async commit(tx: ActiveTransaction): Promise<void> {
-    if (tx.branches.length > 1 && tx.prepareHooks.length > 0) await this.#runPrepareHooks(tx)
+  commit(tx: ActiveTransaction): Promise<void> | void {
+    return hasPrepareHooks(tx) || isOpening(tx) ? this.#commitWhenReady(tx) : this.#commitNow(tx)
+  }
+
+  async #commitWhenReady(tx: ActiveTransaction): Promise<void> {
+    if (hasPrepareHooks(tx)) await this.#runPrepareHooks(tx)
     // If a branch fails to open, the transaction aborts. Wait for the others anyway, so that none opens after the transaction's end.
-    if (tx.enlisted.some(({ isOpening }) => isOpening))
-      await tx.unlessAborted(Promise.allSettled(tx.enlisted.map(({ opening }) => opening)))
+    if (isOpening(tx)) await tx.unlessAborted(Promise.allSettled(tx.enlisted.map(({ opening }) => opening)))
+    await this.#commitNow(tx)
+  }
+
+  #commitNow(tx: ActiveTransaction): Promise<void> | void {
     checkWork(tx)
     const [only, second] = tx.branches
     if (only === undefined) return tx.startDecision()
-    const { tracing, finisher, groupCommit, deciding } = this.#parts
-    const { txid } = tx
+    const { tracing, deciding, isolationWarning } = this.#parts
     if (second === undefined && hasSession(only))
-      return await tracing.step('commit', txid, only.record.participant, () => this.#commitOnePhase(tx, only))
-
+      return tracing.step('commit', tx.txid, only.record.participant, () => this.#commitOnePhase(tx, only))
     refuseUnpreparable(tx)
-    this.#parts.isolationWarning.check(tx)
-    if (deciding !== undefined) return await this.#commitInDatabase(tx, deciding)
+    isolationWarning.check(tx)
+    return deciding === undefined ? this.#commitInLog(tx) : this.#commitInDatabase(tx, deciding)
+  }
+
+  /** The databases prepare, and the coordinators decide. */
+  async #commitInLog(tx: ActiveTransaction): Promise<void> {
+    const { tracing, finisher, groupCommit } = this.#parts
+    const { txid } = tx
     if (!tx.isClaimed && !(await tx.unlessAborted(isReadOnly(tx)))) await tx.awaitClaim(this.#parts.decisionTimeoutMs)
     hit('client.prepare.before', txid)
     const fromMs = groupCommit.preparing()
@@ -302,6 +313,14 @@ export class Committer {
   #decisionWaitMs(tx: ActiveTransaction): number {
     return Math.ceil(Math.max(tx.remainingMs, this.#parts.decisionTimeoutMs))
   }
+}
+
+function hasPrepareHooks({ branches, prepareHooks }: ActiveTransaction): boolean {
+  return branches.length > 1 && prepareHooks.length > 0
+}
+
+function isOpening({ enlisted }: ActiveTransaction): boolean {
+  return enlisted.some((branch) => branch.isOpening)
 }
 
 /**

@@ -1,5 +1,5 @@
 import { type Clock, type Gid, toError } from '../../base/index.ts'
-import type { ErrorClassifier, PooledSession, StatementRules } from '../sql/index.ts'
+import type { ErrorClassifier, Lendable, PooledSession, StatementRules } from '../sql/index.ts'
 import {
   BranchAbortedError,
   BranchEscapedError,
@@ -12,7 +12,7 @@ export type Rows = readonly Readonly<Record<string, unknown>>[]
 
 /** A session of the application's pool in which a local transaction runs. */
 export interface LocalSession<Client> {
-  readonly held: PooledSession & { guarded(queue: StatementQueue): Client }
+  readonly held: PooledSession & { lend(queue: StatementQueue): Lendable; guarded(lendable: Lendable): Client }
   /** Begins under READ COMMITTED, with time limits that the server enforces where it can. */
   begin(gid: Gid, limitMs: number): Promise<void>
   /** Runs one statement of Concordat. */
@@ -108,7 +108,7 @@ export class LocalDatabase<Client> {
     let end: LocalEnd<T>
     try {
       end = await work({
-        client: async () => session.held.guarded(queue),
+        client: async () => session.held.guarded(session.held.lend(queue)),
         run: (sql) => this.#resultOf(session.run(sql)),
       })
       // Statements that the application did not await belong to the transaction, too.

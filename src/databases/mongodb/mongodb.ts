@@ -111,11 +111,7 @@ class MongodbResource<Session extends MongoSessionShape> implements MongodbDatab
       throw new InvalidOptionsError('isolation', expected, options.isolation)
     }
     if (!this.#isReplicaSet) {
-      const server = await withSignal(
-        () => this.#hello(),
-        LazyBeginOptions.signalOf(options),
-        () => {},
-      )
+      const server = await withSignal(() => this.#hello(), LazyBeginOptions.signalOf(options))
       assertReplicaSet(this.name, server)
       this.#isReplicaSet = true
     }

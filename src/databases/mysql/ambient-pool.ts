@@ -5,13 +5,11 @@ import {
   ambientTransaction,
   announceUse,
   attachCallSite,
-  BorrowedConnection,
   bindCallback,
   borrow,
   callbackOf,
   callSite,
   facade,
-  inBranch,
   LENDABLE,
   type Lender,
   type Loan,
@@ -21,6 +19,7 @@ import {
   track,
   trackerOf,
   view,
+  withBorrowed,
   withCallback,
 } from '../sql/index.ts'
 import { type MysqlResult, mysqlCall, mysqlQuery, type QueryMethod } from './commands.ts'
@@ -111,8 +110,7 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
 function queryInBranch(pool: CorePool, tx: AmbientTransaction, lender: MysqlLender, args: readonly unknown[]): unknown {
   const site = callSite()
   const getConnection = (take: Method): void => {
-    const taking = inBranch(tx, lender.resource, (session) => {
-      const lease = new BorrowedConnection(tx, lender, session)
+    const taking = withBorrowed(tx, lender, (lease) => {
       const release = (): void => lease.release()
       take(
         null,

@@ -68,10 +68,12 @@ interface Parts<Client> extends Own<Client> {
 /** A branch in MySQL or MariaDB: XA START … XA END, XA PREPARE … XA COMMIT. */
 export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchSession<Client>> {
   const { gid, queue, access, held, hasServerSessionId, slots } = parts
-  const [client, steps] = [held.guarded(queue), new MysqlSteps(parts)]
+  const lendable = held.lend(queue)
+  const guard = (): Client => held.guarded(lendable)
+  const steps = new MysqlSteps(parts)
   // After a failure the row is tried again at the commit.
   if (parts.writesRowFirst) await steps.writeWitness(held)
-  const lifecycle = new BranchLifecycle({ gid, queue, access, held, hasServerSessionId, slots, client, steps })
+  const lifecycle = new BranchLifecycle({ gid, queue, access, held, hasServerSessionId, slots, guard, lendable, steps })
   return Object.assign(lifecycle, { unpreparedLocks: parts.locks })
 }
 

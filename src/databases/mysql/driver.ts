@@ -1,5 +1,5 @@
 import { systemClock, withinTime } from '../../base/index.ts'
-import type { PooledSession, StatementQueue } from '../sql/index.ts'
+import type { Lendable, PooledSession, StatementQueue } from '../sql/index.ts'
 import { assertPool, CALL_MS_MAX } from '../sql/index.ts'
 import { errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
@@ -15,8 +15,10 @@ export type Run = (sql: string) => Promise<readonly Row[]>
 export interface MysqlPooledSession<Client> extends PooledSession {
   /** Whether the pool has the option `multipleStatements`. */
   readonly allowsMultipleStatements: boolean
-  /** The application's client in a branch. Its statements pass through `queue`. */
-  guarded(queue: StatementQueue): Client
+  /** Assigns the session to the transaction whose statements pass through `queue`. */
+  lend(queue: StatementQueue): Lendable
+  /** The application's client in that transaction. */
+  guarded(lendable: Lendable): Client
   readonly run: Run
   /** Sends this statement before the session returns to its pool, to restore a setting. */
   beforeRelease(statement: string): void
@@ -26,6 +28,9 @@ export interface MysqlPooledSession<Client> extends PooledSession {
 export interface MysqlDriver<Client> {
   acquire(): Promise<MysqlPooledSession<Client>>
 }
+
+/** These need no options for their rows, so they go as a string: mysql2 copies options in a way that is slow in V8. */
+const WITHOUT_ROWS = /^(?:XA (?!RECOVER)|INSERT [^;]*$)/
 
 /** Adapts a mysql2 pool, with promises or with callbacks. @throws DriverMissingError when it is neither */
 export function mysqlDriver<Client>(pool: unknown): MysqlDriver<Client> {
@@ -69,7 +74,6 @@ function takeCore(pool: CorePoolShape): Promise<CoreConnectionShape> {
 class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   readonly #given: PromiseConnectionShape | CoreConnectionShape
   readonly #core: CoreConnectionShape
-  readonly #onError: (error: Error) => void
   #lost: Error | undefined
   #queue: StatementQueue | undefined
   /** Whether a privilege was missing. The session is then closed, because only a new one sees a later GRANT. */
@@ -79,8 +83,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   constructor(given: PromiseConnectionShape | CoreConnectionShape) {
     this.#given = given
     this.#core = 'connection' in given ? given.connection : given
-    this.#onError = (error) => this.#lose(error)
-    this.#core.on('error', this.#onError)
+    this.#core.on('error', this.#lose)
   }
 
   get id(): string | undefined {
@@ -98,17 +101,24 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     return this.#core.config?.multipleStatements === true
   }
 
-  guarded(queue: StatementQueue): Client {
+  lend(queue: StatementQueue): Lendable {
     this.#queue = queue
-    const client = guardConnection(this.#core, queue)
+    return { client: this.#core, queue }
+  }
+
+  guarded(lendable: Lendable): Client {
+    const client = guardConnection(lendable as Lendable<CoreConnectionShape>)
     return (this.#given === this.#core ? client : client.promise()) as Client
   }
 
   readonly run: Run = async (sql) => {
     if (this.lost !== undefined) throw this.lost
+    const query = WITHOUT_ROWS.test(sql)
+      ? sql
+      : ({ sql, rowsAsArray: false, nestTables: false, typeCast: ownValue } as const)
     try {
       return await new Promise((resolve, reject) =>
-        this.#core.query({ sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }, [], (error, result) =>
+        this.#core.query(query, [], (error, result) =>
           error ? reject(error) : resolve(Array.isArray(result) ? result : []),
         ),
       )
@@ -140,7 +150,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       )
       return
     }
-    this.#core.removeListener('error', this.#onError)
+    this.#core.removeListener('error', this.#lose)
     this.#core.release()
   }
 
@@ -149,7 +159,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     this.#core.destroy()
   }
 
-  #lose(error: Error): void {
+  readonly #lose = (error: Error): void => {
     this.#lost ??= error
   }
 }

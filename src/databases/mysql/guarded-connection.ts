@@ -1,4 +1,4 @@
-import type { StatementQueue } from '../sql/index.ts'
+import type { Lendable } from '../sql/index.ts'
 import { bindCallback, LENDABLE, type Method, type Own, refuseCall, sessionGate, view } from '../sql/index.ts'
 import { type MysqlGate, mysqlCall, type QueryMethod, sendInTurn } from './commands.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -20,8 +20,8 @@ interface PreparedStatement {
 }
 
 /** The application's view of a callback connection in a branch. Its `promise()` is guarded too. */
-export function guardConnection(client: CoreConnectionShape, queue: StatementQueue): CoreConnectionShape {
-  const gate = sessionGate({ client, queue }, commandsOf)
+export function guardConnection(lendable: Lendable<CoreConnectionShape>): CoreConnectionShape {
+  const gate = sessionGate(lendable, commandsOf)
   // The session belongs to the branch, also after the end of a `using` block.
   const ends = Object.fromEntries(DISPOSALS.map((key) => [key, () => {}]))
   return connectionView(view, () => gate, ends)

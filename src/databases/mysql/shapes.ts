@@ -17,7 +17,7 @@ export interface PromiseConnectionShape {
 /** mysql2's callback connection. */
 export interface CoreConnectionShape {
   query(
-    options: QueryOptions,
+    options: string | QueryOptions,
     values: readonly unknown[],
     callback: (error: Error | null, result: unknown) => void,
   ): unknown

@@ -60,7 +60,6 @@ interface Parts<Client> {
   readonly opening: Opening | undefined
   readonly access: Access<DriverSession<Client>>
   readonly held: DriverSession<Client>
-  readonly client: Client
   readonly slots?: PreparedSlotGate | undefined
   /** Reads what `SLOTS` selects. */
   readonly slotsOf: (row: Readonly<Record<string, unknown>>) => PreparedSlots
@@ -76,11 +75,13 @@ interface DeferredRow {
 
 /** A branch in PostgreSQL: BEGIN … PREPARE TRANSACTION … COMMIT PREPARED. */
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
-  const { gid, client, queue, access, held, statements, slots, phaseTwo } = parts
+  const { gid, queue, access, held, statements, slots, phaseTwo } = parts
+  const lendable = held.lend(queue)
   const steps = new PostgresSteps(parts)
   return new BranchLifecycle({
     gid,
-    client,
+    guard: () => held.guarded(lendable),
+    lendable,
     queue,
     access,
     held,

@@ -1,4 +1,4 @@
-import type { PooledSession, StatementQueue } from '../sql/index.ts'
+import type { Lendable, PooledSession, StatementQueue } from '../sql/index.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -39,8 +39,10 @@ export interface Pipeline {
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
 export interface DriverSession<Client> extends PooledSession {
-  /** The application's client in the running transaction. Its statements pass through `queue`. */
-  guarded(queue: StatementQueue): Client
+  /** Assigns the session to the transaction whose statements pass through `queue`. */
+  lend(queue: StatementQueue): Lendable
+  /** The application's client in that transaction. */
+  guarded(lendable: Lendable): Client
   readonly run: Run
   /** Absent if the driver can't do it. */
   readonly pipeline?: Pipeline | undefined

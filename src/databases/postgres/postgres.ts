@@ -300,7 +300,6 @@ export class PostgresResource<Client> implements Resource<Client> {
       opening,
       access: this.#access,
       held,
-      client: held.guarded(queue),
       statements,
       slots: this.#gate,
       slotsOf: this.#slotsOf,

@@ -15,7 +15,7 @@ function branchOf(clock: VirtualClock, held: PooledSession, next: Promise<Pooled
   queue.streaming()()
   return new BranchLifecycle({
     gid,
-    client: {},
+    guard: () => ({}),
     queue,
     access: { resource: 'flights', driver: { acquire: () => next }, errors, clock },
     held,

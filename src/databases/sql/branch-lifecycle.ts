@@ -1,4 +1,5 @@
 import { assert, ConcordatError, type Gid, settleWithin, toError, waitAtMost, withinTime } from '../../base/index.ts'
+import { LENDABLE, type Lendable } from './ambient/statement-gate.ts'
 import type { CommitRow, DeferredCommitRow, InsertResult } from './decisions/decision-store.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError } from './errors.ts'
 import { type Access, type PooledSession, withSession } from './pooled-session.ts'
@@ -83,8 +84,9 @@ export interface BranchSteps<Session extends PooledSession> {
 
 export interface BranchParts<Client, Session extends PooledSession> {
   readonly gid: Gid
-  /** The driver's own client, as the application uses it. */
-  readonly client: Client
+  /** Creates the driver's client as the application sees it. Plain calls use `lendable` instead, which is cheaper. */
+  readonly guard: () => Client
+  readonly lendable?: Lendable | undefined
   readonly queue: StatementQueue
   readonly access: Access<Session>
   /** The session in which the branch has begun. */
@@ -107,8 +109,19 @@ export interface BranchParts<Client, Session extends PooledSession> {
  * 4. A lost session is closed and never returns to its pool.
  */
 export class BranchLifecycle<Client, Session extends PooledSession> implements BranchSession<Client> {
+  static readonly #SESSION: PropertyDescriptor = {
+    enumerable: true,
+    get(this: BranchLifecycle<unknown, PooledSession>) {
+      this.#client ??= this.#guard()
+      return this.#client
+    },
+  }
+
   readonly gid: Gid
-  readonly session: Client
+  declare readonly session: Client
+  readonly [LENDABLE]: Lendable | undefined
+  readonly #guard: () => Client
+  #client: Client | undefined
   readonly #queue: StatementQueue
   readonly #access: Access<Session>
   readonly #steps: BranchSteps<Session>
@@ -131,7 +144,8 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
 
   constructor({
     gid,
-    client,
+    guard,
+    lendable,
     queue,
     access,
     held,
@@ -141,7 +155,10 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     phaseTwo,
   }: BranchParts<Client, Session>) {
     this.gid = gid
-    this.session = client
+    this[LENDABLE] = lendable
+    this.#guard = guard
+    // On the object itself, so that a copy (`{ ...branch }`) has it too.
+    Object.defineProperty(this, 'session', BranchLifecycle.#SESSION)
     this.#queue = queue
     this.#access = access
     this.#steps = steps

@@ -47,47 +47,16 @@ export class Cancellation implements Cancellable {
   }
 }
 
-/**
- * Waits for a session until `signal` fires. A session that arrives later is passed to `giveBack`.
- *
- * @throws the signal's reason when it fires first
- */
-export function withSignal<T>(
-  pending: () => Promise<T>,
-  signal: Cancellable | undefined,
-  giveBack: (late: T) => void,
-): Promise<T> {
-  return new Promise((resolve, reject) => untilSignal(pending, signal, giveBack, resolve, reject))
-}
-
-/** The same with callbacks, of which it calls exactly one. */
-export function untilSignal<T>(
-  pending: () => Promise<T>,
-  signal: Cancellable | undefined,
-  giveBack: (late: T) => void,
-  resolved: (value: T) => void,
-  rejected: (error: unknown) => void,
-): void {
-  if (signal?.aborted) return rejected(signal.reason)
-  let isStopped = false
-  const stop = (): void => {
-    isStopped = true
-    rejected(signal?.reason)
-  }
-  const failed = (error: unknown): void => {
-    signal?.removeEventListener('abort', stop)
-    if (!isStopped) rejected(error)
-  }
-  signal?.addEventListener('abort', stop)
-  try {
-    pending().then((value) => {
-      signal?.removeEventListener('abort', stop)
-      if (isStopped) giveBack(value)
-      else resolved(value)
-    }, failed)
-  } catch (error) {
-    failed(error)
-  }
+/** Waits for `work` until `signal` fires. @throws the signal's reason when it fires first */
+export function withSignal<T>(work: () => Promise<T>, signal: Cancellable | undefined): Promise<T> {
+  return new Promise((resolve, reject) => {
+    if (signal?.aborted) return reject(signal.reason)
+    const stop = (): void => reject(signal?.reason)
+    signal?.addEventListener('abort', stop)
+    work()
+      .then(resolve, reject)
+      .finally(() => signal?.removeEventListener('abort', stop))
+  })
 }
 
 /**

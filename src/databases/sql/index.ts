@@ -3,7 +3,7 @@
 export type { RawUse, UsedSession } from './ambient/ambient-transaction.ts'
 export { type AmbientTransaction, type Enlistable, inBranch } from './ambient/ambient-transaction.ts'
 export type { Lender } from './ambient/borrowed-connection.ts'
-export { BorrowedConnection, borrow, runBorrowed } from './ambient/borrowed-connection.ts'
+export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './ambient/borrowed-connection.ts'
 export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from './ambient/callbacks.ts'
 export { Loan, lending } from './ambient/connection-loans.ts'
 export {
@@ -82,7 +82,6 @@ export { once } from './once.ts'
 export {
   type Access,
   assertUsable,
-  beginInSession,
   CALL_MS_MAX,
   checkInSession,
   type ErrorClassifier,
@@ -120,6 +119,7 @@ export type { SequelizeShape } from './sequelize.ts'
 export { isSequelize, overSequelize } from './sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
+export { beginInSession } from './session-request.ts'
 export { BLANK, LEADING, START, statementHead } from './sql-text.ts'
 export type { DeferredOpening } from './statement-queue.ts'
 export { StatementQueue } from './statement-queue.ts'

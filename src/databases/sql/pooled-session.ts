@@ -1,11 +1,9 @@
-import type { Clock, Txid } from '../../base/index.ts'
+import type { Clock } from '../../base/index.ts'
 import { withinTime } from '../../base/index.ts'
-import { surroundingTxid } from './ambient/context.ts'
-import { type Cancellable, untilSignal } from './cancellation.ts'
-import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
+import { ResourceMisconfiguredError } from './errors.ts'
 import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
-import { type SharedPool, sessionAllocator } from './session-allocator.ts'
+import type { SharedPool } from './session-allocator.ts'
 
 /** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
 export const CALL_MS_MAX = 15_000
@@ -51,40 +49,6 @@ export interface Access<Session extends PooledSession> {
   readonly pool?: SharedPool | undefined
 }
 
-/**
- * Begins a branch of `txid` in its own session.
- * @param open prepares the session; if it throws, the branch does not keep the session
- * @throws ResourceUnavailableError when there was no session; nothing was begun
- * @throws ResourceMisconfiguredError when the database can't take part in transactions
- * @throws ResourceExhaustedError when too many branches are prepared there
- */
-export function beginInSession<Session extends PooledSession, T>(
-  access: Access<Session>,
-  txid: Txid,
-  signal: Cancellable | undefined,
-  open: (held: Session) => T | Promise<T>,
-): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const refuse = (held: Session, error: unknown): void => {
-      // Concordat refused before it began anything, so the session is unchanged.
-      const isOurs = error instanceof ResourceMisconfiguredError || error instanceof ResourceExhaustedError
-      if (isOurs && held.lost === undefined) held.release()
-      else held.discard()
-      reject(isOurs ? error : access.errors.explainAccess(access.resource, error))
-    }
-    const begin = (held: Session): void => {
-      try {
-        const opened = open(held)
-        if (opened instanceof Promise) opened.then(resolve, (error) => refuse(held, error))
-        else resolve(opened)
-      } catch (error) {
-        refuse(held, error)
-      }
-    }
-    acquireShared(access, txid, signal, begin, reject)
-  })
-}
-
 /** Runs `survey` in a session. Never throws: an unreachable database is reported as a fatal problem. */
 export async function checkInSession<Session extends PooledSession>(
   access: Access<Session>,
@@ -92,7 +56,9 @@ export async function checkInSession<Session extends PooledSession>(
 ): Promise<readonly SetupProblem[]> {
   let session: Session | undefined
   try {
-    session = await new Promise<Session>((resolve, reject) => acquire(access, undefined, resolve, reject))
+    session = await access.driver.acquire().catch((error): never => {
+      throw access.errors.explainAccess(access.resource, error)
+    })
     const findings = await survey(session)
     session.release()
     return findings
@@ -178,69 +144,6 @@ async function runAndRelease<Session extends PooledSession, T>(
     else session.discard()
     throw error
   }
-}
-
-/** Waits for its turn first: see `SessionAllocator`. */
-function acquireShared<Session extends PooledSession>(
-  access: Access<Session>,
-  txid: Txid,
-  signal: Cancellable | undefined,
-  acquired: (held: Session) => void,
-  failed: (error: unknown) => void,
-): void {
-  const { pool, resource } = access
-  if (pool === undefined) return acquire(access, signal, acquired, failed)
-  const around = surroundingTxid()
-  const holder = around !== undefined && sessionAllocator.has(around) ? around : txid
-  let isOver = false
-  const giveBack = (): void => {
-    if (!isOver) sessionAllocator.giveBack(holder, pool)
-    isOver = true
-  }
-  const counted = (held: Session): void => {
-    const { release, discard } = held
-    held.release = () => {
-      release.call(held)
-      giveBack()
-    }
-    held.discard = () => {
-      discard.call(held)
-      giveBack()
-    }
-    acquired(held)
-  }
-  const take = (): void =>
-    acquire(access, signal, counted, (error) => {
-      giveBack()
-      failed(error)
-    })
-  const turn = sessionAllocator.take(holder, pool, resource, signal)
-  if (turn === undefined) return take()
-  turn.then(take, (cause: unknown) => {
-    const what = `no session was free before the call was aborted: ${sessionAllocator.describe(pool)}`
-    failed(cause instanceof ResourceUnavailableError ? cause : new ResourceUnavailableError(resource, what, { cause }))
-  })
-}
-
-function acquire<Session extends PooledSession>(
-  { resource, driver, errors }: Access<Session>,
-  signal: Cancellable | undefined,
-  acquired: (held: Session) => void,
-  failed: (error: unknown) => void,
-): void {
-  const explain = (cause: unknown): void =>
-    failed(
-      signal?.aborted
-        ? new ResourceUnavailableError(resource, 'no session before the call was aborted', { cause })
-        : errors.explainAccess(resource, cause),
-    )
-  untilSignal(
-    () => driver.acquire(),
-    signal,
-    (late) => late.release(),
-    acquired,
-    explain,
-  )
 }
 
 interface Closable {

@@ -69,6 +69,12 @@ interface SessionOwner {
   readonly waiters: Waiter[]
 }
 
+/** A pool with fewer free sessions than one transaction may want. */
+interface Shortage {
+  readonly pool: Pool
+  readonly missing: number
+}
+
 interface Waiter {
   readonly owner: SessionOwner
   readonly pool: Pool
@@ -272,18 +278,19 @@ export class SessionAllocator {
   /** Whether some transaction can still run to completion if `owner` gets one more session of `pool`. */
   #isSafe(owner: SessionOwner, pool: Pool): boolean {
     count(owner, pool, 1)
-    const isSafe = this.#canEnd(owner) || this.#holders.some((holder) => this.#canEnd(holder))
+    const shortages = this.#shortages()
+    const isSafe = canEnd(owner, shortages) || this.#holders.some((holder) => canEnd(holder, shortages))
     count(owner, pool, -1)
     return isSafe
   }
 
-  #canEnd({ sessions }: SessionOwner): boolean {
-    const [only] = sessions.keys()
-    const isLone = sessions.size === 1 && only!.isAlone
-    for (const pool of isLone ? [only!] : this.#active) {
-      if (pool.free + (sessions.get(pool) ?? 0) < pool.wanted) return false
+  #shortages(): readonly Shortage[] {
+    const shortages: Shortage[] = []
+    for (const pool of this.#active) {
+      const missing = pool.wanted - pool.free
+      if (missing > 0) shortages.push({ pool, missing })
     }
-    return true
+    return shortages
   }
 
   #grant(waiter: Waiter): void {
@@ -313,6 +320,16 @@ export class SessionAllocator {
     if (owner.sessions.size === 0 && !isWaiting(owner)) this.#owners.delete(owner.txid)
     if (pool.held === 0 && pool.waiters.length === 0) this.#active.delete(pool)
   }
+}
+
+/** Whether a transaction holds what each pool lacks. One that uses only a pool that is never combined needs no other. */
+function canEnd({ sessions }: SessionOwner, shortages: readonly Shortage[]): boolean {
+  for (const { pool, missing } of shortages) {
+    const held = sessions.get(pool) ?? 0
+    if (held >= missing) continue
+    if (held > 0 || sessions.size !== 1 || !sessions.keys().next().value!.isAlone) return false
+  }
+  return true
 }
 
 /** Counts one session more or less for a transaction and its pool. */

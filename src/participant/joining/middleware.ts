@@ -150,10 +150,11 @@ export function joinNode(
 /** Adds the report to the headers in `writeHead`, which every way to send an answer calls first, in Node too. */
 function reportIn(response: ServerResponse, joined: JoinedTransaction): void {
   const { writeHead } = response
-  response.writeHead = ((status: number, ...rest: unknown[]) => {
+  const withReportHeader = (status: number, ...rest: unknown[]): ServerResponse => {
     if (!response.headersSent) response.setHeader(REPORT_HEADER, joined.seal(status < FAILED_STATUS))
     return Reflect.apply(writeHead, response, [status, ...rest]) as ServerResponse
-  }) as ServerResponse['writeHead']
+  }
+  response.writeHead = withReportHeader as ServerResponse['writeHead']
   response.once('close', () => joined.hungUp())
 }
 

@@ -1,13 +1,14 @@
+import { deferred } from '../../base/index.ts'
+
 /** A one-shot latch. */
 export class Signal {
   isFired = false
-  fire: () => void = () => {}
-  readonly fired = new Promise<void>((resolve) => {
-    this.fire = () => {
-      this.isFired = true
-      resolve()
-    }
-  })
+  readonly #firing = deferred<void>()
+  readonly fired = this.#firing.promise
+  readonly fire = (): void => {
+    this.isFired = true
+    this.#firing.resolve()
+  }
 }
 
 /**

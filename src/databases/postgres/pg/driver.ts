@@ -1,4 +1,4 @@
-import type { StatementQueue } from '../../sql/index.ts'
+import type { Lendable, StatementQueue } from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
@@ -35,7 +35,9 @@ function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
 class PgSession<Client> implements DriverSession<Client> {
   readonly #client: PgClientShape
   readonly #pool: PgPoolShape
-  readonly #onError: (error: Error) => void
+  readonly #onError = (error: Error): void => {
+    this.#lost ??= error
+  }
   #lost: Error | undefined
   #queue: StatementQueue | undefined
 
@@ -43,9 +45,6 @@ class PgSession<Client> implements DriverSession<Client> {
     this.#client = client
     this.#pool = pool
     // A checked-out client has no other listener: without one, a lost connection would end the process.
-    this.#onError = (error) => {
-      this.#lost ??= error
-    }
     client.on('error', this.#onError)
   }
 
@@ -63,9 +62,13 @@ class PgSession<Client> implements DriverSession<Client> {
     return PgPipeline.of(this.#client, this.#pool)
   }
 
-  guarded(queue: StatementQueue): Client {
+  lend(queue: StatementQueue): Lendable {
     this.#queue = queue
-    return guardPgClient({ client: this.#client, queue, settings: new PostgresSettings(this.run) }) as Client
+    return { client: this.#client, queue, settings: new PostgresSettings(this.run) }
+  }
+
+  guarded(lendable: Lendable): Client {
+    return guardPgClient(lendable as Lendable<PgClientShape>) as Client
   }
 
   readonly run: Run = (sql) => {

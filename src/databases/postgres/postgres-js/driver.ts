@@ -1,4 +1,4 @@
-import type { StatementQueue } from '../../sql/index.ts'
+import type { Lendable, StatementQueue } from '../../sql/index.ts'
 import { DriverMissingError, unsupportedPool } from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, PostgresResult, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
@@ -62,9 +62,13 @@ class JsSession<Client> implements DriverSession<Client> {
     return this.#lost ?? this.#query?.connection?.closed ?? undefined
   }
 
-  guarded(queue: StatementQueue): Client {
+  lend(queue: StatementQueue): Lendable {
     this.#queue = queue
-    return guardSql({ client: this.#sql, queue, settings: new PostgresSettings(this.run) }) as Client
+    return { client: this.#sql, queue, settings: new PostgresSettings(this.run) }
+  }
+
+  guarded(lendable: Lendable): Client {
+    return guardSql(lendable as Lendable<JsReservedShape>) as Client
   }
 
   readonly run: Run = (sql) => this.#send(sql)
@@ -130,11 +134,11 @@ class JsSession<Client> implements DriverSession<Client> {
   /** Finds the connection of the reserved function in the same way as the driver's own `begin`. */
   #watch(connection: JsConnectionShape): boolean {
     this.#connection = connection
-    connection.onclose = (error) => this.#lose(error)
+    connection.onclose = this.#lose
     return true
   }
 
-  #lose(error: Error): void {
+  readonly #lose = (error: Error): void => {
     this.#lost ??= error
     this.#queue?.lose(error)
   }

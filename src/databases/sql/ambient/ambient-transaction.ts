@@ -16,6 +16,8 @@ export interface AmbientTransaction {
    * the transaction has ended
    */
   enlist<Session>(participant: Enlistable<Session>): Promise<Session>
+  /** The same for a database, but returns the branch, which creates its `session` only if that is read. */
+  branchIn?(resource: AnyResource<unknown>): Promise<{ readonly session: unknown }>
   /**
    * Notes that work in this participant has begun. The transaction does not commit before the returned function is
    * called, because work that is not awaited may be half done.

@@ -35,7 +35,11 @@ class Bench {
     const resource = { name: 'flights' } as Resource<unknown>
     const send = (client: Bench, sql: string) => client.send(sql)
     const session = { [LENDABLE]: { client: this, queue: this.queue } }
-    return new BorrowedConnection(tx, { resource, send, commandsOf: () => [], answer: (command) => command }, session)
+    return new BorrowedConnection(
+      tx,
+      { resource, send, commandsOf: () => [], answer: (command) => command },
+      { session },
+    )
   }
 
   async send(sql: string): Promise<string> {

@@ -3,7 +3,7 @@ import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError 
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../sql-text.ts'
 import type { Nesting } from '../statement-queue.ts'
-import { type AmbientTransaction, inBranch } from './ambient-transaction.ts'
+import type { AmbientTransaction } from './ambient-transaction.ts'
 import { LEVEL_OPTION, levelStatement } from './isolation-statements.ts'
 import { beginNested, type NestedTransaction } from './nested-transaction.ts'
 import {
@@ -23,6 +23,13 @@ export interface Lender<Client> {
   readonly commandsOf: CommandsOf
   /** Creates the driver's result for a statement without rows. */
   readonly answer: (command: string) => unknown
+}
+
+/** The branch in the lender's database. If the application has wrapped it, only its session has the `Lendable`. */
+interface LendingBranch {
+  /** The client as the application sees it. */
+  readonly session: unknown
+  readonly [LENDABLE]?: Lendable | undefined
 }
 
 /** An open nested transaction. */
@@ -66,8 +73,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
   readonly lendable: Lendable<Client>
   /** Whether the borrower treats the connection as newly opened: see `isConnectionSetUp`. */
   maySetUp = false
-  /** The client as the application sees it in the branch. */
-  readonly #session: object
+  readonly #branch: LendingBranch
   readonly #lender: Lender<Client>
   #savepoint: Savepoint | undefined
   /**
@@ -76,11 +82,10 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
   #hasJustEnded = false
   #isReleased = false
 
-  /** @param session what `tx.enlist` returned for the lender's database */
-  constructor(tx: AmbientTransaction, lender: Lender<Client>, session: unknown) {
+  constructor(tx: AmbientTransaction, lender: Lender<Client>, branch: LendingBranch) {
     this.tx = tx
-    this.lendable = (session as { readonly [LENDABLE]: Lendable<Client> })[LENDABLE]
-    this.#session = session as object
+    this.lendable = (branch[LENDABLE] ?? (branch.session as LendingBranch)[LENDABLE]) as Lendable<Client>
+    this.#branch = branch
     this.#lender = lender
   }
 
@@ -133,7 +138,8 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     this.#savepoint = savepoint
     try {
       await this.#control('begins', [`SAVEPOINT ${name}`])
-      if (this.#savepoint === savepoint) savepoint.nested = beginNested(this.tx, resource, this.#session)
+      if (this.#savepoint === savepoint)
+        savepoint.nested = beginNested(this.tx, resource, this.#branch.session as object)
       return this.#lender.answer('BEGIN')
     } catch (error) {
       if (this.#savepoint === savepoint) this.#close('rolledBack').done()
@@ -217,9 +223,25 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
   }
 }
 
+/** As `inBranch`, with a borrowed connection. */
+export async function withBorrowed<Client, T>(
+  tx: AmbientTransaction,
+  lender: Lender<Client>,
+  work: (lease: BorrowedConnection<Client>) => T | Promise<T>,
+): Promise<T> {
+  const { resource } = lender
+  const done = tx.started(resource.name)
+  try {
+    const branch = tx.branchIn === undefined ? { session: await tx.enlist(resource) } : await tx.branchIn(resource)
+    return await work(new BorrowedConnection(tx, lender, branch))
+  } finally {
+    done()
+  }
+}
+
 /** Borrows the branch's session until `release`. @throws TransactionEndedError, and what opening a branch throws */
 export function borrow<Client>(tx: AmbientTransaction, lender: Lender<Client>): Promise<BorrowedConnection<Client>> {
-  return inBranch(tx, lender.resource, (session) => new BorrowedConnection(tx, lender, session))
+  return withBorrowed(tx, lender, (lease) => lease)
 }
 
 /** Borrows it for one statement. */
@@ -228,7 +250,7 @@ export function runBorrowed<Client>(
   lender: Lender<Client>,
   call: Call<Client>,
 ): Promise<unknown> {
-  return inBranch(tx, lender.resource, (session) => new BorrowedConnection(tx, lender, session).runCounted(call))
+  return withBorrowed(tx, lender, (lease) => lease.runCounted(call))
 }
 
 function verbOf(text: string | undefined): TransactionStatement | undefined {

@@ -11,7 +11,7 @@ export interface Lendable<Client = unknown> {
 }
 
 /**
- * The key under which a branch's session has its `Lendable`. With a WeakMap, each branch would survive young-generation
+ * The key under which a branch and its session have their `Lendable`. With a WeakMap, each branch would survive young-generation
  * garbage collection.
  */
 export const LENDABLE = Symbol('lendable')

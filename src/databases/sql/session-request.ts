@@ -1,0 +1,127 @@
+import type { Txid } from '../../base/index.ts'
+import { surroundingTxid } from './ambient/context.ts'
+import type { Cancellable } from './cancellation.ts'
+import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
+import type { Access, PooledSession } from './pooled-session.ts'
+import { type SharedPool, sessionAllocator } from './session-allocator.ts'
+
+/**
+ * Begins a branch of `txid` in its own session.
+ * @param open prepares the session; if it throws, the branch does not keep the session
+ * @throws ResourceUnavailableError when there was no session; nothing was begun
+ * @throws ResourceMisconfiguredError when the database can't take part in transactions
+ * @throws ResourceExhaustedError when too many branches are prepared there
+ */
+export function beginInSession<Session extends PooledSession, T>(
+  access: Access<Session>,
+  txid: Txid,
+  signal: Cancellable | undefined,
+  open: (held: Session) => T | Promise<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => new SessionRequest(access, signal, open, resolve, reject).start(txid))
+}
+
+/** Waits for its turn (see `SessionAllocator`), then for the pool, and then opens the branch. `signal` cancels both waits. */
+class SessionRequest<Session extends PooledSession, T> {
+  readonly #access: Access<Session>
+  readonly #signal: Cancellable | undefined
+  readonly #open: (held: Session) => T | Promise<T>
+  readonly #resolve: (opened: T) => void
+  readonly #reject: (error: unknown) => void
+  /** The transaction for which the allocator counts the session. Undefined if it doesn't, or no longer does. */
+  #holder: Txid | undefined
+  #hasFailed = false
+
+  constructor(
+    access: Access<Session>,
+    signal: Cancellable | undefined,
+    open: (held: Session) => T | Promise<T>,
+    resolve: (opened: T) => void,
+    reject: (error: unknown) => void,
+  ) {
+    this.#access = access
+    this.#signal = signal
+    this.#open = open
+    this.#resolve = resolve
+    this.#reject = reject
+  }
+
+  start(txid: Txid): void {
+    const { pool, resource } = this.#access
+    if (pool === undefined) return this.#acquire()
+    const around = surroundingTxid()
+    this.#holder = around !== undefined && sessionAllocator.has(around) ? around : txid
+    const turn = sessionAllocator.take(this.#holder, pool, resource, this.#signal)
+    if (turn === undefined) return this.#acquire()
+    turn.then(
+      () => this.#acquire(),
+      (cause: unknown) => this.#reject(noTurn(resource, pool, cause)),
+    )
+  }
+
+  #acquire(): void {
+    if (this.#signal?.aborted) return this.#fail()
+    this.#signal?.addEventListener('abort', this.#fail)
+    try {
+      this.#access.driver.acquire().then((held) => this.#acquired(held), this.#fail)
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  readonly #fail = (error?: unknown): void => {
+    if (this.#hasFailed) return
+    this.#hasFailed = true
+    const { resource, errors } = this.#access
+    const signal = this.#signal
+    signal?.removeEventListener('abort', this.#fail)
+    this.#giveBack()
+    this.#reject(
+      signal?.aborted
+        ? new ResourceUnavailableError(resource, 'no session before the call was aborted', { cause: signal.reason })
+        : errors.explainAccess(resource, error),
+    )
+  }
+
+  #acquired(held: Session): void {
+    if (this.#hasFailed) return held.release()
+    this.#signal?.removeEventListener('abort', this.#fail)
+    if (this.#holder !== undefined) {
+      held.release = this.#end.bind(this, held, held.release)
+      held.discard = this.#end.bind(this, held, held.discard)
+    }
+    try {
+      const opened = this.#open(held)
+      if (opened instanceof Promise) opened.then(this.#resolve, (error) => this.#refuse(held, error))
+      else this.#resolve(opened)
+    } catch (error) {
+      this.#refuse(held, error)
+    }
+  }
+
+  #refuse(held: Session, error: unknown): void {
+    const { resource, errors } = this.#access
+    // Concordat refused before it began anything, so the session is unchanged.
+    const isOurs = error instanceof ResourceMisconfiguredError || error instanceof ResourceExhaustedError
+    if (isOurs && held.lost === undefined) held.release()
+    else held.discard()
+    this.#reject(isOurs ? error : errors.explainAccess(resource, error))
+  }
+
+  #end(held: Session, method: () => void): void {
+    method.call(held)
+    this.#giveBack()
+  }
+
+  #giveBack(): void {
+    const holder = this.#holder
+    this.#holder = undefined
+    if (holder !== undefined) sessionAllocator.giveBack(holder, this.#access.pool!)
+  }
+}
+
+function noTurn(resource: string, pool: SharedPool, cause: unknown): Error {
+  if (cause instanceof ResourceUnavailableError) return cause
+  const what = `no session was free before the call was aborted: ${sessionAllocator.describe(pool)}`
+  return new ResourceUnavailableError(resource, what, { cause })
+}
