@@ -123,7 +123,7 @@ export class ActiveTransaction implements Transaction {
   }
 
   get ageMs(): number {
-    return this.#parts.timeoutMs - this.remainingMs
+    return this.#parts.clock.monotonicMs() - this.dueMs + this.#parts.timeoutMs
   }
 
   enlist(service: Service): Promise<ServiceBranch>

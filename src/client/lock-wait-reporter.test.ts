@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { TXIDS } from '../../lab/support/base/txids.ts'
 import { type BranchId, parseBranchId, type Txid } from '../base/index.ts'
 import type { DeadlockVictim, WaitingTransaction } from '../protocol/index.ts'
@@ -69,6 +69,24 @@ class Work {
 function begin(work: Work) {
   return new Map([[work.txid, work as unknown as ActiveTransaction]])
 }
+
+test('a transaction that began since the last check is not examined, and is still reported at the third', () => {
+  const work = Object.assign(new Work(TXIDS[0]!, 'north'), { ageMs: 0 })
+  const working = vi.spyOn(work, 'working')
+  const { watch, told, sweep } = watchOver(begin(work))
+  work.branches[0]!.underWay = 1
+  watch.start()
+  const counts = [50, 150, 250].map((ageMs) => {
+    work.ageMs = ageMs
+    sweep()
+    return [working.mock.calls.length, told.length]
+  })
+  expect(counts).toEqual([
+    [0, 0],
+    [1, 0],
+    [2, 1],
+  ])
+})
 
 test('a statement that three looks have seen is told with all sessions, again and again, and taken back once', () => {
   const work = new Work(TXIDS[0]!, 'north', 'south')

@@ -12,7 +12,7 @@ import type { ActiveTransaction } from './active-transaction.ts'
 
 /** A transaction that began in this process, or a joined call. Only the first can be aborted here. */
 export type WatchedTransaction = Pick<ActiveTransaction, 'txid' | 'isDying' | 'mayWaitElsewhere' | 'working'> &
-  Partial<Pick<ActiveTransaction, 'abortAsVictim'>>
+  Partial<Pick<ActiveTransaction, 'abortAsVictim' | 'ageMs'>>
 
 export interface LockWaitReporterParts {
   readonly coordinators: Pick<CoordinatorClient, 'waiting' | 'listen'>
@@ -23,7 +23,7 @@ export interface LockWaitReporterParts {
 
 /** The interval between checks, and between reports of a transaction that still waits. */
 const LOOK_MS = 100
-/** A statement that still runs after this many checks (200 to 300 ms) counts as waiting. */
+/** A statement that still runs after this many checks (200 to 300 ms) counts as waiting. In a young transaction it may be 100 ms sooner. */
 const LOOKS_UNTIL_WAITING = 3
 /**
  * How long, in ms, to keep reporting a transaction after a coordinator asked which one runs a session: a few polls of
@@ -45,7 +45,7 @@ interface Seen {
  * deadlock waits, so these reports are enough to find it. With joined services, a transaction may wait in one process and hold locks in
  * another. So the coordinators also ask which transactions run the sessions that others wait for.
  *
- * This costs nothing per statement, because a timer checks the running ones.
+ * This costs nothing per statement, because a timer checks the running ones. It skips transactions that began since its last check.
  */
 export class LockWaitReporter implements WaitListener {
   readonly #parts: LockWaitReporterParts
@@ -105,7 +105,10 @@ export class LockWaitReporter implements WaitListener {
     let branchCount = 0
     let bytes = 0
     for (const tx of this.#parts.running.values()) {
-      const branches = this.#branchesOf(tx, isCheck)
+      const { ageMs = Number.POSITIVE_INFINITY } = tx
+      if (ageMs < LOOK_MS && !this.#isAsked(tx)) continue
+      // The check that was skipped counts too.
+      const branches = this.#branchesOf(tx, isCheck, ageMs < 2 * LOOK_MS ? 2 : 1)
       if (!branches.some(({ statement }) => statement > 0) && !this.#isAsked(tx)) continue
       transactions += 1
       branchCount += branches.length
@@ -120,11 +123,13 @@ export class LockWaitReporter implements WaitListener {
     return untilMs !== undefined && tx.mayWaitElsewhere && this.#parts.clock.monotonicMs() < untilMs
   }
 
-  #branchesOf(tx: WatchedTransaction, isCheck: boolean): readonly WaitingBranch[] {
+  /** @param firstLooks the count for a statement that no check has seen yet */
+  #branchesOf(tx: WatchedTransaction, isCheck: boolean, firstLooks: number): readonly WaitingBranch[] {
     const branches: WaitingBranch[] = []
     for (const { branchId, participant, session, underWay, branch } of tx.working()) {
       const before = this.#seen.get(branch)
-      const looks = underWay !== undefined && before?.statement === underWay ? before.looks + (isCheck ? 1 : 0) : 1
+      const isSame = underWay !== undefined && before?.statement === underWay
+      const looks = isSame ? before.looks + (isCheck ? 1 : 0) : firstLooks
       if (underWay !== undefined && isCheck) this.#seen.set(branch, { statement: underWay, looks })
       const statement = looks >= LOOKS_UNTIL_WAITING ? (underWay ?? 0) : 0
       // Must come before the report. A coordinator may then end the statement late, when the session would be back in the pool.
