@@ -13,7 +13,7 @@ import { benchFirstTransaction } from './first-transaction.ts'
 import { benchIdle } from './idle.ts'
 import { benchInDoubt } from './in-doubt.ts'
 import { benchKeyValue } from './key-value.ts'
-import { describeMachine } from './lib/machine.ts'
+import { describeMachine, watchStealTime } from './lib/machine.ts'
 import { writeSection } from './lib/page.ts'
 import type { Report } from './lib/report.ts'
 import { CannotRunError, inRun, type Run } from './lib/run.ts'
@@ -142,10 +142,10 @@ for (const name of names) {
   // Also on Ctrl-C.
   const clean = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
   process.once('exit', clean)
-  const machine = describeMachine(directory)
+  const [machineBefore, stealTime] = [describeMachine(directory), watchStealTime()]
   try {
     const { text, figures } = await inRun({ ...options, directory }, BENCHES[name]!)
-    const command = commandOf(name)
+    const [machine, command] = [machineBefore + stealTime(), commandOf(name)]
     const section = `Machine: ${machine}. Date: ${date}. Command: \`${command}\`.\n\n${text}`
     all[name] = { machine, command, date, ...figures }
     if (!values.json) console.log(`\n## ${name}\n\n${section}`)

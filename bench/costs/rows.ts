@@ -26,11 +26,11 @@ export const ROWS = {
   },
   client: {
     enlist: '+ `transaction()` with `tx.enlist`: the commit protocol (P1, P5, P8)',
-    plainCalls: 'plain calls instead of `tx.enlist`',
-    reports: '+ reports of waiting and running transactions',
+    plainCalls: 'plain calls instead of `tx.enlist`, with the check for a missing `await` (P1)',
+    reports: '+ reports of waiting and running transactions, for deadlocks and presumed abort (P5)',
     tracing: '+ a subscriber of the tracing channel',
-    embedded: 'embedded coordinator instead of the log file',
-    fleet: 'three coordinators instead of the log file',
+    embedded: 'embedded coordinator instead of the log file (P2, P7)',
+    fleet: 'three coordinators instead of the log file (P3, P6)',
     deciding: 'deciding database instead of the log file',
   },
 } as const

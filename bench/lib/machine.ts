@@ -1,8 +1,31 @@
-import { statfsSync } from 'node:fs'
+import { readFileSync, statfsSync } from 'node:fs'
 import { cpus, loadavg, totalmem } from 'node:os'
+import { sum } from './statistics.ts'
 
 /** Linux's magic number of a file system that is only memory: `O_DSYNC` costs nothing there, and proves nothing. */
 const TMPFS = 0x01021994
+
+/** Linux counts how long a virtual machine has waited for its host's CPUs. */
+const STEAL_COLUMN = 7
+const STEAL_NOTED_MIN = 0.03
+
+/** @returns a function that returns a clause about the steal time since this call, if there was enough to disturb a measurement */
+export function watchStealTime(): () => string {
+  const before = cpuTicks()
+  return () => {
+    const ticks = cpuTicks().map((now, column) => now - before[column]!)
+    const share = (ticks[STEAL_COLUMN] ?? 0) / sum(ticks)
+    return share >= STEAL_NOTED_MIN ? `, steal time ${Math.round(share * 100)}%` : ''
+  }
+}
+
+function cpuTicks(): readonly number[] {
+  if (process.platform !== 'linux') return []
+  return readFileSync('/proc/stat', 'utf8')
+    .split(/\s+/, STEAL_COLUMN + 2)
+    .slice(1)
+    .map(Number)
+}
 
 /** The machine in one line, with what others did on it meanwhile. */
 export function describeMachine(directory: string): string {
