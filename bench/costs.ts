@@ -14,6 +14,8 @@ const SLICE_SECONDS = 0.2
 const SLICES_MIN = 6
 /** The rows also warm up in turns, because V8 discards optimized code when another row first passes through it. */
 const WARM_UP_ROUNDS = 3
+/** The size that V8's young generation reaches under sustained load. It shrinks in some of the processes that wait for their turn. */
+const FLAGS = ['--min-semi-space-size=16']
 
 type Part = 'application' | 'databases' | 'coordinators'
 type Slice = Readonly<Record<Part | 'perSecond', number>>
@@ -48,7 +50,7 @@ export async function benchCosts(run: Run): Promise<Report> {
       const options = { group, row, urls, directory: run.directory, coordinators: fleet.addresses }
       // Clients in one process would pay for each other's background work.
       if (load === undefined || group === 'client')
-        load = await startLoad<typeof costsLoad>(run, 'costs-load.ts', options)
+        load = await startLoad<typeof costsLoad>(run, 'costs-load.ts', options, FLAGS)
       ways.push({ row, title, load })
     }
   }

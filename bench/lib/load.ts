@@ -35,9 +35,10 @@ export async function startLoad<Module extends LoadModule>(
   run: Run,
   file: string,
   options: Parameters<Module['open']>[0],
+  flags: readonly string[] = [],
 ): Promise<Load<Module>> {
   const child = fork(fileURLToPath(new URL('load-process.ts', import.meta.url)), [file], {
-    execArgv: [...APPLICATION_FLAGS, ...profileFlags(run)],
+    execArgv: [...APPLICATION_FLAGS, ...flags, ...profileFlags(run)],
     // Stdout carries our tables.
     stdio: ['ignore', 2, 2, 'ipc'],
     serialization: 'advanced',
