@@ -47,6 +47,12 @@ export const APPLICATION_FLAGS = [
   new URL('../../scripts/lib/typescript.mjs', import.meta.url).href,
 ]
 
+/**
+ * Node's flags for a process that waits several seconds for each turn. After such a pause V8 shrinks its young generation to a few MiB, and a
+ * turn is too short to grow it again. This is the size that it reaches under sustained load.
+ */
+export const LONG_WAIT_FLAGS = ['--no-memory-reducer', '--min-semi-space-size=16']
+
 /** Node's flags for the measured processes. */
 export function profileFlags({ profile }: Run): readonly string[] {
   return profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profile}`]

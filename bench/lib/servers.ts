@@ -12,15 +12,20 @@ export const CLUSTER = 'bench'
 /** What differs from three coordinators with all defaults. */
 export interface FleetOptions extends Partial<Pick<CoordinatorsPlan, 'directory' | 'config' | 'configAt'>> {
   readonly members?: number
+  /** More flags for Node.js. */
+  readonly flags?: readonly string[]
 }
 
 /** Coordinators as `concordat serve` runs them, on loopback. Resolves when one of them leads. */
-export async function startFleet(run: Run, { members = 3, config, ...rest }: FleetOptions = {}): Promise<Coordinators> {
+export async function startFleet(
+  run: Run,
+  { members = 3, flags = [], config, ...rest }: FleetOptions = {},
+): Promise<Coordinators> {
   const fleet = new Coordinators({
     directory: run.directory,
     addresses: await freeAddresses(members),
     config: { cluster: CLUSTER, ...config },
-    program: programOf(run),
+    program: [...flags, ...programOf(run)],
     onUnexpectedEnd: progress,
     ...rest,
   })

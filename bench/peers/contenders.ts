@@ -6,7 +6,7 @@ import type { LocalServer } from '../../src/demo/local-databases/index.ts'
 import type { Coordinators } from '../../src/demo/local-fleet/index.ts'
 import { openAccountsIn } from '../lib/accounts.ts'
 import { progress } from '../lib/report.ts'
-import { APPLICATION_FLAGS, CannotRunError, profileFlags, type Run } from '../lib/run.ts'
+import { APPLICATION_FLAGS, CannotRunError, LONG_WAIT_FLAGS, profileFlags, type Run } from '../lib/run.ts'
 import { resolving, startFleet, startMariadb, startPostgres } from '../lib/servers.ts'
 import { Application, type Command } from './application.ts'
 import { buildJava } from './java.ts'
@@ -103,10 +103,9 @@ async function startContender(run: Run, entry: Entry, servers: Servers, classPat
   await Promise.all(servers.map((server) => openAccountsIn(server, id, CALLERS_MAX)))
   const urls = servers.map((server) => server.url(id))
   // Each fleet has its own cluster id, so its resolver ignores the branches of the other. MariaDB lists those of all databases together.
+  const config = { ...resolving(urls).config, cluster: id }
   const fleet =
-    name === 'fleet'
-      ? await startFleet(run, { directory: folder, config: { ...resolving(urls).config, cluster: id } })
-      : undefined
+    name === 'fleet' ? await startFleet(run, { directory: folder, config, flags: LONG_WAIT_FLAGS }) : undefined
   const command = PEERS.includes(name)
     ? java(entry, classPath, [folder, ...servers.map((server) => jdbcUrl(server, id))])
     : node(run, entry, [folder, ...urls, ...(fleet?.addresses ?? [])])
@@ -126,6 +125,6 @@ function jdbcUrl({ kind, host, port, user }: LocalServer, database: string): str
 
 function node(run: Run, entry: Entry, args: readonly string[]): Omit<Command, 'logFile'> {
   const file = fileURLToPath(new URL('node-application.ts', import.meta.url))
-  const flags = [...APPLICATION_FLAGS, ...profileFlags(run)]
+  const flags = [...APPLICATION_FLAGS, ...LONG_WAIT_FLAGS, ...profileFlags(run)]
   return { program: entry.node ?? process.execPath, args: [...flags, file, entry.name, ...args] }
 }
