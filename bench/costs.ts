@@ -1,10 +1,10 @@
-import { BASES, CALLERS, type Group, ROWS, type Row } from './costs/rows.ts'
+import { BASES, CALLERS, type Group, type ONE_DATABASE_ROWS, type ROWS, type Row } from './costs/rows.ts'
 import type * as costsLoad from './costs-load.ts'
 import { openAccounts } from './lib/accounts.ts'
 import { withCpu } from './lib/cpu.ts'
 import { type Load, startLoad } from './lib/load.ts'
 import { count, progress, type Report, report, table } from './lib/report.ts'
-import type { Run } from './lib/run.ts'
+import { LONG_WAIT_FLAGS, type Run } from './lib/run.ts'
 import { inTurns, warmUp } from './lib/samples.ts'
 import { pidsOf, resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
 import { type Median, median } from './lib/statistics.ts'
@@ -14,8 +14,6 @@ const SLICE_SECONDS = 0.2
 const SLICES_MIN = 6
 /** The rows also warm up in turns, because V8 discards optimized code when another row first passes through it. */
 const WARM_UP_ROUNDS = 3
-/** The size that V8's young generation reaches under sustained load. It shrinks in some of the processes that wait for their turn. */
-const FLAGS = ['--min-semi-space-size=16']
 
 type Part = 'application' | 'databases' | 'coordinators'
 type Slice = Readonly<Record<Part | 'perSecond', number>>
@@ -36,21 +34,21 @@ interface Line extends Readonly<Record<Part, Cost>>, Pick<Way, 'row' | 'title'> 
   readonly perSecond: number
 }
 
-/** What each feature of Concordat adds to the CPU time of a hand-written two-phase commit. */
-export async function benchCosts(run: Run): Promise<Report> {
-  progress('costs: starting two PostgreSQL servers and three coordinators')
+/** What each feature of Concordat adds to the CPU time of a hand-written transaction. */
+export async function benchCosts(run: Run, rows: typeof ROWS | typeof ONE_DATABASE_ROWS): Promise<Report> {
+  progress('costs: starting the servers')
   const servers = await startTwoPostgres(run, CALLERS, { max_connections: '500' })
   const urls = [servers[0].url(), servers[1].url()] as const
   await Promise.all(urls.map((url) => openAccounts(url, CALLERS)))
-  const fleet = await startFleet(run, resolving(urls))
+  const fleet = 'fleet' in rows.client ? await startFleet(run, resolving(urls)) : undefined
   const ways: Way[] = []
-  for (const group of Object.keys(ROWS) as Group[]) {
+  for (const group of Object.keys(rows) as Group[]) {
     let load: Load<typeof costsLoad> | undefined
-    for (const [row, title] of Object.entries(ROWS[group]) as [Row, string][]) {
-      const options = { group, row, urls, directory: run.directory, coordinators: fleet.addresses }
+    for (const [row, title] of Object.entries(rows[group]) as [Row, string][]) {
+      const options = { group, row, urls, directory: run.directory, coordinators: fleet?.addresses ?? [] }
       // Clients in one process would pay for each other's background work.
       if (load === undefined || group === 'client')
-        load = await startLoad<typeof costsLoad>(run, 'costs-load.ts', options, FLAGS)
+        load = await startLoad<typeof costsLoad>(run, 'costs-load.ts', options, LONG_WAIT_FLAGS)
       ways.push({ row, title, load })
     }
   }
@@ -61,7 +59,7 @@ export async function benchCosts(run: Run): Promise<Report> {
   const slices = Math.max(SLICES_MIN, Math.round(run.seconds / SLICE_SECONDS))
   progress(`costs: ${ways.length} rows, ${slices} slices each`)
   const measured = await inTurns(ways, slices, async ({ row, load }): Promise<Slice> => {
-    const coordinators = row === 'fleet' ? pidsOf(fleet.processes) : []
+    const coordinators = row === 'fleet' ? pidsOf(fleet?.processes ?? []) : []
     const groups = { application: [load.pid], databases: pidsOf(servers), coordinators }
     const { cpuMs, count, elapsedMs } = await withCpu(groups, () => load.run(row, SLICE_SECONDS))
     const us = (part: Part): number => (cpuMs[part] / count) * 1000
@@ -96,25 +94,22 @@ function linesOf(ways: readonly Way[], measured: readonly (readonly Slice[])[]):
 }
 
 function reportOf(lines: readonly Line[]): Report {
-  const head = [
-    'CPU time per transfer, µs',
-    'application',
-    'difference',
-    'both databases',
-    'difference',
-    'transfers per second',
-  ]
+  const head = ['CPU time per transaction, µs', 'application', 'difference', 'databases', 'difference', 'per second']
   const rows = lines.map(({ title, application, databases, perSecond }) => [
     title,
     ...cellsOf(application),
     ...cellsOf(databases),
     count(perSecond),
   ])
-  const { coordinators } = lines.find(({ row }) => row === 'fleet')!
-  return report({ lines }, table(head, rows), [
-    'Each difference is from the row above, with its 95% confidence interval. The last three rows have no subscriber, and are compared with the row of the reports.',
-    `The three coordinators use another ${count(coordinators.cpuUs)} µs per transfer.`,
-  ])
+  const notes = ['Each difference is from the row above, with its 95% confidence interval.']
+  const fleet = lines.find(({ row }) => row === 'fleet')
+  if (fleet !== undefined) {
+    notes.push(
+      'The last three rows have no subscriber, and are compared with the row of the reports.',
+      `The three coordinators use another ${count(fleet.coordinators.cpuUs)} µs per transfer.`,
+    )
+  }
+  return report({ lines }, table(head, rows), notes)
 }
 
 function cellsOf({ cpuUs, addedUs }: Cost): readonly string[] {

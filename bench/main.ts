@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util'
 import { benchCatchUp } from './catch-up.ts'
 import { benchConsole } from './console.ts'
 import { benchConsolePages } from './console-pages.ts'
+import { ONE_DATABASE_ROWS, ROWS } from './costs/rows.ts'
 import { benchCosts } from './costs.ts'
 import { benchDeadlocks } from './deadlocks.ts'
 import { benchDecisions } from './decisions.ts'
@@ -36,7 +37,8 @@ import { benchTransfer } from './transfer.ts'
 const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   decisions: benchDecisions,
   transfer: benchTransfer,
-  costs: benchCosts,
+  costs: (run) => benchCosts(run, ROWS),
+  'one-database-costs': (run) => benchCosts(run, ONE_DATABASE_ROWS),
   'one-database': benchOneDatabase,
   'round-trips': benchRoundTrips,
   'first-transaction': benchFirstTransaction,
@@ -68,7 +70,7 @@ const ONLY_NAMED = ['one-database', 'sagas', 'peers', 'peers-mariadb', 'peer-loc
 const TAKEN_BY = {
   only: ['peers', 'peers-mariadb', 'peer-locks'],
   node: ['peers', 'peers-mariadb'],
-  'warm-up': ['costs', 'one-database', 'peers', 'peers-mariadb'],
+  'warm-up': ['costs', 'one-database-costs', 'one-database', 'peers', 'peers-mariadb'],
 }
 
 const KILLS = 100

@@ -15,25 +15,26 @@ const CLUSTER = parseClusterId('adapter')
 const ISSUER = process.pid as base.IssuerId
 const [FIRST, SECOND] = [parseBranchId(0), parseBranchId(1)]
 
+export type AdapterTransfer = (account: number, options: sqlModule.BeginOptions) => Promise<void>
+
 let sequence = 0
 
 /** The hand-written commit protocol over Concordat's PostgreSQL adapter, without `transaction()`. */
 export async function openRows(shared: Shared): Promise<Transfers<'adapter'>> {
   const [alone, sharing] = [overAdapter(shared, false), overAdapter(shared, true)]
+  const one = inOneDatabase(shared)
   return {
     adapter: (account) => alone(account, {}),
     sharing: (account) => sharing(account, {}),
     deferred: (account) => sharing(account, { mayDeferBegin: true }),
+    oneAdapter: (account) => one(account, { mayDeferBegin: true }),
   }
 }
 
-export function overAdapter(
-  { pools: [left, right], log }: Shared,
-  sharesSessions: boolean,
-): (account: number, options: sqlModule.BeginOptions) => Promise<void> {
+export function overAdapter({ pools: [left, right], log }: Shared, sharesSessions: boolean): AdapterTransfer {
   const [debited, credited] = [resourceOf(left, 'left', sharesSessions), resourceOf(right, 'right', sharesSessions)]
   return async (account, options) => {
-    const txid = issueTxid(Date.now(), ISSUER, ++sequence % SEQUENCE_COUNT)
+    const txid = nextTxid()
     const [from, to] = await Promise.all([
       debited.begin({ cluster: CLUSTER, txid, branch: FIRST }, options),
       credited.begin({ cluster: CLUSTER, txid, branch: SECOND }, options),
@@ -46,6 +47,19 @@ export function overAdapter(
     await log.write()
     await Promise.all([from.commit(), to.commit()])
   }
+}
+
+export function inOneDatabase({ pools: [left] }: Shared): AdapterTransfer {
+  const debited = resourceOf(left, 'left', true)
+  return async (account, options) => {
+    const branch = await debited.begin({ cluster: CLUSTER, txid: nextTxid(), branch: FIRST }, options)
+    await branch.session.query(debit(account))
+    await branch.commitOnePhase()
+  }
+}
+
+function nextTxid(): base.Txid {
+  return issueTxid(Date.now(), ISSUER, ++sequence % SEQUENCE_COUNT)
 }
 
 function resourceOf(pool: pg.Pool, name: string, sharesSessions: boolean): sqlModule.Resource<pg.PoolClient> {

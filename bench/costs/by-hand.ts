@@ -48,6 +48,13 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
     marker: transfer(beginMarked, prepareAfter([MARKER])),
     evidence: transfer(beginMarked, prepareAfter([EVIDENCE])),
     role: transfer(beginMarked, prepareAfter([EVIDENCE, ...ROLE_RESET])),
+    async oneByHand(account) {
+      const session = await left.connect()
+      await session.query('BEGIN')
+      await session.query(debit(account))
+      await session.query('COMMIT')
+      session.release()
+    },
   }
 }
 

@@ -27,6 +27,12 @@ export async function openRows(
         await from.query(debit(account))
         await to.query(credit(account))
       })
+  const inOneDatabase =
+    (concordat: client.Concordat): Transfer =>
+    (account) =>
+      concordat.transaction(async () => {
+        await from.query(debit(account))
+      })
   const silent = () => Concordat.over(decidingIn(log), { deadlockDetection: false })
   const reporting = () => Concordat.over({ ...decidingIn(log), listen: () => {}, waiting: () => {}, running: () => {} })
   const enlisting =
@@ -48,6 +54,8 @@ export async function openRows(
     embedded: () => Concordat.embedded({ dataDir: join(directory, 'embedded'), resources }).then(plainCalls),
     fleet: () => plainCalls(new Concordat({ coordinators })),
     deciding: () => plainCalls(new Concordat({ decideIn: from, resources, create: true })),
+    oneTransaction: () => inOneDatabase(silent()),
+    oneDeciding: () => inOneDatabase(new Concordat({ decideIn: from, resources: [from], create: true })),
   }
   return { [row]: await openers[row as keyof typeof openers]() }
 }

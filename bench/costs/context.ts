@@ -1,8 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type * as base from '../../src/base/index.ts'
 import type * as sqlModule from '../../src/databases/sql/index.ts'
+import type { Transfer } from '../lib/accounts.ts'
 import { built } from '../lib/built.ts'
-import { overAdapter } from './adapter.ts'
+import { type AdapterTransfer, inOneDatabase, overAdapter } from './adapter.ts'
 import type { Shared, Transfers } from './rows.ts'
 
 const { startTimeout, systemClock } = await built<typeof base>('base')
@@ -10,19 +11,28 @@ const { Cancellation, LazyBeginOptions } = await built<typeof sqlModule>('databa
 
 const TIMEOUT_MS = 30_000
 
+const storage = new AsyncLocalStorage<object>()
+
 /** The transfer over the adapter, inside the async context and the deadline that `transaction()` gives it. */
 export async function openRows(shared: Shared): Promise<Transfers<'context'>> {
-  const transfer = overAdapter(shared, true)
-  const storage = new AsyncLocalStorage<object>()
+  const [two, one] = [overAdapter(shared, true), inOneDatabase(shared)]
   return {
-    context: (account) => storage.run({}, transfer, account, { mayDeferBegin: true }),
-    deadline(account) {
-      const cancellation = new Cancellation()
-      const timer = startTimeout(systemClock, TIMEOUT_MS, () =>
-        cancellation.abort(new Error('the deadline has passed')),
-      )
-      const options = new LazyBeginOptions(cancellation, undefined)
-      return storage.run({}, transfer, account, options).then(() => systemClock.cancel(timer))
-    },
+    context: withContext(two),
+    deadline: withDeadline(two),
+    oneContext: withContext(one),
+    oneDeadline: withDeadline(one),
+  }
+}
+
+function withContext(transfer: AdapterTransfer): Transfer {
+  return (account) => storage.run({}, transfer, account, { mayDeferBegin: true })
+}
+
+function withDeadline(transfer: AdapterTransfer): Transfer {
+  return (account) => {
+    const cancellation = new Cancellation()
+    const timer = startTimeout(systemClock, TIMEOUT_MS, () => cancellation.abort(new Error('the deadline has passed')))
+    const options = new LazyBeginOptions(cancellation, undefined)
+    return storage.run({}, transfer, account, options).then(() => systemClock.cancel(timer))
   }
 }

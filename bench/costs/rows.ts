@@ -35,8 +35,25 @@ export const ROWS = {
   },
 } as const
 
+/** The same for a transaction with one `UPDATE` in one database. */
+export const ONE_DATABASE_ROWS = {
+  byHand: { oneByHand: '`BEGIN` … `COMMIT` by hand' },
+  adapter: {
+    oneAdapter: 'the adapter instead: statement queue and guards (P1), session sharing, `BEGIN` with the statement',
+  },
+  context: {
+    oneContext: '+ async context, so that plain calls join the transaction (P1)',
+    oneDeadline: '+ deadline, which can cancel each wait (P7)',
+  },
+  client: {
+    oneTransaction: '+ `transaction()` with plain calls: missing `await` (P1), unknown outcome (P8)',
+    oneDeciding: '+ deciding database, whose recovery runs in the background (P7)',
+  },
+} as const
+
 export type Group = keyof typeof ROWS
-export type Row = { [Name in Group]: keyof (typeof ROWS)[Name] }[Group]
+type RowOf<Name extends Group> = keyof (typeof ROWS)[Name] | keyof (typeof ONE_DATABASE_ROWS)[Name]
+export type Row = { [Name in Group]: RowOf<Name> }[Group]
 
 /** The rows that build on another row than the one before them. */
 export const BASES: Partial<Record<Row, Row>> = { embedded: 'reports', fleet: 'reports', deciding: 'reports' }
@@ -51,4 +68,4 @@ export interface Shared {
   readonly coordinators: readonly string[]
 }
 
-export type Transfers<Name extends Group> = Readonly<Record<keyof (typeof ROWS)[Name], Transfer>>
+export type Transfers<Name extends Group> = Readonly<Record<RowOf<Name>, Transfer>>
