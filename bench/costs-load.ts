@@ -1,4 +1,4 @@
-import { CALLERS, type Group, type Row, type Shared } from './costs/rows.ts'
+import type { Group, Row, Shared } from './costs/rows.ts'
 import { driveAccounts, openPool, type Transfer } from './lib/accounts.ts'
 import { DurableFile } from './lib/disk.ts'
 
@@ -7,6 +7,7 @@ interface Options extends Pick<Shared, 'directory' | 'coordinators'> {
   /** The first row of this process. */
   readonly row: Row
   readonly urls: readonly [string, string]
+  readonly callers: number
 }
 
 interface GroupModule {
@@ -21,14 +22,14 @@ const MODULES: Readonly<Record<Group, () => Promise<GroupModule>>> = {
 }
 
 /** A load process of `costs`: rows of one group, over the same pools. */
-export async function open({ group, row, urls, directory, coordinators }: Options) {
+export async function open({ group, row, urls, callers, directory, coordinators }: Options) {
   const { openRows } = await MODULES[group]()
   // With a deciding database, recovery keeps one more session free.
-  const pools = [openPool(urls[0], CALLERS + 1), openPool(urls[1], CALLERS + 1)] as const
+  const pools = [openPool(urls[0], callers + 1), openPool(urls[1], callers + 1)] as const
   const transfers = await openRows({ pools, log: await DurableFile.create(directory), directory, coordinators }, row)
   return {
     async run(row: Row, seconds: number): Promise<{ readonly count: number; readonly elapsedMs: number }> {
-      const { latencies, elapsedMs } = await driveAccounts(CALLERS, seconds, transfers[row]!)
+      const { latencies, elapsedMs } = await driveAccounts(callers, seconds, transfers[row]!)
       return { count: latencies.length, elapsedMs }
     },
   }

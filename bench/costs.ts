@@ -1,4 +1,4 @@
-import { BASES, CALLERS, type Group, type ONE_DATABASE_ROWS, type ROWS, type Row } from './costs/rows.ts'
+import { BASES, type Group, type ONE_DATABASE_ROWS, type ROWS, type Row } from './costs/rows.ts'
 import type * as costsLoad from './costs-load.ts'
 import { openAccounts } from './lib/accounts.ts'
 import { withCpu } from './lib/cpu.ts'
@@ -37,15 +37,16 @@ interface Line extends Readonly<Record<Part, Cost>>, Pick<Way, 'row' | 'title'> 
 /** What each feature of Concordat adds to the CPU time of a hand-written transaction. */
 export async function benchCosts(run: Run, rows: typeof ROWS | typeof ONE_DATABASE_ROWS): Promise<Report> {
   progress('costs: starting the servers')
-  const servers = await startTwoPostgres(run, CALLERS, { max_connections: '500' })
+  const { callers, directory } = run
+  const servers = await startTwoPostgres(run, callers, { max_connections: '500' })
   const urls = [servers[0].url(), servers[1].url()] as const
-  await Promise.all(urls.map((url) => openAccounts(url, CALLERS)))
+  await Promise.all(urls.map((url) => openAccounts(url, callers)))
   const fleet = 'fleet' in rows.client ? await startFleet(run, resolving(urls)) : undefined
   const ways: Way[] = []
   for (const group of Object.keys(rows) as Group[]) {
     let load: Load<typeof costsLoad> | undefined
     for (const [row, title] of Object.entries(rows[group]) as [Row, string][]) {
-      const options = { group, row, urls, directory: run.directory, coordinators: fleet?.addresses ?? [] }
+      const options = { group, row, urls, callers, directory, coordinators: fleet?.addresses ?? [] }
       // Clients in one process would pay for each other's background work.
       if (load === undefined || group === 'client')
         load = await startLoad<typeof costsLoad>(run, 'costs-load.ts', options, LONG_WAIT_FLAGS)

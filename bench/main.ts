@@ -70,11 +70,14 @@ const ONLY_NAMED = ['one-database', 'sagas', 'peers', 'peers-mariadb', 'peer-loc
 const TAKEN_BY = {
   only: ['peers', 'peers-mariadb', 'peer-locks'],
   node: ['peers', 'peers-mariadb'],
+  callers: ['costs', 'one-database-costs'],
   'warm-up': ['costs', 'one-database-costs', 'one-database', 'peers', 'peers-mariadb'],
 }
 
 const KILLS = 100
 const WARM_UP = 10_000
+/** Also the most: each row has a connection for each caller, and all rows share the servers. */
+const CALLERS = 32
 
 const USAGE = `npm run bench -- ${Object.keys(BENCHES)
   .map((name) => `[${name}]`)
@@ -87,6 +90,7 @@ Without a name, all benchmarks run except those that install other systems: ${ON
   --transactions <n>   transactions in the memory and restart benchmarks (default: 1000000)
   --kills <n>          kills in the failover, logs and in-doubt benchmarks (default: ${KILLS})
   --warm-up <n>        transactions before measuring, in ${TAKEN_BY['warm-up'].join(', ')} (default: ${WARM_UP})
+  --callers <n>        callers in ${TAKEN_BY.callers.join(', ')}, from 1 to ${CALLERS} (default: ${CALLERS})
   --only <a,b>         contenders in ${TAKEN_BY.only.join(', ')}: ${NAMES.join(', ')}
   --node <path>        a second Node.js program for Concordat's applications, in ${TAKEN_BY.node.join(', ')}
   --json               print the figures as one line of JSON instead of tables
@@ -102,6 +106,7 @@ const { values, positionals } = parseArgs({
     transactions: { type: 'string', default: '1000000' },
     kills: { type: 'string', default: String(KILLS) },
     'warm-up': { type: 'string' },
+    callers: { type: 'string' },
     only: { type: 'string' },
     node: { type: 'string' },
     json: { type: 'boolean', default: false },
@@ -118,8 +123,10 @@ const [seconds, transactions, kills] = [values.seconds, values.transactions, val
   number,
 ]
 const warmUp = Number(values['warm-up'] ?? WARM_UP)
+const callers = Number(values.callers ?? CALLERS)
 const unknown = names.find((name) => BENCHES[name] === undefined)
-const isUsable = unknown === undefined && seconds > 0 && isCount(transactions) && isCount(kills) && isCount(warmUp)
+const isUsable =
+  unknown === undefined && seconds > 0 && [transactions, kills, warmUp, callers].every(isCount) && callers <= CALLERS
 
 if (values.help || !isUsable) {
   console.error(unknown === undefined ? USAGE : `there is no benchmark "${unknown}"\n\n${USAGE}`)
@@ -134,7 +141,16 @@ for (const [option, takers] of Object.entries(TAKEN_BY)) {
 
 const date = new Date().toISOString().slice(0, 10)
 const profile = values.profile === undefined ? undefined : resolve(values.profile)
-const options = { seconds, transactions, kills, warmUp, profile, only: values.only?.split(','), node: values.node }
+const options = {
+  seconds,
+  transactions,
+  kills,
+  warmUp,
+  callers,
+  profile,
+  only: values.only?.split(','),
+  node: values.node,
+}
 const all: Record<string, object> = {}
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130))
@@ -167,7 +183,7 @@ if (values.json) console.log(JSON.stringify(all))
 function commandOf(name: string): string {
   const words = [`npm run bench -- ${name} --seconds ${seconds}`]
   if (kills !== KILLS) words.push(`--kills ${kills}`)
-  for (const option of ['warm-up', 'only', 'node'] as const) {
+  for (const option of ['warm-up', 'callers', 'only', 'node'] as const) {
     if (option in values && TAKEN_BY[option].includes(name))
       words.push(`--${option}`, option === 'node' ? 'PATH' : values[option]!)
   }

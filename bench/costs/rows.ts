@@ -58,8 +58,6 @@ export type Row = { [Name in Group]: RowOf<Name> }[Group]
 /** The rows that build on another row than the one before them. */
 export const BASES: Partial<Record<Row, Row>> = { embedded: 'reports', fleet: 'reports', deciding: 'reports' }
 
-export const CALLERS = 32
-
 /** What the rows of one process share. */
 export interface Shared {
   readonly pools: readonly [pg.Pool, pg.Pool]

@@ -8,6 +8,8 @@ export interface RunOptions {
   readonly kills: number
   /** How many transactions an application runs before it is measured. */
   readonly warmUp: number
+  /** The concurrency of the cost tables. */
+  readonly callers: number
   /** The names of the contenders to run. Undefined: all. */
   readonly only: readonly string[] | undefined
   /** A second Node.js program for Concordat's applications. */
