@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { type Companies, type Databases, type HotelsPool, openPostgres } from './companies.ts'
+import { plural } from './format.ts'
 import { listPrepared } from './in-doubt-monitor.ts'
 import { MONEY } from './participant-processes.ts'
 
@@ -54,7 +55,7 @@ export async function audit(companies: Companies | Databases, outcomesFile: stri
   if (moneyConserved === false)
     findings.push(`the sum of all accounts was ${MONEY} at the start and is ${others?.money} now`)
   const openSagas = await countOpenSagas(companies.flights)
-  if (openSagas > 0) findings.push(`${openSagas} sagas have neither ended nor undone everything`)
+  if (openSagas > 0) findings.push(`neither completed nor compensated: ${plural(openSagas, 'saga')}`)
   const prepared = await listPrepared(companies)
   if (prepared.length > 0) findings.push(`still prepared: ${prepared.slice(0, 5).join(', ')}`)
   return {

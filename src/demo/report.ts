@@ -158,7 +158,7 @@ function applicationLines(report: DemoReport, audit: Audit, faults: Faults): rea
   const unreported = audit.booked.seats - report.committed - report.inSteps - audit.unknownCommitted
   const lines = [
     `  ${formatCount(report.committed)} committed, ${formatCount(report.aborted)} rolled back, ${formatCount(report.unknown)} unknown; ${report.tps} committed per second`,
-    `  ${formatCount(report.inSteps)} more booked in steps, as sagas; ${formatCount(report.undone)} sagas undid what they had done`,
+    `  ${formatCount(report.inSteps)} more booked in steps, as sagas; ${plural(report.undone, 'saga')} compensated`,
     ...timeLine('latency of a committed booking', report.latencyMs.p50, report.latencyMs.p99, '99 %'),
   ]
   if (unreported > 0)

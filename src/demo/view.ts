@@ -179,7 +179,7 @@ function bookingLines({ statistics, inDoubt, fleet }: DemoState, width: number):
   const bars = statistics.perSecond.slice(0, -1).slice(-Math.max(10, width - MARGIN - 20))
   return [
     `${stdoutColors.green(`${formatCount(statistics.committed)} committed`)}   ${formatCount(statistics.refused)} refused ${stdoutColors.dim(fleet === undefined ? '(taken)' : '(taken, or no money)')}`,
-    `${faults === 0 ? '0 aborted' : stdoutColors.yellow(`${formatCount(faults)} aborted`)}   ${statistics.unknown} unknown   ${stdoutColors.magenta(`${inDoubt} branches prepared now`)}`,
+    `${faults === 0 ? '0 aborted' : stdoutColors.yellow(`${formatCount(faults)} aborted`)}   ${statistics.unknown} unknown   ${stdoutColors.magenta(`${inDoubt} prepared now`)}`,
     bars.length === 0 ? '' : `${stdoutColors.cyan(sparkline(bars))}  ${formatCount(bars.at(-1)!)} a second`,
   ]
 }
