@@ -30,6 +30,13 @@ function prepareLost(clock: VirtualClock, held: PooledSession, next: Promise<Poo
   return branchOf(clock, held, next, steps).prepare()
 }
 
+test('a copy of a branch has its session, as a resource that wraps another one needs', () => {
+  const branch = branchOf(new VirtualClock(), session(), deferred<PooledSession>().promise, {})
+  const copy = { ...branch }
+  expect(copy.session).toBeDefined()
+  expect(copy.session).toBe(branch.session)
+})
+
 test('P7, P8: a lost PREPARE stays unknown while the pool has no session, and one that comes late goes back', async () => {
   const [clock, held, late] = [new VirtualClock(), session(), session()]
   const acquired = deferred<PooledSession>()
