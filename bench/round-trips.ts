@@ -4,7 +4,7 @@ import { DelayedServer } from './lib/delay.ts'
 import { startLoad } from './lib/load.ts'
 import { progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
-import { startFleet, startTwoPostgres } from './lib/servers.ts'
+import { resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
 import { median } from './lib/statistics.ts'
 import type * as transferLoad from './transfer-load.ts'
 import type { Driver, Way } from './transfer-load.ts'
@@ -25,14 +25,15 @@ export async function benchRoundTrips(run: Run): Promise<Report> {
     run.defer(() => relay.stop())
     return `127.0.0.1:${relay.port}`
   }
+  const direct = (await startTwoPostgres(run, 4)).map((server) => server.url())
   const urls: string[] = []
-  for (const server of await startTwoPostgres(run, 4)) {
-    await openAccounts(server.url(), 1)
-    const url = new URL(server.url())
+  for (const each of direct) {
+    await openAccounts(each, 1)
+    const url = new URL(each)
     url.host = await slow(url.host)
     urls.push(url.href)
   }
-  const fleet = await startFleet(run)
+  const fleet = await startFleet(run, resolving(direct))
   // Only the leader: an application asks the others for its address, and would go past the relay.
   const coordinators = [await slow(fleet.addresses[(await fleet.led()).node - 1]!)]
   const figures: { driver: Driver; way: Way; roundTrips: number }[] = []

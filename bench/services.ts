@@ -44,7 +44,10 @@ export async function benchServices(run: Run): Promise<Report> {
   const [port = 0] = await freePorts(1)
   const [url, secret] = [`http://127.0.0.1:${port}`, randomBytes(16).toString('hex')]
   const fleet = await startFleet(run, {
-    config: { participants: [{ name: 'savings', url: `${url}/concordat`, secret }] },
+    config: {
+      resources: [{ name: 'accounts', kind: 'postgres', url: database }],
+      participants: [{ name: 'savings', url: `${url}/concordat`, secret }],
+    },
   })
   const savings = await startLoad<typeof savingsLoad>(run, 'services-savings.ts', {
     port,

@@ -4,7 +4,7 @@ import { COMPILE_SECONDS, startLoad } from './lib/load.ts'
 import { cells, progress, type Report, report, table, times } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { inTurns, type Rate, rateOf } from './lib/samples.ts'
-import { connect, startFleet, startTwoPostgres } from './lib/servers.ts'
+import { connect, resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
 import type * as transferLoad from './transfer-load.ts'
 import type { Driver } from './transfer-load.ts'
 
@@ -35,7 +35,7 @@ export async function benchTransfer(run: Run): Promise<Report> {
   progress('transfer: starting two PostgreSQL servers and three coordinators')
   const urls = (await startTwoPostgres(run, CALLERS_MAX)).map((server) => server.url())
   await Promise.all(urls.map((url) => openAccounts(url, CALLERS_MAX)))
-  const { addresses } = await startFleet(run)
+  const { addresses } = await startFleet(run, resolving(urls))
   const lines: Line[] = []
   for (const { driver, decideIn } of SETUPS) {
     // With a deciding database, recovery keeps one more session free.
