@@ -7,11 +7,13 @@ export interface Deferred<T> {
 
 /** `Promise.withResolvers`, which Node.js 20 lacks. */
 export function deferred<T = void>(): Deferred<T> {
-  let settlers!: Omit<Deferred<T>, 'promise'>
-  const promise = new Promise<T>((resolve, reject) => {
-    settlers = { resolve, reject }
+  let resolve!: Deferred<T>['resolve']
+  let reject!: Deferred<T>['reject']
+  const promise = new Promise<T>((...settlers) => {
+    resolve = settlers[0]
+    reject = settlers[1]
   })
-  return { promise, ...settlers }
+  return { promise, resolve, reject }
 }
 
 /** As `Promise.all(works).then(resolved, rejected)` without the values, and with two promises fewer. */

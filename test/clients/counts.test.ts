@@ -43,3 +43,20 @@ test('a transfer needs few promises, timers, writes to the databases and stateme
   expect(await garbage.ended, garbage.stderr).toBe(0)
   expect(Number.parseFloat(garbage.stdout)).toBeLessThan(PROMOTED_BYTES_MAX)
 })
+
+// V8 allocates objects in the old generation for good if most of the first hundred that a line creates survive. A process that starts
+// under load opens a connection for each of its first branches.
+test('a connection does not keep the branch alive for which it was opened', async () => {
+  const servers = new LocalServers()
+  onTestFinished(() => servers.close())
+  const urls = (await Promise.all([servers.startPostgres(), servers.startMariadb()])).map((server) => server.url())
+
+  const application = TestProcess.node(['--expose-gc', 'test/clients/retaining-application.mjs', ...urls])
+  expect(await application.ended, application.stderr).toBe(0)
+  const drivers = Object.entries(JSON.parse(application.stdout))
+  expect(drivers).toHaveLength(4)
+  for (const [driver, counts] of drivers) {
+    // postgres.js keeps one for the whole pool.
+    expect.soft(counts, driver).toEqual({ branches: 8, retained: expect.toBeOneOf([0, 1]) })
+  }
+})

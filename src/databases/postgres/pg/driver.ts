@@ -1,3 +1,4 @@
+import { type Deferred, deferred, toError } from '../../../base/index.ts'
 import type { Lendable, StatementQueue } from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
@@ -21,11 +22,19 @@ export function pgDriver<Client>(pool: PgPoolShape): PostgresDriver<Client> {
  * listener and crash the process.
  */
 function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
-  return new Promise((resolve, reject) => {
-    pool.connect((error, client) =>
-      client === undefined ? reject(error) : resolve(new PgSession<Client>(client, pool)),
-    )
-  })
+  let request: Deferred<PgSession<Client>> | undefined = deferred()
+  const { promise } = request
+  try {
+    pool.connect((error, client) => {
+      if (client === undefined) request?.reject(toError(error))
+      else request?.resolve(new PgSession<Client>(client, pool))
+      // A new connection keeps this callback for its whole life, and would keep its first branch with it.
+      request = undefined
+    })
+  } catch (error) {
+    request?.reject(toError(error))
+  }
+  return promise
 }
 
 /**
