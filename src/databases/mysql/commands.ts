@@ -1,7 +1,7 @@
 import type { EventEmitter } from 'node:events'
 import { deferred } from '../../base/index.ts'
 import type { Call, StatementGate, StatementQueue } from '../sql/index.ts'
-import { callbackOf, keepContext, type Method, snapshot, withCallback } from '../sql/index.ts'
+import { callbackOf, keepContext, type Method, snapshot, withCallback, writeBatch } from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { statementText } from './statement-text.ts'
 import { followStream } from './streams.ts'
@@ -28,6 +28,7 @@ export function mysqlCall(method: QueryMethod, [sql, values]: readonly unknown[]
 }
 
 export function mysqlQuery(connection: object, method: QueryMethod, args: readonly unknown[]): Promise<MysqlResult> {
+  writeBatch.hold((connection as CoreConnectionShape).stream)
   return new Promise((resolve, reject) =>
     (connection as Record<QueryMethod, Method>)[method](...args, (error: unknown, result: unknown, fields: unknown) =>
       error ? reject(error) : resolve([result, fields]),
@@ -93,6 +94,7 @@ function held(
     return command
   }
   const add = (): void => {
+    writeBatch.hold(client.stream)
     for (const command of commands) client.addCommand(command)
   }
   try {

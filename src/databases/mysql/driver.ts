@@ -1,6 +1,6 @@
 import { systemClock, withinTime } from '../../base/index.ts'
 import type { Lendable, PooledSession, StatementQueue } from '../sql/index.ts'
-import { assertPool, CALL_MS_MAX } from '../sql/index.ts'
+import { assertPool, CALL_MS_MAX, SessionUse, writeBatch } from '../sql/index.ts'
 import { errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
 import { overridesFor, ownValue, type SessionOverrides, SHOW_SETTINGS } from './own-statements.ts'
@@ -74,6 +74,7 @@ function takeCore(pool: CorePoolShape): Promise<CoreConnectionShape> {
 class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   readonly #given: PromiseConnectionShape | CoreConnectionShape
   readonly #core: CoreConnectionShape
+  readonly #use = new SessionUse()
   #lost: Error | undefined
   #queue: StatementQueue | undefined
   /** Whether a privilege was missing. The session is then closed, because only a new one sees a later GRANT. */
@@ -103,6 +104,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   lend(queue: StatementQueue): Lendable {
     this.#queue = queue
+    this.#use.begin()
     return { client: this.#core, queue }
   }
 
@@ -116,6 +118,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     const query = WITHOUT_ROWS.test(sql)
       ? sql
       : ({ sql, rowsAsArray: false, nestTables: false, typeCast: ownValue } as const)
+    writeBatch.hold(this.#core.stream)
     try {
       return await new Promise((resolve, reject) =>
         this.#core.query(query, [], (error, result) =>
@@ -150,11 +153,13 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       )
       return
     }
+    this.#use.end()
     this.#core.removeListener('error', this.#lose)
     this.#core.release()
   }
 
   discard(): void {
+    this.#use.end()
     // The listener stays, because a late error of a closed connection must not end the process.
     this.#core.destroy()
   }

@@ -28,6 +28,8 @@ export interface CoreConnectionShape {
   on(event: 'error', listener: (error: Error) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   promise(): object
+  /** The socket. */
+  readonly stream?: unknown
   /** The server's connection id. */
   readonly threadId?: number | null
   readonly config?: { readonly multipleStatements?: boolean }

@@ -1,5 +1,5 @@
 import { type Deferred, deferred, toError } from '../../../base/index.ts'
-import type { Lendable, StatementQueue } from '../../sql/index.ts'
+import { type Lendable, SessionUse, type StatementQueue, writeBatch } from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
@@ -47,6 +47,7 @@ class PgSession<Client> implements DriverSession<Client> {
   readonly #onError = (error: Error): void => {
     this.#lost ??= error
   }
+  readonly #use = new SessionUse()
   #lost: Error | undefined
   #queue: StatementQueue | undefined
 
@@ -73,6 +74,7 @@ class PgSession<Client> implements DriverSession<Client> {
 
   lend(queue: StatementQueue): Lendable {
     this.#queue = queue
+    this.#use.begin()
     return { client: this.#client, queue, settings: new PostgresSettings(this.run) }
   }
 
@@ -84,6 +86,7 @@ class PgSession<Client> implements DriverSession<Client> {
     return new Promise((resolve, reject) => {
       if (this.#lost !== undefined) return reject(this.#lost)
       const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }
+      writeBatch.hold(this.#client.connection?.stream)
       this.#client.query(query, (error: unknown, result: PgResultShape | PgResultShape[]) => {
         if (error) {
           if (sqlStateOf(error) === undefined) this.#lost ??= error as Error
@@ -97,12 +100,14 @@ class PgSession<Client> implements DriverSession<Client> {
 
   release(): void {
     if (isReadOnly(this.#queue?.work.poisonedBy) || this.#queue?.hasFailedToOpen === true) return this.discard()
+    this.#use.end()
     this.#client.release()
     // Only now has the pool attached its own listener again.
     this.#client.removeListener('error', this.#onError)
   }
 
   discard(): void {
+    this.#use.end()
     PgPipeline.abandon(this.#client)
     // Our listener stays on: a late error of a closed connection must not end the process.
     this.#client.release(this.#lost ?? true)

@@ -11,6 +11,7 @@ import {
   snapshot,
   view,
   withCallback,
+  writeBatch,
 } from '../../sql/index.ts'
 import { withParameters } from '../local-settings.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
@@ -87,6 +88,7 @@ export function pgQuery(client: PgClientShape, config: unknown, values?: unknown
   return new Promise((resolve, reject) => {
     const answer = (error: unknown, result: PgResults): void => (error ? reject(error) : resolve(result))
     const given = (config as Config | undefined)?.callback
+    writeBatch.hold(client.connection?.stream)
     client.query(...(values === undefined ? [config, answer] : [config, values, answer]))
     // Older versions leave the callback in the configuration, where it would count as the application's at the next
     // use.

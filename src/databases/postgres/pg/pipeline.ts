@@ -1,4 +1,5 @@
 import { startTimeout, systemClock, type Timer } from '../../../base/index.ts'
+import { writeBatch } from '../../sql/index.ts'
 import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
@@ -109,6 +110,7 @@ export class PgPipeline implements Pipeline {
       const bytes = encodeStatements(statements, this.#reusable, { describes: columns === undefined, syncs: true })
       const timer = this.#startQueryTimeout(reject)
       this.#batch = { resolve, reject, first, timer, rows: [], columns: columns ?? [], command: undefined }
+      writeBatch.hold(this.#stream)
       this.#stream.write(bytes)
     })
   }

@@ -13,7 +13,7 @@ export interface PgClientShape {
   on(event: 'error', listener: (error: Error) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   /** Passed to a submittable's `handleError`. */
-  readonly connection?: unknown
+  readonly connection?: { readonly stream?: unknown }
   readonly connectionParameters?: { readonly query_timeout?: unknown }
   /** Whether no query is in flight. */
   readonly readyForQuery?: unknown

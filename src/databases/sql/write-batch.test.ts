@@ -1,0 +1,104 @@
+import { Writable } from 'node:stream'
+import { expect, test } from 'vitest'
+import { ambience, outside } from './ambient/context.ts'
+import { SESSIONS_MIN, SessionUse, SOCKETS_MAX, WriteBatch, writeBatch } from './write-batch.ts'
+
+function open(sessions = SESSIONS_MIN) {
+  const time = { nowMs: 1_000 }
+  const tasks: (() => void)[] = []
+  const batch = new WriteBatch({ monotonicMs: () => time.nowMs }, (task) => tasks.push(task))
+  batch.sessions = sessions
+  const sent: string[] = []
+  const socket = (onWrite = () => {}) => {
+    const stream = new Writable({
+      write(chunk, _encoding, done) {
+        sent.push(String(chunk))
+        onWrite()
+        done()
+      },
+    })
+    return (text: string) => {
+      batch.hold(stream)
+      stream.write(text)
+    }
+  }
+  const endTurn = () => {
+    for (const task of tasks.splice(0)) task()
+  }
+  /** @returns in how many of the turns a write was held */
+  const countHeld = (turns: number, turnMs: number) => {
+    let held = 0
+    for (let turn = 0; turn < turns; turn++) {
+      socket()('x')
+      if (sent.length === 0) held += 1
+      time.nowMs += turnMs
+      endTurn()
+      expect(sent.splice(0)).toEqual(['x'])
+    }
+    return held
+  }
+  return { batch, sent, socket, endTurn, countHeld }
+}
+
+test('writes wait for the end of the turn, and those of one socket keep their order', () => {
+  const { sent, socket, endTurn } = open()
+  const [left, right] = [socket(), socket()]
+  left('a')
+  right('b')
+  left('c')
+  expect(sent).toEqual([])
+  endTurn()
+  expect(sent).toEqual(['a', 'c', 'b'])
+})
+
+test('with few sessions nothing waits', () => {
+  expect(open(SESSIONS_MIN - 1).countHeld(10, 0)).toBe(0)
+})
+
+test('a full batch is sent before the turn ends', () => {
+  const { sent, socket, endTurn } = open()
+  for (let count = 0; count <= SOCKETS_MAX; count++) socket()('x')
+  expect(sent).toHaveLength(SOCKETS_MAX)
+  endTurn()
+  expect(sent).toHaveLength(SOCKETS_MAX + 1)
+})
+
+test('while the event loop is busy with other work few writes wait, and afterwards all do again', () => {
+  const { countHeld } = open()
+  expect(countHeld(100, 0.5)).toBe(100)
+  countHeld(20, 3)
+  expect(countHeld(1_000, 3)).toBeLessThan(30)
+  countHeld(1_000, 0.5)
+  expect(countHeld(100, 0.5)).toBe(100)
+})
+
+test('one long pause for garbage collection does not end the batches', () => {
+  const { countHeld } = open()
+  countHeld(1, 15)
+  expect(countHeld(100, 0.5)).toBe(100)
+})
+
+test('a socket is not written in the context of the caller that fills the batch', async () => {
+  const { socket } = open()
+  const contexts: unknown[] = []
+  for (let count = 0; count < SOCKETS_MAX; count++) socket(() => contexts.push(ambience()))('x')
+  await outside(() => socket()('x'))
+  expect(contexts).toEqual(Array(SOCKETS_MAX).fill(undefined))
+})
+
+test('a driver without a socket is left alone', () => {
+  const { batch, endTurn } = open()
+  expect(() => {
+    for (const other of [undefined, null, {}, { cork() {} }]) batch.hold(other)
+    endTurn()
+  }).not.toThrow()
+})
+
+test('a session counts once, and not after its end', () => {
+  const use = new SessionUse()
+  const counts = (['begin', 'begin', 'end', 'end', 'begin'] as const).map((step) => {
+    use[step]()
+    return writeBatch.sessions
+  })
+  expect(counts).toEqual([1, 1, 0, 0, 0])
+})

@@ -1,0 +1,111 @@
+import * as timers from 'node:timers'
+import { promisify } from 'node:util'
+import { type Clock, systemClock } from '../../base/index.ts'
+import { detached } from './ambient/context.ts'
+
+/** With fewer sessions in use, most turns of the event loop have a single write. */
+export const SESSIONS_MIN = 6
+
+/** A larger batch saves no more CPU time, and the databases would be idle until it is sent. */
+export const SOCKETS_MAX = 12
+
+/** If batches wait longer on average, the event loop is busy with other work, and they would keep row locks held for longer. */
+const MEAN_WAIT_MS_MAX = 1.5
+
+/** The weight of the latest batch in that average. */
+const MEAN_WEIGHT = 1 / 16
+
+/** Then each batch is followed by this multiple of its wait, in which nothing is held. */
+const PAUSE_FACTOR = 40
+
+interface Socket {
+  cork(): void
+  uncork(): void
+}
+
+/**
+ * Holds back the writes to database sockets until the event loop has handled all responses that have arrived, and then sends them together.
+ *
+ * A write can wake a process that takes over the CPU and evicts the application's code from its caches. If one follows each response,
+ * every transaction runs with cold caches.
+ *
+ * A held write is a delayed packet, which the commit protocol tolerates anyway. The order of the bytes on a socket does not change.
+ */
+export class WriteBatch {
+  /** The number of sessions that transactions use; see `SessionUse`. */
+  sessions = 0
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #later: ((task: () => void) => unknown) | undefined
+  #held: Socket[] = []
+  #heldSinceMs = 0
+  #meanWaitMs = 0
+  #pausedUntilMs = 0
+  #isFlushDue = false
+
+  /** @param later runs a task at the end of this turn of the event loop. Undefined: hold nothing */
+  constructor(clock: Pick<Clock, 'monotonicMs'>, later: ((task: () => void) => unknown) | undefined) {
+    this.#clock = clock
+    this.#later = later
+  }
+
+  /** Call it before a write to `socket`. Anything that can't be corked is ignored. */
+  hold(socket: unknown): void {
+    if (this.sessions < SESSIONS_MIN || this.#later === undefined || !isSocket(socket)) return
+    if (this.#held.includes(socket)) return
+    if (this.#held.length === SOCKETS_MAX) this.#flush()
+    if (this.#held.length === 0) this.#heldSinceMs = this.#clock.monotonicMs()
+    if (this.#heldSinceMs < this.#pausedUntilMs) return
+    socket.cork()
+    this.#held.push(socket)
+    if (this.#isFlushDue) return
+    this.#isFlushDue = true
+    this.#later(this.#endTurn)
+  }
+
+  readonly #endTurn = (): void => {
+    this.#isFlushDue = false
+    if (this.#held.length > 0) this.#flush()
+  }
+
+  #flush(): void {
+    const held = this.#held
+    this.#held = []
+    const nowMs = this.#clock.monotonicMs()
+    const waitedMs = nowMs - this.#heldSinceMs
+    this.#meanWaitMs += MEAN_WEIGHT * (waitedMs - this.#meanWaitMs)
+    if (this.#meanWaitMs > MEAN_WAIT_MS_MAX) this.#pausedUntilMs = nowMs + PAUSE_FACTOR * waitedMs
+    // A failed write calls the application's error listeners, which must not run in the transaction of another caller.
+    detached(() => {
+      for (const socket of held) socket.uncork()
+    })
+  }
+}
+
+function isSocket(value: unknown): value is Socket {
+  const socket = value as Partial<Socket> | undefined
+  return typeof socket?.cork === 'function' && typeof socket.uncork === 'function'
+}
+
+/** Read once, so that fake timers can't replace it later. */
+const { setImmediate } = timers
+
+/** Fake timers might never run the flush. Those of Jest, Vitest and Sinon have `clock`, and those of node:test have no promisified form. */
+const isReal = promisify.custom in setImmediate && !('clock' in setImmediate)
+
+export const writeBatch = new WriteBatch(systemClock, isReal ? setImmediate : undefined)
+
+/** Counts one session in `writeBatch.sessions`, from the first `begin` to the first `end`. */
+export class SessionUse {
+  #state: 'new' | 'counted' | 'ended' = 'new'
+
+  begin(): void {
+    if (this.#state !== 'new') return
+    this.#state = 'counted'
+    writeBatch.sessions += 1
+  }
+
+  end(): void {
+    if (this.#state === 'counted') writeBatch.sessions -= 1
+    this.#state = 'ended'
+  }
+}
