@@ -19,6 +19,7 @@ const MODULES: Readonly<Record<Group, () => Promise<GroupModule>>> = {
   adapter: () => import('./costs/adapter.ts'),
   context: () => import('./costs/context.ts'),
   client: () => import('./costs/client.ts'),
+  decisionRow: () => import('./costs/decision-row.ts'),
 }
 
 /** A load process of `costs`: rows of one group, over the same pools. */

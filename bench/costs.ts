@@ -106,7 +106,7 @@ function reportOf(lines: readonly Line[]): Report {
   const fleet = lines.find(({ row }) => row === 'fleet')
   if (fleet !== undefined) {
     notes.push(
-      'The last three rows have no subscriber, and are compared with the row of the reports.',
+      'The rows of the three modes have no subscriber, and are compared with the row of the reports.',
       `The three coordinators use another ${count(fleet.coordinators.cpuUs)} µs per transfer.`,
     )
   }

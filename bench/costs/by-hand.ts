@@ -5,8 +5,9 @@ import type * as openingModule from '../../src/databases/postgres/opening.ts'
 import type * as pipelineModule from '../../src/databases/postgres/pg/pipeline.ts'
 import type { PgClientShape } from '../../src/databases/postgres/pg/shapes.ts'
 import type * as positionModule from '../../src/databases/postgres/wal-position.ts'
+import type * as sqlModule from '../../src/databases/sql/index.ts'
 import { credit, debit, nextGid, type Transfer } from '../lib/accounts.ts'
-import { builtFile } from '../lib/built.ts'
+import { built, builtFile } from '../lib/built.ts'
 import type { Shared, Transfers } from './rows.ts'
 
 const { openingSql } = await builtFile<typeof openingModule>('databases/postgres/opening')
@@ -14,6 +15,7 @@ const { PgPipeline } = await builtFile<typeof pipelineModule>('databases/postgre
 const { CACHE_POSITION, WITH_CACHED_POSITION } = await builtFile<typeof positionModule>(
   'databases/postgres/wal-position',
 )
+const { writeBatch } = await built<typeof sqlModule>('databases/sql')
 
 // The statements that src/databases/postgres/branch-statements.ts sends with PREPARE.
 const MARKER = { text: `SELECT current_setting('concordat.branch', true) AS branch` }
@@ -25,17 +27,19 @@ type Prepare = (session: pg.PoolClient, gid: Gid) => Promise<unknown>
 /** The hand-written transfer, with more and more of Concordat's statements. They are sent as the adapter sends them. */
 export async function openRows({ pools: [left, right], log }: Shared): Promise<Transfers<'byHand'>> {
   const transfer =
-    (begin: (gid: Gid) => string, prepare: Prepare): Transfer =>
+    (begin: (gid: Gid) => string, prepare: Prepare, batchedSessions = 0): Transfer =>
     async (account) => {
       const gid = nextGid() as Gid
       const [from, to] = await Promise.all([left.connect(), right.connect()])
-      const both = (sql: string) => Promise.all([from.query(sql), to.query(sql)])
+      writeBatch.sessions += batchedSessions
+      const both = (sql: string) => Promise.all([send(from, sql), send(to, sql)])
       await both(begin(gid))
-      await from.query(debit(account))
-      await to.query(credit(account))
+      await send(from, debit(account))
+      await send(to, credit(account))
       await Promise.all([prepare(from, gid), prepare(to, gid)])
       await log.write()
       await both(`COMMIT PREPARED '${gid}'`)
+      writeBatch.sessions -= batchedSessions
       from.release()
       to.release()
     }
@@ -48,6 +52,7 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
     marker: transfer(beginMarked, prepareAfter([MARKER])),
     evidence: transfer(beginMarked, prepareAfter([EVIDENCE])),
     role: transfer(beginMarked, prepareAfter([EVIDENCE, ...ROLE_RESET])),
+    batches: transfer(beginMarked, prepareAfter([EVIDENCE, ...ROLE_RESET]), 2),
     async oneByHand(account) {
       const session = await left.connect()
       await session.query('BEGIN')
@@ -56,6 +61,11 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
       session.release()
     },
   }
+}
+
+function send(session: pg.PoolClient, query: string | pg.QueryConfig): Promise<unknown> {
+  writeBatch.hold((session as unknown as PgClientShape).connection?.stream)
+  return session.query(query)
 }
 
 function prepareAfter(statements: readonly driverModule.OwnStatement[]): Prepare {

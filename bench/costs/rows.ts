@@ -14,6 +14,7 @@ export const ROWS = {
     marker: '+ marker that detects a hidden `COMMIT` (P1)',
     evidence: '+ evidence of the outcome: xid and WAL position (P8)',
     role: '+ role reset, so that recovery may end the branch (P7)',
+    batches: '+ writes to the databases in batches',
   },
   adapter: {
     adapter: 'the adapter instead: statement queue and guards (P1), admission',
@@ -33,6 +34,7 @@ export const ROWS = {
     fleet: 'three coordinators instead of the log file (P3, P6)',
     deciding: 'deciding database instead of the log file',
   },
+  decisionRow: { byHandRow: 'for comparison: by hand, decision row in one of the databases' },
 } as const
 
 /** The same for a transaction with one `UPDATE` in one database. */
@@ -49,6 +51,7 @@ export const ONE_DATABASE_ROWS = {
     oneTransaction: '+ `transaction()` with plain calls: missing `await` (P1), unknown outcome (P8)',
     oneDeciding: '+ deciding database, whose recovery runs in the background (P7)',
   },
+  decisionRow: {},
 } as const
 
 export type Group = keyof typeof ROWS

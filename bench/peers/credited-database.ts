@@ -1,4 +1,5 @@
 import mysql2 from 'mysql2/promise'
+import type pg from 'pg'
 import type * as mysqlModule from '../../src/databases/mysql/index.ts'
 import type * as postgresModule from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
@@ -25,11 +26,10 @@ interface Session {
 }
 
 export function openCredited(url: string, sessions: number): CreditedDatabase {
-  return url.startsWith('mysql:') ? openMariadb(url, sessions) : openPostgres(url, sessions)
+  return url.startsWith('mysql:') ? openMariadb(url, sessions) : creditedPostgres(openPool(url, sessions))
 }
 
-function openPostgres(url: string, sessions: number): CreditedDatabase {
-  const pool = openPool(url, sessions)
+export function creditedPostgres(pool: pg.Pool): CreditedDatabase {
   return {
     connect: () =>
       pool.connect().then((client) => ({

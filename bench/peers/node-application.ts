@@ -6,6 +6,7 @@ import { debit, driveAccounts, nextGid, openPool, type Transfer } from '../lib/a
 import { built } from '../lib/built.ts'
 import { DurableFile } from '../lib/disk.ts'
 import { openCredited } from './credited-database.ts'
+import { withDecisionRow } from './decision-row.ts'
 
 /** Connections to each database: one for each caller. */
 const POOL_SIZE = 32
@@ -45,26 +46,6 @@ async function plain(): Promise<Transfer> {
   }
 }
 
-/** Only the second database prepares. The decision is a row that commits with the first one, and is never read or deleted. */
-async function byHandRow(): Promise<Transfer> {
-  await left.query('create table if not exists decisions (gid text collate "C" primary key)')
-  return async (account) => {
-    const gid = nextGid()
-    const [from, to] = await Promise.all([left.connect(), right.connect()])
-    await Promise.all([from.query('BEGIN'), to.beginBranch(gid)])
-    await from.query(debit(account))
-    await to.credit(account)
-    await Promise.all([
-      from.query({ name: 'decide', text: 'insert into decisions values ($1)', values: [gid] }),
-      to.prepare(gid),
-    ])
-    await from.query('COMMIT')
-    await to.commitPrepared(gid)
-    from.release()
-    to.release()
-  }
-}
-
 /** Two-phase commit. The decision is one durable write to a file, which is never read. */
 async function byHand(): Promise<Transfer> {
   const log = await DurableFile.create(directory)
@@ -82,7 +63,11 @@ async function byHand(): Promise<Transfer> {
   }
 }
 
-const HAND_WRITTEN: Readonly<Record<string, () => Promise<Transfer>>> = { plain, byHandRow, byHand }
+const HAND_WRITTEN: Readonly<Record<string, () => Promise<Transfer>>> = {
+  plain,
+  byHandRow: () => withDecisionRow(left, right),
+  byHand,
+}
 const transfer = await (HAND_WRITTEN[name] ?? withConcordat)()
 // The benchmark stops its applications with this signal, and Node.js writes a CPU profile only at a normal exit.
 process.once('SIGTERM', () => process.exit(0))
