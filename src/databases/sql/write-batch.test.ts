@@ -95,10 +95,12 @@ test('a driver without a socket is left alone', () => {
 })
 
 test('a session counts once, and not after its end', () => {
+  // Other test files in this process may have left branches open.
+  const others = writeBatch.sessions
   const use = new SessionUse()
   const counts = (['begin', 'begin', 'end', 'end', 'begin'] as const).map((step) => {
     use[step]()
-    return writeBatch.sessions
+    return writeBatch.sessions - others
   })
   expect(counts).toEqual([1, 1, 0, 0, 0])
 })
