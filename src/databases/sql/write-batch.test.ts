@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { ambience, outside } from './ambient/context.ts'
@@ -84,6 +85,22 @@ test('a socket is not written in the context of the caller that fills the batch'
   for (let count = 0; count < SOCKETS_MAX; count++) socket(() => contexts.push(ambience()))('x')
   await outside(() => socket()('x'))
   expect(contexts).toEqual(Array(SOCKETS_MAX).fill(undefined))
+})
+
+test('a custom stream that throws fails alone, and the other sockets are sent', async () => {
+  const { batch, sent, socket, endTurn } = open()
+  const closed = new Error('the tunnel is closed')
+  const tunnel = new Writable({
+    write() {
+      throw closed
+    },
+  })
+  batch.hold(tunnel)
+  tunnel.write('a')
+  socket()('b')
+  endTurn()
+  expect(sent).toEqual(['b'])
+  expect(await once(tunnel, 'error')).toEqual([closed])
 })
 
 test('a driver without a socket is left alone', () => {

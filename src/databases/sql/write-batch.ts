@@ -1,6 +1,6 @@
 import * as timers from 'node:timers'
 import { promisify } from 'node:util'
-import { type Clock, systemClock } from '../../base/index.ts'
+import { type Clock, systemClock, toError } from '../../base/index.ts'
 import { detached } from './ambient/context.ts'
 
 /** With fewer sessions in use, most turns of the event loop have a single write. */
@@ -21,6 +21,7 @@ const PAUSE_FACTOR = 40
 interface Socket {
   cork(): void
   uncork(): void
+  destroy(error: Error): void
 }
 
 /**
@@ -75,15 +76,24 @@ export class WriteBatch {
     this.#meanWaitMs += MEAN_WEIGHT * (waitedMs - this.#meanWaitMs)
     if (this.#meanWaitMs > MEAN_WAIT_MS_MAX) this.#pausedUntilMs = nowMs + PAUSE_FACTOR * waitedMs
     // A failed write calls the application's error listeners, which must not run in the transaction of another caller.
-    detached(() => {
-      for (const socket of held) socket.uncork()
-    })
+    detached(() => held.forEach(send))
+  }
+}
+
+/** A custom stream, such as a tunnel, may throw. That must fail its own connection, and not leave the others corked. */
+function send(socket: Socket): void {
+  try {
+    socket.uncork()
+  } catch (error) {
+    socket.destroy(toError(error))
   }
 }
 
 function isSocket(value: unknown): value is Socket {
   const socket = value as Partial<Socket> | undefined
-  return typeof socket?.cork === 'function' && typeof socket.uncork === 'function'
+  return (
+    typeof socket?.cork === 'function' && typeof socket.uncork === 'function' && typeof socket.destroy === 'function'
+  )
 }
 
 /** Read once, so that fake timers can't replace it later. */
