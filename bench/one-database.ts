@@ -3,9 +3,9 @@ import { openAccounts } from './lib/accounts.ts'
 import { startLoad } from './lib/load.ts'
 import { callersText, count, interval, progress, type Report, report, table } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
-import { inTurns, perSecondOf, warmUp } from './lib/samples.ts'
+import { inTurns, perSecondOf, slicesIn, warmUp } from './lib/samples.ts'
 import { connect, startPostgres } from './lib/servers.ts'
-import { type Median, median } from './lib/statistics.ts'
+import { type Median, median, medianRatio } from './lib/statistics.ts'
 import type * as oneDatabaseLoad from './one-database-load.ts'
 import type { Side, Workload } from './one-database-load.ts'
 
@@ -14,8 +14,6 @@ const RIVALS = { 'pg-boss': '10.4.2' }
 
 const CALLERS = [32, 8, 1]
 const CALLERS_MAX = Math.max(...CALLERS)
-/** Both sides take turns in this many slices, and each pair of slices gives a ratio. */
-const SLICES = 15
 
 const TITLES: Readonly<Record<Workload, readonly [workload: string, baseline: string]>> = {
   update: ['one `UPDATE`', '`BEGIN` … `COMMIT`'],
@@ -39,6 +37,7 @@ export async function benchOneDatabase(run: Run): Promise<Report> {
   const start = (side: Side) =>
     startLoad<typeof oneDatabaseLoad>(run, 'one-database-load.ts', { side, url, callers: CALLERS_MAX, packages })
   const loads = [await start('concordat'), await start('baseline')] as const
+  const slices = slicesIn(run.seconds)
   const lines: Line[] = []
   for (const workload of Object.keys(TITLES) as Workload[]) {
     for (const load of loads) {
@@ -46,11 +45,11 @@ export async function benchOneDatabase(run: Run): Promise<Report> {
     }
     for (const callers of CALLERS) {
       progress(`one-database: ${workload}, ${callersText(callers)}`)
-      const [ours, theirs] = await inTurns(loads, SLICES, async (load) =>
-        perSecondOf(await load.run(workload, callers, run.seconds / SLICES)),
+      const [ours, theirs] = await inTurns(loads, slices, async (load) =>
+        perSecondOf(await load.run(workload, callers, run.seconds / slices)),
       )
       const perSecond = { concordat: median(ours).value, baseline: median(theirs).value }
-      lines.push({ workload, callers, perSecond, ratio: median(ours.map((rate, slice) => rate / theirs[slice]!)) })
+      lines.push({ workload, callers, perSecond, ratio: medianRatio(ours, theirs) })
     }
   }
   // pg-boss stores nothing, and raises no error, if it does not know the queue.

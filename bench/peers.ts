@@ -1,7 +1,7 @@
 import { withCpu } from './lib/cpu.ts'
 import { callersText, progress, type Report } from './lib/report.ts'
 import type { Run } from './lib/run.ts'
-import { inTurns, warmUp } from './lib/samples.ts'
+import { inTurns, slicesIn, warmUp } from './lib/samples.ts'
 import { pidsOf } from './lib/servers.ts'
 import { median } from './lib/statistics.ts'
 import {
@@ -24,8 +24,6 @@ const JAVA_WARM_UP_FACTOR = 2
  * that runs once for each batch, such as a write to a log, runs too rarely with many callers to be compiled.
  */
 const WARM_UP_ROUNDS = [CALLERS_MAX, 8, 8, 8, CALLERS_MAX]
-/** Each figure is the median of this many slices. The contenders take turns, so background load affects all of them. */
-const SLICES = 15
 
 /** The speed of Concordat, of other transaction managers and of hand-written transfers, from PostgreSQL to a second database. */
 export async function benchPeers(run: Run, second: SecondDatabase): Promise<Report> {
@@ -49,19 +47,22 @@ async function measure(
   seconds: number,
 ): Promise<readonly Speed[]> {
   progress(`peers: ${callersText(callers)}`)
-  const measured = await inTurns(contenders, SLICES, ({ application, fleet }) => {
+  const sliceCount = slicesIn(seconds)
+  const measured = await inTurns(contenders, sliceCount, ({ application, fleet }) => {
     const groups = { application: [application.pid], databases, coordinators: pidsOf(fleet?.processes ?? []) }
-    return withCpu(groups, () => application.run(callers, seconds / SLICES))
+    return withCpu(groups, () => application.run(callers, seconds / sliceCount))
   })
   return measured.map((slices, at) => {
     const { name, title } = contenders[at]!
     const cpuOf = (part: keyof Speed['cpuMs']): number =>
       median(slices.map(({ cpuMs, count }) => cpuMs[part] / count)).value
+    const rates = slices.map(({ count, elapsedMs }) => (count / elapsedMs) * 1000)
     return {
       name,
       title,
       callers,
-      perSecond: median(slices.map(({ count, elapsedMs }) => (count / elapsedMs) * 1000)).value,
+      perSecond: median(rates).value,
+      rates,
       cpuMs: { application: cpuOf('application'), databases: cpuOf('databases'), coordinators: cpuOf('coordinators') },
     }
   })

@@ -1,6 +1,8 @@
 import { spread, sum } from './statistics.ts'
 
 const WARM_UP_STEP_SECONDS = 0.25
+const SLICES_MIN = 15
+const SLICE_SECONDS_MAX = 0.4
 
 /** One line of a result: how many a second, and how long one took. */
 export interface Rate {
@@ -61,6 +63,11 @@ export function rateOf(callers: number, ...stretches: readonly Stretch[]): Rate 
   const elapsedMs = sum(stretches.map((stretch) => stretch.elapsedMs))
   const { p50Ms, p99Ms } = spread(latencies)
   return { callers, perSecond: perSecondOf({ latencies, elapsedMs }), p50Ms, p99Ms }
+}
+
+/** The number of slices for a measuring time. The machine's speed drifts within seconds, so a longer run gets more slices, not longer ones. */
+export function slicesIn(seconds: number): number {
+  return Math.max(SLICES_MIN, Math.ceil(seconds / SLICE_SECONDS_MAX))
 }
 
 /**

@@ -19,7 +19,12 @@ export function median(values: readonly number[]): Median {
   }
 }
 
-/** The same for the mean, in which rare large values count. @param values independent of each other, at least thirty */
+/** The median of the ratios of values that were measured in the same round. */
+export function medianRatio(values: readonly number[], references: readonly number[]): Median {
+  return median(values.map((value, round) => value / references[round]!))
+}
+
+/** As `median`, for the mean, in which rare large values count. @param values independent of each other, at least thirty */
 export function mean(values: readonly number[]): Median {
   const value = sum(values) / values.length
   const variance = sum(values.map((each) => (each - value) ** 2)) / (values.length - 1)

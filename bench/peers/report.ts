@@ -1,4 +1,5 @@
 import { count, ms, type Report, report, table, times } from '../lib/report.ts'
+import { medianRatio } from '../lib/statistics.ts'
 import { type Name, PEERS } from './contenders.ts'
 
 /** How fast one contender is with a number of callers. */
@@ -7,7 +8,10 @@ export interface Speed {
   /** Unique among the contenders. */
   readonly title: string
   readonly callers: number
+  /** The median of `rates`. */
   readonly perSecond: number
+  /** Transfers per second in each round. */
+  readonly rates: readonly number[]
   /** CPU time of one transfer; NaN where the system does not report it. */
   readonly cpuMs: { readonly application: number; readonly databases: number; readonly coordinators: number }
 }
@@ -36,15 +40,19 @@ export function reportPeers(speeds: readonly Speed[]): Report {
       ['transfers per second', ...columns],
       rows.map((row) => speedCells(row, references)),
     ),
-    [`The figures in parentheses are relative to ${reference}.`],
+    [`The figures in parentheses are the ratio to ${reference}, and its 95% confidence interval.`],
     table(['CPU time per transfer', ...columns], rows.flatMap(cpuRows)),
   )
 }
 
 function speedCells(row: Row, references: readonly Row[]): readonly string[] {
-  const cells = row.map(({ perSecond }, column) => {
-    const fastest = Math.max(...references.map((reference) => reference[column]!.perSecond))
-    return `${count(perSecond)} (${times(perSecond / fastest)})`
+  const cells = row.map(({ perSecond, rates }, column) => {
+    const fastest = references
+      .map((reference) => reference[column]!)
+      .reduce((a, b) => (a.perSecond >= b.perSecond ? a : b))
+    const { value, low, high } = medianRatio(rates, fastest.rates)
+    const range = rates === fastest.rates ? '' : `, ${low.toFixed(2)} to ${high.toFixed(2)}`
+    return `${count(perSecond)} (${times(value)}${range})`
   })
   return [row[0].title, ...cells]
 }
