@@ -112,6 +112,9 @@ export function txidTimeMs(txid: Txid): number {
   return timeMs
 }
 
+/** Shared by all calls of `makeTxid`, which is safe because they are synchronous. */
+const txidBytes = Buffer.alloc(16)
+
 /**
  * Creates a txid (UUIDv7).
  *
@@ -119,12 +122,11 @@ export function txidTimeMs(txid: Txid): number {
  * @param random at least 10 random bytes; unguessable ones in production, seeded ones in the simulator
  */
 export function makeTxid(unixMs: number, random: Uint8Array): Txid {
-  const bytes = Buffer.alloc(16)
-  bytes.writeUIntBE(unixMs, 0, 6)
-  bytes.set(random.subarray(0, 10), 6)
-  bytes[6] = (bytes[6]! & 0x0f) | 0x70
-  bytes[8] = (bytes[8]! & 0x3f) | 0x80
-  return txidFromBytes(bytes, 0)
+  txidBytes.writeUIntBE(unixMs, 0, 6)
+  for (let at = 0; at < 10; at++) txidBytes[6 + at] = random[at] ?? 0
+  txidBytes[6] = (txidBytes[6]! & 0x0f) | 0x70
+  txidBytes[8] = (txidBytes[8]! & 0x3f) | 0x80
+  return txidFromBytes(txidBytes, 0)
 }
 
 // Every node converts txids several times per transaction, so both directions use tables: measured 385 → 165 ns and

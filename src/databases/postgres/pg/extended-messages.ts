@@ -13,6 +13,7 @@ interface Reused {
   readonly name: string
   /** Its Bind and Execute, if it has no values. */
   readonly execution: Buffer
+  readonly executionAndSync: Buffer
 }
 
 const reused = new Map<string, Reused>()
@@ -21,7 +22,8 @@ function reusedOf(text: string): Reused {
   const known = reused.get(text)
   if (known !== undefined) return known
   const name = `concordat_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`
-  const made = { name, execution: new MessageWriter(OVERHEAD_BYTES).bind(name, []).execute().written }
+  const writer = new MessageWriter(OVERHEAD_BYTES).bind(name, []).execute()
+  const made = { name, execution: writer.written, executionAndSync: writer.begin('S').end().written }
   reused.set(text, made)
   return made
 }
@@ -37,6 +39,12 @@ export function encodeStatements(
   prepared: Set<string> | undefined,
   { describes, syncs }: { readonly describes: boolean; readonly syncs: boolean },
 ): Buffer {
+  const first = statements[0]!
+  // A lone BEGIN or COMMIT always has the same bytes.
+  if (statements.length === 1 && !describes && first.values === undefined && prepared?.has(first.text) === true) {
+    const { execution, executionAndSync } = reusedOf(first.text)
+    return syncs ? executionAndSync : execution
+  }
   const writer = new MessageWriter(statements.reduce((sum, statement) => sum + bytesMaxOf(statement, prepared), 0))
   for (const statement of statements) {
     const { text, values, isUnnamed } = statement
@@ -48,7 +56,7 @@ export function encodeStatements(
       writer.begin('C').string(`S${name}`).end().parse(name, text)
       prepared.add(text)
     }
-    if (describes && statement === statements[0]) writer.bind(name, values).begin('D').string('P').end().execute()
+    if (describes && statement === first) writer.bind(name, values).begin('D').string('P').end().execute()
     else if (known !== undefined && values === undefined) writer.copy(known.execution)
     else writer.bind(name, values).execute()
   }

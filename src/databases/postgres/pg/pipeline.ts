@@ -203,10 +203,10 @@ export class PgPipeline implements Pipeline {
       case 'closeComplete':
       case 'parseComplete':
       case 'bindComplete':
-      case 'noData':
         return true
+      case 'noData':
       case 'rowDescription':
-        batch.columns = (message as { fields: readonly Column[] }).fields
+        batch.columns = (message as { fields?: readonly Column[] }).fields ?? []
         if (batch.first.isUnnamed !== true) columnsByText.set(batch.first.text, batch.columns)
         return true
       case 'dataRow':
