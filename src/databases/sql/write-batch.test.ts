@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { ambience, outside } from './ambient/context.ts'
-import { SESSIONS_MIN, SessionUse, SOCKETS_MAX, WriteBatch, writeBatch } from './write-batch.ts'
+import { SESSIONS_MIN, SessionUse, SOCKETS_MAX, WINDOW_WRITES, WriteBatch, writeBatch } from './write-batch.ts'
 
 function open(sessions = SESSIONS_MIN) {
   const time = { nowMs: 1_000 }
@@ -32,8 +32,8 @@ function open(sessions = SESSIONS_MIN) {
     for (let turn = 0; turn < turns; turn++) {
       socket()('x')
       if (sent.length === 0) held += 1
-      time.nowMs += turnMs
       endTurn()
+      time.nowMs += turnMs
       expect(sent.splice(0)).toEqual(['x'])
     }
     return held
@@ -64,19 +64,21 @@ test('a full batch is sent before the turn ends', () => {
   expect(sent).toHaveLength(SOCKETS_MAX + 1)
 })
 
-test('while the event loop is busy with other work few writes wait, and afterwards all do again', () => {
+test('while other work keeps the event loop busy no write waits, and afterwards all do again', () => {
   const { countHeld } = open()
-  expect(countHeld(100, 0.5)).toBe(100)
-  countHeld(20, 3)
-  expect(countHeld(1_000, 3)).toBeLessThan(30)
-  countHeld(1_000, 0.5)
-  expect(countHeld(100, 0.5)).toBe(100)
+  countHeld(2 * WINDOW_WRITES, 0.2)
+  expect(countHeld(1_000, 0.2)).toBe(1_000)
+  countHeld(2 * WINDOW_WRITES, 1)
+  expect(countHeld(1_000, 1)).toBe(0)
+  countHeld(2 * WINDOW_WRITES, 0.2)
+  expect(countHeld(1_000, 0.2)).toBe(1_000)
 })
 
-test('one long pause for garbage collection does not end the batches', () => {
+test('one pause for garbage collection does not end the batches', () => {
   const { countHeld } = open()
+  countHeld(2 * WINDOW_WRITES, 0.1)
   countHeld(1, 15)
-  expect(countHeld(100, 0.5)).toBe(100)
+  expect(countHeld(1_000, 0.1)).toBe(1_000)
 })
 
 test('a socket is not written in the context of the caller that fills the batch', async () => {

@@ -9,14 +9,14 @@ export const SESSIONS_MIN = 6
 /** A larger batch saves no more CPU time, and the databases would be idle until it is sent. */
 export const SOCKETS_MAX = 12
 
-/** If batches wait longer on average, the event loop is busy with other work, and they would keep row locks held for longer. */
-const MEAN_WAIT_MS_MAX = 1.5
+/**
+ * Below this rate, batches save little. Either the process has time to spare, or other work keeps its event loop busy. Then a held write
+ * would wait for that work, and its row locks with it.
+ */
+const WRITES_PER_SECOND_MIN = 3_500
 
-/** The weight of the latest batch in that average. */
-const MEAN_WEIGHT = 1 / 16
-
-/** Then each batch is followed by this multiple of its wait, in which nothing is held. */
-const PAUSE_FACTOR = 40
+/** The rate is measured over this many writes. */
+export const WINDOW_WRITES = 128
 
 interface Socket {
   cork(): void
@@ -38,9 +38,10 @@ export class WriteBatch {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #later: ((task: () => void) => unknown) | undefined
   #held: Socket[] = []
-  #heldSinceMs = 0
-  #meanWaitMs = 0
-  #pausedUntilMs = 0
+  #windowStartMs = 0
+  #windowWrites = 0
+  /** Assumed until the first window has ended. */
+  #isRateHigh = true
   #isFlushDue = false
 
   /** @param later runs a task at the end of this turn of the event loop. Undefined: hold nothing */
@@ -52,15 +53,23 @@ export class WriteBatch {
   /** Call it before a write to `socket`. Anything that can't be corked is ignored. */
   hold(socket: unknown): void {
     if (this.sessions < SESSIONS_MIN || this.#later === undefined || !isSocket(socket)) return
-    if (this.#held.includes(socket)) return
+    this.#countWrite()
+    if (!this.#isRateHigh || this.#held.includes(socket)) return
     if (this.#held.length === SOCKETS_MAX) this.#flush()
-    if (this.#held.length === 0) this.#heldSinceMs = this.#clock.monotonicMs()
-    if (this.#heldSinceMs < this.#pausedUntilMs) return
     socket.cork()
     this.#held.push(socket)
     if (this.#isFlushDue) return
     this.#isFlushDue = true
     this.#later(this.#endTurn)
+  }
+
+  #countWrite(): void {
+    this.#windowWrites += 1
+    if (this.#windowWrites < WINDOW_WRITES) return
+    const nowMs = this.#clock.monotonicMs()
+    this.#isRateHigh = nowMs - this.#windowStartMs <= (1_000 * WINDOW_WRITES) / WRITES_PER_SECOND_MIN
+    this.#windowStartMs = nowMs
+    this.#windowWrites = 0
   }
 
   readonly #endTurn = (): void => {
@@ -71,10 +80,6 @@ export class WriteBatch {
   #flush(): void {
     const held = this.#held
     this.#held = []
-    const nowMs = this.#clock.monotonicMs()
-    const waitedMs = nowMs - this.#heldSinceMs
-    this.#meanWaitMs += MEAN_WEIGHT * (waitedMs - this.#meanWaitMs)
-    if (this.#meanWaitMs > MEAN_WAIT_MS_MAX) this.#pausedUntilMs = nowMs + PAUSE_FACTOR * waitedMs
     // A failed write calls the application's error listeners, which must not run in the transaction of another caller.
     detached(() => held.forEach(send))
   }
