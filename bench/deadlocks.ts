@@ -7,7 +7,7 @@ import { cells, interval, ms, progress, type Report, report, table } from './lib
 import type { Run } from './lib/run.ts'
 import { inTurns, perSecondOf, type Rate, rateOf } from './lib/samples.ts'
 import { connect, pidsOf, resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
-import { type Median, median } from './lib/statistics.ts'
+import { type Median, medianRatio } from './lib/statistics.ts'
 
 const CALLERS = 32
 const WAITING = 8
@@ -53,8 +53,7 @@ async function measure(
   const [on, off] = await inTurns([true, false], seconds / SLICE_SECONDS, (detection) =>
     withCpu({ all }, () => load.run(detection, waiting, CALLERS, SLICE_SECONDS)),
   )
-  const ratios = (of: (slice: (typeof on)[number]) => number): Median =>
-    median(on.map((slice, at) => of(slice) / of(off[at]!)))
+  const ratios = (of: (slice: (typeof on)[number]) => number): Median => medianRatio(on.map(of), off.map(of))
   return {
     waiting,
     on: rateOf(CALLERS, ...on),
