@@ -1,8 +1,7 @@
 import { fileURLToPath } from 'node:url'
-import { configDefaults, defineConfig } from 'vitest/config'
-import { fetchedEtcd } from './scripts/lib/etcd.mjs'
-import { fetchedMongodb } from './scripts/lib/mongodb.mjs'
-import { fetchedMysql } from './scripts/lib/mysql.mjs'
+import { defineConfig } from 'vitest/config'
+import { ResultsReporter } from './lab/results/reporter.ts'
+import { NEEDS } from './scripts/lib/needs.mjs'
 import { LongestFirst } from './test/support/sequence.support.ts'
 
 const root = fileURLToPath(new URL('.', import.meta.url)).replace(/[^\w/]/g, '\\$&')
@@ -28,23 +27,8 @@ const NODE_20_FLAGS = [
   '--no-flush-bytecode',
 ]
 
-/** Whole files that `npm test` has no time for. Unit tests or the simulator cover their subjects too. */
-const LONG_RUN_ONLY = [
-  'lab/sim/saga/application-code.test.ts',
-  'lab/sim/seeds/participants.test.ts',
-  'src/consensus/replicated-log/divergence.test.ts',
-  'test/bad-input/directories.test.ts',
-  'test/cli/saga-check.test.ts',
-  'test/etcd/decisions.test.ts',
-  'test/faults/one-way-partition.test.ts',
-  'test/gateway/console.test.ts',
-  'test/gateway/console-databases.test.ts',
-  'test/joining/key-value.test.ts',
-  'test/operating/metrics.test.ts',
-  'test/package/package.test.ts',
-  'test/participants/key-value.test.ts',
-  'test/sagas/killed-processes.test.ts',
-]
+const needs = Object.entries(NEEDS)
+const unmet = needs.filter(([, need]) => !need.isMet()).map(([name]) => name)
 
 export default defineConfig({
   resolve: {
@@ -59,10 +43,8 @@ export default defineConfig({
   },
   test: {
     env: {
-      // Where `node scripts/mysql.mjs` has put it; another one that the environment names goes first.
-      CONCORDAT_MYSQLD: process.env.CONCORDAT_MYSQLD ?? fetchedMysql() ?? '',
-      CONCORDAT_ETCD: process.env.CONCORDAT_ETCD ?? fetchedEtcd() ?? '',
-      CONCORDAT_MONGOD: process.env.CONCORDAT_MONGOD ?? fetchedMongodb() ?? '',
+      ...Object.fromEntries(needs.flatMap(([, { variable, find }]) => (variable ? [[variable, find?.() ?? '']] : []))),
+      CONCORDAT_UNMET_NEEDS: unmet.join(),
       // Node reads these certificates at each start, which doubles the time that it takes. Only tests that run npm need them.
       NODE_EXTRA_CA_CERTS: '',
       CONCORDAT_NPM_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '',
@@ -71,7 +53,15 @@ export default defineConfig({
     server: { deps: { external: usesPostgresJs4 ? [] : [LOADED_BY_NODE] } },
     setupFiles: ['test/support/strip-types.support.ts', 'test/support/each-file.support.ts'],
     include: ['{src,lab,test}/**/*.test.ts'],
-    exclude: [...configDefaults.exclude, ...(process.env.CONCORDAT_TESTS === 'long' ? [] : LONG_RUN_ONLY)],
+    tags: [
+      { name: 'slow', description: '`npm test` leaves it to `npm run test:slow`' },
+      ...needs.map(([name, { what }]) => ({
+        name,
+        description: `needs ${what}`,
+        ...(unmet.includes(name) && { skip: true }),
+      })),
+    ],
+    reporters: ['default', new ResultsReporter(unmet)],
     // Limits for what hangs, not for what is slow: the machine may have other work. So no test sets a shorter one.
     // In the long run, one test may simulate hundreds of seeds.
     testTimeout: process.env.CONCORDAT_TESTS === 'long' ? 3_600_000 : 900_000,

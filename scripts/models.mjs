@@ -4,8 +4,9 @@ import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { CHECKS } from '../lab/models/checks.mjs'
+import { meetNeeds } from './lib/needs.mjs'
 import { requireNode } from './lib/prepare.mjs'
-import { ensureSpin, hasSpin, isExpected, Verifier } from './lib/spin.mjs'
+import { isExpected, Verifier } from './lib/spin.mjs'
 
 const USAGE = `Usage: npm run models -- [options] [name ...]
 
@@ -20,8 +21,7 @@ Exit codes: 0 every result is as expected, 1 at least one is not, 2 the checks c
 
 requireNode()
 const { options, checks } = readArguments()
-ensureSpin()
-if (!hasSpin()) fail('the checks need spin and a C compiler')
+if (meetNeeds(['spin']).length > 0) fail('the checks need spin and a C compiler')
 
 const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => interruption.abort(signal))

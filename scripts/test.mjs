@@ -1,45 +1,39 @@
-// The tests: `npm test` installs and builds what is missing, then runs verify and every suite.
-// Arguments go to vitest: `npm test -- src/consensus/raft` runs one folder (without verify). `npm run test:long` repeats more.
+// Installs and builds what is missing, and runs one part of the tests. See docs/internals/testing.md.
+// Further arguments go to Vitest: `npm test -- src/consensus/raft` runs one folder, without verify.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { hasProgram, installPackages } from './lib/debian.mjs'
+import { NEEDS } from './lib/needs.mjs'
 import { ensureBuilt, ensureInstalled, requireNode, root, run } from './lib/prepare.mjs'
-import { ensureSpin } from './lib/spin.mjs'
 import { stripAll } from './lib/strip-types.mjs'
 
+/** Vitest's arguments for each part. */
+const PARTS = { quick: ['--tags-filter=!slow'], slow: ['--tags-filter=slow'], long: [] }
+
+const [part, ...filters] = process.argv.slice(2)
 requireNode()
 ensureInstalled()
 ensureBuilt()
-ensureMariadb()
-ensureChromium()
-ensureSpin()
-const filters = process.argv.slice(2).filter((argument) => argument !== '--long')
-if (filters.length < process.argv.length - 2) process.env.CONCORDAT_TESTS = 'long'
-// They arrive while verify runs.
-const servers = once(
-  spawn(process.execPath, [join(root, 'scripts/servers.mjs')], { stdio: ['ignore', 'ignore', 'inherit'] }),
-  'exit',
-)
 
-if (filters.length === 0) {
+const needs = Object.keys(NEEDS).filter((name) => part !== 'quick' || NEEDS[name].isQuick)
+const [isSetUp, isVerified] = await Promise.all([
+  succeeds('scripts/needs.mjs', ...needs),
   // The suite has the house rules.
-  const verify = spawn(process.execPath, [join(root, 'scripts/verify.mjs'), '--no-house-rules'], { stdio: 'inherit' })
-  const [[status]] = await Promise.all([once(verify, 'exit'), stripAll(join(root, 'src')), stripAll(join(root, 'lab'))])
-  if (status !== 0) process.exit(status ?? 1)
-}
-await servers
-process.exit(
-  run(process.execPath, [join(root, 'node_modules/vitest/vitest.mjs'), 'run', ...filters], { stdio: 'inherit' }),
-)
-
-function ensureMariadb() {
-  if (hasProgram('mariadbd')) return
-  installPackages(['mariadb-server-core', 'mariadb-client-core'], 'mariadbd', 'the MariaDB suites')
+  part === 'slow' || filters.length > 0 || succeeds('scripts/verify.mjs', '--no-house-rules'),
+  filters.length === 0 && Promise.all([stripAll(join(root, 'src')), stripAll(join(root, 'lab'))]),
+])
+if (!isVerified) process.exit(1)
+if (!isSetUp && process.env.CI) {
+  console.error('concordat: in CI, no test may be skipped. The lines above say what is missing.')
+  process.exit(1)
 }
 
-function ensureChromium() {
-  if (process.env.CONCORDAT_CHROMIUM || hasProgram('chromium')) return
-  // Without a font, text has no size, and the tests would find nothing visible.
-  installPackages(['chromium', 'fonts-liberation'], 'chromium', "the console's browser tests")
+process.env.CONCORDAT_TESTS = part
+if (part === 'long') process.env.CONCORDAT_SEED ||= String(Math.floor(Math.random() * 2 ** 24))
+const vitest = join(root, 'node_modules/vitest/vitest.mjs')
+process.exit(run(process.execPath, [vitest, 'run', ...PARTS[part], ...filters], { stdio: 'inherit' }))
+
+async function succeeds(script, ...args) {
+  const [status] = await once(spawn(process.execPath, [join(root, script), ...args], { stdio: 'inherit' }), 'exit')
+  return status === 0
 }

@@ -1,33 +1,63 @@
-// Debian packages that some suites need. Root installs them; other users get the command, and the suites are skipped.
-import { spawnSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+// Debian packages that tests need.
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { CACHE } from './cache.mjs'
+import { run } from './unstable.mjs'
+
+const isRoot = process.getuid?.() === 0
+
+/** The path of a program: on PATH, or where Debian puts servers. */
+export function findProgram(name) {
+  const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/usr/local/sbin']
+  return folders.map((folder) => join(folder, name)).find(existsSync)
+}
 
 export function hasProgram(name) {
-  const places = [...(process.env.PATH ?? '').split(':'), '/usr/sbin', '/usr/local/sbin']
-  return places.some((place) => existsSync(join(place, name)))
+  return findProgram(name) !== undefined
+}
+
+/** Installs packages that start no service. @throws an error that says why that failed */
+export function installPackages(packages) {
+  if (!isRoot) throw new Error('only root may install packages')
+  apt(['install', '--yes', '--no-install-recommends', ...packages])
+}
+
+/** The path of `program` in the package that was unpacked as `name`, if that was done before. */
+export function unpackedProgram(name, program) {
+  const path = join(CACHE, name, program)
+  return existsSync(path) ? path : undefined
 }
 
 /**
- * @param missing names what is not installed
- * @param skipped names what is skipped without it, in the plural
+ * Unpacks a package into the cache, because installing it would start a service. Checks that its `program` runs.
+ *
+ * @param download runs apt-get in a folder
  */
-export function installPackages(packages, missing, skipped) {
-  const args = ['install', '-y', '--no-install-recommends', ...packages]
-  const command = `apt-get ${args.join(' ')}`
-  const canInstall = process.getuid?.() === 0 && existsSync('/usr/bin/apt-get')
-  if (!canInstall) {
-    console.error(
-      `concordat: ${missing} is not on this machine, so ${skipped} are skipped. To run them: sudo ${command}`,
-    )
-    return
+export function unpackPackage(name, debianName, program, download = apt) {
+  const [folder, draft] = [join(CACHE, name), join(CACHE, `${name}.${process.pid}`)]
+  try {
+    mkdirSync(draft, { recursive: true, mode: 0o755 })
+    download(['download', debianName], draft)
+    const archive = readdirSync(draft).find((file) => file.endsWith('.deb'))
+    run('dpkg-deb', ['-x', archive, '.'], draft)
+    rmSync(join(draft, archive))
+    run(join(draft, program), ['--version'])
+    rmSync(folder, { recursive: true, force: true })
+    renameSync(draft, folder)
+  } finally {
+    rmSync(draft, { recursive: true, force: true })
   }
-  console.error(`concordat: installing ${missing} for ${skipped} (${command}) …`)
-  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' }
-  const quiet = { stdio: ['ignore', 'ignore', 2], env }
-  // An old package list names versions that are gone: refresh it only when the first try fails.
-  const install = () => spawnSync('apt-get', args, quiet).status
-  if (install() === 0) return
-  spawnSync('apt-get', ['update'], quiet)
-  if (install() !== 0) console.error(`concordat: that failed; ${skipped} are skipped. By hand: ${command}`)
+}
+
+function apt(args, cwd) {
+  if (!existsSync('/usr/bin/apt-get')) throw new Error('this is not a Debian system')
+  const aptGet = (...given) => run('apt-get', ['-o', 'DPkg::Lock::Timeout=300', ...given], cwd)
+  try {
+    aptGet(...args)
+  } catch (error) {
+    if (!isRoot) throw error
+    // An old package list names versions that are gone.
+    aptGet('update')
+    aptGet(...args)
+  }
 }

@@ -1,20 +1,16 @@
 // MySQL for the test suites, without installing it: Debian's stable releases have MariaDB only, but its unstable one has MySQL.
 // Its packages are unpacked into a folder beside the system, with the libraries that they need.
 import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { CACHE } from './cache.mjs'
 import { run, unstableApt } from './unstable.mjs'
 
-/** Newer ones may have other words: then the suites are skipped, and this list needs a look. */
+/** A newer major version may have other messages, so it is added here once the suites pass with it. */
 const MAJORS = /^(8|9)\./
 /** Wanted by scripts that do not run here. */
 const LEFT_OUT = /^(perl|libperl|libgdbm|mysql-client)/
 
-/** Where MySQL is, or will be: servers of root run as the user `nobody`, which must be able to read it. */
-const folder =
-  process.getuid?.() === 0
-    ? '/var/cache/concordat/mysql'
-    : join(process.env.XDG_CACHE_HOME ?? join(homedir(), '.cache'), 'concordat/mysql')
+const folder = join(CACHE, 'mysql')
 const program = join(folder, 'mysqld')
 
 /** MySQL's server program if it was fetched before. */

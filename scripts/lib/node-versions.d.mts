@@ -1,3 +1,2 @@
 export const NODE_MAJORS: readonly number[]
 export function nodeOfMajor(major: number): string | undefined
-export function ensureNodeVersions(): void

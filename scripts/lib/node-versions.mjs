@@ -1,4 +1,4 @@
-// The major versions of Node.js on which the long run tests the packed package.
+// The major versions of Node.js that the tests run on.
 import { condaProgram, installFromConda } from './conda.mjs'
 
 export const NODE_MAJORS = [20, 22, 24]
@@ -8,9 +8,8 @@ export function nodeOfMajor(major) {
   return process.versions.node.startsWith(`${major}.`) ? process.execPath : condaProgram(`node-${major}`, 'node')
 }
 
-export function ensureNodeVersions() {
+export function fetchNodeVersions() {
   for (const major of NODE_MAJORS) {
-    if (nodeOfMajor(major) || installFromConda(`node-${major}`, `nodejs=${major}`, 'node')) continue
-    console.error(`concordat: the package is not tested on Node.js ${major}. That needs micromamba and conda-forge.`)
+    if (nodeOfMajor(major) === undefined) installFromConda(`node-${major}`, `nodejs=${major}`, 'node')
   }
 }

@@ -7,7 +7,6 @@ export interface Report {
   readonly reason?: string
 }
 
-export function hasSpin(): boolean
 export function modelOptions(
   model: 'fleet' | 'deciding',
 ): Record<'variant' | 'scenario' | 'checked', Map<string, number>>

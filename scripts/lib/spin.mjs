@@ -3,7 +3,6 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { hasProgram, installPackages } from './debian.mjs'
 import { root } from './prepare.mjs'
 
 const MODELS = {
@@ -14,20 +13,6 @@ const MEMORY_MB_MAX = 3500
 const PROGRESS_STATES_MIN = 1_000_000
 /** Breadth first, for the shortest counterexample. Every step reads shared state, so partial order reduction gains nothing. */
 const COMPILER_FLAGS = ['-w', '-DSAFETY', '-DBFS', '-DNOREDUCE', '-DNOCOMP', `-DMEMLIM=${MEMORY_MB_MAX}`]
-
-export function hasSpin() {
-  return hasProgram('spin') && hasProgram('cc')
-}
-
-export function ensureSpin() {
-  const needs = [
-    { program: 'spin', packages: ['spin'] },
-    { program: 'cc', packages: ['gcc', 'libc6-dev'] },
-  ].filter(({ program }) => !hasProgram(program))
-  if (needs.length === 0) return
-  const packages = needs.flatMap((need) => need.packages)
-  installPackages(packages, needs.length === 1 ? needs[0].program : 'spin with a C compiler', 'the model checks')
-}
 
 /** The numbers that options.pml gives to the names of each group: `variant`, `scenario` and `checked`. */
 export function modelOptions(model) {

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg'
-const COMMAND_MS_MAX = 180_000
+const COMMAND_MS_MAX = 900_000
 
 /** apt's options, once the package list is fetched. */
 let options
@@ -58,6 +58,7 @@ export function run(command, args, cwd) {
     timeout: COMMAND_MS_MAX,
   })
   if (error) throw error
-  if (status !== 0) throw new Error(`${command} exited with code ${status}: ${stderr.trim().split('\n').at(-1)}`)
+  if (status !== 0)
+    throw new Error(`${command} exited with code ${status}: ${(stderr.trim() || stdout.trim()).split('\n').at(-1)}`)
   return stdout
 }

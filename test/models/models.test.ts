@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { CHECKS } from '../../lab/models/checks.mjs'
 import { isLongRun } from '../../lab/support/base/extent.ts'
-import { hasSpin, isExpected, modelOptions, readReport } from '../../scripts/lib/spin.mjs'
+import { isExpected, modelOptions, readReport } from '../../scripts/lib/spin.mjs'
 import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -12,7 +12,7 @@ import { until } from '../support/waiting.support.ts'
 const RUNNER = join(root, 'scripts/models.mjs')
 const HOUR_MS = 3_600_000
 
-test.skipIf(!hasSpin())(
+test(
   'the design satisfies its properties, and every weakened rule and dropped assumption violates one',
   async () => {
     const runner = TestProcess.node([RUNNER, '--json', ...(isLongRun ? [] : ['--quick'])])
@@ -23,7 +23,7 @@ test.skipIf(!hasSpin())(
   HOUR_MS,
 )
 
-test.skipIf(!hasSpin())('Ctrl-C stops the runner, which removes its files', async () => {
+test('Ctrl-C stops the runner, which removes its files', { tags: ['spin'] }, async () => {
   const folder = testFolder()
   const runner = TestProcess.node([RUNNER], { env: { TMPDIR: folder } })
   await until('Spin has written the verifier', () =>

@@ -1,0 +1,1 @@
+export const BROKER_CLIENTS: Readonly<Record<string, string>>

@@ -1,0 +1,41 @@
+// The message brokers that the outbox is tested with, and their clients.
+import { existsSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { CACHE } from './cache.mjs'
+import { hasProgram, installPackages } from './debian.mjs'
+import { root } from './prepare.mjs'
+import { run } from './unstable.mjs'
+
+export const BROKER_CLIENTS = {
+  amqplib: '2.4.4',
+  // The last major version for Node 20.
+  '@platformatic/kafka': '1.35.0',
+  '@nats-io/jetstream': '3.4.0',
+  '@nats-io/transport-node': '3.4.0',
+  bullmq: '6.7.12',
+  ioredis: '6.2.0',
+  kafkajs: '2.2.4',
+  // The last one for Node 20. It has no server of its own.
+  'pg-boss': '10.4.2',
+}
+
+const KAFKA = join(CACHE, 'kafka')
+
+/** The class path of Kafka's server if it was fetched before. */
+export function fetchedKafka() {
+  return existsSync(KAFKA) && hasProgram('java') ? join(KAFKA, '*') : undefined
+}
+
+/** Kafka's server comes from Maven Central. */
+export function fetchKafka() {
+  if (!hasProgram('java') || !hasProgram('mvn')) installPackages(['default-jre-headless', 'maven'])
+  const draft = `${KAFKA}.${process.pid}`
+  try {
+    const goal = ['dependency:copy-dependencies', '-DincludeScope=runtime', `-DoutputDirectory=${draft}`]
+    run('mvn', ['-q', '-B', '-f', join(root, 'test/messages/brokers'), ...goal])
+    rmSync(KAFKA, { recursive: true, force: true })
+    renameSync(draft, KAFKA)
+  } finally {
+    rmSync(draft, { recursive: true, force: true })
+  }
+}

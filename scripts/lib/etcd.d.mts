@@ -1,2 +1,0 @@
-export function fetchedEtcd(): string | undefined
-export function ensureEtcd(): void

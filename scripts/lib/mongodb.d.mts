@@ -1,2 +1,0 @@
-export function fetchedMongodb(): string | undefined
-export function ensureMongodb(): void
