@@ -13,6 +13,7 @@ const USAGE = `Usage: npm run models -- [options] [name ...]
 Checks the models of the commit protocol. With names, runs only those checks, or those of the model "fleet" or "deciding".
 
   --quick  only the searches that npm test runs
+  --slow   only the other searches
   --trace  print the steps of every counterexample, not only of unexpected ones
   --json   print the results as one JSON object
   --help   print this help
@@ -41,7 +42,9 @@ try {
 }
 
 function readArguments() {
-  const flags = Object.fromEntries(['quick', 'trace', 'json', 'help'].map((name) => [name, { type: 'boolean' }]))
+  const flags = Object.fromEntries(
+    ['quick', 'slow', 'trace', 'json', 'help'].map((name) => [name, { type: 'boolean' }]),
+  )
   let parsed
   try {
     parsed = parseArgs({ options: flags, allowPositionals: true })
@@ -53,11 +56,13 @@ function readArguments() {
     console.log(USAGE)
     process.exit(0)
   }
-  const available = CHECKS.filter(({ isQuick }) => isQuick || !values.quick)
+  const available = CHECKS.filter(({ isQuick }) => (isQuick ? !values.slow : !values.quick))
   const known = new Set(available.flatMap(({ model, name }) => [model, name]))
   const unknown = names.find((name) => !known.has(name))
   if (unknown !== undefined) {
-    fail(`no ${values.quick ? 'quick ' : ''}check is named "${unknown}". The names are: ${[...known].join(', ')}`)
+    fail(
+      `no ${values.quick ? 'quick ' : values.slow ? 'slow ' : ''}check is named "${unknown}". The names are: ${[...known].join(', ')}`,
+    )
   }
   const isNamed = ({ model, name }) => names.length === 0 || names.includes(model) || names.includes(name)
   return { options: values, checks: available.filter(isNamed) }

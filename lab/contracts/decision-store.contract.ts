@@ -8,7 +8,7 @@ import type {
   DecisionStore,
   StoredClaim,
 } from '../../src/databases/sql/index.ts'
-import { isLongRun } from '../support/base/extent.ts'
+import { amount } from '../support/base/extent.ts'
 
 /** A database that can decide, and an application's data in it. */
 export interface DecisionWorld<Session> {
@@ -153,7 +153,7 @@ export function decisionStoreContract<Session>(
 
     test('P2: and an inquiry that race for a txid agree on the winner', async () => {
       const { world, lock, begin, insert } = await setUp()
-      for (let round = 0; round < (isLongRun ? 6 : 2); round++) {
+      for (let round = 0; round < amount(2, 6); round++) {
         const txid = txidAt(1_000)
         const { branch, id } = await begin(txid)
         const deciding = insert(branch, txid).then(async (result) => {
@@ -177,9 +177,8 @@ export function decisionStoreContract<Session>(
       expect(await read(txid)).toBeUndefined()
     })
 
-    test.runIf(isLongRun && differences.ignoresIdleLimit === undefined)(
-      'D5: of a silent session is rolled back by the database',
-      async () => {
+    if (differences.ignoresIdleLimit === undefined)
+      test('D5: of a silent session is rolled back by the database', { tags: ['slow'] }, async () => {
         const { world, lock, begin, insert } = await setUp()
         const txid = txidAt(1_000)
         const { branch, id } = await begin(txid)
@@ -188,8 +187,7 @@ export function decisionStoreContract<Session>(
         await expect.poll(() => lock(txid)).toBe('abort')
         await expect(branch.commitOnePhase()).rejects.toThrow()
         expect(await world.isBooked(id)).toBe(false)
-      },
-    )
+      })
   })
 
   describe('clean-up', () => {

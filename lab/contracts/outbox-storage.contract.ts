@@ -92,14 +92,16 @@ export function storageContract(driver: string, world: () => MessagesWorld): voi
     expect((await events.list()).map(({ body }) => body)).toEqual(['1', '2', '3'])
   })
 
-  test.runIf(driver === 'MariaDB')(
-    'after a send, snapshot isolation still protects the application’s rows',
-    async ({ skip }) => {
+  if (driver === 'MariaDB')
+    test('after a send, snapshot isolation still protects the application’s rows', async () => {
       const { concordat, words } = world()
       const events = outbox(concordat, { database: words.resource, table: 'protected', create: true })
       onTestFinished(() => events.close())
       const { plainly } = new OutboxTable(concordat, words.resource, 'protected')
-      skip((await plainly("SHOW VARIABLES LIKE 'innodb_snapshot_isolation'")).count === 0)
+      expect(
+        (await plainly("SHOW VARIABLES LIKE 'innodb_snapshot_isolation'")).count,
+        'needs MariaDB 10.6.18 or later',
+      ).toBe(1)
       await events.list()
       const update = (): Promise<unknown> => plainly('UPDATE protected_meta SET until_ms = COALESCE(until_ms, 0) + 1')
       const lostUpdate = concordat.transaction(async () => {
@@ -112,6 +114,5 @@ export function storageContract(driver: string, world: () => MessagesWorld): voi
         errno: 1020,
         message: expect.stringContaining('protected_meta'),
       })
-    },
-  )
+    })
 }

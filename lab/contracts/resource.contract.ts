@@ -48,7 +48,6 @@ export function resourceContract<Session>(
   takesSql = true,
 ): void {
   describe(title, () => {
-    const testOfSql = test.runIf(takesSql)
     let world: ContractWorld<Session>
     beforeAll(async () => {
       world = await makeWorld()
@@ -114,12 +113,10 @@ export function resourceContract<Session>(
       expect(await world.count(key)).toBe(1)
     })
 
-    testOfSql(
-      'a branch is busy while a statement runs, and its abort does not wait for a slow one',
-      {
+    if (takesSql)
+      test('a branch is busy while a statement runs, and its abort does not wait for a slow one', {
         timeout: 10_000,
-      },
-      async () => {
+      }, async () => {
         const { branch, key } = await beginWriting()
         expect(branch.isBusy).toBe(false)
         const statement = world.send!(branch.session, world.slow!).catch(() => {})
@@ -130,8 +127,7 @@ export function resourceContract<Session>(
         expect(await branch.abort()).toEqual({ kind: 'done' })
         expect(await world.count(key)).toBe(0)
         void statement
-      },
-    )
+      })
 
     test('a commit that is repeated while the first is under way shares its answer', async () => {
       const { branch, key } = await beginWriting()
@@ -191,62 +187,67 @@ export function resourceContract<Session>(
       expect(await world.count(key)).toBe(0)
     })
 
-    testOfSql.each(['COMMIT', ' rollback', '/* x */ COMMIT WORK', 'BEGIN', 'START TRANSACTION', '-- x\nROLLBACK'])(
-      'a hand-written %j is refused and poisons the branch',
-      async (text) => {
+    if (takesSql)
+      test.each(['COMMIT', ' rollback', '/* x */ COMMIT WORK', 'BEGIN', 'START TRANSACTION', '-- x\nROLLBACK'])(
+        'a hand-written %j is refused and poisons the branch',
+        async (text) => {
+          const { branch, key } = await beginWriting()
+          await expect(world.send!(branch.session, text)).rejects.toThrow(BranchStatementRefusedError)
+          expect(await branch.prepare()).toMatchObject({ kind: 'abort' })
+          expect(await world.count(key)).toBe(0)
+        },
+      )
+
+    if (takesSql)
+      test('savepoints are the application’s own affair', async () => {
         const { branch, key } = await beginWriting()
-        await expect(world.send!(branch.session, text)).rejects.toThrow(BranchStatementRefusedError)
-        expect(await branch.prepare()).toMatchObject({ kind: 'abort' })
-        expect(await world.count(key)).toBe(0)
-      },
-    )
+        await world.send!(branch.session, 'SAVEPOINT s')
+        await world.write(branch.session, `${key}x`)
+        await world.send!(branch.session, 'ROLLBACK TO SAVEPOINT s')
+        expect(await branch.prepare()).toMatchObject({ kind: 'commit' })
+        await branch.commit()
+        expect([await world.count(key), await world.count(`${key}x`)]).toEqual([1, 0])
+      })
 
-    testOfSql('savepoints are the application’s own affair', async () => {
-      const { branch, key } = await beginWriting()
-      await world.send!(branch.session, 'SAVEPOINT s')
-      await world.write(branch.session, `${key}x`)
-      await world.send!(branch.session, 'ROLLBACK TO SAVEPOINT s')
-      expect(await branch.prepare()).toMatchObject({ kind: 'commit' })
-      await branch.commit()
-      expect([await world.count(key), await world.count(`${key}x`)]).toEqual([1, 0])
-    })
-
-    testOfSql('going back to a savepoint that was set before an error heals the branch', async () => {
-      const { branch, key } = await beginWriting()
-      const send = (text: string): Promise<unknown> => world.send!(branch.session, text)
-      // The inner one has the outer one's name, and hides it.
-      for (const text of ['SAVEPOINT "s"', 'SAVEPOINT deeper', 'SAVEPOINT "s"']) await send(quoted(text))
-      await world.write(branch.session, `${key}x`)
-      await expect(world.fail(branch.session)).rejects.toThrow()
-      await send(quoted('/* back */ ROLLBACK TO "s"'))
-      expect(branch.poisonedBy).toBeUndefined()
-      await send('RELEASE SAVEPOINT deeper')
-      await world.write(branch.session, `${key}y`)
-      expect(await branch.prepare()).toMatchObject({ kind: 'commit' })
-      await branch.commit()
-      expect([await world.count(key), await world.count(`${key}x`), await world.count(`${key}y`)]).toEqual([1, 0, 1])
-    })
-
-    testOfSql('a savepoint that was set after an error, and one that was only released, heal nothing', async () => {
-      for (const end of ['ROLLBACK TO SAVEPOINT late', 'RELEASE SAVEPOINT late']) {
+    if (takesSql)
+      test('going back to a savepoint that was set before an error heals the branch', async () => {
         const { branch, key } = await beginWriting()
+        const send = (text: string): Promise<unknown> => world.send!(branch.session, text)
+        // The inner one has the outer one's name, and hides it.
+        for (const text of ['SAVEPOINT "s"', 'SAVEPOINT deeper', 'SAVEPOINT "s"']) await send(quoted(text))
+        await world.write(branch.session, `${key}x`)
         await expect(world.fail(branch.session)).rejects.toThrow()
-        // PostgreSQL refuses them by itself.
-        for (const text of ['SAVEPOINT late', end]) await world.send!(branch.session, text).catch(() => {})
+        await send(quoted('/* back */ ROLLBACK TO "s"'))
+        expect(branch.poisonedBy).toBeUndefined()
+        await send('RELEASE SAVEPOINT deeper')
+        await world.write(branch.session, `${key}y`)
+        expect(await branch.prepare()).toMatchObject({ kind: 'commit' })
+        await branch.commit()
+        expect([await world.count(key), await world.count(`${key}x`), await world.count(`${key}y`)]).toEqual([1, 0, 1])
+      })
+
+    if (takesSql)
+      test('a savepoint that was set after an error, and one that was only released, heal nothing', async () => {
+        for (const end of ['ROLLBACK TO SAVEPOINT late', 'RELEASE SAVEPOINT late']) {
+          const { branch, key } = await beginWriting()
+          await expect(world.fail(branch.session)).rejects.toThrow()
+          // PostgreSQL refuses them by itself.
+          for (const text of ['SAVEPOINT late', end]) await world.send!(branch.session, text).catch(() => {})
+          expect(await branch.prepare()).toMatchObject({ kind: 'abort' })
+          expect(await world.count(key)).toBe(0)
+        }
+      })
+
+    if (takesSql)
+      test('no savepoint heals a branch that the application wanted to end by hand', async () => {
+        const { branch, key } = await beginWriting()
+        await world.send!(branch.session, 'SAVEPOINT s')
+        await expect(world.fail(branch.session)).rejects.toThrow()
+        await expect(world.send!(branch.session, 'COMMIT')).rejects.toThrow(BranchStatementRefusedError)
+        await world.send!(branch.session, 'ROLLBACK TO SAVEPOINT s')
         expect(await branch.prepare()).toMatchObject({ kind: 'abort' })
         expect(await world.count(key)).toBe(0)
-      }
-    })
-
-    testOfSql('no savepoint heals a branch that the application wanted to end by hand', async () => {
-      const { branch, key } = await beginWriting()
-      await world.send!(branch.session, 'SAVEPOINT s')
-      await expect(world.fail(branch.session)).rejects.toThrow()
-      await expect(world.send!(branch.session, 'COMMIT')).rejects.toThrow(BranchStatementRefusedError)
-      await world.send!(branch.session, 'ROLLBACK TO SAVEPOINT s')
-      expect(await branch.prepare()).toMatchObject({ kind: 'abort' })
-      expect(await world.count(key)).toBe(0)
-    })
+      })
 
     test('the session is of no use after prepare, nor after the end', async () => {
       const { branch, key } = await beginWriting()

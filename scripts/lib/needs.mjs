@@ -2,13 +2,14 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { fetchedKafka, fetchKafka } from './brokers.mjs'
+import { BROKER_CLIENTS, fetchedKafka, fetchKafka } from './brokers.mjs'
 import { condaProgram, installFromConda } from './conda.mjs'
 import { findProgram, hasProgram, installPackages, unpackedProgram, unpackPackage } from './debian.mjs'
 import { fetchEtcd, fetchedEtcd } from './etcd.mjs'
 import { KERNEL_NEEDS } from './kernel.mjs'
 import { fetchedMysql, fetchMysql } from './mysql.mjs'
 import { fetchNodeVersions, NODE_MAJORS, nodeOfMajor } from './node-versions.mjs'
+import { hasPackages, installedPackages } from './packages.mjs'
 
 const PYTHON_CHECK =
   'import sys, sqlite3, ensurepip; sys.exit(sys.version_info < (3, 9) or sqlite3.sqlite_version_info < (3, 33))'
@@ -119,6 +120,12 @@ export const NEEDS = {
     isMet: () => NODE_MAJORS.every(nodeOfMajor),
     install: fetchNodeVersions,
     hint: CONDA_HINT,
+  },
+  'broker-clients': {
+    what: 'the clients of message brokers',
+    isMet: () => hasPackages('broker-clients', BROKER_CLIENTS),
+    install: () => installedPackages('broker-clients', BROKER_CLIENTS),
+    hint: 'Check that npm can reach its registry',
   },
   rabbitmq: fromConda('RabbitMQ', 'rabbitmq', 'rabbitmq-server=4.2', 'erl', ['+V']),
   redis: fromConda('Redis', 'redis', 'redis-server=8', 'redis-server'),

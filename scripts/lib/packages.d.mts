@@ -1,3 +1,4 @@
+export function packagesFolder(name: string): string
 export function installedPackages(
   name: string,
   versions: Readonly<Record<string, string>>,

@@ -5,6 +5,22 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from './prepare.mjs'
 
+const STAMP = 'installed'
+
+export function packagesFolder(name) {
+  return join(root, 'node_modules/.cache/concordat', name)
+}
+
+/** Whether `installedPackages` has installed these versions. */
+export function hasPackages(name, versions) {
+  const stamp = join(packagesFolder(name), STAMP)
+  return existsSync(stamp) && readFileSync(stamp, 'utf8') === manifestOf(versions)
+}
+
+function manifestOf(versions) {
+  return `${JSON.stringify({ private: true, dependencies: versions }, null, 2)}\n`
+}
+
 /**
  * Installs packages of these versions, unless it was done before.
  *
@@ -15,16 +31,14 @@ import { root } from './prepare.mjs'
  * @throws when npm fails
  */
 export function installedPackages(name, versions, env = process.env) {
-  const folder = join(root, 'node_modules/.cache/concordat', name)
-  const wanted = `${JSON.stringify({ private: true, dependencies: versions }, null, 2)}\n`
-  const stamp = join(folder, 'installed')
-  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return folder
+  const folder = packagesFolder(name)
+  if (hasPackages(name, versions)) return folder
   console.error(`concordat: installing ${Object.keys(versions).join(', ')} …`)
   mkdirSync(folder, { recursive: true })
-  writeFileSync(join(folder, 'package.json'), wanted)
+  writeFileSync(join(folder, 'package.json'), manifestOf(versions))
   const args = ['install', '--prefix', folder, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
   const { status } = spawnSync('npm', args, { cwd: folder, env, stdio: ['ignore', 2, 2] })
   if (status !== 0) throw new Error(`npm install failed in ${folder}`)
-  writeFileSync(stamp, wanted)
+  writeFileSync(join(folder, STAMP), manifestOf(versions))
   return folder
 }

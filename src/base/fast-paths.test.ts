@@ -52,6 +52,6 @@ test('a name reads as a text does, whichever names were read before it', () => {
       const field = Buffer.from([0, content.length, ...content])
       expect(new ByteReader(field).name()).toBe(new ByteReader(field).text())
     }),
-    { seed: 1, numRuns: 3_000 },
+    { numRuns: 3_000 },
   )
 })

@@ -109,7 +109,7 @@ test('over any waits, a cycle is found exactly when a naive search finds one', (
         }
       }
     }),
-    { numRuns: 300, seed: 1 },
+    { numRuns: 300 },
   )
 })
 

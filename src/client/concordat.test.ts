@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
-import { book, noMariadb, Trips } from '../../lab/support/client/trips.ts'
+import { book, Trips } from '../../lab/support/client/trips.ts'
 import {
   Concordat,
   OutcomeUnknownError,
@@ -94,7 +94,7 @@ describe('fast paths', () => {
     expect(await trips.bookings(who)).toEqual([0, 1])
   })
 
-  test.skipIf(noMariadb)('PostgreSQL and MariaDB commit together', async () => {
+  test('PostgreSQL and MariaDB commit together', { tags: ['mariadb'] }, async () => {
     await concordat.transaction(async (tx) => {
       const [pg, my] = await Promise.all([tx.enlist(trips.flights), tx.enlist(trips.hotels!)])
       await Promise.all([book(pg, who), my.query('INSERT INTO bookings VALUES (?)', [who])])
@@ -142,7 +142,7 @@ describe('what aborts', () => {
     expect(await trips.bookings(who)).toEqual([0, 0])
   })
 
-  test.skipIf(noMariadb)('a poisoned MariaDB branch takes the PostgreSQL branch with it', async () => {
+  test('a poisoned MariaDB branch takes the PostgreSQL branch with it', { tags: ['mariadb'] }, async () => {
     const error = await aborted(
       concordat.transaction(async (tx) => {
         await book(await tx.enlist(trips.flights), who)
@@ -320,7 +320,9 @@ describe('what the coordinators answer', () => {
     },
   )
 
-  test.skipIf(noMariadb)('in doubt, a MariaDB branch is handed over, so that a resolver can finish it', async () => {
+  test('in doubt, a MariaDB branch is handed over, so that a resolver can finish it', {
+    tags: ['mariadb'],
+  }, async () => {
     coordinators.onCommit = (_request, decide) => {
       decide()
       return refuse('OUTCOME_PENDING', true)

@@ -5,16 +5,16 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { has } from '../../lab/support/base/tags.ts'
 import { parseBranchId, parseClusterId, parseTxid } from '../base/index.ts'
 import { mysql, mysqlFromUrl } from '../databases/mysql/index.ts'
 import { postgres, postgresFromUrl } from '../databases/postgres/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
-import { findMariadb, LocalServers } from '../demo/local-databases/index.ts'
+import { LocalServers } from '../demo/local-databases/index.ts'
 import { Concordat, type Transaction, TransactionAbortedError, type TransactionOptions } from './index.ts'
 
 // Two PostgreSQL servers and a MariaDB, each with a table of rows; nothing but the detector ends a wait within a minute.
 
-const hasMariadb = findMariadb() !== undefined
 const servers = new LocalServers()
 const closing: (() => Promise<unknown>)[] = []
 const directory = mkdtempSync(join(tmpdir(), 'cdt-deadlocks-'))
@@ -40,7 +40,7 @@ beforeAll(async () => {
   const [one, two, three] = await Promise.all([
     servers.startPostgres(),
     servers.startPostgres(),
-    hasMariadb ? servers.startMariadb({ settings: { innodb_lock_wait_timeout: '60' } }) : undefined,
+    has('mariadb') ? servers.startMariadb({ settings: { innodb_lock_wait_timeout: '60' } }) : undefined,
   ])
   northUrl = one.url()
   const pool = new pg.Pool({ connectionString: one.url(), max: 20 })
@@ -165,14 +165,14 @@ describe('a cycle', () => {
       [south, 1],
     ]))
 
-  test.skipIf(!hasMariadb)('over PostgreSQL and MariaDB ends with the younger', () =>
+  test('over PostgreSQL and MariaDB ends with the younger', { tags: ['mariadb'] }, () =>
     breaksAtTheYoungest([
       [east, 2],
       [north, 2],
     ]),
   )
 
-  test.skipIf(!hasMariadb)('of three over three databases ends with the youngest', () =>
+  test('of three over three databases ends with the youngest', { tags: ['mariadb'] }, () =>
     breaksAtTheYoungest([
       [north, 3],
       [south, 3],
@@ -188,7 +188,7 @@ describe('a cycle', () => {
       [south, 4],
     ]))
 
-  test.skipIf(!hasMariadb)('of that kind is broken in MariaDB too', () =>
+  test('of that kind is broken in MariaDB too', { tags: ['mariadb'] }, () =>
     breaksAtTheYoungest([
       [east, 5],
       [north, 5],
@@ -224,7 +224,7 @@ describe('a cycle', () => {
   })
 })
 
-describe.skipIf(!hasMariadb)('a cycle through a share lock in MariaDB', () => {
+describe('a cycle through a share lock in MariaDB', { tags: ['mariadb'] }, () => {
   const read = async (tx: Transaction, id: number, lock = ''): Promise<unknown> =>
     ((await tx.enlist(east.resource)) as mysql2.PoolConnection).query(`SELECT n FROM t WHERE id = ${id} ${lock}`)
 

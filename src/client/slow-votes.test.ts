@@ -1,7 +1,8 @@
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
-import { book, noMariadb, Trips } from '../../lab/support/client/trips.ts'
+import { describeEach } from '../../lab/support/base/tags.ts'
+import { book, Trips } from '../../lab/support/client/trips.ts'
 import { type NodeId, parseClusterId, silentLogger, systemClock } from '../base/index.ts'
 import { Replica } from '../consensus/replica/index.ts'
 import { Coordinator, localClient, remoteDatabase } from '../coordinator/commit/index.ts'
@@ -73,10 +74,10 @@ function late(delayMs: number): CoordinatorClient {
   return { ...coordinators, commit, close: async () => {} }
 }
 
-describe.each([{ withHotels: false }, { withHotels: true }])('with MariaDB: $withHotels', ({ withHotels }) => {
-  test.skipIf(withHotels && noMariadb)(
-    'a transaction commits although one of its PREPAREs outlasts the grace time: its application lives',
-    async () => {
+describeEach([{ withHotels: false }, { withHotels: true }], ({ withHotels }) => (withHotels ? ['mariadb'] : []))(
+  'with MariaDB: $withHotels',
+  ({ withHotels }) => {
+    test('a transaction commits although one of its PREPAREs outlasts the grace time: its application lives', async () => {
       const concordat = Concordat.over({ ...coordinators, close: async () => {} })
       const who = `slow-${withHotels}`
       const work = concordat.transaction(async (tx) => {
@@ -90,12 +91,9 @@ describe.each([{ withHotels: false }, { withHotels: true }])('with MariaDB: $wit
       await expect.poll(() => trips.prepared()).toBe(0)
       expect(coordinator.status().heuristicCount).toBe(0)
       await concordat.close()
-    },
-  )
+    })
 
-  test.skipIf(withHotels && noMariadb)(
-    'P1: a resolver that finishes the branches before their client does is proven right by evidence',
-    async () => {
+    test('P1: a resolver that finishes the branches before their client does is proven right by evidence', async () => {
       const concordat = Concordat.over(late(3 * GRACE_MS))
       const who = `late-${withHotels}`
       const txid = await concordat.transaction(async (tx) => {
@@ -110,6 +108,6 @@ describe.each([{ withHotels: false }, { withHotels: true }])('with MariaDB: $wit
       expect(await trips.prepared()).toBe(0)
       await expect.poll(() => coordinator.transaction(txid)?.state).toBe('completed')
       expect(coordinator.status().heuristicCount).toBe(0)
-    },
-  )
-})
+    })
+  },
+)

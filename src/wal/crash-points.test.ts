@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import type { Fate } from '../../lab/fakes/memory-faults.ts'
-import { CRASH_STRIDE } from '../../lab/support/base/extent.ts'
+import { CRASH_OFFSET, CRASH_STRIDE } from '../../lab/support/base/extent.ts'
 import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { everyCrash, opened, Promised } from '../../lab/support/wal/storage-failures.ts'
 
@@ -39,7 +39,7 @@ test.each(['crash', 'crashAfter'] as const)(
   'after a %s at any operation, in whatever state the power leaves the disk, all acknowledged records come back',
   async (fate) => {
     let worlds = 0
-    for (let index = 0; ; index += CRASH_STRIDE) {
+    for (let index = CRASH_OFFSET; ; index += CRASH_STRIDE) {
       const { disk, promised, ended } = await liveUntil(index, fate)
       if (!ended) break
       for (const { after, label } of everyCrash(disk)) {
@@ -54,7 +54,7 @@ test.each(['crash', 'crashAfter'] as const)(
 )
 
 test('a kill at any operation loses no written record', async () => {
-  for (let index = 0; ; index += CRASH_STRIDE) {
+  for (let index = CRASH_OFFSET; ; index += CRASH_STRIDE) {
     const { disk, promised, ended } = await liveUntil(index, 'crash')
     if (!ended) break
     const result = await opened(disk.kill())
@@ -64,7 +64,7 @@ test('a kill at any operation loses no written record', async () => {
 })
 
 test('a power failure after a failed operation at any point loses no acknowledged record', async () => {
-  for (let index = 0; ; index += CRASH_STRIDE) {
+  for (let index = CRASH_OFFSET; ; index += CRASH_STRIDE) {
     const { disk, promised } = await liveUntil(index, 'EIO')
     if (disk.operations <= index) break
     for (const next of [...Array.from({ length: 6 }, (_, seed) => disk.crash(drawFrom(seed))), disk.kill()]) {
@@ -88,7 +88,7 @@ test('crashes at any operation of two successive starts lose no record', async (
     promised.needed = 0
     await promised.append(log, ['y'.repeat(lastWrite)])
     const torn = first.kill()
-    for (let index = 0; ; index += CRASH_STRIDE) {
+    for (let index = CRASH_OFFSET; ; index += CRASH_STRIDE) {
       const start = torn.crash(drawFrom(index), { fate: (operation) => (operation.index === index ? 'crash' : 'done') })
       await opened(start).catch(() => undefined)
       if (!start.dead) break

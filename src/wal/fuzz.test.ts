@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { amount } from '../../lab/support/base/extent.ts'
 import { DIRECTORY, IDENTITY, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { ConcordatError, Prng } from '../base/index.ts'
 import { Batch } from './batch.ts'
@@ -9,7 +9,7 @@ import { WalDamagedError } from './errors.ts'
 import { DATA_OFFSET, encodeFramedRecord, encodeMark, encodeSegmentHeader, type Position, storeSalt } from './format.ts'
 import { setAsideDamagedLog } from './set-aside.ts'
 
-const ROUNDS = isLongRun ? 1_000 : 80
+const ROUNDS = amount(80, 1_000)
 
 const STORE_ID = '09'.repeat(16)
 const SALT = storeSalt(STORE_ID)

@@ -111,7 +111,7 @@ test('the lock of a dead process, of a used-again pid or of an earlier boot does
   }
 })
 
-test.skipIf(process.platform !== 'linux')('a process that ended but was not waited for does not block', async () => {
+test('a process that ended but was not waited for does not block', { tags: ['linux'] }, async () => {
   const parent = spawn('sh', ['-c', 'sleep 0.1 & echo $!; exec sleep 20'], { stdio: ['ignore', 'pipe', 'inherit'] })
   try {
     const [line] = await once(parent.stdout!, 'data')

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { amount } from '../../lab/support/base/extent.ts'
 import { drawFrom, settle, TextLog } from '../../lab/support/wal/fixture.ts'
 import type { Position } from './format.ts'
 
@@ -111,6 +111,6 @@ test('after any appends, closes, kills and crashes, the log contains the acknowl
       for (const step of steps) await model.run(step)
       await model.run({ kind: 'restart', how: 'crash', seed: 1 })
     }),
-    { numRuns: isLongRun ? 3_000 : 150, seed: 20_240 },
+    { numRuns: amount(150, 3_000) },
   )
 })

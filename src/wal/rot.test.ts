@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import type { DiskOperation, Fate } from '../../lab/fakes/memory-faults.ts'
-import { CRASH_STRIDE, isLongRun } from '../../lab/support/base/extent.ts'
+import { amount, CRASH_OFFSET, CRASH_STRIDE, SEED } from '../../lab/support/base/extent.ts'
 import { DIRECTORY, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { opened, Promised, refusalComplaint } from '../../lab/support/wal/storage-failures.ts'
 import { Batch } from './batch.ts'
@@ -89,9 +89,9 @@ test.each([
     const { disk, promised, used } = await specimen(end)
     let refused = 0
     for (const path of used) {
-      for (const at of telling(disk.contentOf(path)).filter((each) => each % CRASH_STRIDE === 0)) {
+      for (const at of telling(disk.contentOf(path)).filter((each) => each % CRASH_STRIDE === CRASH_OFFSET)) {
         // Every bit of what frames records and of short ones; of the long ones each byte once.
-        const bits = isLongRun && at < eachBitBelow ? range(0, 8) : [at % 8]
+        const bits = range(0, at < eachBitBelow ? amount(1, 8) : 1).map((next) => (at + next) % 8)
         for (const bit of bits) {
           const rotten = disk.crash(() => 0)
           rotten.rot(path, at, 1 << bit)
@@ -102,14 +102,14 @@ test.each([
         }
       }
     }
-    expect(refused).toBeGreaterThan(isLongRun ? refusedMin : 200)
+    expect(refused).toBeGreaterThan(amount(200, refusedMin))
   },
 )
 
 test('after a kill, any flipped bit is detected, also in the last batch, which no mark proves', async () => {
   const { disk, promised, used } = await specimen('killed')
   for (const path of used) {
-    for (const at of telling(disk.contentOf(path)).filter((each) => each % CRASH_STRIDE === 0)) {
+    for (const at of telling(disk.contentOf(path)).filter((each) => each % CRASH_STRIDE === CRASH_OFFSET)) {
       const rotten = disk.crash(() => 0)
       rotten.rot(path, at, 1 << (at % 8))
       expect(await complaint(rotten, promised), `byte ${at} of ${path}`).toBeUndefined()
@@ -184,7 +184,7 @@ test.each([
   ['the record', MARK_BYTES],
   ['the end', MARK_BYTES + RECORD_HEAD_BYTES],
 ])('a flipped bit is no lost sector, also when %s of the batch stands at the end of one', async (_, into) => {
-  for (const place of isLongRun ? range(505, 512) : [505, 511]) {
+  for (const place of range(505, 512).filter((each) => (each - 505) % amount(6, 1) === 0)) {
     const { disk, at } = await killedLog('', (begin) => (begin + into) % 512 === place)
     const content = disk.contentOf(PATH)
     for (let offset = at; content.subarray(offset).some((byte) => byte !== 0); offset++) {
@@ -200,7 +200,7 @@ test('flipped bits in a spare either change nothing or are refused with their pl
   const spare = disk.paths.find((path) => !used.includes(path))!
   for (const at of [
     ...range(0, SEGMENT_HEADER_BYTES),
-    ...range(SEGMENT_HEADER_BYTES, 8192).filter((n) => n % (13 * CRASH_STRIDE) === 0),
+    ...range(SEGMENT_HEADER_BYTES, 8192).filter((n) => n % (13 * CRASH_STRIDE) === SEED % (13 * CRASH_STRIDE)),
   ]) {
     const rotten = disk.crash(() => 0)
     rotten.rot(spare, at, 1 << (at % 8))
@@ -212,7 +212,7 @@ test('a file that ends too early is refused, wherever it ends', async () => {
   const { disk } = await specimen('killed')
   for (const path of disk.paths) {
     const whole = disk.contentOf(path)
-    for (let size = 0; size < whole.length; size += (size < DATA_OFFSET + 500 ? 1 : 7) * CRASH_STRIDE) {
+    for (let size = CRASH_OFFSET; size < whole.length; size += (size < DATA_OFFSET + 500 ? 1 : 7) * CRASH_STRIDE) {
       const cut = disk.crash(() => 0)
       cut.overwrite(path, whole.subarray(0, size))
       const result = await opened(cut)
@@ -231,7 +231,11 @@ test('zeros up to the end either remove only unproven records or are refused wit
     for (const path of used) {
       const whole = disk.contentOf(path)
       const last = path === used.at(-1)
-      for (let from = DATA_OFFSET; from < whole.length; from += (from < DATA_OFFSET + 500 ? 1 : 7) * CRASH_STRIDE) {
+      for (
+        let from = DATA_OFFSET + CRASH_OFFSET;
+        from < whole.length;
+        from += (from < DATA_OFFSET + 500 ? 1 : 7) * CRASH_STRIDE
+      ) {
         if (whole.subarray(from).every((byte) => byte === 0)) break
         const cut = disk.crash(() => 0)
         cut.overwrite(path, Buffer.concat([whole.subarray(0, from), Buffer.alloc(whole.length - from)]))

@@ -5,13 +5,11 @@ import mysql2 from 'mysql2'
 import promiseMysql from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
+import { has } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
-import { findMariadb, LocalServers, MARIADB_INSTALL_HINT } from '../../src/demo/local-databases/index.ts'
-
-export const noMariadb = findMariadb() === undefined
-if (noMariadb) console.warn(`the MariaDB stories are skipped; to run them: ${MARIADB_INSTALL_HINT}`)
+import { LocalServers } from '../../src/demo/local-databases/index.ts'
 
 /**
  * One PostgreSQL server with two databases, MariaDB where it is installed, and a Concordat. Every database has a table `notes`
@@ -23,7 +21,7 @@ export class AmbientWorld {
     try {
       const [server, east] = await Promise.all([
         servers.startPostgres(),
-        noMariadb ? undefined : servers.startMariadb({ settings: { innodb_lock_wait_timeout: '2' } }),
+        has('mariadb') ? servers.startMariadb({ settings: { innodb_lock_wait_timeout: '2' } }) : undefined,
       ])
       const admin = new pg.Pool({ connectionString: server.url(), max: 3 })
       admin.on('error', () => {})

@@ -4,7 +4,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { currentTransaction } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
 beforeAll(async () => {
@@ -313,7 +313,7 @@ describe('what a library makes of a pool within a transaction', () => {
   })
 })
 
-describe.skipIf(noMariadb)('MariaDB', () => {
+describe('MariaDB', { tags: ['mariadb'] }, () => {
   test('P1: plain queries of a promise pool and of a callback pool run in the branch', async () => {
     const { database: hotels } = world.promises()
     const { database: cars } = world.callbacks()

@@ -4,10 +4,11 @@ import pg from 'pg'
 import Cursor from 'pg-cursor'
 import QueryStream from 'pg-query-stream'
 import type postgresJs from 'postgres'
-import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { expect, test } from 'vitest'
+import { amount, seeds } from '../../lab/support/base/extent.ts'
+import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
 import { Prng } from '../../src/base/index.ts'
-import { type AmbientWorld, noMariadb } from './ambient.support.ts'
+import type { AmbientWorld } from './ambient.support.ts'
 
 /** One way to send a statement. It must make its call before it returns. */
 type Style<Connection> = (connection: Connection, text: string, values: unknown[]) => Promise<unknown>
@@ -187,8 +188,8 @@ async function play<Connection extends { release(): void }>(
 
 /** Random call sequences give the same results through the driver alone and in a transaction. */
 export function testAgainstDrivers(getWorld: () => AmbientWorld): void {
-  const drivers = { pg: PG, 'postgres.js': JS, ...(noMariadb ? {} : { mysql2: MYSQL }) }
-  describe.each(Object.entries(drivers))('%s', (_name, given) => {
+  const drivers = { pg: PG, 'postgres.js': JS, mysql2: MYSQL }
+  describeEach(Object.entries(drivers), ([name]) => needsOf(name))('%s', ([, given]) => {
     const driver = given as unknown as Driver<never>
     test('random call sequences have the same results as with the driver alone', async () => {
       const world = getWorld()
@@ -198,7 +199,7 @@ export function testAgainstDrivers(getWorld: () => AmbientWorld): void {
         await run('DELETE FROM notes')
         return [await playing(), await run('SELECT what FROM notes ORDER BY what')]
       }
-      for (let seed = 1; seed <= (isLongRun ? 400 : 12); seed++) {
+      for (const seed of seeds(amount(12, 400))) {
         const steps = generate(new Prng(seed), driver)
         const alone = await andNotes(() => play(driver, pool, steps))
         const wrapped = await andNotes(() => world.concordat.transaction(() => play(driver, database.pool, steps)))

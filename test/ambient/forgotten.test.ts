@@ -4,7 +4,7 @@ import * as drizzle from '../../examples/orm/drizzle.ts'
 import * as knex from '../../examples/orm/knex.ts'
 import * as kysely from '../../examples/orm/kysely.ts'
 import * as typeorm from '../../examples/orm/typeorm.ts'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
 const unhandled: unknown[] = []
@@ -127,7 +127,7 @@ describe('one forgotten await aborts the transaction, says so, and does nothing 
     await orm.close()
   })
 
-  test.skipIf(noMariadb)('queries of mysql2, with promises and with a pool of callbacks', async () => {
+  test('queries of mysql2, with promises and with a pool of callbacks', { tags: ['mariadb'] }, async () => {
     const { database: hotels } = world.promises()
     const { database: cars } = world.callbacks()
     await expect(forgetting(() => hotels.query(INSERT))).rejects.toMatchObject(notAwaited)

@@ -9,12 +9,11 @@ import { PrismaClient } from '../../examples/orm/prisma/generated/client.ts'
 import * as prisma from '../../examples/orm/prisma/prisma.ts'
 import * as sequelize from '../../examples/orm/sequelize.ts'
 import * as typeorm from '../../examples/orm/typeorm.ts'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
 import { Concordat } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { AmbientWorld } from './ambient.support.ts'
 import { DRIVER_TRANSACTIONS, testHandles } from './handles.contract.ts'
 import { createFailingTriggers, testOrmErrors } from './orm-errors.contract.ts'
 
@@ -89,7 +88,7 @@ function codes(thrown: unknown): readonly unknown[] {
 }
 
 for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open } of CASES) {
-  describe.skipIf(mariadb && noMariadb)(name, () => {
+  describe(name, { tags: mariadb ? ['mariadb'] : [] }, () => {
     let orm: Bookings
     let database: Resource<unknown>
     let other: ReturnType<AmbientWorld['pg']>
@@ -101,13 +100,15 @@ for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open
     afterAll(() => orm?.close())
     afterEach(() => world.clear())
 
-    if (isLongRun || QUICK.has(name))
-      testHandles(() => ({ concordat: world.concordat, database, transaction: orm.transaction }))
+    const tags = QUICK.has(name) ? [] : ['slow']
+    describe('handles', { tags }, () =>
+      testHandles(() => ({ concordat: world.concordat, database, transaction: orm.transaction })),
+    )
 
     const otherAdds = (key: number) => other.database.query('INSERT INTO notes VALUES ($1)', [`orm ${key}`])
     const found = (...ids: number[]) => Promise.all(ids.map((one) => orm.who(one)))
 
-    test.runIf(isLongRun)('P1: its database can decide a transaction', async () => {
+    test('P1: its database can decide a transaction', { tags: ['slow'] }, async () => {
       await using concordat = new Concordat({ decideIn: database, resources: [other.database], create: true })
       const id = freshId()
       const txid = await concordat.transaction(async (tx) => {
@@ -184,13 +185,13 @@ for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open
     })
 
     // Last: postgres.js 3 reports the end of a session to its next user too.
-    if (isLongRun || QUICK.has(name)) testOrmErrors(() => ({ concordat: world.concordat, orm, freshId }))
+    describe('errors', { tags }, () => testOrmErrors(() => ({ concordat: world.concordat, orm, freshId })))
   })
 }
 
 /** The drivers' own transactions, without an ORM. */
 for (const { name, mariadb, open } of DRIVER_TRANSACTIONS) {
-  describe.skipIf(!isLongRun || (mariadb && noMariadb))(name, () => {
+  describe(name, { tags: mariadb ? ['slow', 'mariadb'] : ['slow'] }, () => {
     let opened: ReturnType<typeof open>
     beforeAll(() => {
       opened = open(world)

@@ -6,7 +6,7 @@ import { newIdentity } from '../../lab/contracts/resource.contract.ts'
 import type { Transaction } from '../../src/client/index.ts'
 import type { MysqlDatabase } from '../../src/databases/mysql/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
 beforeAll(async () => {
@@ -47,7 +47,7 @@ test('forty transactions over two pools of ten, half of them in the other order,
   await crowd('two', [(text) => first.query(text), (text) => second.sql.unsafe(text)])
 })
 
-test.skipIf(noMariadb)('so are those that go around three pools, also small ones', async () => {
+test('so are those that go around three pools, also small ones', { tags: ['mariadb'] }, async () => {
   const first = world.pg(2).database
   const second = world.second().database
   const third = world.promises().database
@@ -96,7 +96,7 @@ test('a transaction whose time ends while it waits for a session says which pool
   await holding
 })
 
-describe.skipIf(noMariadb)('a connection of mysql2', () => {
+describe('a connection of mysql2', { tags: ['mariadb'] }, () => {
   const fail = new Error('changed my mind')
   const take = (pool: Pool) => promisify(pool.getConnection)() as Promise<PoolConnection>
   const dispose = (connection: object) => (connection as Disposable)[Symbol.dispose]()

@@ -1,8 +1,9 @@
 import { promisify, types } from 'node:util'
 import pg from 'pg'
-import { expect, test } from 'vitest'
+import { expect } from 'vitest'
+import { testEach } from '../../lab/support/base/tags.ts'
 import type { Transaction } from '../../src/client/index.ts'
-import { type AmbientWorld, noMariadb } from './ambient.support.ts'
+import type { AmbientWorld } from './ambient.support.ts'
 
 /** Methods that end the object or its connection, or that only the driver calls. Other tests call those that an application would. */
 const NOT_CALLED =
@@ -88,8 +89,8 @@ class Walk {
 
 /** No member of a wrapped object leads to the driver's own. */
 export function testNoRawObjects(getWorld: () => AmbientWorld): void {
-  const drivers = noMariadb ? (['pg', 'js'] as const) : (['pg', 'js', 'callbacks', 'promises'] as const)
-  test.each(drivers)(
+  const drivers = ['pg', 'js', 'callbacks', 'promises'] as const
+  testEach(drivers, (driver) => (driver === 'pg' || driver === 'js' ? [] : ['mariadb']))(
     'no member of a wrapped pool, connection or statement gives out a raw one (%s)',
     async (driver) => {
       const world = getWorld()

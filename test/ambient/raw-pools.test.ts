@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { outside } from '../../src/databases/sql/index.ts'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { AmbientWorld } from './ambient.support.ts'
 
 type RawSql = ReturnType<AmbientWorld['js']>['pool']
 
@@ -64,7 +64,7 @@ test('also with postgres.js', async () => {
   expect(await heard()).toEqual([ofTag, ...Array.from({ length: 3 }, () => naming('payments'))])
 })
 
-test.skipIf(noMariadb)('also with mysql2, with promises and with callbacks', async () => {
+test('also with mysql2, with promises and with callbacks', { tags: ['mariadb'] }, async () => {
   const hotels = world.promises()
   const cars = world.callbacks()
   await world.concordat.transaction(async () => {
@@ -141,7 +141,7 @@ test('a call of the pool itself that waits for a session, while such transaction
   expect(refused[0].message).toMatch(/raw-pools\.test\.ts:\d+.* for a session/)
 })
 
-test.skipIf(noMariadb)('the same in MariaDB', async () => {
+test('the same in MariaDB', { tags: ['mariadb'] }, async () => {
   const { database: hotels, pool } = world.promises()
   await hotels.query("INSERT INTO notes VALUES ('barred')")
   const update = "UPDATE notes SET what = 'barred twice' WHERE what LIKE 'barred%'"

@@ -1,6 +1,7 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { has, needsOf, testEach } from '../../lab/support/base/tags.ts'
+import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
 beforeAll(async () => {
@@ -31,16 +32,16 @@ function senders(): Readonly<Record<string, (text: string) => Promise<unknown>>>
     pg: (text: string) => over.query(text),
     'postgres.js': async (text: string) => js.sql.unsafe(text),
   }
-  if (noMariadb) return postgresSenders
+  if (!has('mariadb')) return postgresSenders
   const hotels = world.promises().database
   return { ...postgresSenders, mysql2: (text: string) => hotels.query(text) }
 }
 
 describe('an error that leaves a transaction because of a database says whether to run it again', () => {
-  const drivers = noMariadb ? ['pg', 'postgres.js'] : ['pg', 'postgres.js', 'mysql2']
+  const withEachDriver = testEach(['pg', 'postgres.js', 'mysql2'], (driver) => needsOf(driver))
   const isMysql = (driver: string): boolean => driver === 'mysql2'
 
-  test.each(drivers)('from a statement, and keeps what the driver said (%s)', async (driver) => {
+  withEachDriver('from a statement, and keeps what the driver said (%s)', async (driver) => {
     const send = senders()[driver]!
     const raise = isMysql(driver)
       ? "SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213"
@@ -57,7 +58,7 @@ describe('an error that leaves a transaction because of a database says whether 
     if (driver === 'pg') expect(refused).toBeInstanceOf(pg.DatabaseError)
   })
 
-  test.each(drivers)('when the server ends the session amid the work (%s)', async (driver) => {
+  withEachDriver('when the server ends the session amid the work (%s)', async (driver) => {
     const send = senders()[driver]!
     const end = isMysql(driver) ? 'KILL CONNECTION_ID()' : 'SELECT pg_terminate_backend(pg_backend_pid())'
     const note = `insert into notes values ('${driver} ended')`

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { testEach } from '../../lab/support/base/tags.ts'
 import { usualSite } from '../../src/databases/sql/call-sites.ts'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
 beforeAll(async () => {
@@ -70,9 +71,9 @@ test('the stack of an error of postgres.js has the line of its query, outside of
   expect(await world.concordat.transaction(async () => bookSeat()).catch(stackOf)).toMatch(/bookSeat/)
 })
 
-test.each(Object.entries({ ...WAYS, ...(noMariadb ? {} : MYSQL_WAYS) }))(
+testEach(Object.entries({ ...WAYS, ...MYSQL_WAYS }), ([way]) => (way in MYSQL_WAYS ? ['mariadb'] : []))(
   'the stack of an SQL error leads to the application’s call (%s)',
-  async (_, fail) => {
+  async ([, fail]) => {
     const error = (await fail().catch((thrown: unknown) => thrown)) as Error
     expect(error.stack).toMatch(/nonsense/)
     expect(error.stack).toMatch(/bookSeat/)

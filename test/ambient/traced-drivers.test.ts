@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { afterAll, beforeAll, expect } from 'vitest'
+import { tagsOf, testEach } from '../../lab/support/base/tags.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { root } from '../support/program.support.ts'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
 const folder = mkdtempSync(join(tmpdir(), 'concordat-traced-'))
@@ -19,23 +19,24 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true })
 })
 
-test.each<[string, number]>([
+const TRACERS = [
   // One for each database that its packages know.
-  ['opentelemetry', noMariadb ? 2 : 3],
-  ...(isLongRun
-    ? ([
-        ['datadog', 0],
-        ['sentry', 0],
-        ['none', 0],
-      ] satisfies [string, number][])
-    : []),
-])('an application books over drivers that a tracing library has wrapped (%s)', async (tracer, traced) => {
-  const { firstUrl, secondUrl, eastUrl } = world
-  const urls = { first: firstUrl, second: secondUrl, east: eastUrl }
-  const orders = JSON.stringify({ tracer, urls, dataDir: join(folder, tracer), key: tracer })
-  const program = javascriptOf(join(root, 'test/ambient/traced-application.mjs'))
-  const { stdout } = await promisify(execFile)(process.execPath, [program, orders])
-  // 42601: the server's own code for a row with too many values.
-  expect(JSON.parse(stdout)).toEqual({ refused: '42601', traced })
-  expect(await world.notes(tracer)).toEqual(noMariadb ? [tracer, tracer] : [tracer, tracer, tracer])
-})
+  ['opentelemetry', 3],
+  ['datadog', 0],
+  ['sentry', 0],
+  ['none', 0],
+] as const
+
+testEach(TRACERS, ([tracer]) => tagsOf('MariaDB', tracer === 'opentelemetry'))(
+  'an application books over drivers that a tracing library has wrapped (%s)',
+  async ([tracer, traced]) => {
+    const { firstUrl, secondUrl, eastUrl } = world
+    const urls = { first: firstUrl, second: secondUrl, east: eastUrl }
+    const orders = JSON.stringify({ tracer, urls, dataDir: join(folder, tracer), key: tracer })
+    const program = javascriptOf(join(root, 'test/ambient/traced-application.mjs'))
+    const { stdout } = await promisify(execFile)(process.execPath, [program, orders])
+    // 42601: the server's own code for a row with too many values.
+    expect(JSON.parse(stdout)).toEqual({ refused: '42601', traced })
+    expect(await world.notes(tracer)).toEqual([tracer, tracer, tracer])
+  },
+)

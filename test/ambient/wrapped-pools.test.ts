@@ -8,11 +8,12 @@ import Cursor from 'pg-cursor'
 import postgresJs from 'postgres'
 import { DataTypes, Sequelize } from 'sequelize'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describeEach, needsOf, testEach } from '../../lab/support/base/tags.ts'
 import { deferred } from '../../src/base/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
-import { AmbientWorld, noMariadb } from './ambient.support.ts'
+import { AmbientWorld } from './ambient.support.ts'
 import { testAgainstDrivers } from './differential.contract.ts'
 import { testNoRawObjects } from './raw-objects.contract.ts'
 
@@ -31,7 +32,7 @@ const aborted = (work: () => Promise<unknown>) =>
 testNoRawObjects(() => world)
 testAgainstDrivers(() => world)
 
-test("P1: a stream's listeners and a cursor's callbacks work in the transaction", async () => {
+test("P1: a stream's listeners and a cursor's callbacks work in the transaction", { tags: ['mariadb'] }, async () => {
   const [{ database }, other] = [world.pg(), world.second().database]
   const noted = (what: string, listen: (listener: () => void) => unknown) =>
     new Promise((resolve) => listen(() => resolve(other.query('INSERT INTO notes VALUES ($1)', [what]))))
@@ -39,7 +40,6 @@ test("P1: a stream's listeners and a cursor's callbacks work in the transaction"
     const client = await database.pool.connect()
     await noted('row', (listener) => client.query(new pg.Query('SELECT 1')).on('row', listener))
     await noted('cursor', (listener) => client.query(new Cursor('SELECT 1')).read(2, listener))
-    if (noMariadb) return
     const { pool } = world.callbacks().database
     await noted('result', (listener) => pool.query('SELECT 1').on('result', listener))
     await noted('data', (listener) => pool.query('SELECT 1').stream().on('data', listener))
@@ -57,7 +57,7 @@ test('a listener can be removed, and one that was added with once() is called on
   expect([always.mock.calls, once.mock.calls, never.mock.calls]).toEqual([[[1], [2]], [[1]], []])
 })
 
-describe.each(noMariadb ? ['pg'] : ['pg', 'mysql2'])("Kysely's onCreateConnection over %s", (driver) => {
+describeEach(['pg', 'mysql2'], (driver) => needsOf(driver))("Kysely's onCreateConnection over %s", (driver) => {
   const [set, show] =
     driver === 'pg'
       ? [(zone: string) => `SET timezone = '${zone}'`, "SELECT current_setting('timezone') zone, pg_backend_pid() id"]
@@ -274,7 +274,7 @@ describe('a ROLLBACK in a catch block does not hide', () => {
   })
 })
 
-describe.skipIf(noMariadb)('mysql2', () => {
+describe('mysql2', { tags: ['mariadb'] }, () => {
   afterEach(() => world.promises().pool.query('DELETE FROM notes'))
 
   test('P1: a stream and a query without a callback go through the pool into the branch', async () => {
@@ -340,7 +340,7 @@ describe.skipIf(noMariadb)('mysql2', () => {
   })
 })
 
-test.each(noMariadb ? ['postgres'] : ['postgres', 'mysql'])(
+testEach(['postgres', 'mysql'], (dialect) => (dialect === 'mysql' ? ['mariadb'] : []))(
   'Sequelize keeps its time zone, parsers and hooks in a branch, and findOrCreate commits in two phases (%s)',
   async (dialect) => {
     const url = dialect === 'postgres' ? world.firstUrl : world.eastUrl!.replace(/^\w+/, 'mysql')

@@ -1,8 +1,8 @@
+// @module-tag slow
 import { createHash } from 'node:crypto'
 import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { asCluster, BOTH, Decisions, newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat, SMALL_LOG } from '../support/program.support.ts'
@@ -82,26 +82,23 @@ test('a node with an empty directory under a known id ends itself, says why, and
   await goesOn()
 })
 
-test.runIf(isLongRun)(
-  'a node with an older copy of its own directory ends itself, says why, and the others go on',
-  async () => {
-    const { fleet, decisions, goesOn } = await workingFleet()
-    await fleet.end(3, 'SIGTERM')
-    const copy = `${fleet.dataOf(3)}-copy`
-    cpSync(fleet.dataOf(3), copy, { recursive: true, verbatimSymlinks: true })
-    fleet.start(3)
-    const port = fleet.port()
-    for (let i = 0; i < 20; i++) await decisions.decide(port, 60_000)
-    await fleet.whole()
-    await fleet.end(3, 'SIGTERM')
-    rmSync(fleet.dataOf(3), { recursive: true })
-    renameSync(copy, fleet.dataOf(3))
-    const words = await refusal(fleet, 3, 2)
-    expect(words).toMatch(/its directory is an outdated copy that lacks votes or entries/)
-    expect(words).toMatch(/\[NODE_STORE_OLD\]/)
-    await goesOn()
-  },
-)
+test('a node with an older copy of its own directory ends itself, says why, and the others go on', async () => {
+  const { fleet, decisions, goesOn } = await workingFleet()
+  await fleet.end(3, 'SIGTERM')
+  const copy = `${fleet.dataOf(3)}-copy`
+  cpSync(fleet.dataOf(3), copy, { recursive: true, verbatimSymlinks: true })
+  fleet.start(3)
+  const port = fleet.port()
+  for (let i = 0; i < 20; i++) await decisions.decide(port, 60_000)
+  await fleet.whole()
+  await fleet.end(3, 'SIGTERM')
+  rmSync(fleet.dataOf(3), { recursive: true })
+  renameSync(copy, fleet.dataOf(3))
+  const words = await refusal(fleet, 3, 2)
+  expect(words).toMatch(/its directory is an outdated copy that lacks votes or entries/)
+  expect(words).toMatch(/\[NODE_STORE_OLD\]/)
+  await goesOn()
+})
 
 test('a second process on the same directory is refused, and the first one goes on', async () => {
   const { fleet, goesOn } = await workingFleet()
@@ -113,32 +110,29 @@ test('a second process on the same directory is refused, and the first one goes 
 })
 
 // In a fleet of several the others make it whole again: test/operating has that.
-test.runIf(isLongRun)(
-  'a log with a flipped byte below the synced mark keeps a lone node from starting, and is not touched',
-  async () => {
-    const { fleet, goesOn } = await workingFleet(1)
-    await fleet.end(1, 'SIGTERM')
-    const file = join(fleet.dataOf(1), '000000000001.wal')
-    const intact = readFileSync(file)
-    const damaged = Buffer.from(intact)
-    damaged[4096 + 200] = damaged[4096 + 200]! ^ 0x01
-    writeFileSync(file, damaged)
-    const before = snapshot(fleet.dataOf(1))
-    const words = await refusal(fleet, 1, 1)
-    const offset = Number(/000000000001\.wal, byte (\d+)/.exec(words)?.[1])
-    expect(offset).toBeGreaterThanOrEqual(4096)
-    expect(offset).toBeLessThanOrEqual(4096 + 200)
-    expect(words).toContain(`the log is damaged: ${file}, byte ${offset}`)
-    expect(words).toMatch(/Nothing was changed.*Check the disk; concordat recover shows.*restore a backup/)
-    expect(words).toMatch(/\[WAL_DAMAGED\]/)
-    expect(snapshot(fleet.dataOf(1))).toEqual(before)
-    // With its bytes restored it is what it was.
-    writeFileSync(file, intact)
-    fleet.start(1)
-    await fleet.whole()
-    await goesOn()
-  },
-)
+test('a log with a flipped byte below the synced mark keeps a lone node from starting, and is not touched', async () => {
+  const { fleet, goesOn } = await workingFleet(1)
+  await fleet.end(1, 'SIGTERM')
+  const file = join(fleet.dataOf(1), '000000000001.wal')
+  const intact = readFileSync(file)
+  const damaged = Buffer.from(intact)
+  damaged[4096 + 200] = damaged[4096 + 200]! ^ 0x01
+  writeFileSync(file, damaged)
+  const before = snapshot(fleet.dataOf(1))
+  const words = await refusal(fleet, 1, 1)
+  const offset = Number(/000000000001\.wal, byte (\d+)/.exec(words)?.[1])
+  expect(offset).toBeGreaterThanOrEqual(4096)
+  expect(offset).toBeLessThanOrEqual(4096 + 200)
+  expect(words).toContain(`the log is damaged: ${file}, byte ${offset}`)
+  expect(words).toMatch(/Nothing was changed.*Check the disk; concordat recover shows.*restore a backup/)
+  expect(words).toMatch(/\[WAL_DAMAGED\]/)
+  expect(snapshot(fleet.dataOf(1))).toEqual(before)
+  // With its bytes restored it is what it was.
+  writeFileSync(file, intact)
+  fleet.start(1)
+  await fleet.whole()
+  await goesOn()
+})
 
 test('a directory that holds something else is left alone', async () => {
   const fleet = await Fleet.prepare()

@@ -1,12 +1,12 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { has } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
-import { noMariadb } from '../support/banks.support.ts'
 import { testPool } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat, LONG_TIMEOUT } from '../support/program.support.ts'
@@ -22,7 +22,7 @@ beforeAll(async () => {
   ;[good, slotless, mariadb] = await Promise.all([
     servers.startPostgres(),
     servers.startPostgres({ settings: { max_prepared_transactions: '0' } }),
-    noMariadb ? undefined : servers.startMariadb(),
+    has('mariadb') ? servers.startMariadb() : undefined,
   ])
   for (const server of [good, slotless]) {
     const client = new pg.Client(server.url())
@@ -91,21 +91,22 @@ test('a database with max_prepared_transactions = 0 is called that, in the log, 
   expect(String(error.message)).toMatch(/Set it to .* in postgresql\.conf and restart PostgreSQL/)
 })
 
-test('a database that refuses the user is called that, and the password comes out nowhere', async () => {
+test('a database that refuses the user is called that, and the password comes out nowhere', {
+  tags: ['mariadb'],
+}, async () => {
   const resources = [
     { name: 'locked', kind: 'postgres' as const, url: asStranger(good) },
-    ...(mariadb === undefined ? [] : [{ name: 'barred', kind: 'mysql' as const, url: asStranger(mariadb) }]),
+    { name: 'barred', kind: 'mysql' as const, url: asStranger(mariadb!) },
   ]
   const fleet = await Fleet.start({ size: 1, config: { resources } })
   await stateOf(fleet, 'locked', /refuses the user or the database name: role "stranger" does not exist/)
-  if (mariadb !== undefined) await stateOf(fleet, 'barred', /refuses|Access denied/)
+  await stateOf(fleet, 'barred', /refuses|Access denied/)
   expect(fleet.logOf(1)).toMatch(/role \\"stranger\\" does not exist/)
   expect(fleet.logOf(1)).not.toContain('hush')
   const client = clientOf(fleet)
   const error = await failure(client, postgres(poolOf(asStranger(good)), { name: 'locked' }))
   expect(error.message).toMatch(/"locked" .*refuses the user or the database name: role "stranger" does not exist/)
-  if (mariadb === undefined) return
-  const pool = mysql2.createPool(asStranger(mariadb))
+  const pool = mysql2.createPool(asStranger(mariadb!))
   onTestFinished(() => pool.end())
   const denied = await failure(
     client,

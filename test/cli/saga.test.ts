@@ -5,11 +5,11 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { Registry } from 'prom-client'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { tagsOf, testEach } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
-import { findMariadb, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Refused, type Sagas, sagas } from '../../src/workflows/saga/index.ts'
 import { concordat as command } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -21,7 +21,6 @@ const { measureSagas } = (await import('../../examples/sagas/metrics.mjs' as str
 const databases = [
   {
     title: 'PostgreSQL',
-    isHere: true,
     async open(servers: LocalServers) {
       const url = (await servers.startPostgres()).url()
       const pool = new pg.Pool({ connectionString: url })
@@ -31,7 +30,6 @@ const databases = [
   },
   {
     title: 'MariaDB',
-    isHere: findMariadb() !== undefined,
     async open(servers: LocalServers) {
       const url = (await servers.startMariadb()).url()
       const pool = mysql2.createPool({ uri: url })
@@ -65,9 +63,9 @@ async function start(open: (typeof databases)[number]['open']): Promise<{ readon
   return { trips, run: (...args) => command(['saga', ...args, '--database', url]) }
 }
 
-const here = databases.filter(({ isHere }, index) => isHere && (isLongRun || index === 0))
+const inEachDatabase = testEach(databases, ({ title }) => tagsOf(title, title === 'PostgreSQL'))
 
-test.each(here)(
+inEachDatabase(
   'sagas in $title are listed, shown, turned back and let go on from the command line',
   async ({ open }) => {
     const { trips, run } = await start(open)
@@ -116,7 +114,7 @@ test.each(here)(
   },
 )
 
-test.each(here)(
+inEachDatabase(
   'S12: a person answers and skips the steps of a stuck saga in $title, and who did it and why stays with it',
   async ({ open }) => {
     const { trips, run } = await start(open)
@@ -164,7 +162,7 @@ test.each(here)(
   },
 )
 
-test.each(here)('a person gives a saga in $title its event, and hears of a wrong name', async ({ open }) => {
+inEachDatabase('a person gives a saga in $title its event, and hears of a wrong name', async ({ open }) => {
   const { trips, run } = await start(open)
   const spend = trips.define('spend', (saga, _: object) => saga.event<{ by: string }>('approved'))
   await trips.start()

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
@@ -12,7 +11,9 @@ async function run(code: string): Promise<{ readonly lines: readonly string[]; r
   return { lines: application.stdout.trim().split('\n'), exitCode }
 }
 
-test.runIf(isLongRun)('a process does not end while a call is under way, and ends by itself when none is', async () => {
+test('a process does not end while a call is under way, and ends by itself when none is', {
+  tags: ['slow'],
+}, async () => {
   const coordinators = JSON.stringify(`127.0.0.1:${(await freePorts(1))[0]}`)
   const { lines, exitCode } = await run(`
     import { Concordat, service } from ${source('client')}

@@ -1,6 +1,5 @@
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { askLeader } from '../../src/coordinator/admin-api/index.ts'
 import { Banks } from '../support/banks.support.ts'
@@ -56,49 +55,49 @@ async function expectEnd(transfer: string, end: 'all' | 'none' | 'either'): Prom
   return booked.length === 0 ? 'none' : 'all'
 }
 
-test.runIf(isLongRun)(
-  'P1, P7: whenever an application is killed, the coordinators finish what it began, in all databases or in none',
-  async () => {
-    const fleet = await Fleet.start({ config: { resources: banks.configured } })
-    // One table in one fleet: the applications follow each other as they would in a bad night.
-    for (const { point, where, end } of isLongRun ? POINTS : POINTS.filter((_, index) => index % 2 === 1)) {
-      const transfer = `fleet-${point}`
-      const txid = await crash({ point, transfer, urls: banks.urls, coordinators: fleet.addresses })
-      await nothingPrepared()
-      const found = await expectEnd(transfer, end)
-      const { kind } = await fleet.outcome(txid)
-      if (found === 'all') expect(kind, where).toBe('committed')
-      else expect(['aborted', 'unknown'], where).toContain(kind)
-    }
-    await until('every decision is acknowledged by every branch', async () => {
-      const open = await askLeader(fleet.addresses, { method: 'list', state: 'open', limit: 50 }, { timeoutMs: 2_000 })
-      return open.length === 0
-    })
-    const findings = await askLeader(
-      fleet.addresses,
-      { method: 'list', state: 'heuristic', limit: 50 },
-      { timeoutMs: 2_000 },
-    )
-    expect(findings, 'nothing is left for an operator to look at').toEqual([])
-  },
-)
-
-test.runIf(isLongRun)(
-  'P6, P7: the coordinators finish it even when their leader dies together with the application',
-  async () => {
-    const fleet = await Fleet.start({ config: { resources: banks.configured } })
-    const { node } = await fleet.leader()
-    await crash({ point: 'afterDecision', transfer: 'both', urls: banks.urls, coordinators: fleet.addresses })
-    await fleet.kill(node)
+test('P1, P7: whenever an application is killed, the coordinators finish what it began, in all databases or in none', {
+  tags: ['slow'],
+}, async () => {
+  const fleet = await Fleet.start({ config: { resources: banks.configured } })
+  // One table in one fleet: the applications follow each other as they would in a bad night.
+  for (const { point, where, end } of POINTS) {
+    const transfer = `fleet-${point}`
+    const txid = await crash({ point, transfer, urls: banks.urls, coordinators: fleet.addresses })
     await nothingPrepared()
-    await expectEnd('both', 'all')
-  },
-)
+    const found = await expectEnd(transfer, end)
+    const { kind } = await fleet.outcome(txid)
+    if (found === 'all') expect(kind, where).toBe('committed')
+    else expect(['aborted', 'unknown'], where).toContain(kind)
+  }
+  await until('every decision is acknowledged by every branch', async () => {
+    const open = await askLeader(fleet.addresses, { method: 'list', state: 'open', limit: 50 }, { timeoutMs: 2_000 })
+    return open.length === 0
+  })
+  const findings = await askLeader(
+    fleet.addresses,
+    { method: 'list', state: 'heuristic', limit: 50 },
+    { timeoutMs: 2_000 },
+  )
+  expect(findings, 'nothing is left for an operator to look at').toEqual([])
+})
+
+test('P6, P7: the coordinators finish it even when their leader dies together with the application', {
+  tags: ['slow'],
+}, async () => {
+  const fleet = await Fleet.start({ config: { resources: banks.configured } })
+  const { node } = await fleet.leader()
+  await crash({ point: 'afterDecision', transfer: 'both', urls: banks.urls, coordinators: fleet.addresses })
+  await fleet.kill(node)
+  await nothingPrepared()
+  await expectEnd('both', 'all')
+})
 
 for (const { point, where, end } of POINTS.filter((each) =>
-  (isLongRun ? /afterDecision|beforeCommitRequest|amidPhaseTwo/ : /amidPhaseTwo/).test(each.point),
+  /afterDecision|beforeCommitRequest|amidPhaseTwo/.test(each.point),
 )) {
-  test(`an embedded coordinator killed ${where} settles it when it is opened again`, async () => {
+  test(`an embedded coordinator killed ${where} settles it when it is opened again`, {
+    tags: /amidPhaseTwo/.test(point) ? [] : ['slow'],
+  }, async () => {
     const dataDir = testFolder()
     const transfer = `embedded-${point}`
     const txid = await crash({ point, transfer, urls: banks.urls, dataDir })

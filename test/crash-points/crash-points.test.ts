@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { realVictimsOf } from '../../lab/sim/crash-points/processes.ts'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { testEach } from '../../lab/support/base/tags.ts'
 import { FAILPOINT_NAMES, FAILPOINTS, type FailpointComponent } from '../../src/base/index.ts'
 import { runCampaign } from './campaign.ts'
 import { type Row, realRows } from './rows.ts'
 
-// One row of every component and of every way. `npm test` tries every second one; `npm run crash-points -- --processes` tries all there are.
+// One row of every component and of every way. `npm run crash-points -- --processes` tries all there are.
 const ROWS: readonly Row[] = [
   { point: 'coordinator.commit.before-apply', victim: 'coordinator', way: 'restart' },
   { point: 'raft.append.follower.durable', victim: 'coordinator', way: 'takeover' },
@@ -27,6 +27,9 @@ test('real processes die at every point of every component, in every way but a l
   expect(ways(ROWS)).toEqual(ways(realRows()))
 })
 
-test('P1, P3, P7: whichever real process dies, every transaction ends alike everywhere', async () => {
-  expect(await runCampaign({ rows: ROWS.filter((_, index) => isLongRun || index % 2 === 0) })).toEqual([])
-})
+testEach([0, 1], (half) => (half === 0 ? [] : ['slow']))(
+  'P1, P3, P7: whichever real process dies, every transaction ends alike everywhere (%i)',
+  async (half) => {
+    expect(await runCampaign({ rows: ROWS.filter((_, index) => index % 2 === half) })).toEqual([])
+  },
+)

@@ -1,37 +1,32 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { Concordat } from '../../src/client/index.ts'
 import { instrument } from '../../src/client/otel/index.ts'
-import { findMariadb } from '../../src/demo/local-databases/index.ts'
 import { inbox, outbox } from '../../src/workflows/messages/index.ts'
 import { Refused, sagas } from '../../src/workflows/saga/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
-import { connect, Deployment, DRIVERS, Servers } from './deployment.support.ts'
+import { connect, Deployment, eachDriver, Servers } from './deployment.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
 
-test.skipIf(findMariadb() === undefined)(
-  'the README’s first example runs as written, and exits by itself',
-  async () => {
-    program()
-    const example = /```js\n(.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8'))![1]!
-    const FLIGHTS_URL = await servers.database('pg', await servers.deciding('pg'))
-    const HOTELS_URL = await servers.database('MariaDB', await servers.deciding('MariaDB'))
-    await TestProcess.node(['--input-type=module', '-e', example], { env: { FLIGHTS_URL, HOTELS_URL } }).outputAt(0)
-    expect(await connect('pg', FLIGHTS_URL, 'flights').query('SELECT * FROM seats')).toEqual([{ id: 7, guest: 'Ann' }])
-    expect(await connect('MariaDB', HOTELS_URL, 'hotels').query('SELECT * FROM nights')).toEqual([
-      { room: 101, guest: 'Ann' },
-    ])
-  },
-)
+test('the README’s first example runs as written, and exits by itself', { tags: ['mariadb'] }, async () => {
+  program()
+  const example = /```js\n(.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8'))![1]!
+  const FLIGHTS_URL = await servers.database('pg', await servers.deciding('pg'))
+  const HOTELS_URL = await servers.database('MariaDB', await servers.deciding('MariaDB'))
+  await TestProcess.node(['--input-type=module', '-e', example], { env: { FLIGHTS_URL, HOTELS_URL } }).outputAt(0)
+  expect(await connect('pg', FLIGHTS_URL, 'flights').query('SELECT * FROM seats')).toEqual([{ id: 7, guest: 'Ann' }])
+  expect(await connect('MariaDB', HOTELS_URL, 'hotels').query('SELECT * FROM nights')).toEqual([
+    { room: 101, guest: 'Ann' },
+  ])
+})
 
-describe.each(isLongRun ? DRIVERS : (['pg'] as const))('%s decides', (driver) => {
+eachDriver(['pg'])('%s decides', (driver) => {
   test('a saga runs its steps in both databases, and compensates them', async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, hotels } = app.replica()
@@ -104,60 +99,59 @@ test('concordat/otel exports the age of the oldest branch in doubt', async () =>
   expect(point!.value).toBeGreaterThan(0)
 })
 
-test.runIf(isLongRun)(
-  'a running application moves to a fleet in a rolling deploy, and neither mode touches the other’s branches',
-  async () => {
-    const server = await servers.preparing()
-    const app = new Deployment('pg', await servers.database('pg', server), await servers.database('pg', server))
-    const resources = [
-      { name: 'flights', kind: 'postgres' as const, url: app.flightsUrl },
-      { name: 'hotels', kind: 'postgres' as const, url: app.hotelsUrl },
-    ]
-    const fleet = await Fleet.start({ isSteady: true, config: { resources } })
-    const booked = new Map<number, string>()
-    let next = 1_000
-    /** Books until it is replaced. */
-    const serve = (concordat: Concordat) => {
-      let [isRunning, count] = [true, 0]
-      const running = (async () => {
-        for (; isRunning; count++) {
-          const id = next++
-          const txid = await concordat.transaction({ attempts: 10, timeoutMs: 120_000 }, async (tx) => {
-            for (const { book } of [app.flights, app.hotels]) await book(id)
-            return tx.txid
-          })
-          booked.set(id, txid)
-        }
-      })()
-      return {
-        hasWorked: () => expect.poll(() => count).toBeGreaterThan(10),
-        async stop() {
-          isRunning = false
-          await running
-          await concordat.close()
-        },
+test('a running application moves to a fleet in a rolling deploy, and neither mode touches the other’s branches', {
+  tags: ['slow'],
+}, async () => {
+  const server = await servers.preparing()
+  const app = new Deployment('pg', await servers.database('pg', server), await servers.database('pg', server))
+  const resources = [
+    { name: 'flights', kind: 'postgres' as const, url: app.flightsUrl },
+    { name: 'hotels', kind: 'postgres' as const, url: app.hotelsUrl },
+  ]
+  const fleet = await Fleet.start({ isSteady: true, config: { resources } })
+  const booked = new Map<number, string>()
+  let next = 1_000
+  /** Books until it is replaced. */
+  const serve = (concordat: Concordat) => {
+    let [isRunning, count] = [true, 0]
+    const running = (async () => {
+      for (; isRunning; count++) {
+        const id = next++
+        const txid = await concordat.transaction({ attempts: 10, timeoutMs: 120_000 }, async (tx) => {
+          for (const { book } of [app.flights, app.hotels]) await book(id)
+          return tx.txid
+        })
+        booked.set(id, txid)
       }
+    })()
+    return {
+      hasWorked: () => expect.poll(() => count).toBeGreaterThan(10),
+      async stop() {
+        isRunning = false
+        await running
+        await concordat.close()
+      },
     }
-    const oldMode = () => app.replica({ decideIn: app.flights.resource, resources: [app.hotels.resource] }).concordat
-    const newMode = () => new Concordat({ coordinators: fleet.addresses })
-    const replicas = [serve(oldMode()), serve(oldMode())]
-    await replicas[0]!.hasWorked()
-    const [, oldTxid] = [...booked][0]!
-    for (const index of [0, 1]) {
-      const successor = serve(newMode())
-      await successor.hasWorked()
-      await replicas[index]!.stop()
-      replicas[index] = successor
-    }
-    // What the last old replica left behind, if it died in phase two.
-    await app.leavePrepared(oldTxid, 1)
-    await using current = newMode()
-    expect(await current.outcome(oldTxid)).toBe('unknown')
-    const job = oldMode()
-    expect(await job.resolve()).toMatchObject({ inDoubt: [] })
-    expect(await job.outcome([...booked.values()].at(-1)!)).toBe('unknown')
-    await Promise.all(replicas.map(({ stop }) => stop()))
-    const ids = [...booked.keys()].sort((a, b) => a - b)
-    expect([await app.bookings(), await app.prepared()]).toEqual([[ids, [1, ...ids]], 0])
-  },
-)
+  }
+  const oldMode = () => app.replica({ decideIn: app.flights.resource, resources: [app.hotels.resource] }).concordat
+  const newMode = () => new Concordat({ coordinators: fleet.addresses })
+  const replicas = [serve(oldMode()), serve(oldMode())]
+  await replicas[0]!.hasWorked()
+  const [, oldTxid] = [...booked][0]!
+  for (const index of [0, 1]) {
+    const successor = serve(newMode())
+    await successor.hasWorked()
+    await replicas[index]!.stop()
+    replicas[index] = successor
+  }
+  // What the last old replica left behind, if it died in phase two.
+  await app.leavePrepared(oldTxid, 1)
+  await using current = newMode()
+  expect(await current.outcome(oldTxid)).toBe('unknown')
+  const job = oldMode()
+  expect(await job.resolve()).toMatchObject({ inDoubt: [] })
+  expect(await job.outcome([...booked.values()].at(-1)!)).toBe('unknown')
+  await Promise.all(replicas.map(({ stop }) => stop()))
+  const ids = [...booked.keys()].sort((a, b) => a - b)
+  expect([await app.bookings(), await app.prepared()]).toEqual([[ids, [1, ...ids]], 0])
+})

@@ -1,19 +1,18 @@
 // The rows of docs/internals/deciding-database.md in which an application or a connection fails.
 import { afterAll, describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { failure } from '../support/fixtures.support.ts'
-import { connect, Servers } from './deployment.support.ts'
+import { connect, eachDriver, isPostgres, Servers } from './deployment.support.ts'
 import { Relay } from './relay.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
-import { commitOf, expectSettled, idsIn, PRODUCTS } from './scenes.support.ts'
+import { commitOf, expectSettled, idsIn } from './scenes.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
 
 const ABORTED = { code: 'TXN_ABORTED', retryable: true }
 
-describe.each(isLongRun ? PRODUCTS : (['pg'] as const))('%s decides, and a replica is killed', (driver) => {
-  test.runIf(isLongRun)('D1: before PREPARE, the databases roll back', async () => {
+eachDriver(['pg'])('%s decides, and a replica is killed', (driver) => {
+  test('D1: before PREPARE, the databases roll back', { tags: ['slow'] }, async () => {
     const app = await servers.deployment(driver)
     const txid = await new ReplicaProcess(app).dieAt('client.prepare.before', booking(1))
     expect([await app.prepared(), await app.decisions()]).toEqual([0, []])
@@ -23,19 +22,18 @@ describe.each(isLongRun ? PRODUCTS : (['pg'] as const))('%s decides, and a repli
     await expectSettled(app, [1])
   })
 
-  test.runIf(isLongRun)(
-    'D2: between PREPARE and COMMIT, the next replica writes an abort row and rolls back',
-    async () => {
-      const app = await servers.deployment(driver)
-      const txid = await new ReplicaProcess(app).dieAt('client.prepare.voted', booking(1))
-      expect(await app.prepared()).toBe(1)
-      const next = new ReplicaProcess(app)
-      await expectSettled(app, [])
-      expect([await app.decisions(), await next.outcome(txid)]).toEqual([['abort'], 'aborted'])
-    },
-  )
+  test('D2: between PREPARE and COMMIT, the next replica writes an abort row and rolls back', {
+    tags: ['slow'],
+  }, async () => {
+    const app = await servers.deployment(driver)
+    const txid = await new ReplicaProcess(app).dieAt('client.prepare.voted', booking(1))
+    expect(await app.prepared()).toBe(1)
+    const next = new ReplicaProcess(app)
+    await expectSettled(app, [])
+    expect([await app.decisions(), await next.outcome(txid)]).toEqual([['abort'], 'aborted'])
+  })
 
-  test.runIf(isLongRun)('D2, D3: while COMMIT is on its way, its arrival decides', async () => {
+  test('D2, D3: while COMMIT is on its way, its arrival decides', { tags: ['slow'] }, async () => {
     const app = await servers.deployment(driver)
     const relay = await Relay.before(app.flightsUrl)
     const dying = new ReplicaProcess(app, { urls: { flights: relay.url } })
@@ -59,7 +57,7 @@ describe.each(isLongRun ? PRODUCTS : (['pg'] as const))('%s decides, and a repli
   })
 })
 
-describe.runIf(isLongRun && PRODUCTS.includes('MariaDB'))('MariaDB is one of the databases that prepare', () => {
+describe('MariaDB is one of the databases that prepare', { tags: ['slow', 'mariadb'] }, () => {
   test.each([
     ['D2', 'client.prepare.voted', []],
     ['D3', 'client.decision.heard', [1]],
@@ -88,13 +86,13 @@ describe.runIf(isLongRun && PRODUCTS.includes('MariaDB'))('MariaDB is one of the
   })
 })
 
-describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
+eachDriver()('%s decides', (driver) => {
   test('D4: a replica that stalls before its insert is aborted, and its insert is refused', async () => {
     const app = await servers.deployment(driver)
     const relay = await Relay.before(app.flightsUrl)
     const slow = new ReplicaProcess(app, { urls: { flights: relay.url } })
     // In PostgreSQL the name is a parameter, behind its length.
-    const holding = relay.hold(driver === 'pg' ? '\x06hotels' : `true, 'hotels', 0`)
+    const holding = relay.hold(isPostgres(driver) ? '\x06hotels' : `true, 'hotels', 0`)
     const result = slow.book(1)
     const insert = await holding
     await expect.poll(async () => (await app.prepared()) + (await app.decisions()).length).toBeGreaterThan(0)

@@ -2,23 +2,27 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { onTestFinished } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
 import { type Clock, systemClock } from '../../src/base/index.ts'
 import { Concordat, type DecidingDatabaseOptions } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
-import { findMariadb, findMysql, type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 
 export type Driver = 'pg' | 'postgres.js' | 'MariaDB' | 'MySQL'
 
 /** Those of the deciding database. */
-export const DRIVERS: readonly Driver[] = [
-  'pg',
-  ...(isLongRun ? (['postgres.js'] as const) : []),
-  ...(findMariadb() === undefined ? [] : (['MariaDB'] as const)),
-  ...(!isLongRun || findMysql() === undefined ? [] : (['MySQL'] as const)),
-]
+export const DRIVERS: readonly Driver[] = ['pg', 'postgres.js', 'MariaDB', 'MySQL']
+
+/** Runs a suite with each driver of the deciding database. @param quick those that `npm test` tries */
+export function eachDriver(quick: readonly Driver[] = []) {
+  return describeEach(DRIVERS, (driver) => tagsOf(driver, quick.includes(driver)))
+}
+
+export function isPostgres(driver: Driver): boolean {
+  return driver === 'pg' || driver === 'postgres.js'
+}
 
 export interface Database {
   readonly resource: Resource<unknown>

@@ -1,28 +1,17 @@
 // P9: the rows of docs/internals/deciding-database.md in which the deciding database has another history.
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { format } from 'mysql2'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { standbyOf } from '../../lab/support/databases/standby.ts'
-import { findPostgres } from '../../src/demo/local-databases/postgres-programs.ts'
+import { programOf } from '../../scripts/lib/needs.mjs'
 import { failure } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
 import type { Failure } from './application.support.ts'
-import { Deployment, type Driver, Servers } from './deployment.support.ts'
+import { Deployment, type Driver, eachDriver, isPostgres, Servers } from './deployment.support.ts'
 import { Relay } from './relay.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
-import {
-  claimsEnd,
-  commitOf,
-  copyOf,
-  dataDirectoryOf,
-  expectSettled,
-  idsIn,
-  lockWaitsIn,
-  PRODUCTS,
-} from './scenes.support.ts'
+import { claimsEnd, commitOf, copyOf, dataDirectoryOf, expectSettled, idsIn, lockWaitsIn } from './scenes.support.ts'
 
 const TABLES = ['concordat_decision', 'concordat_decision_claim', 'concordat_decision_meta']
 
@@ -39,7 +28,7 @@ async function expectNoPresumption(replica: ReplicaProcess, txid: string, reason
   expect(await replica.outcome(txid)).toBe('unknown')
 }
 
-describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
+eachDriver()('%s decides', (driver) => {
   test('D14: after a failover that lost nothing, only synchronousFailover presumes an abort', async () => {
     const { app, server } = await start(driver)
     const open = new ReplicaProcess(app)
@@ -201,14 +190,15 @@ describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
     },
   )
 
-  test('D17: a dump presumes nothing, although it has the claim of a running transaction', async ({ skip }) => {
-    const programs = dirname((await findPostgres()).postgres)
-    skip(driver === 'pg' && !existsSync(join(programs, 'pg_dump')), 'needs pg_dump: apt-get install postgresql-client')
+  test('D17: a dump presumes nothing, although it has the claim of a running transaction', {
+    tags: ['pg-dump'],
+  }, async () => {
+    const programs = dirname(programOf('pg-dump'))
     const { app, server } = await start(driver)
     const { txid, resume } = await new ReplicaProcess(app).stallAt('client.prepare.voted', booking(1))
     await app.flights.query('CREATE DATABASE staging')
     const staging = new Deployment(driver, server.url('staging'), app.hotelsUrl)
-    if (driver === 'pg') {
+    if (isPostgres(driver)) {
       const input = execFileSync(join(programs, 'pg_dump'), [app.flightsUrl])
       execFileSync(join(programs, 'psql'), ['-X', '-v', 'ON_ERROR_STOP=1', staging.flightsUrl], { input })
     } else {
@@ -224,7 +214,7 @@ describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
   })
 })
 
-describe.runIf(isLongRun)('a standby', () => {
+describe('a standby', { tags: ['slow'] }, () => {
   test('D14: a commit row that the synchronous standby lacks is not acted on, although it is visible', async () => {
     const { app } = await start('pg')
     const standbys = async (names: string): Promise<void> => {
@@ -250,18 +240,17 @@ describe.runIf(isLongRun)('a standby', () => {
     await expectSettled(app, [1])
   })
 
-  test.runIf(PRODUCTS.includes('MariaDB'))(
-    'D17: a read-only MariaDB decides nothing, even for a user who may write there',
-    async () => {
-      const { app, server } = await start('MariaDB')
-      const txid = await new ReplicaProcess(app).dieAt('client.decision.heard', booking(1))
-      const lagging = new Deployment('MariaDB', await copyOf(server, app.flightsUrl, 'promoted'), app.hotelsUrl)
-      await lagging.flights.query('DELETE FROM concordat_decision')
-      await lagging.flights.query('SET GLOBAL read_only = 1')
-      const misled = new ReplicaProcess(lagging, { synchronousFailover: true })
-      expect(await failure(misled.resolve())).toMatchObject({ message: expect.stringContaining('read-only') })
-      expect(await new ReplicaProcess(app).outcome(txid)).toBe('committed')
-      await expectSettled(app, [1])
-    },
-  )
+  test('D17: a read-only MariaDB decides nothing, even for a user who may write there', {
+    tags: ['mariadb'],
+  }, async () => {
+    const { app, server } = await start('MariaDB')
+    const txid = await new ReplicaProcess(app).dieAt('client.decision.heard', booking(1))
+    const lagging = new Deployment('MariaDB', await copyOf(server, app.flightsUrl, 'promoted'), app.hotelsUrl)
+    await lagging.flights.query('DELETE FROM concordat_decision')
+    await lagging.flights.query('SET GLOBAL read_only = 1')
+    const misled = new ReplicaProcess(lagging, { synchronousFailover: true })
+    expect(await failure(misled.resolve())).toMatchObject({ message: expect.stringContaining('read-only') })
+    expect(await new ReplicaProcess(app).outcome(txid)).toBe('committed')
+    await expectSettled(app, [1])
+  })
 })

@@ -1,10 +1,9 @@
 import { afterAll, describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { failure } from '../support/fixtures.support.ts'
 import type { Statement } from './application.support.ts'
-import { connect, Deployment, type Driver, Servers } from './deployment.support.ts'
+import { connect, Deployment, type Driver, eachDriver, isPostgres, Servers } from './deployment.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
-import { expectSettled, idsIn, lockWaitsIn, PRODUCTS } from './scenes.support.ts'
+import { expectSettled, idsIn, lockWaitsIn } from './scenes.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
@@ -15,13 +14,13 @@ const LOCK: Statement = ['flights', 'SELECT id FROM bookings WHERE id = 0 FOR UP
 /** Both databases have the row 0, and the deciding one can prepare. */
 async function withHotRow(driver: Driver): Promise<Deployment> {
   const preparing = await servers.preparing()
-  const flightsUrl = await servers.database(driver, driver === 'pg' ? preparing : await servers.deciding(driver))
+  const flightsUrl = await servers.database(driver, isPostgres(driver) ? preparing : await servers.deciding(driver))
   const app = new Deployment(driver, flightsUrl, await servers.database('pg', preparing))
   for (const { query } of [app.flights, app.hotels]) await query('INSERT INTO bookings VALUES (0, 0)')
   return app
 }
 
-describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
+eachDriver()('%s decides', (driver) => {
   test('a replica recovers while all the sessions that its transactions may take wait for a dead one', async () => {
     const app = await withHotRow(driver)
     const dying = new ReplicaProcess(app)
@@ -88,7 +87,7 @@ describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
   })
 })
 
-describe.runIf(isLongRun)('PostgreSQL', () => {
+describe('PostgreSQL', { tags: ['slow'] }, () => {
   test('D7: if COMMIT is refused with a serialization failure, the prepared branch is rolled back', async () => {
     const app = await servers.deployment('pg')
     const skewed = (id: number): Statement[] => [['flights', 'SELECT count(*) FROM bookings'], ...booking(id)]

@@ -1,9 +1,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { programOf } from '../../scripts/lib/needs.mjs'
 import { DatabaseProcess } from '../../src/demo/local-databases/database-process.ts'
-import { findProgram } from '../../src/demo/local-databases/find-program.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { workspace } from '../../src/demo/local-databases/workspace.ts'
 import { failure } from '../support/fixtures.support.ts'
@@ -12,7 +11,6 @@ import { type Deployment, Servers } from './deployment.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
 import { ages, expectSettled, lockWaitsIn } from './scenes.support.ts'
 
-const PGBOUNCER = findProgram('pgbouncer')
 const SERVER_CONNECTIONS = 3
 
 const servers = new Servers()
@@ -35,7 +33,7 @@ query_wait_timeout = 0
 `
   writeFileSync(join(folder, 'pgbouncer.ini'), configuration, { mode: 0o644 })
   const pooler = await DatabaseProcess.start({
-    program: PGBOUNCER!,
+    program: programOf('pgbouncer'),
     args: ['pgbouncer.ini'],
     folder,
     readyText: 'process up',
@@ -47,9 +45,9 @@ query_wait_timeout = 0
   return { flights: url.href }
 }
 
-describe.runIf(isLongRun)('PostgreSQL decides behind PgBouncer, with max_prepared_transactions = 0', () => {
-  beforeEach(({ skip }) => skip(PGBOUNCER === undefined, 'needs PgBouncer: apt-get install pgbouncer'))
-
+describe('PostgreSQL decides behind PgBouncer, with max_prepared_transactions = 0', {
+  tags: ['slow', 'pgbouncer'],
+}, () => {
   test('replicas share its connections, create the tables, commit, and delete old rows', async () => {
     const app = await servers.deployment('pg')
     expect(await app.flights.query('SHOW max_prepared_transactions')).toEqual([{ max_prepared_transactions: '0' }])

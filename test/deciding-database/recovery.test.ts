@@ -1,16 +1,16 @@
 // The rows of docs/internals/deciding-database.md in which a database is down, or recovery itself fails.
 import { afterAll, describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { needsOf, testEach } from '../../lab/support/base/tags.ts'
 import { failure } from '../support/fixtures.support.ts'
-import { connect, Servers } from './deployment.support.ts'
+import { connect, DRIVERS, eachDriver, Servers } from './deployment.support.ts'
 import { Relay } from './relay.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
-import { ages, expectSettled, idsIn, PRODUCTS } from './scenes.support.ts'
+import { ages, expectSettled, idsIn } from './scenes.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
 
-describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
+eachDriver()('%s decides', (driver) => {
   test('D9: while it is down transactions abort and branches wait; afterwards they end as decided', async () => {
     const app = await servers.deployment(driver)
     const server = await servers.deciding(driver)
@@ -118,16 +118,19 @@ describe.runIf(isLongRun).each(PRODUCTS)('%s decides', (driver) => {
   })
 })
 
-describe.runIf(isLongRun)('a script that never calls close()', () => {
-  test.each(PRODUCTS)('exits when it has ended its pools, with %s deciding', async (driver) => {
-    const app = await servers.deployment(driver)
-    const script = new ReplicaProcess(app)
-    await script.book(1)
-    await script.ask({ kind: 'endPools' })
-    script.process.child.stdin.end()
-    await script.process.outputAt(0)
-    await expectSettled(app, [1])
-  })
+describe('a script that never calls close()', { tags: ['slow'] }, () => {
+  testEach(DRIVERS, (driver) => needsOf(driver))(
+    'exits when it has ended its pools, with %s deciding',
+    async (driver) => {
+      const app = await servers.deployment(driver)
+      const script = new ReplicaProcess(app)
+      await script.book(1)
+      await script.ask({ kind: 'endPools' })
+      script.process.child.stdin.end()
+      await script.process.outputAt(0)
+      await expectSettled(app, [1])
+    },
+  )
 
   test('exits when its pools of pg are idle, even beside a branch that waits for an operator', async () => {
     const app = await servers.deployment('pg')

@@ -4,14 +4,11 @@ import { join, resolve } from 'node:path'
 import { expect } from 'vitest'
 import type { LocalServer } from '../../src/demo/local-databases/index.ts'
 import { testServers } from '../support/fixtures.support.ts'
-import { connect, type Database, type Deployment, DRIVERS, type Driver } from './deployment.support.ts'
-
-/** The deciding databases of the tests with processes. */
-export const PRODUCTS = DRIVERS.filter((driver) => driver === 'pg' || driver === 'MariaDB')
+import { connect, type Database, type Deployment, type Driver, isPostgres } from './deployment.support.ts'
 
 /** Text that only the commit of the deciding branch contains. */
 export function commitOf(driver: Driver): string {
-  return driver === 'pg' ? 'COMMIT\0' : 'ONE PHASE'
+  return isPostgres(driver) ? 'COMMIT\0' : 'ONE PHASE'
 }
 
 /** Waits until nothing is prepared in `hotels`, and expects these bookings in both databases. */

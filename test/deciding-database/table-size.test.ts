@@ -1,5 +1,5 @@
-import { afterAll, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { afterAll, expect } from 'vitest'
+import { tagsOf, testEach } from '../../lab/support/base/tags.ts'
 import { TransactionAbortedError } from '../../src/client/index.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { DRIVERS, type Replica, Servers } from './deployment.support.ts'
@@ -11,7 +11,7 @@ const TURNOVER = 5
 const servers = new Servers()
 afterAll(() => servers.close())
 
-test.runIf(isLongRun).each(DRIVERS.filter((driver) => driver === 'pg' || driver === 'MariaDB'))(
+testEach(DRIVERS, (driver) => tagsOf(driver, false))(
   'the decision tables in %s stay bounded while 20 replicas commit as fast as they can',
   async (driver) => {
     const app = await servers.deployment(driver)

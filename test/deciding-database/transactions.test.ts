@@ -1,10 +1,10 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { tagsOf } from '../../lab/support/base/tags.ts'
 import { Concordat, service } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { failure } from '../support/fixtures.support.ts'
-import { claimedTxid, connect, type Deployment, DRIVERS, Servers } from './deployment.support.ts'
+import { claimedTxid, connect, type Deployment, eachDriver, Servers } from './deployment.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
@@ -17,9 +17,9 @@ async function behindProxy(app: Deployment) {
   return { proxy, replica: app.replica({ flightsUrl: url.href }) }
 }
 
-describe.each(DRIVERS)('%s decides', (driver) => {
-  /** `npm test` runs these with `pg` only. */
-  const again = test.runIf(isLongRun || driver === 'pg')
+eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
+  /** `npm test` runs the tests that have these options with `pg` only. */
+  const again = { tags: tagsOf(driver, driver === 'pg') }
   const isPostgres = driver === 'pg' || driver === 'postgres.js'
   const COMMIT = isPostgres ? 'COMMIT\0' : 'ONE PHASE'
 
@@ -38,14 +38,14 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect([await app.prepared(), warnings]).toEqual([0, []])
   })
 
-  again('replicas with pools of one session create the tables at the same time, and all commit', async () => {
+  test('replicas with pools of one session create the tables at the same time, and all commit', again, async () => {
     const app = await servers.deployment(driver)
     const replicas = [1, 2, 3].map(() => app.replica({ max: 1 }))
     await Promise.all(replicas.flatMap(({ book }, index) => [book(index * 2), book(index * 2 + 1)]))
     expect(await app.bookings()).toEqual([0, 1].map(() => [0, 1, 2, 3, 4, 5]))
   })
 
-  again('a transaction that does not use the deciding database is decided there too', async () => {
+  test('a transaction that does not use the deciding database is decided there too', again, async () => {
     const app = await servers.deployment(driver)
     const { flights, hotels } = app
     const cars = connect('pg', await servers.database('pg', await servers.preparing()), 'cars')
@@ -58,9 +58,8 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await flights.query('SELECT others FROM concordat_decision')).toEqual([{ others: 'hotels,cars' }])
   })
 
-  test.runIf(driver === 'pg')(
-    'P1: a deciding branch whose transaction was replaced inserts no commit row',
-    async () => {
+  if (driver === 'pg')
+    test('P1: a deciding branch whose transaction was replaced inserts no commit row', async () => {
       const app = await servers.deployment(driver)
       const { concordat, flights, hotels } = app.replica()
       for (const [id, ending] of ['ROLLBACK', 'ROLLBACK AND CHAIN'].entries()) {
@@ -72,10 +71,9 @@ describe.each(DRIVERS)('%s decides', (driver) => {
       }
       expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
       expect(await app.decisions()).not.toContain('commit')
-    },
-  )
+    })
 
-  again('P8: outcome() says committed also if the other databases only read', async () => {
+  test('P8: outcome() says committed also if the other databases only read', again, async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, hotels } = app.replica()
     const txid = await concordat.transaction(async ({ txid }) => {
@@ -86,7 +84,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect([await app.bookings(), await concordat.outcome(txid)]).toEqual([[[1], []], 'committed'])
   })
 
-  again('a branch that only locks needs no PREPARE if the other databases only read', async () => {
+  test('a branch that only locks needs no PREPARE if the other databases only read', again, async () => {
     const app = await servers.deployment(driver)
     for (const options of [{}, { resources: [] }]) {
       const { concordat, flights, hotels } = app.replica(options)
@@ -108,17 +106,18 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
   })
 
-  test.runIf(isPostgres)('D16, P5: a transaction does not commit in a table that has lost its abort row', async () => {
-    const app = await servers.deployment(driver)
-    const [{ concordat, flights, hotels }, other] = [app.replica(), app.replica()]
-    const late = concordat.transaction(async ({ txid }) => {
-      for (const each of [flights, hotels]) await each.query('INSERT INTO bookings (id) VALUES (1)')
-      expect(await other.concordat.outcome(txid)).toBe('aborted')
-      await outside(() => app.flights.query('TRUNCATE concordat_decision'))
+  if (isPostgres)
+    test('D16, P5: a transaction does not commit in a table that has lost its abort row', async () => {
+      const app = await servers.deployment(driver)
+      const [{ concordat, flights, hotels }, other] = [app.replica(), app.replica()]
+      const late = concordat.transaction(async ({ txid }) => {
+        for (const each of [flights, hotels]) await each.query('INSERT INTO bookings (id) VALUES (1)')
+        expect(await other.concordat.outcome(txid)).toBe('aborted')
+        await outside(() => app.flights.query('TRUNCATE concordat_decision'))
+      })
+      expect(await failure(late)).toMatchObject({ code: 'TXN_ABORTED', retryable: true })
+      expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
     })
-    expect(await failure(late)).toMatchObject({ code: 'TXN_ABORTED', retryable: true })
-    expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
-  })
 
   test('D6: if the answer to COMMIT is lost, the caller still gets the true outcome', async () => {
     const app = await servers.deployment(driver)
@@ -130,7 +129,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect([await app.bookings(), await app.prepared()]).toEqual([[[1], [1]], 0])
   })
 
-  again('D7: if another database refuses PREPARE, the commit row is rolled back', async () => {
+  test('D7: if another database refuses PREPARE, the commit row is rolled back', again, async () => {
     const app = await servers.deployment(driver)
     await app.hotels.query('ALTER TABLE bookings ADD UNIQUE (guest) DEFERRABLE INITIALLY DEFERRED')
     const { concordat, flights, hotels } = app.replica()
@@ -141,7 +140,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect([await app.bookings(), await app.decisions()]).toEqual([[[], []], []])
   })
 
-  again('D2, D3, D13: resolve() commits what has a commit row, and rolls back what has none', async () => {
+  test('D2, D3, D13: resolve() commits what has a commit row, and rolls back what has none', again, async () => {
     const app = await servers.deployment(driver)
     const dead = app.replica()
     const [committed, undecided] = [await dead.book(1), await claimedTxid(dead)]
@@ -154,8 +153,9 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await concordat.outcome(undecided)).toBe('aborted')
   })
 
-  again(
+  test(
     'D16, P9: new tables presume nothing about older transactions, and a running replica continues in them',
+    again,
     async () => {
       const app = await servers.deployment(driver)
       const replica = app.replica()
@@ -173,22 +173,28 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     },
   )
 
-  again('D12: old commit rows are deleted, except while a branch is prepared or its database is unknown', async () => {
-    const app = await servers.deployment(driver)
-    const replica = app.replica()
-    const txid = await replica.book(1)
-    await replica.concordat.close()
-    const cars = connect('pg', await servers.database('pg', await servers.preparing()), 'cars')
-    await expect.poll(() => Date.now() - Number.parseInt(txid.replace('-', '').slice(0, 12), 16)).toBeGreaterThan(1_001)
-    const ignorant = app.replica({ decideIn: app.flights.resource, resources: [cars.resource], keepMs: 1_000 })
-    expect((await ignorant.concordat.resolve()).deleted).toBe(0)
-    const { concordat } = app.replica({ keepMs: 1_000 })
-    expect((await concordat.resolve()).deleted).toBe(1)
-    expect(await app.decisions()).toEqual([])
-    expect(await concordat.outcome(txid)).toBe('forgotten')
-  })
+  test(
+    'D12: old commit rows are deleted, except while a branch is prepared or its database is unknown',
+    again,
+    async () => {
+      const app = await servers.deployment(driver)
+      const replica = app.replica()
+      const txid = await replica.book(1)
+      await replica.concordat.close()
+      const cars = connect('pg', await servers.database('pg', await servers.preparing()), 'cars')
+      await expect
+        .poll(() => Date.now() - Number.parseInt(txid.replace('-', '').slice(0, 12), 16))
+        .toBeGreaterThan(1_001)
+      const ignorant = app.replica({ decideIn: app.flights.resource, resources: [cars.resource], keepMs: 1_000 })
+      expect((await ignorant.concordat.resolve()).deleted).toBe(0)
+      const { concordat } = app.replica({ keepMs: 1_000 })
+      expect((await concordat.resolve()).deleted).toBe(1)
+      expect(await app.decisions()).toEqual([])
+      expect(await concordat.outcome(txid)).toBe('forgotten')
+    },
+  )
 
-  again('without `create` the error has the statements, which a migration can run', async () => {
+  test('without `create` the error has the statements, which a migration can run', again, async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, book } = app.replica({ create: false })
     const error = await failure<Error>(book(1))
@@ -200,7 +206,7 @@ describe.each(DRIVERS)('%s decides', (driver) => {
     expect(await app.bookings()).toEqual([[2, 3], [3]])
   })
 
-  again('a single database needs no tables', async () => {
+  test('a single database needs no tables', again, async () => {
     const app = await servers.deployment(driver)
     const { flights } = app
     await using concordat = new Concordat({ decideIn: flights.resource, create: true })

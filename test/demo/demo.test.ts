@@ -4,7 +4,6 @@ import { chmodSync, chownSync, cpSync, mkdtempSync, readdirSync, readFileSync, r
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFailed, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import type { DemoReport } from '../../src/demo/report.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
@@ -131,7 +130,9 @@ test('the demo, which an ordinary user runs, keeps every promise while leaders, 
   await show.expectNothingLeft()
 })
 
-test.runIf(isLongRun)('Ctrl-C while the stage is being set up ends with 130, and leaves nothing behind', async () => {
+test('Ctrl-C while the stage is being set up ends with 130, and leaves nothing behind', {
+  tags: ['slow'],
+}, async () => {
   const show = new Show(['--json', ...KILLS])
   await show.said(/starting PostgreSQL/)
   await pause(300)
@@ -140,52 +141,50 @@ test.runIf(isLongRun)('Ctrl-C while the stage is being set up ends with 130, and
   await show.expectNothingLeft()
 })
 
-test.runIf(isLongRun)(
-  'kill -9 of the demo itself takes its databases, coordinators and applications along',
-  async () => {
-    const show = new Show(['--json', ...KILLS])
-    await show.said(/starting three coordinators/)
-    await until('bookings run', () => show.processes().length > 8)
-    show.child.kill('SIGKILL')
-    await show.end()
-    await until('its processes are gone', () => show.processes().length === 0).catch(() => {})
-    expect(show.processes()).toEqual([])
-  },
-)
+test('kill -9 of the demo itself takes its databases, coordinators and applications along', {
+  tags: ['slow'],
+}, async () => {
+  const show = new Show(['--json', ...KILLS])
+  await show.said(/starting three coordinators/)
+  await until('bookings run', () => show.processes().length > 8)
+  show.child.kill('SIGKILL')
+  await show.end()
+  await until('its processes are gone', () => show.processes().length === 0).catch(() => {})
+  expect(show.processes()).toEqual([])
+})
 
-test.runIf(isLongRun)(
-  'on the databases alone, the demo keeps every promise while its replicas are killed, and measures their locks',
-  async () => {
-    const mode = ['--decide-in', 'database', '--concurrency', '8']
-    const show = new Show([...mode, '--once', '--kills', '25', '--kill-every', '0.7', '--json'])
-    await show.said(/kill -9 application/)
-    const processes = show.processes().join('\n')
-    expect(processes).toContain('max_prepared_transactions=0')
-    expect(processes).not.toMatch(/main\.js (serve|participant)|demo\/(cards|tickets|insurance)/)
-    expect(await show.end()).toBe(0)
-    const report = show.report()
-    expect(report).toMatchObject({
-      decideIn: 'database',
-      atomic: true,
-      inDoubtAfter: 0,
-      openSagas: 0,
-      contradictions: 0,
-    })
-    expect(report.booked).toEqual({ seats: report.booked.seats, rooms: report.booked.seats })
-    expect(report.inSteps).toBeGreaterThan(0)
-    expect(report.clientKills).toBeGreaterThanOrEqual(25)
-    expect(report.killed).toEqual({ applications: report.clientKills })
-    expect(report.locksFreeMs.kills).toBeGreaterThan(0)
-    expect(report.locksFreeMs.p50).toBeGreaterThan(0)
-    await show.expectNothingLeft()
-  },
-)
+test('on the databases alone, the demo keeps every promise while its replicas are killed, and measures their locks', {
+  tags: ['slow'],
+}, async () => {
+  const mode = ['--decide-in', 'database', '--concurrency', '8']
+  const show = new Show([...mode, '--once', '--kills', '25', '--kill-every', '0.7', '--json'])
+  await show.said(/kill -9 application/)
+  const processes = show.processes().join('\n')
+  expect(processes).toContain('max_prepared_transactions=0')
+  expect(processes).not.toMatch(/main\.js (serve|participant)|demo\/(cards|tickets|insurance)/)
+  expect(await show.end()).toBe(0)
+  const report = show.report()
+  expect(report).toMatchObject({
+    decideIn: 'database',
+    atomic: true,
+    inDoubtAfter: 0,
+    openSagas: 0,
+    contradictions: 0,
+  })
+  expect(report.booked).toEqual({ seats: report.booked.seats, rooms: report.booked.seats })
+  expect(report.inSteps).toBeGreaterThan(0)
+  expect(report.clientKills).toBeGreaterThanOrEqual(25)
+  expect(report.killed).toEqual({ applications: report.clientKills })
+  expect(report.locksFreeMs.kills).toBeGreaterThan(0)
+  expect(report.locksFreeMs.p50).toBeGreaterThan(0)
+  await show.expectNothingLeft()
+})
 
-test.runIf(isLongRun).each([
+test.each([
   ['--log', 'raft'],
   ['--leader-kill-every', '3'],
   ['--database-kill-every', '3'],
-])('on the databases alone, the demo refuses %s', async (flag, value) => {
+])('on the databases alone, the demo refuses %s', { tags: ['slow'] }, async (flag, value) => {
   const show = new Show(['--decide-in', 'database', flag, value])
   expect(await show.end()).toBe(2)
   await show.said(new RegExp(`${flag} can't be used with --decide-in database`))
@@ -210,25 +209,24 @@ function isOpenToAll(path: string): boolean {
   }
 }
 
-test.runIf(isLongRun)(
-  'the demo’s console has the stuck saga that the README names, and a retry finishes it',
-  async () => {
-    const show = new Show(['--decide-in', 'database'])
-    await show.said(/open the console: /)
-    const { origin, hash } = new URL(/open the console: (\S+)/.exec(show.stderr)![1]!)
-    const headers = {
-      authorization: `Bearer ${hash.slice(1)}`,
-      accept: 'application/json',
-      'content-type': 'application/json',
-    }
-    const page = async (path: string): Promise<string> => (await fetch(`${origin}/${path}`, { headers })).text()
-    const saga = { journal: 'support/concordat_saga', name: 'change-trip', id: 'trip-4711' }
-    await expect.poll(() => page('sagas?state=stuck')).toContain('"id":"trip-4711"')
-    await fetch(`${origin}/saga/retry`, { method: 'POST', headers, body: JSON.stringify({ ...saga, reason: 'a try' }) })
-    await expect.poll(() => page(`saga?${new URLSearchParams(saga)}`)).toContain('"state":"compensated"')
-    await expect.poll(() => page('transactions')).toContain('"participants":["flights","hotels"]')
-    show.child.kill('SIGINT')
-    expect(await show.end()).toBe(0)
-    await show.expectNothingLeft()
-  },
-)
+test('the demo’s console has the stuck saga that the README names, and a retry finishes it', {
+  tags: ['slow'],
+}, async () => {
+  const show = new Show(['--decide-in', 'database'])
+  await show.said(/open the console: /)
+  const { origin, hash } = new URL(/open the console: (\S+)/.exec(show.stderr)![1]!)
+  const headers = {
+    authorization: `Bearer ${hash.slice(1)}`,
+    accept: 'application/json',
+    'content-type': 'application/json',
+  }
+  const page = async (path: string): Promise<string> => (await fetch(`${origin}/${path}`, { headers })).text()
+  const saga = { journal: 'support/concordat_saga', name: 'change-trip', id: 'trip-4711' }
+  await expect.poll(() => page('sagas?state=stuck')).toContain('"id":"trip-4711"')
+  await fetch(`${origin}/saga/retry`, { method: 'POST', headers, body: JSON.stringify({ ...saga, reason: 'a try' }) })
+  await expect.poll(() => page(`saga?${new URLSearchParams(saga)}`)).toContain('"state":"compensated"')
+  await expect.poll(() => page('transactions')).toContain('"participants":["flights","hotels"]')
+  show.child.kill('SIGINT')
+  expect(await show.end()).toBe(0)
+  await show.expectNothingLeft()
+})

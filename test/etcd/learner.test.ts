@@ -1,8 +1,7 @@
 import { spawn } from 'node:child_process'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { findEtcd, freePorts, LocalEtcd } from '../../src/demo/local-databases/index.ts'
-import { etcdFindings, etcdObstacle } from '../support/etcd-fleet.support.ts'
+import { etcdFindings } from '../support/etcd-fleet.support.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 
@@ -36,19 +35,16 @@ async function addLearner(voter: string): Promise<string> {
   return client
 }
 
-test.runIf(isLongRun && etcdObstacle === undefined)(
-  'a learner in log.endpoints is skipped, and doctor names it',
-  async () => {
-    const etcd = await LocalEtcd.start()
-    onTestFinished(() => etcd.stop())
-    const voter = etcd.endpoints[0]!
-    // Node 1 begins with the second endpoint.
-    const fleet = await Fleet.start({
-      size: 1,
-      config: { log: { kind: 'etcd', endpoints: [voter, await addLearner(voter)] } },
-    })
-    const found = await etcdFindings(fleet)
-    expect(found.map(({ what }) => what)).toContain('etcdLearner')
-    expect(found.filter(({ level }) => level === 'error')).toEqual([])
-  },
-)
+test('a learner in log.endpoints is skipped, and doctor names it', { tags: ['slow', 'etcd'] }, async () => {
+  const etcd = await LocalEtcd.start()
+  onTestFinished(() => etcd.stop())
+  const voter = etcd.endpoints[0]!
+  // Node 1 begins with the second endpoint.
+  const fleet = await Fleet.start({
+    size: 1,
+    config: { log: { kind: 'etcd', endpoints: [voter, await addLearner(voter)] } },
+  })
+  const found = await etcdFindings(fleet)
+  expect(found.map(({ what }) => what)).toContain('etcdLearner')
+  expect(found.filter(({ level }) => level === 'error')).toEqual([])
+})

@@ -3,14 +3,14 @@ import { once } from 'node:events'
 import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { amount } from '../../lab/support/base/extent.ts'
+import { SHUTDOWN } from '../../scripts/lib/kernel.mjs'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 // A machine that loses its power keeps what was synced, and nothing else. An ext4 file system in a file can be made to
 // do the same: the ioctl EXT4_IOC_SHUTDOWN with NOLOGFLUSH stops it at once and throws away what only memory holds.
-const SHUTDOWN = `open(my $d, "<", $ARGV[0]) or die "$!"; my $f = pack("L", 2); defined ioctl($d, 0x8004587d, $f) or die "$!"`
 const IMAGE_BYTES = '160M'
 
 /** A file system of its own, on which everything that was not synced can be lost. */
@@ -55,12 +55,9 @@ class PowerLossDisk {
   }
 }
 
-const obstacle = whyNot()
-if (obstacle !== undefined) console.warn(`the power-loss stories are skipped: ${obstacle}`)
+const ROUNDS = amount(1, 5)
 
-const ROUNDS = isLongRun ? 5 : 1
-
-test.skipIf(obstacle !== undefined)('a power loss takes away what was not synced: these tests can fail', async () => {
+test('a power loss takes away what was not synced: these tests can fail', { tags: ['loop-devices'] }, async () => {
   const fleet = await Fleet.prepare({ size: 1 })
   const disk = new PowerLossDisk(fleet.directory, 'control', join(fleet.directory, 'control'))
   onTestFinished(() => disk.unmount())
@@ -73,56 +70,54 @@ test.skipIf(obstacle !== undefined)('a power loss takes away what was not synced
   expect(readdirSync(join(fleet.directory, 'control'))).not.toContain('not-synced')
 })
 
-test.skipIf(obstacle !== undefined)(
-  'P3: every answer still holds after all three coordinators lost their power at once under load',
-  async () => {
-    const fleet = await Fleet.prepare()
-    const disks = fleet.ids.map((id) => new PowerLossDisk(fleet.directory, `disk-${id}`, fleet.dataOf(id)))
-    onTestFinished(async () => {
-      await fleet.kill(...fleet.running)
-      for (const disk of disks) disk.unmount()
-    })
+test('P3: every answer still holds after all three coordinators lost their power at once under load', {
+  tags: ['loop-devices'],
+}, async () => {
+  const fleet = await Fleet.prepare()
+  const disks = fleet.ids.map((id) => new PowerLossDisk(fleet.directory, `disk-${id}`, fleet.dataOf(id)))
+  onTestFinished(async () => {
+    await fleet.kill(...fleet.running)
+    for (const disk of disks) disk.unmount()
+  })
+  fleet.startAll()
+  const port = fleet.port()
+  const decisions = new Decisions(fleet)
+  decisions.start(port, 64)
+  for (let round = 1; round <= ROUNDS; round++) {
+    const before = decisions.committed.length
+    await until('decisions flow', () => decisions.committed.length > before + 300)
+    for (const disk of disks) disk.losePower()
+    // The coordinators meet a dead disk and stop by themselves, or are gone with the machine.
+    await fleet.kill(...fleet.running)
+    for (const disk of disks) disk.comeBack()
     fleet.startAll()
-    const port = fleet.port()
-    const decisions = new Decisions(fleet)
-    decisions.start(port, 64)
-    for (let round = 1; round <= ROUNDS; round++) {
-      const before = decisions.committed.length
-      await until('decisions flow', () => decisions.committed.length > before + 300)
-      for (const disk of disks) disk.losePower()
-      // The coordinators meet a dead disk and stop by themselves, or are gone with the machine.
-      await fleet.kill(...fleet.running)
-      for (const disk of disks) disk.comeBack()
-      fleet.startAll()
-      await fleet.leader()
-    }
-    await decisions.stop()
-    await decisions.holdAtLeader(port)
-    expect(decisions.committed.length).toBeGreaterThan(300 * ROUNDS)
-  },
-)
+    await fleet.leader()
+  }
+  await decisions.stop()
+  await decisions.holdAtLeader(port)
+  expect(decisions.committed.length).toBeGreaterThan(300 * ROUNDS)
+})
 
-test.skipIf(!isLongRun || obstacle !== undefined)(
-  'P3: a follower that lost its power between two others comes back with all that it acknowledged',
-  async () => {
-    const fleet = await Fleet.prepare()
-    const { node: leader, victim, disk } = await withOneDisk(fleet)
-    const port = fleet.port()
-    const decisions = new Decisions(fleet)
-    decisions.start(port, 64)
-    await until('decisions flow', () => decisions.committed.length > 300)
-    disk.losePower()
-    if (fleet.running.includes(victim)) await fleet.kill(victim)
-    disk.comeBack()
-    fleet.start(victim)
-    await decisions.stop()
-    // With the old leader dead, the node that lost its power must carry what was decided.
-    await fleet.whole()
-    await fleet.kill(leader)
-    await fleet.leader(leader)
-    await decisions.holdAtLeader(port)
-  },
-)
+test('P3: a follower that lost its power between two others comes back with all that it acknowledged', {
+  tags: ['slow', 'loop-devices'],
+}, async () => {
+  const fleet = await Fleet.prepare()
+  const { node: leader, victim, disk } = await withOneDisk(fleet)
+  const port = fleet.port()
+  const decisions = new Decisions(fleet)
+  decisions.start(port, 64)
+  await until('decisions flow', () => decisions.committed.length > 300)
+  disk.losePower()
+  if (fleet.running.includes(victim)) await fleet.kill(victim)
+  disk.comeBack()
+  fleet.start(victim)
+  await decisions.stop()
+  // With the old leader dead, the node that lost its power must carry what was decided.
+  await fleet.whole()
+  await fleet.kill(leader)
+  await fleet.leader(leader)
+  await decisions.holdAtLeader(port)
+})
 
 async function withOneDisk(fleet: Fleet): Promise<{ node: number; victim: number; disk: PowerLossDisk }> {
   const victim = 3
@@ -144,13 +139,4 @@ async function withOneDisk(fleet: Fleet): Promise<{ node: number; victim: number
 function command(program: string, ...args: readonly string[]): void {
   const { status, stderr, error } = spawnSync(program, args, { encoding: 'utf8' })
   if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${error?.message ?? stderr.trim()}`)
-}
-
-/** Why this machine can't lose its power, or undefined. */
-function whyNot(): string | undefined {
-  if (process.getuid?.() !== 0) return 'only root may mount a file system in a file'
-  const script = `d=$(mktemp -d) && trap 'umount "$d/m" 2>/dev/null; rm -rf "$d"' EXIT && mkdir "$d/m" &&
-    truncate -s 8M "$d/i" && mkfs.ext4 -q "$d/i" && mount -o loop "$d/i" "$d/m" && perl -e '${SHUTDOWN}' "$d/m"`
-  const { status, stderr } = spawnSync('sh', ['-c', script], { encoding: 'utf8' })
-  return status === 0 ? undefined : `an ext4 file in a loop device can't be shut down here (${stderr.trim()})`
 }

@@ -1,5 +1,4 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -15,33 +14,32 @@ const ABSENT: readonly BranchRecord[] = [
   { branch: 0 as BranchId, kind: 'service', participant: 'mail', vote: undefined, evidence: undefined },
 ]
 
-test.runIf(isLongRun)(
-  'an application beyond its limit is refused and others are served; when it has room again, so is it',
-  async () => {
-    const config = { participants: ['mail'], clients: { openMax: 2 } }
-    const fleet = await Fleet.start({ size: 1, config })
-    const [greedy, modest] = [fleet.port('greedy'), fleet.port('modest')]
-    const open = [newTxid(), newTxid()].map((txid) =>
-      greedy.commit({ clusterId, txid, timeoutMs: 4_000, answerMs: 8_000, branches: ABSENT }),
-    )
-    const refused = await greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 700, branches: LOCAL })
-    expect(refused).toMatchObject({ kind: 'refused', code: 'CLIENT_OVER_QUOTA', retryable: true })
-    expect(refused).toMatchObject({ message: expect.stringContaining('2 transactions (clients.openMax)') })
-    const other = await modest.commit({ clusterId, txid: newTxid(), timeoutMs: 2_000, branches: LOCAL })
-    expect(other).toMatchObject({ outcome: { kind: 'committed' } })
-    // What frees locks is never refused.
-    const given = { clusterId, txid: newTxid(), participant: undefined, branches: [] }
-    expect(await greedy.abort(given, 2_000)).toMatchObject({ outcome: { kind: 'aborted' } })
-    expect(await greedy.inquire({ clusterId, txid: newTxid(), settle: true }, 2_000)).toMatchObject({
-      outcome: { kind: 'aborted' },
-    })
-    // The client repeats it by itself until there is room.
-    const patient = greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 8_000, branches: LOCAL })
-    for (const reply of await Promise.all(open))
-      expect(reply).toMatchObject({ outcome: { kind: 'aborted', reason: 'deadline' } })
-    expect(await patient).toMatchObject({ outcome: { kind: 'committed' } })
-  },
-)
+test('an application beyond its limit is refused and others are served; when it has room again, so is it', {
+  tags: ['slow'],
+}, async () => {
+  const config = { participants: ['mail'], clients: { openMax: 2 } }
+  const fleet = await Fleet.start({ size: 1, config })
+  const [greedy, modest] = [fleet.port('greedy'), fleet.port('modest')]
+  const open = [newTxid(), newTxid()].map((txid) =>
+    greedy.commit({ clusterId, txid, timeoutMs: 4_000, answerMs: 8_000, branches: ABSENT }),
+  )
+  const refused = await greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 700, branches: LOCAL })
+  expect(refused).toMatchObject({ kind: 'refused', code: 'CLIENT_OVER_QUOTA', retryable: true })
+  expect(refused).toMatchObject({ message: expect.stringContaining('2 transactions (clients.openMax)') })
+  const other = await modest.commit({ clusterId, txid: newTxid(), timeoutMs: 2_000, branches: LOCAL })
+  expect(other).toMatchObject({ outcome: { kind: 'committed' } })
+  // What frees locks is never refused.
+  const given = { clusterId, txid: newTxid(), participant: undefined, branches: [] }
+  expect(await greedy.abort(given, 2_000)).toMatchObject({ outcome: { kind: 'aborted' } })
+  expect(await greedy.inquire({ clusterId, txid: newTxid(), settle: true }, 2_000)).toMatchObject({
+    outcome: { kind: 'aborted' },
+  })
+  // The client repeats it by itself until there is room.
+  const patient = greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 8_000, branches: LOCAL })
+  for (const reply of await Promise.all(open))
+    expect(reply).toMatchObject({ outcome: { kind: 'aborted', reason: 'deadline' } })
+  expect(await patient).toMatchObject({ outcome: { kind: 'committed' } })
+})
 
 test('limits that make no sense are refused before anything starts', async () => {
   const fleet = await Fleet.prepare({ size: 1, config: { clients: { openMax: 0 } } })

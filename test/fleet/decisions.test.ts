@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { systemClock } from '../../src/base/index.ts'
 import { askLeader } from '../../src/coordinator/admin-api/index.ts'
 import { type ClientMessage, dial, type ServerMessage, tcpNetwork } from '../../src/protocol/wire/index.ts'
@@ -52,24 +51,23 @@ test('P2, P3: what was answered before, during and after kill -9 of the leader h
   expect([...asked].sort()).toEqual([1, 2, 3])
 })
 
-test.runIf(isLongRun)(
-  'P3: everything that was decided is still decided after all three lost their power at once',
-  async () => {
-    const fleet = await Fleet.start()
-    const port = fleet.port()
-    const decisions = new Decisions(fleet)
-    decisions.start(port, 64)
-    for (let round = 1; round <= 3; round++) {
-      const before = decisions.committed.length
-      await until('decisions flow', () => decisions.committed.length > before + 200)
-      await fleet.kill(...fleet.ids)
-      fleet.startAll()
-      await fleet.leader()
-    }
-    await decisions.stop()
-    await decisions.holdAtLeader(port)
-  },
-)
+test('P3: everything that was decided is still decided after all three lost their power at once', {
+  tags: ['slow'],
+}, async () => {
+  const fleet = await Fleet.start()
+  const port = fleet.port()
+  const decisions = new Decisions(fleet)
+  decisions.start(port, 64)
+  for (let round = 1; round <= 3; round++) {
+    const before = decisions.committed.length
+    await until('decisions flow', () => decisions.committed.length > before + 200)
+    await fleet.kill(...fleet.ids)
+    fleet.startAll()
+    await fleet.leader()
+  }
+  await decisions.stop()
+  await decisions.holdAtLeader(port)
+})
 
 test('P6, P8: one of three decides nothing and says so; with a second one back it all goes on', async () => {
   const fleet = await Fleet.start()
@@ -98,67 +96,65 @@ test('P6, P8: one of three decides nothing and says so; with a second one back i
   await decisions.holdAtLeader(port)
 })
 
-test.runIf(isLongRun)(
-  'a leader that was stopped for longer than an election answers nothing stale when it wakes',
-  async () => {
-    const fleet = await Fleet.start()
-    const port = fleet.port()
-    await port.clusterId({ timeoutMs: 60_000 })
-    const { node: old, term } = await fleet.leader()
-    const line = await openLine(fleet.addressOf(old))
-    const [committed, settled] = [newTxid(), newTxid()]
-    const clusterId = asCluster(fleet.cluster)
+test('a leader that was stopped for longer than an election answers nothing stale when it wakes', {
+  tags: ['slow'],
+}, async () => {
+  const fleet = await Fleet.start()
+  const port = fleet.port()
+  await port.clusterId({ timeoutMs: 60_000 })
+  const { node: old, term } = await fleet.leader()
+  const line = await openLine(fleet.addressOf(old))
+  const [committed, settled] = [newTxid(), newTxid()]
+  const clusterId = asCluster(fleet.cluster)
 
-    fleet.signal(old, 'SIGSTOP')
-    const next = await fleet.leader(old)
-    expect(next.term).toBeGreaterThan(term)
-    const others = fleet.addresses.filter((address) => address !== fleet.addressOf(old))
-    const settle = { method: 'outcome', txid: settled, cluster: undefined, settle: true } as const
-    expect(await askLeader(others, settle, { timeoutMs: 60_000 })).toMatchObject({
-      kind: 'aborted',
-      reason: 'presumed',
-    })
-    expect(await port.commit({ clusterId, txid: committed, timeoutMs: 10_000, branches: BOTH })).toMatchObject({
-      outcome: { kind: 'committed' },
-    })
-    // These wait in the stopped leader's socket: it reads them before it can have heard of the new term.
-    line.send({ kind: 'inquire', requestId: 1, clusterId, txid: committed, settle: false })
-    line.send({ kind: 'commit', requestId: 2, clusterId, txid: settled, timeoutMs: 5_000, branches: BOTH })
-    line.send({ kind: 'inquire', requestId: 3, clusterId, txid: committed, settle: true })
-    await pause(100)
-    fleet.signal(old, 'SIGCONT')
+  fleet.signal(old, 'SIGSTOP')
+  const next = await fleet.leader(old)
+  expect(next.term).toBeGreaterThan(term)
+  const others = fleet.addresses.filter((address) => address !== fleet.addressOf(old))
+  const settle = { method: 'outcome', txid: settled, cluster: undefined, settle: true } as const
+  expect(await askLeader(others, settle, { timeoutMs: 60_000 })).toMatchObject({
+    kind: 'aborted',
+    reason: 'presumed',
+  })
+  expect(await port.commit({ clusterId, txid: committed, timeoutMs: 10_000, branches: BOTH })).toMatchObject({
+    outcome: { kind: 'committed' },
+  })
+  // These wait in the stopped leader's socket: it reads them before it can have heard of the new term.
+  line.send({ kind: 'inquire', requestId: 1, clusterId, txid: committed, settle: false })
+  line.send({ kind: 'commit', requestId: 2, clusterId, txid: settled, timeoutMs: 5_000, branches: BOTH })
+  line.send({ kind: 'inquire', requestId: 3, clusterId, txid: committed, settle: true })
+  await pause(100)
+  fleet.signal(old, 'SIGCONT')
 
-    await until('the old leader answers, or hangs up', () => line.answers.size === 3 || line.closed)
-    for (const [requestId, answer] of line.answers) {
-      if (answer.kind === 'refused') expect(['NOT_LEADER', 'OUTCOME_PENDING']).toContain(answer.code)
-      else expect(answer).toMatchObject({ outcome: { kind: requestId === 2 ? 'aborted' : 'committed' } })
-    }
-    expect(line.answers.size + (line.closed ? 1 : 0)).toBeGreaterThan(0)
-    expect(await fleet.outcome(committed)).toEqual({ kind: 'committed' })
-    expect(await fleet.outcome(settled)).toMatchObject({ kind: 'aborted' })
-  },
-)
+  await until('the old leader answers, or hangs up', () => line.answers.size === 3 || line.closed)
+  for (const [requestId, answer] of line.answers) {
+    if (answer.kind === 'refused') expect(['NOT_LEADER', 'OUTCOME_PENDING']).toContain(answer.code)
+    else expect(answer).toMatchObject({ outcome: { kind: requestId === 2 ? 'aborted' : 'committed' } })
+  }
+  expect(line.answers.size + (line.closed ? 1 : 0)).toBeGreaterThan(0)
+  expect(await fleet.outcome(committed)).toEqual({ kind: 'committed' })
+  expect(await fleet.outcome(settled)).toMatchObject({ kind: 'aborted' })
+})
 
-test.runIf(isLongRun)(
-  'SIGTERM: a leader under load finishes what is under way, exits with 0, and no answer is lost',
-  async () => {
-    const fleet = await Fleet.start()
-    const port = fleet.port()
-    const decisions = new Decisions(fleet)
-    decisions.start(port, 64)
-    for (let round = 1; round <= 3; round++) {
-      const before = decisions.committed.length
-      await until('decisions flow', () => decisions.committed.length > before + 100)
-      const { node } = await fleet.leader()
-      expect(await fleet.end(node, 'SIGTERM')).toEqual({ code: 0, signal: null })
-      fleet.start(node)
-    }
-    await decisions.stop()
-    await decisions.holdAtLeader(port)
-    const refused = [...decisions.answers.values()].filter(({ kind }) => kind === 'refused')
-    expect(refused, 'a drained leader answers what it took, and the next one answers the rest').toEqual([])
-  },
-)
+test('SIGTERM: a leader under load finishes what is under way, exits with 0, and no answer is lost', {
+  tags: ['slow'],
+}, async () => {
+  const fleet = await Fleet.start()
+  const port = fleet.port()
+  const decisions = new Decisions(fleet)
+  decisions.start(port, 64)
+  for (let round = 1; round <= 3; round++) {
+    const before = decisions.committed.length
+    await until('decisions flow', () => decisions.committed.length > before + 100)
+    const { node } = await fleet.leader()
+    expect(await fleet.end(node, 'SIGTERM')).toEqual({ code: 0, signal: null })
+    fleet.start(node)
+  }
+  await decisions.stop()
+  await decisions.holdAtLeader(port)
+  const refused = [...decisions.answers.values()].filter(({ kind }) => kind === 'refused')
+  expect(refused, 'a drained leader answers what it took, and the next one answers the rest').toEqual([])
+})
 
 interface Line {
   readonly answers: Map<number, ServerMessage & { kind: 'outcome' | 'refused' }>

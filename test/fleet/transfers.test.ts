@@ -1,5 +1,4 @@
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { Banks } from '../support/banks.support.ts'
@@ -36,26 +35,25 @@ async function coordinatorsAgree(fleet: Fleet, transfers: Transfers): Promise<vo
   expect(wrong).toEqual([])
 }
 
-test.runIf(isLongRun)(
-  'money moves between real databases while the leader is killed, and no outcome told is ever untrue',
-  async () => {
-    const fleet = await Fleet.start({ config: { resources: banks.configured } })
-    const transfers = transfersOf('leader', 1)
-    transfers.start(connect(fleet), 8)
-    for (let round = 1; round <= 3; round++) {
-      await transfers.committedMore(20)
-      const { node } = await fleet.leader()
-      await fleet.kill(node)
-      await transfers.committedMore(10)
-      fleet.start(node)
-    }
-    await transfers.stop()
-    await transfers.audit()
-    await coordinatorsAgree(fleet, transfers)
-  },
-)
+test('money moves between real databases while the leader is killed, and no outcome told is ever untrue', {
+  tags: ['slow'],
+}, async () => {
+  const fleet = await Fleet.start({ config: { resources: banks.configured } })
+  const transfers = transfersOf('leader', 1)
+  transfers.start(connect(fleet), 8)
+  for (let round = 1; round <= 3; round++) {
+    await transfers.committedMore(20)
+    const { node } = await fleet.leader()
+    await fleet.kill(node)
+    await transfers.committedMore(10)
+    fleet.start(node)
+  }
+  await transfers.stop()
+  await transfers.audit()
+  await coordinatorsAgree(fleet, transfers)
+})
 
-test.runIf(isLongRun)('money moves while coordinators are killed at random, fifteen times', async () => {
+test('money moves while coordinators are killed at random, fifteen times', { tags: ['slow'] }, async () => {
   const seed = 7
   const prng = new Prng(seed)
   const fleet = await Fleet.start({ config: { resources: banks.configured } })
@@ -75,22 +73,21 @@ test.runIf(isLongRun)('money moves while coordinators are killed at random, fift
   await coordinatorsAgree(fleet, transfers)
 })
 
-test.runIf(isLongRun)(
-  'P7: when everything loses its power at once, branches left prepared are settled after the start',
-  async () => {
-    const fleet = await Fleet.start({ config: { resources: banks.configured } })
-    const transfers = transfersOf('power', 3)
-    transfers.start(connect(fleet), 8)
-    for (let round = 1; round <= 2; round++) {
-      await transfers.committedMore(20)
-      await fleet.kill(...fleet.ids)
-      // Long enough for callers to be left without an answer.
-      await pause(round === 1 ? 0 : 3_500)
-      fleet.startAll()
-    }
-    await transfers.committedMore(10)
-    await transfers.stop()
-    await transfers.audit()
-    await coordinatorsAgree(fleet, transfers)
-  },
-)
+test('P7: when everything loses its power at once, branches left prepared are settled after the start', {
+  tags: ['slow'],
+}, async () => {
+  const fleet = await Fleet.start({ config: { resources: banks.configured } })
+  const transfers = transfersOf('power', 3)
+  transfers.start(connect(fleet), 8)
+  for (let round = 1; round <= 2; round++) {
+    await transfers.committedMore(20)
+    await fleet.kill(...fleet.ids)
+    // Long enough for callers to be left without an answer.
+    await pause(round === 1 ? 0 : 3_500)
+    fleet.startAll()
+  }
+  await transfers.committedMore(10)
+  await transfers.stop()
+  await transfers.audit()
+  await coordinatorsAgree(fleet, transfers)
+})

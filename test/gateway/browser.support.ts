@@ -1,19 +1,9 @@
-import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { expect, onTestFinished } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { programOf } from '../../scripts/lib/needs.mjs'
 import { atEndOfFile } from '../support/end-of-file.support.ts'
-
-/** Debian's, or another one that the environment names. Undefined: the tests with a browser are skipped. */
-export const chromiumPath: string | undefined =
-  process.env.CONCORDAT_CHROMIUM ??
-  (spawnSync('which', ['chromium']).status === 0
-    ? execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim()
-    : undefined)
-if (chromiumPath === undefined)
-  console.warn('the tests with a browser are skipped; to run them: apt-get install chromium')
 
 /**
  * Without these, Chromium renders its address bar's hidden pop-ups for each page, which costs more than most tests. The flag
@@ -38,7 +28,7 @@ let browser: Browser | undefined
 /** A page with its own cookies, on a phone's screen, until the test ends. The tests of a file share the browser. */
 export async function openPage(options: Parameters<Browser['newPage']>[0] = {}): Promise<Page> {
   if (browser === undefined) {
-    browser = await chromium.launch({ executablePath: chromiumPath!, args: FLAGS, timeout: 300_000 })
+    browser = await chromium.launch({ executablePath: programOf('chromium'), args: FLAGS, timeout: 300_000 })
     atEndOfFile(async () => {
       await browser?.close()
       browser = undefined
@@ -96,7 +86,6 @@ export async function picture(page: Page, name: string): Promise<void> {
     )
     expect(faults, name).toEqual({ isTooWide: false, ranMarkup: false })
   }
-  if (folder === undefined && !isLongRun) return check()
   for (const [screen, size] of Object.entries(SCREENS)) {
     await page.setViewportSize(size)
     await check()

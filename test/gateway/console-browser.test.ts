@@ -8,7 +8,7 @@ import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { DECIDING_CLUSTER } from '../../src/client/index.ts'
 import { newTxid } from '../support/decisions.support.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
-import { chromiumPath, MARKUP, openPage, picture, see, textOf, visit, watchFaults } from './browser.support.ts'
+import { MARKUP, openPage, picture, see, textOf, visit, watchFaults } from './browser.support.ts'
 import {
   commitInBoth,
   databaseAt,
@@ -25,75 +25,74 @@ const ODD_ID = `../a/b?c=1&d#e %2F+'${MARKUP}`
 
 type Shop = Awaited<ReturnType<typeof openShop>>
 
-test.skipIf(chromiumPath === undefined)(
-  'without a fleet, an operator follows a shop from its first table to an outage, and a viewer sees no payloads',
-  async () => {
-    const servers = testServers()
-    const [first, second] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
-    const urls = [`shop=${first.url()}`, `stock=${second.url()}`]
-    const [operator, viewer, page] = await Promise.all([
-      startConsole(...urls, '--by', 'anna'),
-      startConsole(...urls, '--read-only', '--by', 'ben'),
-      openPage({ colorScheme: 'dark' }),
-    ])
-    const faults = watchFaults(page, 'http://127.0.0.1:')
-    const tour = async (state: string, expected: Readonly<Record<string, string>>): Promise<void> => {
-      for (const [path, words] of Object.entries(expected)) {
-        const name = path.replace(/\?journal.*id=|\?show=/, '-').replace(/s\/.*/, '') || 'overview'
-        await visit(page, `${state}-${name}`, `${operator.home}/${path}`, words)
-      }
+test('without a fleet, an operator follows a shop from its first table to an outage, and a viewer sees no payloads', {
+  tags: ['chromium'],
+}, async () => {
+  const servers = testServers()
+  const [first, second] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
+  const urls = [`shop=${first.url()}`, `stock=${second.url()}`]
+  const [operator, viewer, page] = await Promise.all([
+    startConsole(...urls, '--by', 'anna'),
+    startConsole(...urls, '--read-only', '--by', 'ben'),
+    openPage({ colorScheme: 'dark' }),
+  ])
+  const faults = watchFaults(page, 'http://127.0.0.1:')
+  const tour = async (state: string, expected: Readonly<Record<string, string>>): Promise<void> => {
+    for (const [path, words] of Object.entries(expected)) {
+      const name = path.replace(/\?journal.*id=|\?show=/, '-').replace(/s\/.*/, '') || 'overview'
+      await visit(page, `${state}-${name}`, `${operator.home}/${path}`, words)
     }
+  }
 
-    await visit(page, 'signed-out', operator.origin, 'Sign in')
-    await visit(page, 'empty-overview', operator.link, 'No Concordat tables')
-    await tour('empty', {
-      transactions: 'No decision table',
-      sagas: 'No saga journal found',
-      messages: 'No outbox found',
-    })
+  await visit(page, 'signed-out', operator.origin, 'Sign in')
+  await visit(page, 'empty-overview', operator.link, 'No Concordat tables')
+  await tour('empty', {
+    transactions: 'No decision table',
+    sagas: 'No saga journal found',
+    messages: 'No outbox found',
+  })
 
-    const [own, other] = [databaseAt(first.url(), 'shop'), databaseAt(second.url(), 'stock')]
-    const shop = await openShop(own, [other])
-    await shop.events.start()
-    await Promise.all([shop.begin('order-1', 'done'), shop.begin('order-2', 'waiting')])
-    const txid = await commitInBoth(shop.concordat, own, other)
-    await keepsItsSessionFromOtherServers(page, operator)
-    await see(page, 'healthy-overview', 'All is well')
-    await tour('healthy', {
-      transactions: txid,
-      'transactions?show=slow': 'Not recorded without a fleet',
-      [`transactions/${txid}`]: 'It wrote to shop and stock',
-      'in-doubt': 'Nothing is in doubt',
-      messages: 'up to date',
-      [sagaPath('gone')]: 'There is no such saga',
-      [sagaPath('order-2')]: 'times out in',
-    })
-    await shop.events.sendAll(['invoices', 'mails'].map((topic) => ({ topic, key: SECRET, value: { card: SECRET } })))
-    await shop.begin(ODD_ID, 'stuck')
-    await tellsAnEvent(page)
-    await showsAViewerNoPayloads(page, viewer)
-    const gid = makeGid(DECIDING_CLUSTER, newTxid(), 1 as BranchId)
-    await testPool({ connectionString: second.url() }).query(
-      `begin; insert into items values (2); prepare transaction '${gid}'`,
-    )
-    await retriesByKeyboard(page, operator, shop)
-    await tour('failing', {
-      messages: `process ${process.pid} on`,
-      'in-doubt': 'branches are ended only from a terminal',
-    })
+  const [own, other] = [databaseAt(first.url(), 'shop'), databaseAt(second.url(), 'stock')]
+  const shop = await openShop(own, [other])
+  await shop.events.start()
+  await Promise.all([shop.begin('order-1', 'done'), shop.begin('order-2', 'waiting')])
+  const txid = await commitInBoth(shop.concordat, own, other)
+  await keepsItsSessionFromOtherServers(page, operator)
+  await see(page, 'healthy-overview', 'All is well')
+  await tour('healthy', {
+    transactions: txid,
+    'transactions?show=slow': 'Not recorded without a fleet',
+    [`transactions/${txid}`]: 'It wrote to shop and stock',
+    'in-doubt': 'Nothing is in doubt',
+    messages: 'up to date',
+    [sagaPath('gone')]: 'There is no such saga',
+    [sagaPath('order-2')]: 'times out in',
+  })
+  await shop.events.sendAll(['invoices', 'mails'].map((topic) => ({ topic, key: SECRET, value: { card: SECRET } })))
+  await shop.begin(ODD_ID, 'stuck')
+  await tellsAnEvent(page)
+  await showsAViewerNoPayloads(page, viewer)
+  const gid = makeGid(DECIDING_CLUSTER, newTxid(), 1 as BranchId)
+  await testPool({ connectionString: second.url() }).query(
+    `begin; insert into items values (2); prepare transaction '${gid}'`,
+  )
+  await retriesByKeyboard(page, operator, shop)
+  await tour('failing', {
+    messages: `process ${process.pid} on`,
+    'in-doubt': 'branches are ended only from a terminal',
+  })
 
-    await first.kill()
-    const down = 'shop can’t be read'
-    await tour('down', { 'in-doubt': down, sagas: down, messages: down, transactions: down, '': down })
-    expect((await textOf(page)).match(/ECONNREFUSED/g), 'each error once').toHaveLength(1)
-    await first.restart()
-    await see(page, 'recovered', 'Open sagas')
-    expect(await operator.process.kill('SIGINT')).toBe(0)
-    await see(page, 'console-stopped', 'The page below is out of date')
-    await signsOut(page, viewer)
-    expect(faults.filter((each) => !each.includes('ERR_CONNECTION_REFUSED'))).toEqual([])
-  },
-)
+  await first.kill()
+  const down = 'shop can’t be read'
+  await tour('down', { 'in-doubt': down, sagas: down, messages: down, transactions: down, '': down })
+  expect((await textOf(page)).match(/ECONNREFUSED/g), 'each error once').toHaveLength(1)
+  await first.restart()
+  await see(page, 'recovered', 'Open sagas')
+  expect(await operator.process.kill('SIGINT')).toBe(0)
+  await see(page, 'console-stopped', 'The page below is out of date')
+  await signsOut(page, viewer)
+  expect(faults.filter((each) => !each.includes('ERR_CONNECTION_REFUSED'))).toEqual([])
+})
 
 /** Ends on the overview. */
 async function keepsItsSessionFromOtherServers(page: Page, { origin, home }: TestConsole): Promise<void> {

@@ -1,12 +1,14 @@
+// @module-tag slow
 import { createServer } from 'node:net'
-import { describe, expect, onTestFinished, test } from 'vitest'
-import { findMariadb, freePorts } from '../../src/demo/local-databases/index.ts'
+import { expect, onTestFinished, test } from 'vitest'
+import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { openDatabaseUrl } from '../../src/workflows/sql-tables/index.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
 import { commitInBoth, databaseAt, JOURNAL, openShop, SECRET, sagaPath, startConsole } from './shop.support.ts'
 
-describe.each(findMariadb() === undefined ? ['PostgreSQL'] : ['PostgreSQL', 'MariaDB'])('on %s', (kind) => {
+describeEach(['PostgreSQL', 'MariaDB'], (kind) => needsOf(kind))('on %s', (kind) => {
   async function start() {
     const servers = testServers()
     const url = (await (kind === 'MariaDB' ? servers.startMariadb() : servers.startPostgres())).url()

@@ -4,13 +4,12 @@ import type { Page } from 'playwright-core'
 import { describe, expect, test } from 'vitest'
 import { pemFile } from '../../lab/support/certificates/index.ts'
 import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../../src/base/index.ts'
-import { noMariadb } from '../joining/joining.support.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import type { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
-import { chromiumPath, MARKUP, openPage, picture, SCREENS, see, textOf, visit, watchFaults } from './browser.support.ts'
+import { MARKUP, openPage, picture, SCREENS, see, textOf, visit, watchFaults } from './browser.support.ts'
 import { gatewayFleet, listening } from './gateway.support.ts'
 import { stageObstacles } from './obstacles.support.ts'
 import { databaseAt, openShop, startConsole } from './shop.support.ts'
@@ -27,7 +26,7 @@ async function logIsCreated(fleet: Fleet, ...flags: readonly string[]): Promise<
   await until('the log has an id', async () => /\(log [0-9a-f]{16}\)/.test((await status()).stdout))
 }
 
-describe.skipIf(chromiumPath === undefined)('in a browser', () => {
+describe('in a browser', { tags: ['chromium'] }, () => {
   test('a coordinator shows charts, transactions without a txid, and the sagas of http.databases', async () => {
     const database = (await testServers().startPostgres()).url()
     const { fleet, urls } = await gatewayFleet(1, { resources: [{ name: 'shop', kind: 'postgres', url: database }] })
@@ -222,7 +221,7 @@ describe.skipIf(chromiumPath === undefined)('in a browser', () => {
     expect([200, 304], 'the script of a page with a password is let in, too').toContain((await news).status())
   })
 
-  test.skipIf(noMariadb)('each real reason why a decided branch stays is shown with its remedy', async () => {
+  test('each real reason why a decided branch stays is shown with its remedy', { tags: ['mariadb'] }, async () => {
     const [{ url, databases, services }, page] = await Promise.all([stageObstacles(), openPage()])
     await visit(page, 'obstacles-databases', `${url}/transactions/${databases}`, 'Committed, and')
     await visit(page, 'obstacles-services', `${url}/transactions/${services}`, 'Committed, and')

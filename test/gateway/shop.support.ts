@@ -1,6 +1,5 @@
 import mysql2 from 'mysql2/promise'
 import { expect, onTestFinished } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { silentLogger as logger } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
@@ -9,7 +8,7 @@ import type { Resource } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { Refused, sagas } from '../../src/workflows/saga/index.ts'
 import { testPool } from '../support/fixtures.support.ts'
-import { program, quickProgram } from '../support/program.support.ts'
+import { program } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
 /** Occurs in every payload of the shop, and nowhere else. */
@@ -103,7 +102,7 @@ export interface TestConsole {
 
 /** Runs `concordat console` with these arguments until the test ends. */
 export async function startConsole(...args: readonly string[]): Promise<TestConsole> {
-  const running = TestProcess.node([...(isLongRun ? [program()] : quickProgram()), 'console', ...args])
+  const running = TestProcess.node([program(), 'console', ...args])
   const link = await running.firstLine()
   const { origin, hash } = new URL(link)
   const headers = {

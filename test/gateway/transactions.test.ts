@@ -2,7 +2,6 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { freePorts, LocalServers } from '../../src/demo/local-databases/index.ts'
-import { noMariadb } from '../support/banks.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { get, listening, post } from './gateway.support.ts'
@@ -193,7 +192,7 @@ test('the gateway refuses a request as invalid if and only if its OpenAPI docume
   }
 })
 
-test.skipIf(noMariadb)('MariaDB commits a branch once the connection that prepared it is closed', async () => {
+test('MariaDB commits a branch once the connection that prepared it is closed', { tags: ['mariadb'] }, async () => {
   const server = await servers.startMariadb()
   const [port = 0] = await freePorts(1)
   const resources = [

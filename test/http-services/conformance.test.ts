@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
-import { hasPython, PYTHON_EXAMPLE, ServiceProcess } from './http-services.support.ts'
+import { PYTHON_EXAMPLE, ServiceProcess } from './http-services.support.ts'
 
 const SECRET = 'a secret of this test'
 
@@ -22,7 +22,7 @@ async function startPayments(): Promise<ServiceProcess> {
   return payments
 }
 
-test.skipIf(!hasPython)('concordat participant check finds nothing wrong with the Python example', async () => {
+test('concordat participant check finds nothing wrong with the Python example', { tags: ['python'] }, async () => {
   const { url } = await startPayments()
   const flags = ['--cluster', 'check', '--name', 'payments', '--secret', SECRET]
   const call = ['--call', `${url}/charge`, '--data', '{"account":"ada","amount":1}', '--state', `${url}/accounts`]
@@ -32,7 +32,7 @@ test.skipIf(!hasPython)('concordat participant check finds nothing wrong with th
   expect(verdicts.filter(({ level }) => level !== 'ok')).toEqual([])
 })
 
-test.skipIf(!hasPython)('concordat participant check says what is wrong, and ends with 1', async () => {
+test('concordat participant check says what is wrong, and ends with 1', { tags: ['python'] }, async () => {
   const { url } = await startPayments()
   const flags = ['--cluster', 'check', '--name', 'payments', '--secret', 'another secret than its own']
   const { code, stdout } = await concordat(['participant', 'check', `${url}/concordat`, ...flags])

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -19,16 +18,6 @@ const SECRET = 'what only these services and coordinators know'
 
 /** The same for each test, so that their fleets have the same configuration. */
 let ports: Promise<readonly number[]> | undefined
-
-/** Whether this machine has a Python that the example runs on. Without one its tests say that they are skipped. */
-export const hasPython = findPython()
-
-function findPython(): boolean {
-  const script = 'import sys, sqlite3; sys.exit(sys.version_info < (3, 9) or sqlite3.sqlite_version_info < (3, 33))'
-  const isThere = spawnSync('python3', ['-c', script]).status === 0
-  if (!isThere) console.warn('python3 (3.9 or newer, with SQLite 3.33) is not on this machine: its tests are skipped')
-  return isThere
-}
 
 /** A service in a process of its own, at the same port after each start. */
 export class ServiceProcess {

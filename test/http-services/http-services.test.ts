@@ -1,10 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { OutcomeUnknownError } from '../../src/client/index.ts'
 import { crashApplication } from '../participants/booking.support.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
-import { Bank, hasPython, type ServiceProcess } from './http-services.support.ts'
+import { Bank, type ServiceProcess } from './http-services.support.ts'
 
 async function hasVoted(each: ServiceProcess, bank: Bank): Promise<void> {
   await until(`${each.name} has voted`, async () =>
@@ -19,7 +18,7 @@ async function hasCommitted(bank: Bank, txid: string): Promise<boolean> {
   }).then(({ isCommitted }) => isCommitted)
 }
 
-describe.skipIf(!hasPython)('three coordinators, a service in Python and one on Fastify', () => {
+describe('three coordinators, a service in Python and one on Fastify', { tags: ['python'] }, () => {
   test('both commit, or both abort', async () => {
     const bank = await Bank.open()
     const concordat = bank.application()
@@ -61,8 +60,9 @@ describe.skipIf(!hasPython)('three coordinators, a service in Python and one on 
     expect(await bank.settled()).toEqual([960, 40])
   })
 
-  test.runIf(isLongRun).each(['payments', 'savings'] as const)(
+  test.each(['payments', 'savings'] as const)(
     'kill -9 of %s after its vote: the transaction commits without it, and it follows when it is back',
+    { tags: ['slow'] },
     async (name) => {
       const bank = await Bank.open()
       const [doomed, other] = name === 'payments' ? [bank.payments, bank.savings] : [bank.savings, bank.payments]
@@ -79,60 +79,57 @@ describe.skipIf(!hasPython)('three coordinators, a service in Python and one on 
     },
   )
 
-  test.runIf(isLongRun)(
-    'kill -9 of the leader between the votes: the next one asks again, and commits once',
-    async () => {
-      const bank = await Bank.open()
-      const work = bank.application().transaction(async (tx) => {
-        await bank.move(tx, 40)
-        bank.payments.signal('SIGSTOP')
-      })
-      await hasVoted(bank.savings, bank)
-      const inDoubt = await bank.fleet.operator('in-doubt')
-      expect(inDoubt.stdout).toMatch(/ 1 +savings +< .* preparing /)
-      expect(inDoubt.stdout).toMatch(/savings +service +1 /)
-      const { node } = await bank.fleet.leader()
-      await bank.fleet.kill(node)
-      bank.payments.signal('SIGCONT')
-      await work
-      expect(await bank.settled()).toEqual([960, 40])
-    },
-  )
+  test('kill -9 of the leader between the votes: the next one asks again, and commits once', {
+    tags: ['slow'],
+  }, async () => {
+    const bank = await Bank.open()
+    const work = bank.application().transaction(async (tx) => {
+      await bank.move(tx, 40)
+      bank.payments.signal('SIGSTOP')
+    })
+    await hasVoted(bank.savings, bank)
+    const inDoubt = await bank.fleet.operator('in-doubt')
+    expect(inDoubt.stdout).toMatch(/ 1 +savings +< .* preparing /)
+    expect(inDoubt.stdout).toMatch(/savings +service +1 /)
+    const { node } = await bank.fleet.leader()
+    await bank.fleet.kill(node)
+    bank.payments.signal('SIGCONT')
+    await work
+    expect(await bank.settled()).toEqual([960, 40])
+  })
 
-  test.runIf(isLongRun)(
-    'kill -9 of the leader, and of both services in doubt: the decision comes to them when they are back',
-    async () => {
-      const bank = await Bank.open()
-      const work = bank.application().transaction(async (tx) => {
-        await bank.move(tx, 40)
-        bank.payments.signal('SIGSTOP')
-      })
-      await hasVoted(bank.savings, bank)
-      const { node } = await bank.fleet.leader()
-      await Promise.all([bank.fleet.kill(node), bank.savings.kill(), bank.payments.kill()])
-      await Promise.all([bank.savings.start(), bank.payments.start()])
-      bank.fleet.start(node)
-      await work
-      expect(await bank.settled()).toEqual([960, 40])
-    },
-  )
+  test('kill -9 of the leader, and of both services in doubt: the decision comes to them when they are back', {
+    tags: ['slow'],
+  }, async () => {
+    const bank = await Bank.open()
+    const work = bank.application().transaction(async (tx) => {
+      await bank.move(tx, 40)
+      bank.payments.signal('SIGSTOP')
+    })
+    await hasVoted(bank.savings, bank)
+    const { node } = await bank.fleet.leader()
+    await Promise.all([bank.fleet.kill(node), bank.savings.kill(), bank.payments.kill()])
+    await Promise.all([bank.savings.start(), bank.payments.start()])
+    bank.fleet.start(node)
+    await work
+    expect(await bank.settled()).toEqual([960, 40])
+  })
 
-  test.runIf(isLongRun)(
-    'an application that dies before its commit request: the list tells of its branches, and they are dropped when its time is over',
-    async () => {
-      const bank = await Bank.open()
-      const calls = [
-        { name: 'payments', url: `${bank.payments.url}/charge`, seat: JSON.stringify({ account: 'ada', amount: 40 }) },
-      ]
-      const txid = await crashApplication(bank.fleet, { timeoutMs: 2_000, calls, die: 'beforeCommit' })
-      expect(await bank.payments.inDoubt(bank.fleet.cluster)).toMatchObject([{ txid, state: 'joined' }])
-      expect((await bank.balances())[0]).toBe(960)
-      expect(await bank.settled(300_000)).toEqual([1_000, 0])
-      expect(await bank.fleet.outcome(txid)).toMatchObject({ kind: 'aborted', reason: 'presumed' })
-    },
-  )
+  test('an application that dies before its commit request: the list tells of its branches, and they are dropped when its time is over', {
+    tags: ['slow'],
+  }, async () => {
+    const bank = await Bank.open()
+    const calls = [
+      { name: 'payments', url: `${bank.payments.url}/charge`, seat: JSON.stringify({ account: 'ada', amount: 40 }) },
+    ]
+    const txid = await crashApplication(bank.fleet, { timeoutMs: 2_000, calls, die: 'beforeCommit' })
+    expect(await bank.payments.inDoubt(bank.fleet.cluster)).toMatchObject([{ txid, state: 'joined' }])
+    expect((await bank.balances())[0]).toBe(960)
+    expect(await bank.settled(300_000)).toEqual([1_000, 0])
+    expect(await bank.fleet.outcome(txid)).toMatchObject({ kind: 'aborted', reason: 'presumed' })
+  })
 
-  test.runIf(isLongRun)('while services and leaders are killed at random no money is lost or made', async () => {
+  test('while services and leaders are killed at random no money is lost or made', { tags: ['slow'] }, async () => {
     const bank = await Bank.open()
     const concordat = bank.application(8_000)
     const victims = [bank.payments, bank.savings]

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
-import { hasPython, PYTHON_EXAMPLE } from './http-services.support.ts'
+import { PYTHON_EXAMPLE } from './http-services.support.ts'
 
 const page = readFileSync(join(root, 'examples/http-services/README.md'), 'utf8')
 const MARK = '--- next'
@@ -25,34 +25,30 @@ function readAnswer(text: string): unknown {
   return JSON.parse(json, (key, value: unknown) => (key === 'dueInMs' && value !== 0 ? 'some' : value))
 }
 
-const hasCurl = spawnSync('curl', ['--version']).status === 0
-if (!hasCurl) console.warn('curl is not on this machine: the walk through examples/http-services is skipped')
-
-test.skipIf(!hasPython || !hasCurl)(
-  'examples/http-services/README.md: its commands give the answers that it shows',
-  async () => {
-    const directory = testFolder()
-    const [port] = await freePorts(1)
-    const script = steps()
-      .map(({ commands }) => `echo; echo '${MARK}'\n${commands}`)
-      .join('')
-      .replaceAll('8090', String(port))
-      .replaceAll('examples/http-services/payments.py', PYTHON_EXAMPLE)
-    // A script that stops half way must not leave its service behind.
-    const guarded = `set -e\ntrap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n${script}`
-    const { stdout, stderr, status } = spawnSync('bash', ['-c', guarded], {
-      cwd: directory,
-      encoding: 'utf8',
-      timeout: 25_000,
-    })
-    expect(status, stderr).toBe(0)
-    const [, ...outputs] = stdout.split(MARK)
-    const compared = steps().flatMap(({ shown, commands }, index) =>
-      shown === undefined ? [] : [{ commands, shown, output: outputs[index] ?? '' }],
-    )
-    expect(compared.length).toBeGreaterThan(8)
-    for (const { commands, shown, output } of compared) {
-      expect(readAnswer(output), commands).toEqual(readAnswer(shown))
-    }
-  },
-)
+test('examples/http-services/README.md: its commands give the answers that it shows', {
+  tags: ['python', 'curl'],
+}, async () => {
+  const directory = testFolder()
+  const [port] = await freePorts(1)
+  const script = steps()
+    .map(({ commands }) => `echo; echo '${MARK}'\n${commands}`)
+    .join('')
+    .replaceAll('8090', String(port))
+    .replaceAll('examples/http-services/payments.py', PYTHON_EXAMPLE)
+  // A script that stops half way must not leave its service behind.
+  const guarded = `set -e\ntrap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n${script}`
+  const { stdout, stderr, status } = spawnSync('bash', ['-c', guarded], {
+    cwd: directory,
+    encoding: 'utf8',
+    timeout: 25_000,
+  })
+  expect(status, stderr).toBe(0)
+  const [, ...outputs] = stdout.split(MARK)
+  const compared = steps().flatMap(({ shown, commands }, index) =>
+    shown === undefined ? [] : [{ commands, shown, output: outputs[index] ?? '' }],
+  )
+  expect(compared.length).toBeGreaterThan(8)
+  for (const { commands, shown, output } of compared) {
+    expect(readAnswer(output), commands).toEqual(readAnswer(shown))
+  }
+})

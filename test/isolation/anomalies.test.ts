@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { needsOf, testEach } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { ISOLATION_LEVELS } from '../../src/databases/sql/index.ts'
-import { findMariadb, findMysql, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { type Database, type Product, startDatabase } from './database.support.ts'
 import type { Order } from './dying-application.ts'
@@ -23,7 +23,6 @@ const QUICK = [
   /^PostgreSQL,MariaDB read committed guarded: (OTV)$/,
 ]
 
-const IS_HERE = { PostgreSQL: true, MariaDB: findMariadb() !== undefined, MySQL: findMysql() !== undefined }
 const SETTINGS = {
   PostgreSQL: {},
   MariaDB: { innodb_lock_wait_timeout: '600', loose_innodb_snapshot_isolation: 'OFF' },
@@ -65,12 +64,11 @@ test('the table has one answer for each pair of databases, level and anomaly', (
   expect(claims().map(labelOf).sort()).toEqual(cells.sort())
 })
 
-const tried = claims().filter(
-  (claim) =>
-    claim.pair.every((product) => IS_HERE[product]) && (isLongRun || QUICK.some((cell) => cell.test(labelOf(claim)))),
-)
+const isQuick = (claim: Claim): boolean => QUICK.some((cell) => cell.test(labelOf(claim)))
 
-for (const pair of new Set(tried.map((claim) => claim.pair))) describe(pair.join(' and '), () => suite(pair))
+for (const pair of new Set(claims().map((claim) => claim.pair))) {
+  describe(pair.join(' and '), { tags: needsOf(...pair) }, () => suite(pair))
+}
 
 function suite([first, second]: Pair): void {
   let databases: readonly [Database, Database]
@@ -126,44 +124,47 @@ function suite([first, second]: Pair): void {
     return false
   }
 
-  for (const claim of tried.filter(({ pair }) => pair[0] === first && pair[1] === second)) {
+  for (const claim of claims().filter(({ pair }) => pair[0] === first && pair[1] === second)) {
     const { anomaly, canOccur, level, isGuarded } = claim
-    test(`${anomaly} ${canOccur ? 'can' : 'does not'} occur at ${level}${isGuarded ? ' with guard rows' : ''}`, async () => {
+    test(`${anomaly} ${canOccur ? 'can' : 'does not'} occur at ${level}${isGuarded ? ' with guard rows' : ''}`, {
+      tags: isQuick(claim) ? [] : ['slow'],
+    }, async () => {
       expect(await canBeShown(claim)).toBe(canOccur)
     })
   }
 
-  test.runIf(isLongRun && first !== second).each([0, 1])(
-    'guard rows hold after the application is killed before its commit in database %i, and that database crashes',
-    async (index) => {
-      await reset()
-      const [late, early] = [databases[index]!, databases[1 - index]!]
-      const order: Order = {
-        dataDir: mkdtempSync(join(folder, 'log-')),
-        databases: databases.map(({ product, resource, url }) => ({
-          name: resource.name,
-          url,
-          statements: [guardStatement(product), 'UPDATE items SET n = 1'],
-        })),
-      }
-      late.gate.hold(COMMIT)
-      const application = TestProcess.ordered(APPLICATION, order)
-      await expect.poll(async () => late.gate.isHolding && (await valueIn(early.direct)) === 1).toBe(true)
-      await application.kill()
-      await late.server.kill()
-      late.gate.dropHeld()
-      late.gate.open()
-      await late.server.restart()
-      await expect.poll(() => valueIn(late.direct), { message: 'without a guard the read is fractured' }).toBe(0)
+  if (first !== second)
+    testEach([0, 1], () => ['slow'])(
+      'guard rows hold after the application is killed before its commit in database %i, and that database crashes',
+      async (index) => {
+        await reset()
+        const [late, early] = [databases[index]!, databases[1 - index]!]
+        const order: Order = {
+          dataDir: mkdtempSync(join(folder, 'log-')),
+          databases: databases.map(({ product, resource, url }) => ({
+            name: resource.name,
+            url,
+            statements: [guardStatement(product), 'UPDATE items SET n = 1'],
+          })),
+        }
+        late.gate.hold(COMMIT)
+        const application = TestProcess.ordered(APPLICATION, order)
+        await expect.poll(async () => late.gate.isHolding && (await valueIn(early.direct)) === 1).toBe(true)
+        await application.kill()
+        await late.server.kill()
+        late.gate.dropHeld()
+        late.gate.open()
+        await late.server.restart()
+        await expect.poll(() => valueIn(late.direct), { message: 'without a guard the read is fractured' }).toBe(0)
 
-      const reading = concordat.transaction({ attempts: 30 }, async () => {
-        await guard()
-        return [await valueIn(early.query), await valueIn(late.query)]
-      })
-      await expect.poll(() => late.lockWaits()).toBe(1)
-      const successor = await embedded(order.dataDir)
-      onTestFinished(() => successor.close())
-      expect(await reading).toEqual([1, 1])
-    },
-  )
+        const reading = concordat.transaction({ attempts: 30 }, async () => {
+          await guard()
+          return [await valueIn(early.query), await valueIn(late.query)]
+        })
+        await expect.poll(() => late.lockWaits()).toBe(1)
+        const successor = await embedded(order.dataDir)
+        onTestFinished(() => successor.close())
+        expect(await reading).toEqual([1, 1])
+      },
+    )
 }

@@ -1,10 +1,10 @@
 import type { Pool } from 'mysql2/promise'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 import { Concordat, type TransactionOptions } from '../../src/client/index.ts'
 import type { MysqlDatabase } from '../../src/databases/mysql/index.ts'
-import { findMariadb, findMysql, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { SagaJournal } from '../../src/workflows/saga/journal/saga-journal.ts'
 import { sagaTables } from '../../src/workflows/saga/journal/tables.ts'
 import { type Database, startDatabase } from './database.support.ts'
@@ -18,10 +18,10 @@ const TAKE_GAP = 'INSERT INTO guests VALUES (5)'
 const WRITE = 'INSERT INTO audit VALUES (1)'
 
 const SETUPS = [
-  { product: 'MariaDB', witness: true, isTried: findMariadb() !== undefined },
-  { product: 'MariaDB', witness: false, isTried: isLongRun && findMariadb() !== undefined },
-  { product: 'MySQL', witness: true, isTried: isLongRun && findMysql() !== undefined },
-  { product: 'MySQL', witness: false, isTried: isLongRun && findMysql() !== undefined },
+  { product: 'MariaDB', witness: true },
+  { product: 'MariaDB', witness: false },
+  { product: 'MySQL', witness: true },
+  { product: 'MySQL', witness: false },
 ] as const
 
 const servers = new LocalServers()
@@ -35,210 +35,215 @@ afterAll(async () => {
   await servers.close()
 })
 
-describe.each(SETUPS.filter(({ isTried }) => isTried))('$product, witness: $witness', ({ product, witness }) => {
-  /** Whether XA PREPARE releases locks of a branch that only locked. */
-  const releases = product === 'MariaDB' || !witness
-  let guests: Database
-  let coordinators: ScriptedCoordinators
-  let concordat: Concordat
-  let logged: string[]
+describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
+  '$product, witness: $witness',
+  ({ product, witness }) => {
+    /** Whether XA PREPARE releases locks of a branch that only locked. */
+    const releases = product === 'MariaDB' || !witness
+    let guests: Database
+    let coordinators: ScriptedCoordinators
+    let concordat: Concordat
+    let logged: string[]
 
-  beforeAll(async () => {
-    // MySQL raises it to 1.
-    guests = await startDatabase(servers, product, { name: 'guests', witness }, { innodb_lock_wait_timeout: '0' })
-    await guests.direct('CREATE TABLE guests (id int PRIMARY KEY)')
-    await guests.direct('CREATE TABLE audit (n int)')
-    await guests.direct('SET GLOBAL log_bin_trust_function_creators = 1')
-    await guests.direct(`CREATE FUNCTION audited() RETURNS int BEGIN ${WRITE}; RETURN 1; END`)
-    await guests.direct('CREATE VIEW audited_view AS SELECT audited() AS n')
-  })
-  afterAll(() => guests?.close())
-
-  beforeEach(async () => {
-    await flights.direct('DELETE FROM bookings')
-    for (const sql of ['DELETE FROM audit', 'DELETE FROM guests', 'INSERT INTO guests VALUES (1), (9)'])
-      await guests.direct(sql)
-    logged = []
-    coordinators = new ScriptedCoordinators()
-    const logger = { debug() {}, info() {}, warn: (_: object, message: string) => logged.push(message), error() {} }
-    concordat = Concordat.over(coordinators, { logger, timeoutMs: 600_000 })
-    return async () => {
-      flights.gate.open()
-      await concordat.close()
-    }
-  })
-
-  type Step = string | (() => Promise<unknown>)
-
-  function book(steps: readonly Step[], options: TransactionOptions = {}): Promise<void> {
-    return concordat.transaction(options, async () => {
-      for (const step of steps) await (typeof step === 'string' ? guests.query(step) : step())
-      await flights.query('INSERT INTO bookings VALUES (1)')
+    beforeAll(async () => {
+      // MySQL raises it to 1.
+      guests = await startDatabase(servers, product, { name: 'guests', witness }, { innodb_lock_wait_timeout: '0' })
+      await guests.direct('CREATE TABLE guests (id int PRIMARY KEY)')
+      await guests.direct('CREATE TABLE audit (n int)')
+      await guests.direct('SET GLOBAL log_bin_trust_function_creators = 1')
+      await guests.direct(`CREATE FUNCTION audited() RETURNS int BEGIN ${WRITE}; RETURN 1; END`)
+      await guests.direct('CREATE VIEW audited_view AS SELECT audited() AS n')
     })
-  }
+    afterAll(() => guests?.close())
 
-  const isLocked = (take: string): Promise<boolean> =>
-    guests.direct(take).then(
-      () => false,
-      (error: { errno?: number }) => [1205, 3572].includes(error.errno ?? 0) || Promise.reject(error),
-    )
-  const held = (): Promise<void> => expect.poll(() => flights.gate.isHolding, { interval: 5 }).toBe(true)
-  const released = (take = TAKE_ROW): Promise<void> => expect.poll(() => isLocked(take), { interval: 5 }).toBe(false)
-  const count = async (database: Database, table: string): Promise<number> =>
-    (await database.direct(`SELECT * FROM ${table}`)).length
-
-  async function expectGuard(steps: readonly Step[], take = TAKE_ROW, options?: TransactionOptions): Promise<void> {
-    flights.gate.hold(COMMIT)
-    const booking = book(steps, options)
-    await held()
-    const wasLocked = await isLocked(take)
-    flights.gate.open()
-    await booking
-    expect(wasLocked).toBe(true)
-    await released(take)
-    expect(await count(flights, 'bookings')).toBe(1)
-  }
-
-  function watchWarnings(): () => string[] {
-    const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => spy.mockRestore())
-    return () => spy.mock.calls.map(([message]) => String(message))
-  }
-
-  test.each([
-    ['a share lock', [SHARE], TAKE_ROW],
-    ['a share lock between plain reads', ['SELECT COUNT(*) FROM guests', SHARE, 'SELECT 1'], TAKE_ROW],
-    ['a share lock in parentheses', [`(${SHARE})`], TAKE_ROW],
-    ['an exclusive lock', ['SELECT * FROM guests WHERE id = 1 FOR UPDATE'], TAKE_ROW],
-    ['the lock on a missing row', ['SELECT * FROM guests WHERE id = 5 FOR UPDATE'], TAKE_GAP],
-    ['an exclusive lock of a branch that wrote', ['SELECT * FROM guests WHERE id = 1 FOR UPDATE', WRITE], TAKE_ROW],
-  ])('%s is held until the other database has committed', (_name, steps, take) => expectGuard(steps, take))
-
-  test('so is a share lock of a prepared statement', () =>
-    expectGuard([
-      async () => {
-        const { pool } = guests.resource as MysqlDatabase<Pool>
-        const connection = await pool.getConnection()
-        await (await connection.prepare(SHARE)).execute([])
-        connection.release()
-      },
-    ]))
-
-  test('so is a share lock of a branch that wrote, at serializable, without a warning', async () => {
-    const warnings = watchWarnings()
-    await expectGuard([SHARE, WRITE], TAKE_ROW, { isolation: { guests: 'serializable' } })
-    expect(warnings()).toEqual([])
-  })
-
-  test('the fence of a saga is held by a prepared step, without a warning', async () => {
-    const warnings = watchWarnings()
-    const journal = new SagaJournal(concordat, guests.resource, 'saga')
-    for (const statement of sagaTables('mysql', 'saga').schema) await guests.direct(statement)
-    await guests.direct('INSERT INTO saga_meta VALUES (1, 1)')
-    await journal.run((send) => journal.begin(send, 'trip', '1', 'null', 'runner'))
-    flights.gate.hold(COMMIT)
-    let wasLocked = false
-    coordinators.onCommit = async (_request, decide) => {
-      wasLocked = await isLocked('UPDATE saga SET epoch = epoch + 1')
-      flights.gate.open()
-      return decide()
-    }
-    await concordat.transaction(async (tx) => {
-      await flights.query('INSERT INTO bookings VALUES (1)')
-      const receipt = { step: 'book', place: 1, state: 'done', hasUndo: true, result: 'null' } as const
-      await journal.addStep(await journal.sendIn(tx), { name: 'trip', id: '1', epoch: 1 }, receipt)
+    beforeEach(async () => {
+      await flights.direct('DELETE FROM bookings')
+      for (const sql of ['DELETE FROM audit', 'DELETE FROM guests', 'INSERT INTO guests VALUES (1), (9)'])
+        await guests.direct(sql)
+      logged = []
+      coordinators = new ScriptedCoordinators()
+      const logger = { debug() {}, info() {}, warn: (_: object, message: string) => logged.push(message), error() {} }
+      concordat = Concordat.over(coordinators, { logger, timeoutMs: 600_000 })
+      return async () => {
+        flights.gate.open()
+        await concordat.close()
+      }
     })
-    expect([wasLocked, warnings()]).toEqual([true, []])
-  })
 
-  test.runIf(product === 'MariaDB')('a share lock of a branch that wrote gets one warning', async () => {
-    const warnings = watchWarnings()
-    await concordat.transaction(() => guests.query(WRITE).then(() => guests.query(SHARE)))
-    expect(warnings(), 'with one database').toEqual([])
-    await book([SHARE, WRITE])
-    await book([WRITE, SHARE])
-    expect(warnings()).toEqual([expect.stringMatching(/"guests".*share locks.*FOR UPDATE.*serializable/)])
-  })
+    type Step = string | (() => Promise<unknown>)
 
-  test.each([
-    ['in the locking statement', ['SELECT audited() FROM guests WHERE id = 1 LOCK IN SHARE MODE']],
-    ['behind a view, before the lock', ['SELECT * FROM audited_view', SHARE]],
-  ])('a branch in which a function wrote %s is prepared, and follows the decision', async (_name, steps) => {
-    watchWarnings()
-    await book(steps)
-    expect(coordinators.commits[0]?.branches).toMatchObject([{ participant: 'guests' }, { participant: 'flights' }])
-    coordinators.onCommit = ({ txid }) =>
-      coordinators.decide(txid, { kind: 'aborted', reason: 'presumed', participant: undefined })
-    await expect(book(steps)).rejects.toMatchObject({ code: 'TXN_ABORTED' })
-    expect([await count(guests, 'audit'), await count(flights, 'bookings')]).toEqual([1, 1])
-  })
-
-  test('the lock is held while the commit in the other database is retried', async () => {
-    flights.gate.hold(COMMIT)
-    const booking = book([SHARE])
-    await held()
-    flights.gate.dropHeld()
-    await booking
-    await held()
-    expect(await isLocked(TAKE_ROW)).toBe(true)
-    flights.gate.open()
-    await released()
-    expect(await count(flights, 'bookings')).toBe(1)
-  })
-
-  test('the lock is held while the outcome is unknown', async () => {
-    let answer = (): void => {}
-    const asked = new Promise<void>((resolve) => {
-      answer = resolve
-    })
-    onTestFinished(answer)
-    coordinators.onCommit = (_request, decide) => Promise.reject(new Error(`lost: ${decide().kind}`))
-    coordinators.onInquire = (_request, reply) => asked.then(reply)
-    await expect(book([SHARE])).rejects.toMatchObject({ name: 'OutcomeUnknownError' })
-    const wasLocked = await isLocked(TAKE_ROW)
-    answer()
-    expect(wasLocked).toBe(true)
-    await released()
-    expect(await count(flights, 'bookings')).toBe(1)
-  })
-
-  test('the lock is released after an abort, and after a transaction that only read elsewhere', async () => {
-    await concordat.transaction(() => Promise.all([guests.query(SHARE), flights.query('SELECT 1')]))
-    await released()
-    coordinators.onCommit = ({ txid }) =>
-      coordinators.decide(txid, { kind: 'aborted', reason: 'presumed', participant: undefined })
-    await expect(book([SHARE])).rejects.toMatchObject({ code: 'TXN_ABORTED' })
-    await released()
-  })
-
-  describe.runIf(releases)('if the session of the lock ends', () => {
-    let session: unknown
-    const lock = [SHARE, async () => (session = (await guests.query('SELECT CONNECTION_ID() AS id'))[0]?.id)]
-    const kill = async (): Promise<void> => {
-      await guests.direct(`KILL ${session}`)
-      await released()
+    function book(steps: readonly Step[], options: TransactionOptions = {}): Promise<void> {
+      return concordat.transaction(options, async () => {
+        for (const step of steps) await (typeof step === 'string' ? guests.query(step) : step())
+        await flights.query('INSERT INTO bookings VALUES (1)')
+      })
     }
 
-    test('while the other database prepares, the transaction aborts', async () => {
-      flights.gate.hold(PREPARE)
-      const booking = book(lock).catch((error: unknown) => error)
-      await held()
-      await kill()
-      flights.gate.open()
-      expect(await booking).toMatchObject({ code: 'TXN_ABORTED', participant: 'guests' })
-      expect([coordinators.commits, await count(flights, 'bookings')]).toEqual([[], 0])
-    })
+    const isLocked = (take: string): Promise<boolean> =>
+      guests.direct(take).then(
+        () => false,
+        (error: { errno?: number }) => [1205, 3572].includes(error.errno ?? 0) || Promise.reject(error),
+      )
+    const held = (): Promise<void> => expect.poll(() => flights.gate.isHolding, { interval: 5 }).toBe(true)
+    const released = (take = TAKE_ROW): Promise<void> => expect.poll(() => isLocked(take), { interval: 5 }).toBe(false)
+    const count = async (database: Database, table: string): Promise<number> =>
+      (await database.direct(`SELECT * FROM ${table}`)).length
 
-    test('after the decision, the transaction commits with a warning', async () => {
+    async function expectGuard(steps: readonly Step[], take = TAKE_ROW, options?: TransactionOptions): Promise<void> {
       flights.gate.hold(COMMIT)
-      const booking = book(lock)
+      const booking = book(steps, options)
       await held()
-      await kill()
+      const wasLocked = await isLocked(take)
       flights.gate.open()
       await booking
-      await expect.poll(() => logged).toEqual([expect.stringMatching(/"guests" lost its locks/)])
-      expect(coordinators.commits[0]?.branches).toMatchObject([{ participant: 'flights' }])
-      expect(coordinators.acks.flatMap(({ branches }) => branches)).toEqual([1])
+      expect(wasLocked).toBe(true)
+      await released(take)
+      expect(await count(flights, 'bookings')).toBe(1)
+    }
+
+    function watchWarnings(): () => string[] {
+      const spy = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+      onTestFinished(() => spy.mockRestore())
+      return () => spy.mock.calls.map(([message]) => String(message))
+    }
+
+    test.each([
+      ['a share lock', [SHARE], TAKE_ROW],
+      ['a share lock between plain reads', ['SELECT COUNT(*) FROM guests', SHARE, 'SELECT 1'], TAKE_ROW],
+      ['a share lock in parentheses', [`(${SHARE})`], TAKE_ROW],
+      ['an exclusive lock', ['SELECT * FROM guests WHERE id = 1 FOR UPDATE'], TAKE_ROW],
+      ['the lock on a missing row', ['SELECT * FROM guests WHERE id = 5 FOR UPDATE'], TAKE_GAP],
+      ['an exclusive lock of a branch that wrote', ['SELECT * FROM guests WHERE id = 1 FOR UPDATE', WRITE], TAKE_ROW],
+    ])('%s is held until the other database has committed', (_name, steps, take) => expectGuard(steps, take))
+
+    test('so is a share lock of a prepared statement', () =>
+      expectGuard([
+        async () => {
+          const { pool } = guests.resource as MysqlDatabase<Pool>
+          const connection = await pool.getConnection()
+          await (await connection.prepare(SHARE)).execute([])
+          connection.release()
+        },
+      ]))
+
+    test('so is a share lock of a branch that wrote, at serializable, without a warning', async () => {
+      const warnings = watchWarnings()
+      await expectGuard([SHARE, WRITE], TAKE_ROW, { isolation: { guests: 'serializable' } })
+      expect(warnings()).toEqual([])
     })
-  })
-})
+
+    test('the fence of a saga is held by a prepared step, without a warning', async () => {
+      const warnings = watchWarnings()
+      const journal = new SagaJournal(concordat, guests.resource, 'saga')
+      for (const statement of sagaTables('mysql', 'saga').schema) await guests.direct(statement)
+      await guests.direct('INSERT INTO saga_meta VALUES (1, 1)')
+      await journal.run((send) => journal.begin(send, 'trip', '1', 'null', 'runner'))
+      flights.gate.hold(COMMIT)
+      let wasLocked = false
+      coordinators.onCommit = async (_request, decide) => {
+        wasLocked = await isLocked('UPDATE saga SET epoch = epoch + 1')
+        flights.gate.open()
+        return decide()
+      }
+      await concordat.transaction(async (tx) => {
+        await flights.query('INSERT INTO bookings VALUES (1)')
+        const receipt = { step: 'book', place: 1, state: 'done', hasUndo: true, result: 'null' } as const
+        await journal.addStep(await journal.sendIn(tx), { name: 'trip', id: '1', epoch: 1 }, receipt)
+      })
+      expect([wasLocked, warnings()]).toEqual([true, []])
+    })
+
+    if (product === 'MariaDB')
+      test('a share lock of a branch that wrote gets one warning', async () => {
+        const warnings = watchWarnings()
+        await concordat.transaction(() => guests.query(WRITE).then(() => guests.query(SHARE)))
+        expect(warnings(), 'with one database').toEqual([])
+        await book([SHARE, WRITE])
+        await book([WRITE, SHARE])
+        expect(warnings()).toEqual([expect.stringMatching(/"guests".*share locks.*FOR UPDATE.*serializable/)])
+      })
+
+    test.each([
+      ['in the locking statement', ['SELECT audited() FROM guests WHERE id = 1 LOCK IN SHARE MODE']],
+      ['behind a view, before the lock', ['SELECT * FROM audited_view', SHARE]],
+    ])('a branch in which a function wrote %s is prepared, and follows the decision', async (_name, steps) => {
+      watchWarnings()
+      await book(steps)
+      expect(coordinators.commits[0]?.branches).toMatchObject([{ participant: 'guests' }, { participant: 'flights' }])
+      coordinators.onCommit = ({ txid }) =>
+        coordinators.decide(txid, { kind: 'aborted', reason: 'presumed', participant: undefined })
+      await expect(book(steps)).rejects.toMatchObject({ code: 'TXN_ABORTED' })
+      expect([await count(guests, 'audit'), await count(flights, 'bookings')]).toEqual([1, 1])
+    })
+
+    test('the lock is held while the commit in the other database is retried', async () => {
+      flights.gate.hold(COMMIT)
+      const booking = book([SHARE])
+      await held()
+      flights.gate.dropHeld()
+      await booking
+      await held()
+      expect(await isLocked(TAKE_ROW)).toBe(true)
+      flights.gate.open()
+      await released()
+      expect(await count(flights, 'bookings')).toBe(1)
+    })
+
+    test('the lock is held while the outcome is unknown', async () => {
+      let answer = (): void => {}
+      const asked = new Promise<void>((resolve) => {
+        answer = resolve
+      })
+      onTestFinished(answer)
+      coordinators.onCommit = (_request, decide) => Promise.reject(new Error(`lost: ${decide().kind}`))
+      coordinators.onInquire = (_request, reply) => asked.then(reply)
+      await expect(book([SHARE])).rejects.toMatchObject({ name: 'OutcomeUnknownError' })
+      const wasLocked = await isLocked(TAKE_ROW)
+      answer()
+      expect(wasLocked).toBe(true)
+      await released()
+      expect(await count(flights, 'bookings')).toBe(1)
+    })
+
+    test('the lock is released after an abort, and after a transaction that only read elsewhere', async () => {
+      await concordat.transaction(() => Promise.all([guests.query(SHARE), flights.query('SELECT 1')]))
+      await released()
+      coordinators.onCommit = ({ txid }) =>
+        coordinators.decide(txid, { kind: 'aborted', reason: 'presumed', participant: undefined })
+      await expect(book([SHARE])).rejects.toMatchObject({ code: 'TXN_ABORTED' })
+      await released()
+    })
+
+    if (releases)
+      describe('if the session of the lock ends', () => {
+        let session: unknown
+        const lock = [SHARE, async () => (session = (await guests.query('SELECT CONNECTION_ID() AS id'))[0]?.id)]
+        const kill = async (): Promise<void> => {
+          await guests.direct(`KILL ${session}`)
+          await released()
+        }
+
+        test('while the other database prepares, the transaction aborts', async () => {
+          flights.gate.hold(PREPARE)
+          const booking = book(lock).catch((error: unknown) => error)
+          await held()
+          await kill()
+          flights.gate.open()
+          expect(await booking).toMatchObject({ code: 'TXN_ABORTED', participant: 'guests' })
+          expect([coordinators.commits, await count(flights, 'bookings')]).toEqual([[], 0])
+        })
+
+        test('after the decision, the transaction commits with a warning', async () => {
+          flights.gate.hold(COMMIT)
+          const booking = book(lock)
+          await held()
+          await kill()
+          flights.gate.open()
+          await booking
+          await expect.poll(() => logged).toEqual([expect.stringMatching(/"guests" lost its locks/)])
+          expect(coordinators.commits[0]?.branches).toMatchObject([{ participant: 'flights' }])
+          expect(coordinators.acks.flatMap(({ branches }) => branches)).toEqual([1])
+        })
+      })
+  },
+)

@@ -1,7 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import type pg from 'pg'
 import { expect, onTestFailed, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Killer, type Victim } from '../../src/demo/local-fleet/index.ts'
@@ -44,73 +43,72 @@ class Program implements Victim {
   }
 }
 
-test.runIf(isLongRun)(
-  'P1, P7: callers and called services are killed at random, and no money is made or lost, nor anything left open',
-  async () => {
-    const seed = Math.floor(Math.random() * 2 ** 31)
-    onTestFailed(() => console.error(`seed ${seed}`))
-    const prng = new Prng(seed)
-    const servers = testServers()
-    const [near, far] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
-    const pools = [near, far].map((server) => testPool({ connectionString: server.url(), max: 2 }))
-    for (const pool of pools) {
-      await pool.query('create table accounts (id int primary key, balance int not null)')
-      await pool.query('insert into accounts select id, 1000000 from generate_series(0, $1) id', [ACCOUNTS - 1])
-    }
-    const resources = [
-      { name: 'near', kind: 'postgres' as const, url: near.url() },
-      { name: 'far', kind: 'postgres' as const, url: far.url() },
-    ]
-    const fleet = await Fleet.start({ config: { resources } })
-    const [port = 0] = await freePorts(1)
-    const { addresses: coordinators, cluster } = fleet
-    const service = new Program('./transfer-service.mjs', { coordinators, cluster, url: far.url(), port })
-    const caller = new Program('./transfer-caller.mjs', {
-      coordinators,
-      url: near.url(),
-      service: `http://127.0.0.1:${port}/`,
-      accounts: ACCOUNTS,
-    })
-    const victims = [service, caller]
-    await Promise.all(victims.map((victim) => victim.start()))
+test('P1, P7: callers and called services are killed at random, and no money is made or lost, nor anything left open', {
+  tags: ['slow'],
+}, async () => {
+  const seed = Math.floor(Math.random() * 2 ** 31)
+  onTestFailed(() => console.error(`seed ${seed}`))
+  const prng = new Prng(seed)
+  const servers = testServers()
+  const [near, far] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
+  const pools = [near, far].map((server) => testPool({ connectionString: server.url(), max: 2 }))
+  for (const pool of pools) {
+    await pool.query('create table accounts (id int primary key, balance int not null)')
+    await pool.query('insert into accounts select id, 1000000 from generate_series(0, $1) id', [ACCOUNTS - 1])
+  }
+  const resources = [
+    { name: 'near', kind: 'postgres' as const, url: near.url() },
+    { name: 'far', kind: 'postgres' as const, url: far.url() },
+  ]
+  const fleet = await Fleet.start({ config: { resources } })
+  const [port = 0] = await freePorts(1)
+  const { addresses: coordinators, cluster } = fleet
+  const service = new Program('./transfer-service.mjs', { coordinators, cluster, url: far.url(), port })
+  const caller = new Program('./transfer-caller.mjs', {
+    coordinators,
+    url: near.url(),
+    service: `http://127.0.0.1:${port}/`,
+    accounts: ACCOUNTS,
+  })
+  const victims = [service, caller]
+  await Promise.all(victims.map((victim) => victim.start()))
 
-    const numberOf = async (pool: pg.Pool | undefined, sql: string): Promise<number> =>
-      Number((await pool!.query<{ n: string }>(sql)).rows[0]?.n)
-    const totals = (): Promise<number[]> =>
-      Promise.all(pools.map((pool) => numberOf(pool, 'select sum(balance) as n from accounts')))
-    const whole = ACCOUNTS * 1_000_000
+  const numberOf = async (pool: pg.Pool | undefined, sql: string): Promise<number> =>
+    Number((await pool!.query<{ n: string }>(sql)).rows[0]?.n)
+  const totals = (): Promise<number[]> =>
+    Promise.all(pools.map((pool) => numberOf(pool, 'select sum(balance) as n from accounts')))
+  const whole = ACCOUNTS * 1_000_000
 
-    const begunMs = performance.now()
-    let kills = 0
-    const goesOn = async (): Promise<boolean> => {
-      const ranMs = performance.now() - begunMs
-      if (ranMs < RUN_MS) return true
-      return ranMs < RUN_MS_MAX && (kills < KILLS_MIN || whole - (await totals())[0]! < MOVED_MIN)
-    }
-    const killer = new Killer({ victims })
-    killer.repeat(
-      () => 200 + prng.below(600),
-      () => {
-        kills += 1
-        return killer.bounce(prng.pick(victims), 0)
-      },
-    )
-    while (!killer.isStopped && (await goesOn())) await pause(200)
-    await killer.stop()
-    await Promise.all(victims.map((victim) => victim.kill()))
+  const begunMs = performance.now()
+  let kills = 0
+  const goesOn = async (): Promise<boolean> => {
+    const ranMs = performance.now() - begunMs
+    if (ranMs < RUN_MS) return true
+    return ranMs < RUN_MS_MAX && (kills < KILLS_MIN || whole - (await totals())[0]! < MOVED_MIN)
+  }
+  const killer = new Killer({ victims })
+  killer.repeat(
+    () => 200 + prng.below(600),
+    () => {
+      kills += 1
+      return killer.bounce(prng.pick(victims), 0)
+    },
+  )
+  while (!killer.isStopped && (await goesOn())) await pause(200)
+  await killer.stop()
+  await Promise.all(victims.map((victim) => victim.kill()))
 
-    // Whatever the dead left is settled by the coordinators alone.
-    await until('nothing is prepared, and nothing waits', async () => {
-      const sql = 'select count(*) as n from pg_prepared_xacts'
-      const prepared = await Promise.all(pools.map((pool) => numberOf(pool, sql)))
-      return prepared.every((count) => count === 0) && (await fleet.leader()).transactions.decided === 0
-    })
-    const [kept = 0, got = 0] = await totals()
-    const moved = whole - kept
-    console.info(`moved ${moved} with ${kills} kills`)
-    expect(got - whole).toBe(moved)
-    expect(moved).toBeGreaterThanOrEqual(MOVED_MIN)
-    expect(kills).toBeGreaterThanOrEqual(KILLS_MIN)
-    expect((await fleet.leader()).transactions.heuristics).toBe(0)
-  },
-)
+  // Whatever the dead left is settled by the coordinators alone.
+  await until('nothing is prepared, and nothing waits', async () => {
+    const sql = 'select count(*) as n from pg_prepared_xacts'
+    const prepared = await Promise.all(pools.map((pool) => numberOf(pool, sql)))
+    return prepared.every((count) => count === 0) && (await fleet.leader()).transactions.decided === 0
+  })
+  const [kept = 0, got = 0] = await totals()
+  const moved = whole - kept
+  console.info(`moved ${moved} with ${kills} kills`)
+  expect(got - whole).toBe(moved)
+  expect(moved).toBeGreaterThanOrEqual(MOVED_MIN)
+  expect(kills).toBeGreaterThanOrEqual(KILLS_MIN)
+  expect((await fleet.leader()).transactions.heuristics).toBe(0)
+})

@@ -1,6 +1,5 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -18,7 +17,7 @@ async function started(file: string, env: Readonly<Record<string, string>>): Pro
   return `http://127.0.0.1:${await run(file, { ...env, PORT: '0' }).says(/listens on (\d+)/)}`
 }
 
-test.runIf(isLongRun)('the shop’s money, the order and the stock change together, or not at all', async () => {
+test('the shop’s money, the order and the stock change together, or not at all', { tags: ['slow'] }, async () => {
   const servers = testServers()
   const databases = await Promise.all(['money', 'orders', 'stock'].map(() => servers.startPostgres()))
   const [money = '', orders = '', stock = ''] = databases.map((server) => server.url())

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { onTestFinished } from 'vitest'
+import { has } from '../../lab/support/base/tags.ts'
 import { silentLogger } from '../../src/base/index.ts'
 import { configSchema } from '../../src/coordinator/config/config.ts'
 import { CoordinatorServer } from '../../src/coordinator/server/index.ts'
@@ -13,11 +14,8 @@ import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { freePorts, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { type Joining, type JoiningOptions, joining } from '../../src/participant/joining/index.ts'
-import { noMariadb } from '../support/banks.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
-
-export { noMariadb }
 
 /** One server of each kind, with a table of entries: what a branch wrote, and who wrote it. */
 export class Places {
@@ -38,7 +36,10 @@ export class Places {
 
   static async start(): Promise<Places> {
     const servers = new LocalServers()
-    const [stock, mail] = await Promise.all([servers.startPostgres(), noMariadb ? undefined : servers.startMariadb()])
+    const [stock, mail] = await Promise.all([
+      servers.startPostgres(),
+      has('mariadb') ? servers.startMariadb() : undefined,
+    ])
     const places = new Places(servers, stock.url(), mail?.url())
     await places.stockPool.query('create table entries (what text primary key)')
     await places.stockPool.query(

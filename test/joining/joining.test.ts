@@ -2,13 +2,14 @@ import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import { has } from '../../lab/support/base/tags.ts'
 import { type BranchId, makeTxid, parseClusterId } from '../../src/base/index.ts'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
 import { participant } from '../../src/participant/service/index.ts'
 import { formatCallTicket, parseCallReport, REPORT_HEADER } from '../../src/protocol/index.ts'
 import { pause, until } from '../support/waiting.support.ts'
-import { type Deciding, fleetFor, joiningOf, LoneCoordinator, noMariadb, Places, serve } from './joining.support.ts'
+import { type Deciding, fleetFor, joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
 
 let places: Places
 let fleet: LoneCoordinator
@@ -41,7 +42,7 @@ async function noting(
   after: (tx: Transaction, what: string, request: IncomingMessage) => unknown = () => {},
   deciding: Deciding = fleet,
 ): Promise<{ url: string; joins: Joining }> {
-  const joins = await joiningOf(deciding, { resources: noMariadb ? [places.stock] : [places.stock, places.mail] })
+  const joins = await joiningOf(deciding, { resources: has('mariadb') ? [places.stock, places.mail] : [places.stock] })
   const url = await serve(
     joins.node(async (request, response) => {
       const what = await text(request)
@@ -70,9 +71,10 @@ async function failure(work: Promise<unknown>): Promise<Record<string, unknown>>
   return error as Record<string, unknown>
 }
 
-test('P1: caller, called service and the service that this one calls commit together, promptly', async () => {
+test('P1: caller, called service and the service that this one calls commit together, promptly', {
+  tags: ['mariadb'],
+}, async () => {
   const last = await noting(async (tx) => {
-    if (noMariadb) return
     const mail = await tx.enlist(places.mail)
     await mail.query('insert into entries values (?)', ['mailed'])
   })
@@ -83,7 +85,7 @@ test('P1: caller, called service and the service that this one calls commit toge
     // Nothing is prepared before the commit request.
     expect(await places.prepared()).toEqual([])
   })
-  const all = noMariadb ? ['caller', 'last', 'middle'] : ['caller', 'last', 'mailed', 'middle']
+  const all = ['caller', 'last', 'mailed', 'middle']
   // Well below the resolver's grace time: the called services carry the decision out themselves.
   await until('the called services commit', () => places.isCommitting(), 900)
   await until('they have committed', async () => (await places.entries()).length === all.length)
@@ -187,46 +189,43 @@ describe('a called service that fails', () => {
   })
 })
 
-test.skipIf(noMariadb)(
-  'a call that waits for the locks of another call of its transaction fails at once, and says why',
-  async () => {
-    await places.stockPool.query('insert into entries values ($1)', ['wanted'])
-    await places.mailPool?.query('insert into entries values (?)', ['wanted'])
-    const warnings: string[] = []
-    const warn = (details: { err?: Error }): void => void warnings.push(details.err?.message ?? '')
-    const logger = { debug() {}, info() {}, warn, error() {} }
-    const joins = await joiningOf(fleet, { resources: [places.stock, places.mail], logger })
-    const url = await serve(
-      joins.node(async (request, response) => {
-        const tx = joins.transaction(request)!
-        const sql = "update entries set what = 'wanted' where what = 'wanted'"
-        const taking: Promise<unknown> =
-          (await text(request)) === 'stock'
-            ? (await tx.enlist(places.stock)).query(sql)
-            : (await tx.enlist(places.mail)).query(sql)
-        const status = await taking.then(
-          () => 200,
-          () => 500,
-        )
-        response.writeHead(status).end()
+test('a call that waits for the locks of another call of its transaction fails at once, and says why', {
+  tags: ['mariadb'],
+}, async () => {
+  await places.stockPool.query('insert into entries values ($1)', ['wanted'])
+  await places.mailPool?.query('insert into entries values (?)', ['wanted'])
+  const warnings: string[] = []
+  const warn = (details: { err?: Error }): void => void warnings.push(details.err?.message ?? '')
+  const logger = { debug() {}, info() {}, warn, error() {} }
+  const joins = await joiningOf(fleet, { resources: [places.stock, places.mail], logger })
+  const url = await serve(
+    joins.node(async (request, response) => {
+      const tx = joins.transaction(request)!
+      const sql = "update entries set what = 'wanted' where what = 'wanted'"
+      const taking: Promise<unknown> =
+        (await text(request)) === 'stock'
+          ? (await tx.enlist(places.stock)).query(sql)
+          : (await tx.enlist(places.mail)).query(sql)
+      const status = await taking.then(
+        () => 200,
+        () => 500,
+      )
+      response.writeHead(status).end()
+    }),
+  )
+  for (const where of ['stock', 'mail']) {
+    const startMs = performance.now()
+    const error = await failure(
+      concordat.transaction(async (tx) => {
+        expect((await post(tx, url, where)).status).toBe(200)
+        expect((await post(tx, url, where)).status).toBe(500)
       }),
     )
-    for (const where of ['stock', 'mail']) {
-      const startMs = performance.now()
-      const error = await failure(
-        concordat.transaction(async (tx) => {
-          expect((await post(tx, url, where)).status).toBe(200)
-          expect((await post(tx, url, where)).status).toBe(500)
-        }),
-      )
-      expect(error).toMatchObject({ reason: 'callFailed' })
-      expect(performance.now() - startMs).toBeLessThan(5_000)
-      expect(warnings.at(-1)).toContain(
-        `waited in "${where}" for a lock that another call of the same transaction holds`,
-      )
-    }
-  },
-)
+    expect(error).toMatchObject({ reason: 'callFailed' })
+    expect(performance.now() - startMs).toBeLessThan(5_000)
+    expect(warnings.at(-1)).toContain(`waited in "${where}" for a lock that another call of the same transaction holds`)
+  }
+})
 
 describe('a call that was not reported', () => {
   test('P1, P7: is rolled back when its transaction commits without it, and finds out by itself', async () => {

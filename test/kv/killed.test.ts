@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { ACCOUNTS, openIn } from './killed.support.ts'
@@ -25,35 +24,34 @@ async function workAndDie(directory: string, count: number): Promise<string[]> {
   return told
 }
 
-test.runIf(isLongRun)(
-  'P1, P4: kill -9 of a participant at work, again and again, loses no commit and leaves no half of one',
-  async () => {
-    const directory = await mkdtemp(join(tmpdir(), 'concordat-kv-'))
-    try {
-      const told: string[] = []
-      for (const count of LIVES) told.push(...(await workAndDie(directory, count)))
-      const kv = await openIn(directory)
-      // A branch that was told to commit and did not come so far is in doubt, and no other.
-      for (const { txid } of kv.inDoubt()) {
-        expect(told).not.toContain(txid)
-        await kv.commit(txid)
-      }
-      for (const txid of told) expect(kv.evidence(txid), txid).toBe('committed')
-      const done = new Set<string>()
-      let from: string | undefined = ''
-      while (from !== undefined) {
-        const page = await kv.scan({ prefix: 'done/', from })
-        for (const { key } of page.entries) done.add(key.slice('done/'.length))
-        from = page.next
-      }
-      for (const txid of told) expect(done.has(txid), txid).toBe(true)
-      const { entries } = await kv.scan({ prefix: 'account/' })
-      expect(entries.reduce((sum, { value }) => sum + Number(value), 0)).toBe(0)
-      expect(entries.length).toBeLessThanOrEqual(ACCOUNTS.length)
-      expect(kv.transactions).toBe(0)
-      await kv.close()
-    } finally {
-      await rm(directory, { recursive: true })
+test('P1, P4: kill -9 of a participant at work, again and again, loses no commit and leaves no half of one', {
+  tags: ['slow'],
+}, async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'concordat-kv-'))
+  try {
+    const told: string[] = []
+    for (const count of LIVES) told.push(...(await workAndDie(directory, count)))
+    const kv = await openIn(directory)
+    // A branch that was told to commit and did not come so far is in doubt, and no other.
+    for (const { txid } of kv.inDoubt()) {
+      expect(told).not.toContain(txid)
+      await kv.commit(txid)
     }
-  },
-)
+    for (const txid of told) expect(kv.evidence(txid), txid).toBe('committed')
+    const done = new Set<string>()
+    let from: string | undefined = ''
+    while (from !== undefined) {
+      const page = await kv.scan({ prefix: 'done/', from })
+      for (const { key } of page.entries) done.add(key.slice('done/'.length))
+      from = page.next
+    }
+    for (const txid of told) expect(done.has(txid), txid).toBe(true)
+    const { entries } = await kv.scan({ prefix: 'account/' })
+    expect(entries.reduce((sum, { value }) => sum + Number(value), 0)).toBe(0)
+    expect(entries.length).toBeLessThanOrEqual(ACCOUNTS.length)
+    expect(kv.transactions).toBe(0)
+    await kv.close()
+  } finally {
+    await rm(directory, { recursive: true })
+  }
+})

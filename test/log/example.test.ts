@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import { root } from '../support/program.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
@@ -16,19 +15,18 @@ test('the manual shows the example as it is', () => {
   expect(page).toContain(example)
 })
 
-test.runIf(isLongRun)(
-  'the lock service of the manual answers on every node, and keeps its locks when all are killed',
-  async () => {
-    const service = await LockService.start()
-    expect(await until('a node answers', () => service.ask(1, 'PUT', 'printer', 'ann'))).toMatchObject({ token: 1 })
-    for (const node of NODES) expect(await service.ask(node, 'PUT', 'printer', 'bob')).toMatchObject({ owner: 'ann' })
-    for (const each of service.processes) await each.kill()
-    for (const each of service.processes) each.start()
-    const again = await until('a node answers again', () => service.ask(2, 'PUT', 'printer', 'ann'))
-    expect(again).toMatchObject({ done: true, token: 2 })
-    expect(await service.ask(3, 'DELETE', 'printer', 'ann')).toEqual({ done: true })
-  },
-)
+test('the lock service of the manual answers on every node, and keeps its locks when all are killed', {
+  tags: ['slow'],
+}, async () => {
+  const service = await LockService.start()
+  expect(await until('a node answers', () => service.ask(1, 'PUT', 'printer', 'ann'))).toMatchObject({ token: 1 })
+  for (const node of NODES) expect(await service.ask(node, 'PUT', 'printer', 'bob')).toMatchObject({ owner: 'ann' })
+  for (const each of service.processes) await each.kill()
+  for (const each of service.processes) each.start()
+  const again = await until('a node answers again', () => service.ask(2, 'PUT', 'printer', 'ann'))
+  expect(again).toMatchObject({ done: true, token: 2 })
+  expect(await service.ask(3, 'DELETE', 'printer', 'ann')).toEqual({ done: true })
+})
 
 interface Grant {
   readonly owner: string
@@ -41,7 +39,7 @@ interface Grant {
 
 const RUN_MS = 40_000
 
-test.runIf(isLongRun)('while its processes are killed and paused, no lock ever has two owners', async () => {
+test('while its processes are killed and paused, no lock ever has two owners', { tags: ['slow'] }, async () => {
   const service = await LockService.start()
   await until('a node answers', () => service.ask(1, 'PUT', 'other', 'ann'))
   const prng = new Prng(1)

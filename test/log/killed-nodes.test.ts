@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { verdictText } from '../../lab/history/index.ts'
-import { isLongRun } from '../../lab/support/base/extent.ts'
-import { whyNoNamespaces } from '../../lab/support/fleet/namespaces.ts'
+import { amount } from '../../lab/support/base/extent.ts'
 import { testNamespaces } from '../support/fixtures.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { ListClients } from './list-clients.support.ts'
@@ -9,7 +8,7 @@ import { ListFleet } from './list-fleet.support.ts'
 
 /** Longer than an election, so that the others have a leader when a node wakes up and still believes to be it. */
 const ASLEEP_MS = 1_000
-const ROUNDS = isLongRun ? 12 : 1
+const ROUNDS = amount(1, 12)
 
 const leaderOf = (fleet: ListFleet): Promise<number> => until('a node leads', () => fleet.leader)
 
@@ -42,40 +41,35 @@ test('while leaders are killed with -9 and paused, the log stays linearizable an
     fleet.signal(paused, 'SIGCONT')
     await goOn(clients)
   }
-  if (isLongRun) {
-    for (const node of fleet.nodes) await fleet.kill(node)
-    await Promise.all(fleet.nodes.map((node) => fleet.run(node)))
+  for (const node of fleet.nodes) await fleet.kill(node)
+  await Promise.all(fleet.nodes.map((node) => fleet.run(node)))
+  await goOn(clients)
+  await expectValid(clients)
+})
+
+test('while connections are cut in one direction or both, the log stays linearizable and loses nothing', {
+  tags: ['slow', 'networks'],
+}, async () => {
+  const net = testNamespaces()
+  const fleet = await ListFleet.start(net.hosts, (node) => net.through(node))
+  const clients = new ListClients(fleet, 2)
+  await goOn(clients)
+  for (let round = 0; round < ROUNDS; round++) {
+    const leader = await leaderOf(fleet)
+    const others = fleet.nodes.filter((node) => node !== leader)
+    const cuts = others.flatMap((other) =>
+      round % 2 === 0
+        ? [[leader, other]]
+        : [
+            [leader, other],
+            [other, leader],
+          ],
+    )
+    clients.fault('cut', leader)
+    for (const [from, to] of cuts) net.cut(from!, to!)
+    await pause(2 * ASLEEP_MS)
+    for (const [from, to] of cuts) net.heal(from!, to!)
     await goOn(clients)
   }
   await expectValid(clients)
 })
-
-const obstacle = whyNoNamespaces()
-
-test.skipIf(!isLongRun || obstacle !== undefined)(
-  'while connections are cut in one direction or both, the log stays linearizable and loses nothing',
-  async () => {
-    const net = testNamespaces()
-    const fleet = await ListFleet.start(net.hosts, (node) => net.through(node))
-    const clients = new ListClients(fleet, 2)
-    await goOn(clients)
-    for (let round = 0; round < ROUNDS; round++) {
-      const leader = await leaderOf(fleet)
-      const others = fleet.nodes.filter((node) => node !== leader)
-      const cuts = others.flatMap((other) =>
-        round % 2 === 0
-          ? [[leader, other]]
-          : [
-              [leader, other],
-              [other, leader],
-            ],
-      )
-      clients.fault('cut', leader)
-      for (const [from, to] of cuts) net.cut(from!, to!)
-      await pause(2 * ASLEEP_MS)
-      for (const [from, to] of cuts) net.heal(from!, to!)
-      await goOn(clients)
-    }
-    await expectValid(clients)
-  },
-)

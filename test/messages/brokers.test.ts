@@ -3,14 +3,23 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { describeEach } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { inbox, type Publish, type WaitingMessage } from '../../src/workflows/messages/index.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
-import { type Broker, brokerNames, brokerOf, clients, isFound, load, type Received } from './brokers/broker.support.ts'
+import {
+  type Broker,
+  brokerNames,
+  brokerOf,
+  clients,
+  load,
+  type Received,
+  SERVER_OF,
+} from './brokers/broker.support.ts'
 
 type Connector = (load: NodeJS.Require, url: string, onClose: typeof onTestFinished) => Publish | Promise<Publish>
 
@@ -31,118 +40,114 @@ function message(parts: Partial<WaitingMessage>): WaitingMessage {
   return { id: randomUUID(), topic: 'sales', key: 'ann', body: '{}', headers: {}, ...parts }
 }
 
-describe.each(brokerNames)('messages through %s', (name) => {
-  describe.runIf(isFound(name))('when it is on this machine', () => {
-    const servers = new LocalServers()
-    let folder = ''
-    let broker: Broker
-    let database: LocalServer
-    let pool: pg.Pool
+describeEach(brokerNames, (name) => ['slow', 'broker-clients', SERVER_OF[name]])('messages through %s', (name) => {
+  const servers = new LocalServers()
+  let folder = ''
+  let broker: Broker
+  let database: LocalServer
+  let pool: pg.Pool
 
-    beforeAll(async () => {
-      // The application imports the built package.
-      program()
-      folder = mkdtempSync(join(tmpdir(), 'cdt-broker-'))
-      mkdirSync(join(folder, 'broker'))
-      broker = brokerOf(name, join(folder, 'broker'))
-      ;[database] = await Promise.all([servers.startPostgres(), broker.start()])
-      pool = new pg.Pool({ connectionString: database.url(), max: 2 })
-      pool.on('error', () => {})
-      await pool.query('create table sales (customer text, number int, primary key (customer, number))')
-      await broker.open()
-    })
-    afterAll(async () => {
-      await pool?.end()
-      await Promise.all([servers.close(), broker?.stop()])
-      rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
-    })
+  beforeAll(async () => {
+    // The application imports the built package.
+    program()
+    folder = mkdtempSync(join(tmpdir(), 'cdt-broker-'))
+    mkdirSync(join(folder, 'broker'))
+    broker = brokerOf(name, join(folder, 'broker'))
+    ;[database] = await Promise.all([servers.startPostgres(), broker.start()])
+    pool = new pg.Pool({ connectionString: database.url(), max: 2 })
+    pool.on('error', () => {})
+    await pool.query('create table sales (customer text, number int, primary key (customer, number))')
+    await broker.open()
+  })
+  afterAll(async () => {
+    await pool?.end()
+    await Promise.all([servers.close(), broker?.stop()])
+    rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
+  })
 
-    /** Starts an application that makes sales and publishes them. */
-    function sell(dies?: 'while it publishes' | 'after it has published'): TestProcess {
-      const orders = {
-        ...{ broker: name, url: broker.url, database: database.url(), data: join(folder, 'log'), clients, dies },
-        ...{ customers: CUSTOMERS, sales: SALES },
-      }
-      return TestProcess.node([join(root, 'test/messages/brokers/shop.mjs'), JSON.stringify(orders)])
+  /** Starts an application that makes sales and publishes them. */
+  function sell(dies?: 'while it publishes' | 'after it has published'): TestProcess {
+    const orders = {
+      ...{ broker: name, url: broker.url, database: database.url(), data: join(folder, 'log'), clients, dies },
+      ...{ customers: CUSTOMERS, sales: SALES },
     }
+    return TestProcess.node([join(root, 'test/messages/brokers/shop.mjs'), JSON.stringify(orders)])
+  }
 
-    async function sales(): Promise<readonly string[]> {
-      const { rows } = await pool.query('select customer, number from sales order by customer, number')
-      return rows.map(({ customer, number }) => `${customer} ${number}`)
+  async function sales(): Promise<readonly string[]> {
+    const { rows } = await pool.query('select customer, number from sales order by customer, number')
+    return rows.map(({ customer, number }) => `${customer} ${number}`)
+  }
+
+  let received: readonly Received[] = []
+
+  test('P7: nothing is lost, and each customer’s sales arrive in order, while the application is killed', async () => {
+    const early = sell('while it publishes')
+    expect(await early.ended).toBe('SIGKILL')
+    const late = sell('after it has published')
+    expect(await late.ended).toBe('SIGKILL')
+    const random = sell()
+    await random.says(/published/)
+    await random.kill()
+    const last = sell()
+    await last.ended
+    expect(last.stdout).toMatch(/done\n$/)
+
+    received = await broker.consume()
+    await expectWhole(received)
+    const repeats = received.length - new Set(received.map(({ id }) => id)).size
+    console.log(`${name}: ${received.length} messages for ${(await sales()).length} sales, ${repeats} came again`)
+    // The second application died when the broker had all of them.
+    if (DROPS_REPEATS.has(name)) expect(repeats).toBe(0)
+    else expect(repeats).toBeGreaterThanOrEqual(CUSTOMERS.length * SALES)
+  })
+
+  async function expectWhole(messages: readonly Received[]): Promise<void> {
+    const firsts = new Map(messages.toReversed().map((message) => [message.id, message.body]))
+    const arrived = [...firsts.values()].reverse()
+    for (const customer of CUSTOMERS) {
+      const numbers = arrived.filter((sale) => sale.customer === customer).map(({ number }) => number)
+      expect(numbers, `in the order of ${customer}'s sales`).toEqual(numbers.toSorted((a, b) => a - b))
     }
+    expect(arrived.map(({ customer, number }) => `${customer} ${number}`).sort()).toEqual([...(await sales())].sort())
+  }
 
-    let received: readonly Received[] = []
-
-    test('P7: nothing is lost, and each customer’s sales arrive in order, while the application is killed', async () => {
-      const early = sell('while it publishes')
-      expect(await early.ended).toBe('SIGKILL')
-      const late = sell('after it has published')
-      expect(await late.ended).toBe('SIGKILL')
-      const random = sell()
-      await random.says(/published/)
-      await random.kill()
-      const last = sell()
-      await last.ended
-      expect(last.stdout).toMatch(/done\n$/)
-
-      received = await broker.consume()
-      await expectWhole(received)
-      const repeats = received.length - new Set(received.map(({ id }) => id)).size
-      console.log(`${name}: ${received.length} messages for ${(await sales()).length} sales, ${repeats} came again`)
-      // The second application died when the broker had all of them.
-      if (DROPS_REPEATS.has(name)) expect(repeats).toBe(0)
-      else expect(repeats).toBeGreaterThanOrEqual(CUSTOMERS.length * SALES)
-    })
-
-    async function expectWhole(messages: readonly Received[]): Promise<void> {
-      const firsts = new Map(messages.toReversed().map((message) => [message.id, message.body]))
-      const arrived = [...firsts.values()].reverse()
-      for (const customer of CUSTOMERS) {
-        const numbers = arrived.filter((sale) => sale.customer === customer).map(({ number }) => number)
-        expect(numbers, `in the order of ${customer}'s sales`).toEqual(numbers.toSorted((a, b) => a - b))
-      }
-      expect(arrived.map(({ customer, number }) => `${customer} ${number}`).sort()).toEqual([...(await sales())].sort())
+  test('an inbox does the work of each message once, however often it came', async () => {
+    const invoices = postgres(pool, { name: 'invoices' })
+    const concordat = await Concordat.embedded({ dataDir: join(folder, 'billing'), resources: [invoices] })
+    const billing = inbox(concordat, { database: invoices, name: 'billing', create: true })
+    await invoices.query('create table bills (customer text, number int)')
+    for (const { id, body } of received) {
+      await billing.once(id, () => invoices.query('insert into bills values ($1, $2)', [body.customer, body.number]))
     }
+    const { rows } = await invoices.query('select customer, number from bills order by customer, number')
+    expect(rows.map(({ customer, number }) => `${customer} ${number}`)).toEqual(await sales())
+    await concordat.close()
+  })
 
-    test('an inbox does the work of each message once, however often it came', async () => {
-      const invoices = postgres(pool, { name: 'invoices' })
-      const concordat = await Concordat.embedded({ dataDir: join(folder, 'billing'), resources: [invoices] })
-      const billing = inbox(concordat, { database: invoices, name: 'billing', create: true })
-      await invoices.query('create table bills (customer text, number int)')
-      for (const { id, body } of received) {
-        await billing.once(id, () => invoices.query('insert into bills values ($1, $2)', [body.customer, body.number]))
-      }
-      const { rows } = await invoices.query('select customer, number from bills order by customer, number')
-      expect(rows.map(({ customer, number }) => `${customer} ${number}`)).toEqual(await sales())
-      await concordat.close()
-    })
+  test('P7: nothing is lost, and the order stays, when the broker is killed and starts again on its data', async () => {
+    const shop = sell()
+    await shop.says(/published/)
+    await broker.kill()
+    await broker.start()
+    await shop.ended
+    expect(shop.stdout).toMatch(/done\n$/)
+    await expectWhole([...received, ...(await broker.consume())])
+  })
 
-    test('P7: nothing is lost, and the order stays, when the broker is killed and starts again on its data', async () => {
-      const shop = sell()
-      await shop.says(/published/)
-      await broker.kill()
-      await broker.start()
-      await shop.ended
-      expect(shop.stdout).toMatch(/done\n$/)
-      await expectWhole([...received, ...(await broker.consume())])
-    })
-
-    test.runIf(REFUSES_UNKNOWN.has(name))(
-      'a message to a queue that does not exist is not taken for published',
-      async () => {
-        const publish = await connectors[name]!(load, broker.url, onTestFinished)
-        await expect(publish([message({ topic: 'nowhere' })])).rejects.toThrow()
-      },
-    )
-
-    test('a message that the broker rejects is not overtaken by the next one with its key', async () => {
+  if (REFUSES_UNKNOWN.has(name))
+    test('a message to a queue that does not exist is not taken for published', async () => {
       const publish = await connectors[name]!(load, broker.url, onTestFinished)
-      const [rejected, next, other] = [message(await broker.rejectable()), message({}), message({ key: 'bob' })]
-      await expect(publish([rejected, next])).rejects.toThrow()
-      await publish([other])
-      const ids = (await broker.consume()).map(({ id }) => id)
-      expect(ids).toContain(other.id)
-      expect(ids).not.toContain(next.id)
+      await expect(publish([message({ topic: 'nowhere' })])).rejects.toThrow()
     })
+
+  test('a message that the broker rejects is not overtaken by the next one with its key', async () => {
+    const publish = await connectors[name]!(load, broker.url, onTestFinished)
+    const [rejected, next, other] = [message(await broker.rejectable()), message({}), message({ key: 'bob' })]
+    await expect(publish([rejected, next])).rejects.toThrow()
+    await publish([other])
+    const ids = (await broker.consume()).map(({ id }) => id)
+    expect(ids).toContain(other.id)
+    expect(ids).not.toContain(next.id)
   })
 })

@@ -23,8 +23,9 @@ const { joining } = (await import('../../examples/messages/pg-boss.mjs' as strin
   readonly joining: (database: unknown) => object
 }
 
-/** `npm run test:brokers` installs pg-boss. */
-describe.runIf(clients !== undefined)('a job of pg-boss exists exactly if its transaction has committed', () => {
+describe('a job of pg-boss exists if and only if its transaction has committed', {
+  tags: ['slow', 'broker-clients'],
+}, () => {
   const servers = new LocalServers()
   const folder = mkdtempSync(join(tmpdir(), 'cdt-boss-'))
   const pools: pg.Pool[] = []

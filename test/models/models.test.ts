@@ -2,7 +2,6 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { CHECKS } from '../../lab/models/checks.mjs'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { isExpected, modelOptions, readReport } from '../../scripts/lib/spin.mjs'
 import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
@@ -12,15 +11,27 @@ import { until } from '../support/waiting.support.ts'
 const RUNNER = join(root, 'scripts/models.mjs')
 const HOUR_MS = 3_600_000
 
+async function expectResults(checks: typeof CHECKS, ...args: readonly string[]): Promise<void> {
+  const runner = TestProcess.node([RUNNER, '--json', ...args])
+  const { results } = JSON.parse(await runner.outputAt(0)) as { results: { name: string; result: string }[] }
+  expect(results).toMatchObject(checks.map(({ name, expected }) => ({ name, result: expected })))
+}
+
 test(
   'the design satisfies its properties, and every weakened rule and dropped assumption violates one',
-  async () => {
-    const runner = TestProcess.node([RUNNER, '--json', ...(isLongRun ? [] : ['--quick'])])
-    const { results } = JSON.parse(await runner.outputAt(0)) as { results: { name: string; result: string }[] }
-    const checks = CHECKS.filter(({ isQuick }) => isQuick || isLongRun)
-    expect(results).toMatchObject(checks.map(({ name, expected }) => ({ name, result: expected })))
-  },
-  HOUR_MS,
+  { tags: ['spin'] },
+  () =>
+    expectResults(
+      CHECKS.filter(({ isQuick }) => isQuick),
+      '--quick',
+    ),
+)
+
+test('the design satisfies its properties in the largest scenarios', { tags: ['slow', 'spin'], timeout: HOUR_MS }, () =>
+  expectResults(
+    CHECKS.filter(({ isQuick }) => !isQuick),
+    '--slow',
+  ),
 )
 
 test('Ctrl-C stops the runner, which removes its files', { tags: ['spin'] }, async () => {

@@ -2,7 +2,6 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { MONGODB_TITLE, triesMongodb } from '../../lab/support/databases/mongodb.ts'
 import { both, type Shop, Shops } from './shop.support.ts'
 
 const shops = new Shops()
@@ -32,7 +31,7 @@ function abortOpenTransactions({ server }: Shop): Promise<unknown> {
   return server.admin({ killAllSessions: [] }).catch(() => {})
 }
 
-describe.runIf(triesMongodb)(MONGODB_TITLE, () => {
+describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
   test('D2: after kill -9 before the decision, the branch is rolled back when the server has ended the transaction', async () => {
     const shop = await shops.open()
     await dieAt('client.prepare.voted', shop)

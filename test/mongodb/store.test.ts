@@ -1,7 +1,6 @@
 import type { ClientSession, MongoClientOptions } from 'mongodb'
 import { afterAll, describe } from 'vitest'
 import { decisionStoreContract } from '../../lab/contracts/decision-store.contract.ts'
-import { MONGODB_TITLE, triesMongodb } from '../../lab/support/databases/mongodb.ts'
 import { mongodb } from '../../src/databases/mongodb/index.ts'
 import { connectMongodb, Shops } from './shop.support.ts'
 
@@ -22,7 +21,7 @@ const OPTIONS: Readonly<Record<string, MongoClientOptions>> = {
   },
 }
 
-describe.runIf(triesMongodb).each(Object.entries(OPTIONS))(`${MONGODB_TITLE} with %s options`, (name, options) => {
+describe.each(Object.entries(OPTIONS))(`MongoDB with %s options`, { tags: ['slow', 'mongodb'] }, (name, options) => {
   decisionStoreContract<ClientSession>(
     async () => {
       const url = (await shops.server()).url(name)

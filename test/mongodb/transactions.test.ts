@@ -6,7 +6,7 @@ import { type ClientSession, MongoClient } from 'mongodb'
 import pg from 'pg'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { openShop } from '../../examples/orm/mongoose.ts'
-import { LocalMongodb, MONGODB_TITLE, triesMongodb } from '../../lab/support/databases/mongodb.ts'
+import { LocalMongodb } from '../../lab/support/databases/mongodb.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mongodb } from '../../src/databases/mongodb/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
@@ -25,7 +25,7 @@ function collectWarnings(): readonly string[] {
   return warnings
 }
 
-describe.runIf(triesMongodb)(MONGODB_TITLE, () => {
+describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
   test('commits and rolls back together with PostgreSQL, with majority write concern', async () => {
     const { book, state, concordat, client, warnings } = await shops.open()
     const [concerns, emitted] = [new Set<string>(), collectWarnings()]

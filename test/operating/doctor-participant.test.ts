@@ -2,7 +2,6 @@ import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { pemFile } from '../../lab/support/certificates/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import type { DoctorReport } from '../../src/operator/doctor/index.ts'
@@ -23,32 +22,31 @@ const worse = ({ findings }: DoctorReport): readonly string[] =>
     .filter(({ level, what }) => level !== 'ok' && what !== 'diskSlow')
     .map(({ level, what, subject }) => `${level} ${what} (${subject})`)
 
-test.runIf(isLongRun)(
-  'the doctor examines a key-value store by its own configuration, on every address that it may listen on',
-  async () => {
-    const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
-    const fleet = await Fleet.prepare({ config: { tls } })
-    fleet.startAll()
-    const flags = ['--tls-ca', tls.ca, '--tls-cert', tls.cert, '--tls-key', tls.key]
-    const stock = await KvProcess.start(fleet, 'stock', { tls }, flags)
-    const file = join(fleet.directory, 'stock', 'participant.yaml')
-    await until('it is connected to a leader', async () => (await examine(file)).code === 0)
-    const { found } = await examine(file)
-    expect(worse(found)).toEqual([])
-    expect(found.findings.map(({ what }) => what)).toEqual(expect.arrayContaining(['diskRoom', 'answers', 'takesPart']))
-    expect(found.findings.filter(({ subject }) => /^coordinator \d/.test(subject)).length).toBe(9)
+test('the doctor examines a key-value store by its own configuration, on every address that it may listen on', {
+  tags: ['slow'],
+}, async () => {
+  const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
+  const fleet = await Fleet.prepare({ config: { tls } })
+  fleet.startAll()
+  const flags = ['--tls-ca', tls.ca, '--tls-cert', tls.cert, '--tls-key', tls.key]
+  const stock = await KvProcess.start(fleet, 'stock', { tls }, flags)
+  const file = join(fleet.directory, 'stock', 'participant.yaml')
+  await until('it is connected to a leader', async () => (await examine(file)).code === 0)
+  const { found } = await examine(file)
+  expect(worse(found)).toEqual([])
+  expect(found.findings.map(({ what }) => what)).toEqual(expect.arrayContaining(['diskRoom', 'answers', 'takesPart']))
+  expect(found.findings.filter(({ subject }) => /^coordinator \d/.test(subject)).length).toBe(9)
 
-    const everywhere = join(fleet.directory, 'stock', 'everywhere.yaml')
-    writeFileSync(everywhere, readFileSync(file, 'utf8').replace('127.0.0.1:', '0.0.0.0:'))
-    expect(worse((await examine(everywhere)).found)).toEqual([])
+  const everywhere = join(fleet.directory, 'stock', 'everywhere.yaml')
+  writeFileSync(everywhere, readFileSync(file, 'utf8').replace('127.0.0.1:', '0.0.0.0:'))
+  expect(worse((await examine(everywhere)).found)).toEqual([])
 
-    await stock.kill()
-    await until('the leader sees that it is gone', async () => worse((await examine(file)).found).length === 2)
-    const gone = await examine(file)
-    expect(gone.code).toBe(1)
-    expect(worse(gone.found)).toEqual(['error noAnswer (participant stock)', 'error noInstance (participant stock)'])
-  },
-)
+  await stock.kill()
+  await until('the leader sees that it is gone', async () => worse((await examine(file)).found).length === 2)
+  const gone = await examine(file)
+  expect(gone.code).toBe(1)
+  expect(worse(gone.found)).toEqual(['error noAnswer (participant stock)', 'error noInstance (participant stock)'])
+})
 
 test('the doctor asks the coordinators with the token of the key-value store', async () => {
   const roles = ['participant', 'viewer', 'operator'] as const

@@ -1,11 +1,10 @@
 import { readdirSync } from 'node:fs'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { has } from '../../lab/support/base/tags.ts'
 import { pemFile } from '../../lab/support/certificates/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import type { DoctorReport } from '../../src/operator/doctor/index.ts'
-import { noMariadb } from '../support/banks.support.ts'
 import { newTxid } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'
@@ -20,7 +19,7 @@ beforeAll(async () => {
   ;[flights, slotless, hotels] = await Promise.all([
     servers.startPostgres({ settings: { max_prepared_transactions: '100' } }),
     servers.startPostgres({ settings: { max_prepared_transactions: '0' } }),
-    noMariadb ? undefined : servers.startMariadb(),
+    has('mariadb') ? servers.startMariadb() : undefined,
   ])
 })
 afterAll(() => servers?.close())
@@ -143,7 +142,7 @@ test('branches that the configured user may not end are an error', async () => {
     .toMatch(/^flights .*the user may not do this/m)
 })
 
-test.runIf(isLongRun)('over mutual TLS the doctor comes with its own certificate', async () => {
+test('over mutual TLS the doctor comes with its own certificate', { tags: ['slow'] }, async () => {
   const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
   const fleet = await Fleet.prepare({ config: { tls, resources: resources().slice(0, 1) } })
   fleet.startAll()

@@ -1,11 +1,10 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { has } from '../../lab/support/base/tags.ts'
 import { type BranchId, makeGid, type Txid } from '../../src/base/index.ts'
 import type { InDoubtAnswer } from '../../src/coordinator/admin-api/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
-import { noMariadb } from '../support/banks.support.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { concordat } from '../support/program.support.ts'
@@ -22,7 +21,7 @@ beforeAll(async () => {
   servers = new LocalServers()
   ;[postgres, mariadb] = await Promise.all([
     servers.startPostgres({ settings: { max_prepared_transactions: '8' } }),
-    noMariadb ? undefined : servers.startMariadb(),
+    has('mariadb') ? servers.startMariadb() : undefined,
   ])
   await run('create table seats (id int primary key, taken_by text); insert into seats values (1, null), (2, null)')
 })
@@ -146,7 +145,9 @@ test('in-doubt shows branches that were left behind, what is decided of them, an
   ])
 })
 
-test.skipIf(noMariadb)('in-doubt shows what a branch in MariaDB blocks, with the age of its transaction', async () => {
+test('in-doubt shows what a branch in MariaDB blocks, with the age of its transaction', {
+  tags: ['mariadb'],
+}, async () => {
   const fleet = await Fleet.start({ size: 1, config: { resources: resources(), resolver: NEVER } })
   const txid = newTxid(Date.now() - 120_000)
   const [owner, waiter] = await Promise.all([
@@ -169,27 +170,26 @@ test.skipIf(noMariadb)('in-doubt shows what a branch in MariaDB blocks, with the
   expect(human.stdout).toMatch(/^hotels +mysql +1 +- +- +0 +ok$/m)
 })
 
-test.runIf(isLongRun)(
-  'without a majority in-doubt shows what one coordinator sees, says so and ends with 1',
-  async () => {
-    const fleet = await Fleet.start({ config: { resources: resources().slice(0, 1), resolver: NEVER } })
-    const [committed, unknown] = [newTxid(), newTxid()]
-    await leaveBehind(committed, 'insert into seats values (10, null)')
-    await leaveBehind(unknown, 'insert into seats values (11, null)')
-    const branches = [votedBranch(0, 'flights')]
-    await fleet.port().commit({ clusterId, txid: committed, timeoutMs: 5_000, branches })
-    await fleet.whole()
-    await fleet.kill(...fleet.ids.slice(1))
-    await until('the survivor leads no more', async () => (await fleet.status(1))?.serving === false)
-    const human = await fleet.operator('in-doubt', '--timeout', '3000')
-    expect(human.code).toBe(1)
-    expect(human.stdout).toMatch(/^No leader answers, so this is the view of node 1/)
-    expect(human.stdout).toMatch(new RegExp(`^${committed} .* committed `, 'm'))
-    expect(human.stdout).toMatch(new RegExp(`^${unknown} .* unknown `, 'm'))
-    await fleet.kill(1)
-    expect((await fleet.operator('in-doubt', '--timeout', '500')).code).toBe(3)
-  },
-)
+test('without a majority in-doubt shows what one coordinator sees, says so and ends with 1', {
+  tags: ['slow'],
+}, async () => {
+  const fleet = await Fleet.start({ config: { resources: resources().slice(0, 1), resolver: NEVER } })
+  const [committed, unknown] = [newTxid(), newTxid()]
+  await leaveBehind(committed, 'insert into seats values (10, null)')
+  await leaveBehind(unknown, 'insert into seats values (11, null)')
+  const branches = [votedBranch(0, 'flights')]
+  await fleet.port().commit({ clusterId, txid: committed, timeoutMs: 5_000, branches })
+  await fleet.whole()
+  await fleet.kill(...fleet.ids.slice(1))
+  await until('the survivor leads no more', async () => (await fleet.status(1))?.serving === false)
+  const human = await fleet.operator('in-doubt', '--timeout', '3000')
+  expect(human.code).toBe(1)
+  expect(human.stdout).toMatch(/^No leader answers, so this is the view of node 1/)
+  expect(human.stdout).toMatch(new RegExp(`^${committed} .* committed `, 'm'))
+  expect(human.stdout).toMatch(new RegExp(`^${unknown} .* unknown `, 'm'))
+  await fleet.kill(1)
+  expect((await fleet.operator('in-doubt', '--timeout', '500')).code).toBe(3)
+})
 
 test('a database that can not be looked at is named, and in-doubt ends with 1; without databases too', async () => {
   const gone = await servers.startPostgres()

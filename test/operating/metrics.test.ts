@@ -1,9 +1,10 @@
-import { execFileSync, spawnSync } from 'node:child_process'
+// @module-tag slow
+import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { programOf } from '../../scripts/lib/needs.mjs'
 import { makeGid, parseBranchId } from '../../src/base/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { post } from '../gateway/gateway.support.ts'
@@ -59,59 +60,56 @@ test('a coordinator counts its decisions, says whether it is ready, and every me
   }
 })
 
-test.runIf(isLongRun)(
-  'the leader tells which sessions wait behind a prepared branch, and how many places for branches are left',
-  async () => {
-    const servers = testServers()
-    const database = await servers.startPostgres({ settings: { max_prepared_transactions: '7' } })
-    const [port = 0, gatewayPort] = await freePorts(2)
-    const fleet = await Fleet.start({
-      size: 1,
-      config: {
-        http: { listen: `127.0.0.1:${gatewayPort}` },
-        snapshots: { entries: 1 },
-        metrics: { listen: `127.0.0.1:${port}` },
-        resources: [{ name: 'flights', kind: 'postgres', url: database.url() }],
-        // The branch stays: its application may still end it.
-        resolver: { graceMs: 600_000 },
-      },
-    })
-    const pool = new pg.Pool({ connectionString: database.url(), max: 2 })
-    onTestFinished(() => pool.end())
-    pool.on('error', () => {})
-    const txid = newTxid()
-    const gid = makeGid(asCluster(fleet.cluster), txid, parseBranchId(0))
-    await pool.query('CREATE TABLE seats (id int PRIMARY KEY)')
-    await pool.query(`BEGIN; INSERT INTO seats VALUES (1); PREPARE TRANSACTION '${gid}'`)
-    const waiting = pool.query('INSERT INTO seats VALUES (1)')
-    const about = (name: string): Promise<number | undefined> => value(port, `concordat_${name}{participant="flights"}`)
-    await until('the waiting session is seen', async () => (await about('blocked_sessions')) === 1)
-    expect(await about('prepared_slots')).toBe(7)
-    expect(await about('prepared_slots_used')).toBe(1)
-    expect(await about('blocked_session_seconds_total')).toBeGreaterThan(0)
-    expect(await value(port, 'concordat_disk_write_duration_seconds_count')).toBeGreaterThan(0)
-    expect(await about('participant_looked_timestamp_seconds')).toBeGreaterThan(1e9)
-    expect(await value(port, 'concordat_data_free_bytes')).toBeGreaterThan(0)
+test('the leader tells which sessions wait behind a prepared branch, and how many places for branches are left', async () => {
+  const servers = testServers()
+  const database = await servers.startPostgres({ settings: { max_prepared_transactions: '7' } })
+  const [port = 0, gatewayPort] = await freePorts(2)
+  const fleet = await Fleet.start({
+    size: 1,
+    config: {
+      http: { listen: `127.0.0.1:${gatewayPort}` },
+      snapshots: { entries: 1 },
+      metrics: { listen: `127.0.0.1:${port}` },
+      resources: [{ name: 'flights', kind: 'postgres', url: database.url() }],
+      // The branch stays: its application may still end it.
+      resolver: { graceMs: 600_000 },
+    },
+  })
+  const pool = new pg.Pool({ connectionString: database.url(), max: 2 })
+  onTestFinished(() => pool.end())
+  pool.on('error', () => {})
+  const txid = newTxid()
+  const gid = makeGid(asCluster(fleet.cluster), txid, parseBranchId(0))
+  await pool.query('CREATE TABLE seats (id int PRIMARY KEY)')
+  await pool.query(`BEGIN; INSERT INTO seats VALUES (1); PREPARE TRANSACTION '${gid}'`)
+  const waiting = pool.query('INSERT INTO seats VALUES (1)')
+  const about = (name: string): Promise<number | undefined> => value(port, `concordat_${name}{participant="flights"}`)
+  await until('the waiting session is seen', async () => (await about('blocked_sessions')) === 1)
+  expect(await about('prepared_slots')).toBe(7)
+  expect(await about('prepared_slots_used')).toBe(1)
+  expect(await about('blocked_session_seconds_total')).toBeGreaterThan(0)
+  expect(await value(port, 'concordat_disk_write_duration_seconds_count')).toBeGreaterThan(0)
+  expect(await about('participant_looked_timestamp_seconds')).toBeGreaterThan(1e9)
+  expect(await value(port, 'concordat_data_free_bytes')).toBeGreaterThan(0)
 
-    const url = `http://127.0.0.1:${gatewayPort}/v1/transactions`
-    await post(`${url}/${txid}/branches/0/settle`, { action: 'abort', reason: 'it blocks' })
-    await waiting
-    await expect.poll(() => about('in_doubt_duration_seconds_count')).toBe(1)
-    const { body: unprepared } = await post(url, { participants: ['flights'] })
-    await post(`${url}/${unprepared.txid}/commit`, { branches: unprepared.branches })
-    for (const series of [
-      'branches_settled_total{participant="flights",by="operator"}',
-      'vote_duration_seconds_count{participant="flights"}',
-      'aborts_total{reason="votedAbort",participant="flights"}',
-      'http_request_duration_seconds_count{route="/v1/transactions/{txid}/commit",code="409"}',
-    ])
-      await expect.poll(() => value(port, `concordat_${series}`), { message: series }).toBe(1)
-    await expect.poll(() => about('in_doubt_duration_seconds_count')).toBe(2)
-    await expect.poll(() => value(port, 'concordat_snapshot_timestamp_seconds')).toBeGreaterThan(1e9)
-  },
-)
+  const url = `http://127.0.0.1:${gatewayPort}/v1/transactions`
+  await post(`${url}/${txid}/branches/0/settle`, { action: 'abort', reason: 'it blocks' })
+  await waiting
+  await expect.poll(() => about('in_doubt_duration_seconds_count')).toBe(1)
+  const { body: unprepared } = await post(url, { participants: ['flights'] })
+  await post(`${url}/${unprepared.txid}/commit`, { branches: unprepared.branches })
+  for (const series of [
+    'branches_settled_total{participant="flights",by="operator"}',
+    'vote_duration_seconds_count{participant="flights"}',
+    'aborts_total{reason="votedAbort",participant="flights"}',
+    'http_request_duration_seconds_count{route="/v1/transactions/{txid}/commit",code="409"}',
+  ])
+    await expect.poll(() => value(port, `concordat_${series}`), { message: series }).toBe(1)
+  await expect.poll(() => about('in_doubt_duration_seconds_count')).toBe(2)
+  await expect.poll(() => value(port, 'concordat_snapshot_timestamp_seconds')).toBeGreaterThan(1e9)
+})
 
-test.runIf(isLongRun)('the probes answer while the coordinator’s thread hangs, and say so', async () => {
+test('the probes answer while the coordinator’s thread hangs, and say so', async () => {
   const [port = 0] = await freePorts(1)
   const fleet = await Fleet.prepare({ size: 1, config: { metrics: { listen: `127.0.0.1:${port}` } } })
   const hang = join(fleet.directory, 'hang.cjs')
@@ -137,16 +135,14 @@ test('a port that another program has is named at the start', async () => {
   expect(other.logs()).toContain(`metrics.listen: 127.0.0.1:${port} can't be used: another program listens there`)
 })
 
-const hasPromtool = spawnSync('promtool', ['--version']).status === 0
-if (!hasPromtool) console.warn('the tests of the alerts are skipped; to run them: apt-get install prometheus')
-
-test.runIf(hasPromtool).each(['alerts', 'saga-alerts'])(
+test.each(['alerts', 'saga-alerts'])(
   'each of the %s comes when it should, and not before',
+  { tags: ['promtool'] },
   (file) => {
     const folder = testFolder()
     const tests = readFileSync(join(root, `test/operating/${file}.test.yaml`), 'utf8')
     writeFileSync(join(folder, 'test.yaml'), tests.replace('ALERTS', join(root, `examples/monitoring/${file}.yaml`)))
-    const said = execFileSync('promtool', ['test', 'rules', join(folder, 'test.yaml')], { encoding: 'utf8' })
+    const said = execFileSync(programOf('promtool'), ['test', 'rules', join(folder, 'test.yaml')], { encoding: 'utf8' })
     expect(said).toContain('SUCCESS')
   },
 )

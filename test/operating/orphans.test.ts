@@ -3,11 +3,11 @@ import { join } from 'node:path'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { has } from '../../lab/support/base/tags.ts'
 import { type IssuerId, issueTxid, silentLogger, type Txid } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
-import { noMariadb } from '../support/banks.support.ts'
 import { asCluster, claim, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { failure, testFolder, testPool } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
@@ -23,7 +23,7 @@ let server: LocalServer
 let mariadb: LocalServer | undefined
 beforeAll(async () => {
   servers = new LocalServers()
-  ;[server, mariadb] = await Promise.all([servers.startPostgres(), noMariadb ? undefined : servers.startMariadb()])
+  ;[server, mariadb] = await Promise.all([servers.startPostgres(), has('mariadb') ? servers.startMariadb() : undefined])
   for (const name of NAMES) {
     await sql(undefined, `create database ${name}`)
     await sql(
@@ -134,43 +134,37 @@ test('P9: an old branch of another cluster is an orphan that a fleet can end, an
   expect((await fleet.status(1))?.transactions).toMatchObject({ aborted: 0, heuristics: 0, settlements: 1 })
 })
 
-test.skipIf(noMariadb)(
-  'without a fleet, in-doubt and settle work on the databases, and take the same care',
-  async () => {
-    const txid = newTxid(twoMinutesAgo())
-    const gid = await leaveHalf('gone', txid)
-    const session = await mysql2.createConnection(mariadb!.url())
-    const xid = `'cdt_gone_${txid}','2',1`
-    await session.query('create table cars (who text) engine=InnoDB')
-    for (const statement of [
-      `xa start ${xid}`,
-      `insert into cars values ('Ann')`,
-      `xa end ${xid}`,
-      `xa prepare ${xid}`,
-    ])
-      await session.query(statement)
-    const urls = [...NAMES.map((name) => server.url(name)), mariadb!.url()].flatMap((url) => ['--database', url])
-    const run = (...args: readonly string[]) => command([...args, ...urls, '--timeout', '60000'])
+test('without a fleet, in-doubt and settle work on the databases, and take the same care', {
+  tags: ['mariadb'],
+}, async () => {
+  const txid = newTxid(twoMinutesAgo())
+  const gid = await leaveHalf('gone', txid)
+  const session = await mysql2.createConnection(mariadb!.url())
+  const xid = `'cdt_gone_${txid}','2',1`
+  await session.query('create table cars (who text) engine=InnoDB')
+  for (const statement of [`xa start ${xid}`, `insert into cars values ('Ann')`, `xa end ${xid}`, `xa prepare ${xid}`])
+    await session.query(statement)
+  const urls = [...NAMES.map((name) => server.url(name)), mariadb!.url()].flatMap((url) => ['--database', url])
+  const run = (...args: readonly string[]) => command([...args, ...urls, '--timeout', '60000'])
 
-    expect((await run('in-doubt')).stdout).toMatch(
-      /Also prepared: branch \d in 127\.0\.0\.1:\d+\/\w+\. The transaction was committed/,
-    )
-    const commit = (target: string) => run('settle', target, '--commit', '--without-decision', ...ORDER)
-    expect((await run('settle', gid, '--abort', '--without-decision', ...ORDER)).stderr).toMatch(/--against-decision/)
-    expect((await run('settle', gid, '--commit', '--without-decision', '--reason', 'paid')).stderr).toMatch(/add --yes/)
-    expect((await commit(`cdt_gone_${txid}_2`)).stderr).toMatch(/still connected/)
-    expect(await commit(gid)).toMatchObject({
-      code: 0,
-      stdout: expect.stringMatching(/committed by .*: the customer has paid/),
-    })
-    await session.end()
-    await until('the session is gone', async () => (await commit(`cdt_gone_${txid}_2`)).code === 0)
-    expect([await bookings(txid), (await run('in-doubt')).stdout]).toEqual([
-      [1, 1],
-      expect.stringContaining('No branch is in doubt'),
-    ])
-  },
-)
+  expect((await run('in-doubt')).stdout).toMatch(
+    /Also prepared: branch \d in 127\.0\.0\.1:\d+\/\w+\. The transaction was committed/,
+  )
+  const commit = (target: string) => run('settle', target, '--commit', '--without-decision', ...ORDER)
+  expect((await run('settle', gid, '--abort', '--without-decision', ...ORDER)).stderr).toMatch(/--against-decision/)
+  expect((await run('settle', gid, '--commit', '--without-decision', '--reason', 'paid')).stderr).toMatch(/add --yes/)
+  expect((await commit(`cdt_gone_${txid}_2`)).stderr).toMatch(/still connected/)
+  expect(await commit(gid)).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/committed by .*: the customer has paid/),
+  })
+  await session.end()
+  await until('the session is gone', async () => (await commit(`cdt_gone_${txid}_2`)).code === 0)
+  expect([await bookings(txid), (await run('in-doubt')).stdout]).toEqual([
+    [1, 1],
+    expect.stringContaining('No branch is in doubt'),
+  ])
+})
 
 test('P9: a copy of an embedded directory does not judge what the original began later, and warns without a logger', async () => {
   const [original, copy] = [join(testFolder(), 'data'), join(testFolder(), 'data')]

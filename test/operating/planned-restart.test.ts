@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { amount } from '../../lab/support/base/extent.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-const ROUNDS = isLongRun ? 10 : 1
+const ROUNDS = amount(1, 10)
 
 test('a planned restart of each node in turn under load loses no request', async () => {
   const fleet = await Fleet.start()

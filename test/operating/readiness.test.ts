@@ -3,11 +3,9 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { startSlowLink } from '../../lab/support/etcd/faulty-members.ts'
 import { freePorts, LocalEtcd } from '../../src/demo/local-databases/index.ts'
 import { Decisions } from '../support/decisions.support.ts'
-import { etcdObstacle } from '../support/etcd-fleet.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 
 /** Gives each coordinator a metrics port. @returns a function that asks one of them for a path */
@@ -21,7 +19,7 @@ async function withProbes(fleet: Fleet): Promise<(id: number, path?: string) => 
     )
 }
 
-test.runIf(isLongRun)('a new fleet becomes ready, and a rolling update proceeds on readiness', async () => {
+test('a new fleet becomes ready, and a rolling update proceeds on readiness', { tags: ['slow'] }, async () => {
   const fleet = await Fleet.prepare()
   const ask = await withProbes(fleet)
   fleet.startAll()
@@ -39,7 +37,9 @@ test.runIf(isLongRun)('a new fleet becomes ready, and a rolling update proceeds 
   }
 })
 
-test.runIf(isLongRun)('a follower that hears the leader is not ready before it has the leader’s entries', async () => {
+test('a follower that hears the leader is not ready before it has the leader’s entries', {
+  tags: ['slow'],
+}, async () => {
   const fleet = await Fleet.prepare()
   const ask = await withProbes(fleet)
   const links = await Promise.all(fleet.ids.map((id) => startThrottledLink(fleet.addressOf(id))))
@@ -85,22 +85,21 @@ async function startThrottledLink(target: string): Promise<{ readonly address: s
   return link
 }
 
-test.runIf(isLongRun && etcdObstacle === undefined)(
-  'no coordinator is ready while etcd does not answer, however long its lease',
-  async () => {
-    const etcd = await LocalEtcd.start()
-    onTestFinished(() => etcd.stop())
-    const link = await startSlowLink(etcd.endpoints[0]!)
-    const fleet = await Fleet.prepare({
-      size: 2,
-      config: { log: { kind: 'etcd', endpoints: [link.url], leaseSeconds: 60 } },
-    })
-    const ask = await withProbes(fleet)
-    fleet.startAll()
-    for (const id of fleet.ids) await expect.poll(() => ask(id)).toMatch(/^200/)
-    link.delayMs = Number.POSITIVE_INFINITY
-    for (const id of fleet.ids) await expect.poll(() => ask(id)).toMatch(/^503.*\[-\] has caught up/s)
-    link.delayMs = 0
-    for (const id of fleet.ids) await expect.poll(() => ask(id)).toMatch(/^200/)
-  },
-)
+test('no coordinator is ready while etcd does not answer, however long its lease', {
+  tags: ['slow', 'etcd'],
+}, async () => {
+  const etcd = await LocalEtcd.start()
+  onTestFinished(() => etcd.stop())
+  const link = await startSlowLink(etcd.endpoints[0]!)
+  const fleet = await Fleet.prepare({
+    size: 2,
+    config: { log: { kind: 'etcd', endpoints: [link.url], leaseSeconds: 60 } },
+  })
+  const ask = await withProbes(fleet)
+  fleet.startAll()
+  for (const id of fleet.ids) await expect.poll(() => ask(id)).toMatch(/^200/)
+  link.delayMs = Number.POSITIVE_INFINITY
+  for (const id of fleet.ids) await expect.poll(() => ask(id)).toMatch(/^503.*\[-\] has caught up/s)
+  link.delayMs = 0
+  for (const id of fleet.ids) await expect.poll(() => ask(id)).toMatch(/^200/)
+})

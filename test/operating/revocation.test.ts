@@ -4,7 +4,6 @@ import { Agent, type RequestOptions, request } from 'node:https'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { systemClock } from '../../src/base/index.ts'
 import { answerOf, connect } from '../../src/coordinator/admin-api/admin-client.ts'
 import { askLeader } from '../../src/coordinator/admin-api/index.ts'
@@ -129,29 +128,26 @@ test('SIGHUP revokes roles, tokens and certificates, also from open connections 
   expect(await ben(...ACKNOWLEDGE)).toMatchObject(DENIED)
 })
 
-test.runIf(isLongRun)(
-  'the leader checks commands from a follower’s gateway by its own rules, and approves them',
-  async () => {
-    const tokens = [tokenOf('dora', 'operator')]
-    const access = { operator: ['anna', 'ben', 'carl'], tokens, approvals: 'againstDecision' } as const
-    const { fleet, filesOf, leader, httpAs } = await start(3, access)
-    const follower = ((await leader()) % 3) + 1
-    const removed = [httpAs(follower, 'ben'), httpAs(follower, undefined, { authorization: 'Bearer dora' })]
-    for (const each of removed) await expect.poll(() => each(...ACKNOWLEDGE)).toMatchObject(ADMITTED)
+test('the leader checks commands from a follower’s gateway by its own rules, and approves them', {
+  tags: ['slow'],
+}, async () => {
+  const tokens = [tokenOf('dora', 'operator')]
+  const access = { operator: ['anna', 'ben', 'carl'], tokens, approvals: 'againstDecision' } as const
+  const { fleet, filesOf, leader, httpAs } = await start(3, access)
+  const follower = ((await leader()) % 3) + 1
+  const removed = [httpAs(follower, 'ben'), httpAs(follower, undefined, { authorization: 'Bearer dora' })]
+  for (const each of removed) await expect.poll(() => each(...ACKNOWLEDGE)).toMatchObject(ADMITTED)
 
-    // Without a signal.
-    const others = fleet.ids.filter((id) => id !== follower)
-    for (const id of others) fleet.rewrite(id, { access: { ...access, operator: ['anna', 'carl'], tokens: [] } })
-    for (const each of removed) await expect.poll(() => each(...ACKNOWLEDGE)).toMatchObject(DENIED)
-    const doctor = async () => (await concordat(['doctor', '--json', '--config', fleet.configOf(others[0]!)])).stdout
-    await until('doctor names the follower', async () =>
-      (await doctor()).includes(`in force on node ${follower} differ`),
-    )
+  // Without a signal.
+  const others = fleet.ids.filter((id) => id !== follower)
+  for (const id of others) fleet.rewrite(id, { access: { ...access, operator: ['anna', 'carl'], tokens: [] } })
+  for (const each of removed) await expect.poll(() => each(...ACKNOWLEDGE)).toMatchObject(DENIED)
+  const doctor = async () => (await concordat(['doctor', '--json', '--config', fleet.configOf(others[0]!)])).stdout
+  await until('doctor names the follower', async () => (await doctor()).includes(`in force on node ${follower} differ`))
 
-    const add = { method: 'members.add', node: 9, address: '127.0.0.1:9', force: { reason: 'a test' } } as const
-    const waiting = await askLeader(fleet.addresses, add, { tls: filesOf('anna'), timeoutMs }).catch(String)
-    const button = `/v1/approvals/${/--approve (\w+)/.exec(String(waiting))?.[1]}`
-    expect(await httpAs(follower, 'ben')(button, {})).toMatchObject(DENIED)
-    expect(await httpAs(follower, 'carl')(button, {})).toMatchObject({ status: 200 })
-  },
-)
+  const add = { method: 'members.add', node: 9, address: '127.0.0.1:9', force: { reason: 'a test' } } as const
+  const waiting = await askLeader(fleet.addresses, add, { tls: filesOf('anna'), timeoutMs }).catch(String)
+  const button = `/v1/approvals/${/--approve (\w+)/.exec(String(waiting))?.[1]}`
+  expect(await httpAs(follower, 'ben')(button, {})).toMatchObject(DENIED)
+  expect(await httpAs(follower, 'carl')(button, {})).toMatchObject({ status: 200 })
+})

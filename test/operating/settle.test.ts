@@ -1,13 +1,13 @@
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { has } from '../../lab/support/base/tags.ts'
 import { type BranchId, makeGid, type Txid } from '../../src/base/index.ts'
 import type { ForceAnswer, InDoubtAnswer, SettleAnswer } from '../../src/coordinator/admin-api/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import type { BranchRecord, Settlement } from '../../src/protocol/index.ts'
-import { noMariadb } from '../support/banks.support.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { type CommandEnd, concordat, plainEnvironment, program } from '../support/program.support.ts'
@@ -17,7 +17,6 @@ import { operate } from './operating.support.ts'
 const clusterId = asCluster('test')
 /** Longer than any test: only the test settles what it leaves behind. */
 const NEVER = { scanMs: 500, graceMs: 3_600_000 }
-const noScript = spawnSync('script', ['--version']).status !== 0
 
 let servers: LocalServers
 let postgres: LocalServer
@@ -26,7 +25,7 @@ beforeAll(async () => {
   servers = new LocalServers()
   ;[postgres, mariadb] = await Promise.all([
     servers.startPostgres({ settings: { max_prepared_transactions: '32' } }),
-    noMariadb ? undefined : servers.startMariadb(),
+    has('mariadb') ? servers.startMariadb() : undefined,
   ])
   await sql('create table seats (id serial primary key, taken_by text)')
   if (mariadb !== undefined) await inMariadb('create table nights (guest varchar(20)) engine=InnoDB')
@@ -254,66 +253,64 @@ test('a branch that was ended in the database itself is found by evidence, shown
   expect(await book(fleet)).toMatchObject([seen])
 })
 
-test.skipIf(noMariadb)(
-  'in MariaDB branches are ended by hand each way, once the session that prepared them is gone',
-  async () => {
-    const fleet = await Fleet.start({ size: 1, config: { resources: resources(), resolver: NEVER } })
-    const [committed, aborted, mixed] = [newTxid(), newTxid(), newTxid()]
-    await inMariadb('delete from nights')
-    const owner = await mysql2.createConnection(mariadb!.url())
-    onTestFinished(() => owner.destroy())
-    for (const statement of xaPrepare(committed, 'Ann')) await owner.query(statement)
-    await inMariadb(...xaPrepare(aborted, 'Bob'))
-    await inMariadb(...xaPrepare(mixed, 'Eve'))
-    await commit(fleet, committed, [HOTELS])
-    await abort(fleet, aborted, [HOTELS])
-    await commit(fleet, mixed, [HOTELS])
+test('in MariaDB branches are ended by hand each way, once the session that prepared them is gone', {
+  tags: ['mariadb'],
+}, async () => {
+  const fleet = await Fleet.start({ size: 1, config: { resources: resources(), resolver: NEVER } })
+  const [committed, aborted, mixed] = [newTxid(), newTxid(), newTxid()]
+  await inMariadb('delete from nights')
+  const owner = await mysql2.createConnection(mariadb!.url())
+  onTestFinished(() => owner.destroy())
+  for (const statement of xaPrepare(committed, 'Ann')) await owner.query(statement)
+  await inMariadb(...xaPrepare(aborted, 'Bob'))
+  await inMariadb(...xaPrepare(mixed, 'Eve'))
+  await commit(fleet, committed, [HOTELS])
+  await abort(fleet, aborted, [HOTELS])
+  await commit(fleet, mixed, [HOTELS])
 
-    const busy = await settle(fleet, committed, '--branch', '1', '--commit')
-    expect(busy.code, 'it may work later').toBe(3)
-    expect(busy.stderr).toMatch(/still connected to hotels.*SETTLE_BUSY/)
-    expect((await inDoubt(fleet)).attention?.settlements).toMatchObject([{ txid: committed, standing: 'ordered' }])
-    await owner.end()
-    await until(
-      'the branch can be ended',
-      async () => (await settle(fleet, committed, '--branch', '1', '--commit')).code === 0,
-    )
-    expect((await settle(fleet, aborted, '--branch', '1', '--abort')).code).toBe(0)
-    expect((await settle(fleet, mixed, '--branch', '1', '--abort')).code).toBe(2)
-    expect((await settle(fleet, mixed, '--branch', '1', '--abort', '--against-decision')).code).toBe(0)
-    expect(await guests()).toEqual(['Ann'])
-    expect(await inMariadb('xa recover')).toEqual([])
-    expect((await book(fleet)).map(({ txid, standing }) => [txid, standing])).toEqual([
-      [committed, 'asDecided'],
-      [aborted, 'asDecided'],
-      [mixed, 'against'],
-    ])
-  },
-)
+  const busy = await settle(fleet, committed, '--branch', '1', '--commit')
+  expect(busy.code, 'it may work later').toBe(3)
+  expect(busy.stderr).toMatch(/still connected to hotels.*SETTLE_BUSY/)
+  expect((await inDoubt(fleet)).attention?.settlements).toMatchObject([{ txid: committed, standing: 'ordered' }])
+  await owner.end()
+  await until(
+    'the branch can be ended',
+    async () => (await settle(fleet, committed, '--branch', '1', '--commit')).code === 0,
+  )
+  expect((await settle(fleet, aborted, '--branch', '1', '--abort')).code).toBe(0)
+  expect((await settle(fleet, mixed, '--branch', '1', '--abort')).code).toBe(2)
+  expect((await settle(fleet, mixed, '--branch', '1', '--abort', '--against-decision')).code).toBe(0)
+  expect(await guests()).toEqual(['Ann'])
+  expect(await inMariadb('xa recover')).toEqual([])
+  expect((await book(fleet)).map(({ txid, standing }) => [txid, standing])).toEqual([
+    [committed, 'asDecided'],
+    [aborted, 'asDecided'],
+    [mixed, 'against'],
+  ])
+})
 
-test.skipIf(noMariadb)(
-  'an order that could not be carried out is closed by its repeat, and says when the end is unknown',
-  async () => {
-    const fleet = await Fleet.start({ size: 1, config: { resources: resources(), resolver: NEVER } })
-    const txid = newTxid()
-    const owner = await mysql2.createConnection(mariadb!.url())
-    onTestFinished(() => owner.destroy())
-    for (const statement of xaPrepare(txid, 'Ann')) await owner.query(statement)
-    await commit(fleet, txid, [HOTELS])
-    expect((await settle(fleet, txid, '--branch', '1', '--commit')).stderr).toContain('SETTLE_BUSY')
-    // Its own application ends it after all. XA keeps no memory of that.
-    await owner.query(`xa commit 'cdt_test_${txid}','1',1`)
-    const closed = await settle(fleet, txid, '--branch', '1', '--commit')
-    expect(closed).toMatchObject({ code: 1 })
-    expect(closed.stdout).toMatch(/ended, result unknown/)
-    expect((await inDoubt(fleet)).attention).toMatchObject({
-      settlements: [{ txid, standing: 'unclear' }],
-      transactions: [{ txid, heuristics: [{ branch: 1, found: 'none' }], heuristicMixed: false }],
-    })
-    await operate(fleet, 'settle', txid, '--acknowledge', '--reason', 'the guest is in the list')
-    expect((await inDoubt(fleet)).attention).toEqual({ transactions: [], settlements: [] })
-  },
-)
+test('an order that could not be carried out is closed by its repeat, and says when the end is unknown', {
+  tags: ['mariadb'],
+}, async () => {
+  const fleet = await Fleet.start({ size: 1, config: { resources: resources(), resolver: NEVER } })
+  const txid = newTxid()
+  const owner = await mysql2.createConnection(mariadb!.url())
+  onTestFinished(() => owner.destroy())
+  for (const statement of xaPrepare(txid, 'Ann')) await owner.query(statement)
+  await commit(fleet, txid, [HOTELS])
+  expect((await settle(fleet, txid, '--branch', '1', '--commit')).stderr).toContain('SETTLE_BUSY')
+  // Its own application ends it after all. XA keeps no memory of that.
+  await owner.query(`xa commit 'cdt_test_${txid}','1',1`)
+  const closed = await settle(fleet, txid, '--branch', '1', '--commit')
+  expect(closed).toMatchObject({ code: 1 })
+  expect(closed.stdout).toMatch(/ended, result unknown/)
+  expect((await inDoubt(fleet)).attention).toMatchObject({
+    settlements: [{ txid, standing: 'unclear' }],
+    transactions: [{ txid, heuristics: [{ branch: 1, found: 'none' }], heuristicMixed: false }],
+  })
+  await operate(fleet, 'settle', txid, '--acknowledge', '--reason', 'the guest is in the list')
+  expect((await inDoubt(fleet)).attention).toEqual({ transactions: [], settlements: [] })
+})
 
 test('an order that its database refused is no longer shown once the coordinators could end the branch as decided', async () => {
   await sql('create role settler login')
@@ -419,7 +416,7 @@ test('an impossible order is refused with the reason, and nothing is changed', a
   expect((await fleet.operator('settle', txid, '--timeout', '300')).code).toBe(3)
 })
 
-test.skipIf(noScript)('at a terminal it shows what is known, and wants the words typed', async () => {
+test('at a terminal it shows what is known, and wants the words typed', { tags: ['script'] }, async () => {
   const fleet = await Fleet.start({ size: 1, config: { resources: resources().slice(0, 1), resolver: NEVER } })
   const txid = newTxid()
   await leaveInPostgres(txid, 'Ann')

@@ -1,6 +1,5 @@
 import { cpSync, rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { operate } from './operating.support.ts'
@@ -12,7 +11,7 @@ async function loaded(fleet: Fleet): Promise<void> {
   await fleet.whole()
 }
 
-test.runIf(isLongRun)('a wiped directory under a known id is refused, and the others go on', async () => {
+test('a wiped directory under a known id is refused, and the others go on', { tags: ['slow'] }, async () => {
   const fleet = await Fleet.start()
   await loaded(fleet)
   const { node: leader } = await fleet.leader()
@@ -26,7 +25,7 @@ test.runIf(isLongRun)('a wiped directory under a known id is refused, and the ot
   await operate(fleet, 'list')
 })
 
-test.runIf(isLongRun)('a directory from the past under a known id is refused, and the others go on', async () => {
+test('a directory from the past under a known id is refused, and the others go on', { tags: ['slow'] }, async () => {
   const fleet = await Fleet.start()
   await loaded(fleet)
   const { node: leader } = await fleet.leader()

@@ -4,7 +4,6 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { join } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -15,7 +14,7 @@ const NEXT = { next: '16.5.3', react: '19.3.1', 'react-dom': '19.3.1' }
 /** `pg` is CommonJS, and needs this in an ES module bundle. */
 const REQUIRE = "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);"
 
-describe.runIf(isLongRun)('esbuild, with pg as the only driver', () => {
+describe('esbuild, with pg as the only driver', { tags: ['slow'] }, () => {
   const applications = new Applications()
   let application = ''
   beforeAll(async () => {
@@ -56,7 +55,7 @@ describe.runIf(isLongRun)('esbuild, with pg as the only driver', () => {
   })
 })
 
-describe.runIf(isLongRun)('Next.js, with pg as the only driver', () => {
+describe('Next.js, with pg as the only driver', { tags: ['slow'] }, () => {
   const applications = new Applications()
   const next = ['node_modules/next/dist/bin/next']
   const variables = () => ({ ...applications.urls, NEXT_TELEMETRY_DISABLED: '1' })

@@ -2,7 +2,6 @@ import { readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { Node, Program, Symbol as TsSymbol } from 'typescript'
 import { beforeAll, describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { root } from '../support/program.support.ts'
 
 /** What examples may use without declaring it (see docs/reference/api.md), and the application modules that they import. */
@@ -20,7 +19,7 @@ const SURROUNDINGS: Readonly<Record<string, string>> = {
 
 const ENTRIES = readdirSync(join(root, 'src/exports')).map((file) => join(root, 'src/exports', file))
 
-describe.runIf(isLongRun)('the doc comments of the public API', () => {
+describe('the doc comments of the public API', { tags: ['slow'] }, () => {
   let ts: typeof import('typescript')
   let sources: Program
   /** The exports that are not deprecated. */

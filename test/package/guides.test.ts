@@ -1,7 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testFolder, testPool, testServers } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
@@ -37,7 +36,7 @@ async function startServer(args: readonly string[], cwd: string, env: NodeJS.Pro
   return { process, post }
 }
 
-test.runIf(isLongRun)('the transaction examples of the guides book in both databases or in neither', async () => {
+test('the transaction examples of the guides book in both databases or in neither', { tags: ['slow'] }, async () => {
   const [cwd, servers] = [projectOfGuides(), testServers()]
   const [flights, hotels] = await Promise.all([servers.startPostgres(), servers.startMariadb()])
   const env = { FLIGHTS_URL: flights.url(), HOTELS_URL: hotels.url() }
@@ -53,32 +52,31 @@ test.runIf(isLongRun)('the transaction examples of the guides book in both datab
   expect(await replica.process.kill('SIGTERM')).toBe(0)
 })
 
-test.runIf(isLongRun)(
-  'the order service of the guides resumes a killed saga and compensates a refused one',
-  async () => {
-    const cwd = projectOfGuides()
-    const env = { DATABASE_URL: (await testServers().startPostgres()).url() }
-    const pool = testPool({ connectionString: env.DATABASE_URL })
-    await pool.query(await TestProcess.node(['--import', 'tsx', 'print-schema.ts'], { cwd, env }).outputAt(0))
-    await pool.query(`create table stock (item text primary key, available int not null);
+test('the order service of the guides resumes a killed saga and compensates a refused one', {
+  tags: ['slow'],
+}, async () => {
+  const cwd = projectOfGuides()
+  const env = { DATABASE_URL: (await testServers().startPostgres()).url() }
+  const pool = testPool({ connectionString: env.DATABASE_URL })
+  await pool.query(await TestProcess.node(['--import', 'tsx', 'print-schema.ts'], { cwd, env }).outputAt(0))
+  await pool.query(`create table stock (item text primary key, available int not null);
     create table orders (id text primary key, item text not null, state text not null);
     insert into stock values ('lamp', 2)`)
 
-    const first = await startServer(['--import', 'tsx', 'server.ts'], cwd, env)
-    const request = first.post({ id: 'paid', item: 'lamp', card: 'good' }).catch(() => {})
-    await first.process.says(/charging/)
-    await Promise.all([first.process.kill(), request])
+  const first = await startServer(['--import', 'tsx', 'server.ts'], cwd, env)
+  const request = first.post({ id: 'paid', item: 'lamp', card: 'good' }).catch(() => {})
+  await first.process.says(/charging/)
+  await Promise.all([first.process.kill(), request])
 
-    const second = await startServer(['--import', 'tsx', 'server.ts'], cwd, env)
-    expect(await second.post({ id: 'paid', item: 'lamp', card: 'good' })).toBe(200)
-    expect(await second.post({ id: 'unpaid', item: 'lamp', card: 'declined' })).toBe(409)
-    await second.process.says(/published orders {"id":"unpaid","state":"cancelled"}/)
-    expect((await pool.query('select available from stock')).rows).toEqual([{ available: 1 }])
-    expect(await second.process.kill('SIGTERM')).toBe(0)
-  },
-)
+  const second = await startServer(['--import', 'tsx', 'server.ts'], cwd, env)
+  expect(await second.post({ id: 'paid', item: 'lamp', card: 'good' })).toBe(200)
+  expect(await second.post({ id: 'unpaid', item: 'lamp', card: 'declined' })).toBe(409)
+  await second.process.says(/published orders {"id":"unpaid","state":"cancelled"}/)
+  expect((await pool.query('select available from stock')).rows).toEqual([{ available: 1 }])
+  expect(await second.process.kill('SIGTERM')).toBe(0)
+})
 
-test.runIf(isLongRun)('the example tests of the testing guide pass', async () => {
+test('the example tests of the testing guide pass', { tags: ['slow'] }, async () => {
   const env = { TEST_DATABASE_URL: (await testServers().startPostgres()).url() }
   const tests = TestProcess.node(['--test', '--test-reporter=tap', 'trips.test.mjs'], { cwd: projectOfGuides(), env })
   expect(await tests.outputAt(0)).toContain('# pass 3\n')

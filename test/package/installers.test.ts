@@ -1,7 +1,6 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { NODE_MAJORS, nodeOfMajor } from '../../scripts/lib/node-versions.mjs'
 import { installedPackages } from '../../scripts/lib/packages.mjs'
 import { packageVersion } from '../../src/base/package-files.ts'
@@ -42,7 +41,7 @@ const MANAGERS = {
 
 type Manager = keyof typeof MANAGERS
 
-describe.runIf(isLongRun)('the package', () => {
+describe('the package', { tags: ['slow'] }, () => {
   const applications = new Applications()
   let gitUrl = ''
   let withNpm: string | undefined
@@ -99,13 +98,17 @@ describe.runIf(isLongRun)('the package', () => {
     expect(code).not.toBe(0)
   })
 
-  test.for(NODE_MAJORS)('runs transactions and the command on Node.js %i', async (major, { skip }) => {
-    const node = nodeOfMajor(major) ?? skip(`Node.js ${major} is not installed`)
-    withNpm ??= await applications.installed()
-    const cwd = withNpm
-    expect(run(cwd, node, '--version')).toMatch(`v${major}.`)
-    await applications.expectToWork(cwd, [node, 'main.js'])
-    expect(run(cwd, node, 'node_modules/.bin/concordat', '--version')).toBe(packageVersion())
-    expect(run(cwd, node, '--input-type=commonjs', '-p', "typeof require('concordat').Concordat")).toBe('function')
-  })
+  test.for(NODE_MAJORS)(
+    'runs transactions and the command on Node.js %i',
+    { tags: ['node-versions'] },
+    async (major) => {
+      const node = nodeOfMajor(major)!
+      withNpm ??= await applications.installed()
+      const cwd = withNpm
+      expect(run(cwd, node, '--version')).toMatch(`v${major}.`)
+      await applications.expectToWork(cwd, [node, 'main.js'])
+      expect(run(cwd, node, 'node_modules/.bin/concordat', '--version')).toBe(packageVersion())
+      expect(run(cwd, node, '--input-type=commonjs', '-p', "typeof require('concordat').Concordat")).toBe('function')
+    },
+  )
 })

@@ -1,7 +1,6 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { installedPackages } from '../../scripts/lib/packages.mjs'
 import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
@@ -34,7 +33,7 @@ test('a package that was never built says what to do, at each import path and at
   })
 })
 
-test.runIf(isLongRun)('each import path leads to its own module, as an ES module and as CommonJS', async () => {
+test('each import path leads to its own module, as an ES module and as CommonJS', { tags: ['slow'] }, async () => {
   const program = `const names = (module) => Object.keys(module).sort().join()
   for (const path of ${JSON.stringify(PATHS)}) {
     const built = names(await import('./dist/exports/' + path.split('/').at(-1) + '.js'))
@@ -45,12 +44,12 @@ test.runIf(isLongRun)('each import path leads to its own module, as an ES module
   expect(await succeed(root, [process.execPath, ...flags, `(async () => { ${program} })()`])).toBe('')
 })
 
-test.runIf(isLongRun)('publint finds neither errors nor warnings', async () => {
+test('publint finds neither errors nor warnings', { tags: ['slow'] }, async () => {
   const folder = testFolder()
   await succeed(folder, [linter('publint'), 'run', packed(folder), '--strict'])
 })
 
-test.runIf(isLongRun)('TypeScript resolves the right types in every module resolution mode', async () => {
+test('TypeScript resolves the right types in every module resolution mode', { tags: ['slow'] }, async () => {
   const folder = testFolder()
   const attw = [linter('attw'), packed(folder), '--no-definitely-typed', '--format', 'ascii']
   await succeed(folder, [...attw, '--exclude-entrypoints', './server'])

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -5,7 +6,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { DEMO_PARTS } from '../../src/operator/cli/demo-installation.ts'
 import { root } from '../support/program.support.ts'
@@ -25,10 +25,7 @@ async function install(application: string, spec: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  await Promise.all([
-    isLongRun && install(fromGit, `git+file://${repository(folder)}`),
-    install(fromFile, packed(folder)),
-  ])
+  await Promise.all([install(fromGit, `git+file://${repository(folder)}`), install(fromFile, packed(folder))])
 })
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
@@ -36,7 +33,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }))
 const INSTALLED = [
   ['a packed file', fromFile],
   // npm installs all tools of the project for it, which takes a minute.
-  ...(isLongRun ? ([['a git URL', fromGit]] as const) : []),
+  ['a git URL', fromGit],
 ] as const
 
 function filesOf(application: string): readonly string[] {
@@ -101,7 +98,7 @@ test.each([
   expect((await promisify(execFile)(process.execPath, args, { cwd: fromFile })).stdout).toMatch(frame)
 })
 
-test.runIf(isLongRun)('both ways bring the same files', () => {
+test('both ways bring the same files', () => {
   expect(filesOf(fromGit)).toEqual(filesOf(fromFile))
 })
 
@@ -174,13 +171,13 @@ test('without a terminal the installed demo names what it lacks, with its size, 
   expect(left).toEqual([])
 })
 
-test.runIf(isLongRun)('the installed demo installs its parts with --yes, and runs', async () => {
+test('the installed demo installs its parts with --yes, and runs', async () => {
   const { code, answer } = await demo('run', ['--yes'])
   expect(answer).toMatchObject({ atomic: true, moneyConserved: true, inDoubtAfter: 0 })
   expect(code).toBe(0)
 })
 
-test.runIf(isLongRun)('offline the installed demo says so, and leaves nothing behind', async () => {
+test('offline the installed demo says so, and leaves nothing behind', async () => {
   const offline = { npm_config_offline: 'true', npm_config_cache: join(folder, 'empty') }
   const { code, answer, left } = await demo('offline', ['--yes'], offline)
   expect(code).toBe(3)

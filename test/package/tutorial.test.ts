@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import pg from 'pg'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { testEach } from '../../lab/support/base/tags.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { concordat, plainEnvironment, program, root } from '../support/program.support.ts'
@@ -93,40 +93,43 @@ function environment(folder: string): NodeJS.ProcessEnv {
   }
 }
 
-test('docs/start.md: its commands and programs run from the packed package, and print what the page shows', async () => {
-  program()
-  const folder = testFolder()
-  const env = environment(folder)
-  const pack = ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder]
-  const { stdout: tarball } = await promisify(execFile)('npm', pack, { cwd: root, env })
-  const ports = await freePorts(3)
-  const page = readFileSync(join(root, 'docs/start.md'), 'utf8')
-    .replaceAll('<git URL>', join(folder, tarball.trim()))
-    .replace(/:740([123])\b/g, (_, node: string) => `:${ports[Number(node) - 1]}`)
+testEach(['linked', 'installed'], (parts) => (parts === 'linked' ? [] : ['slow']))(
+  'docs/start.md: its commands and programs run from the packed package, and print what the page shows (the demo’s parts are %s)',
+  async (parts) => {
+    program()
+    const folder = testFolder()
+    const env = environment(folder)
+    const pack = ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder]
+    const { stdout: tarball } = await promisify(execFile)('npm', pack, { cwd: root, env })
+    const ports = await freePorts(3)
+    const page = readFileSync(join(root, 'docs/start.md'), 'utf8')
+      .replaceAll('<git URL>', join(folder, tarball.trim()))
+      .replace(/:740([123])\b/g, (_, node: string) => `:${ports[Number(node) - 1]}`)
 
-  const project = join(folder, 'trips')
-  const first = new Terminal(folder, { ...env, NODE_EXTRA_CA_CERTS: process.env.CONCORDAT_NPM_CA_CERTS })
-  let terminal = first
-  let exports = ''
-  const steps = stepsOf(page)
-  expect(steps.length).toBeGreaterThan(20)
-  for (const step of steps) {
-    if (step.kind === 'file') writeFileSync(join(project, step.name), step.content)
-    else if (step.commands.includes('--databases-only')) {
-      if (!isLongRun) linkDemoParts(folder)
-      exports = await startDatabases(first, step.commands, step.shown!)
-      terminal = new Terminal(project, env)
-      await run(terminal, exports, '')
-    } else await run(terminal, step.commands, step.shown)
-  }
+    const project = join(folder, 'trips')
+    const first = new Terminal(folder, { ...env, NODE_EXTRA_CA_CERTS: process.env.CONCORDAT_NPM_CA_CERTS })
+    let terminal = first
+    let exports = ''
+    const steps = stepsOf(page)
+    expect(steps.length).toBeGreaterThan(20)
+    for (const step of steps) {
+      if (step.kind === 'file') writeFileSync(join(project, step.name), step.content)
+      else if (step.commands.includes('--databases-only')) {
+        if (parts === 'linked') linkDemoParts(folder)
+        exports = await startDatabases(first, step.commands, step.shown!)
+        terminal = new Terminal(project, env)
+        await run(terminal, exports, '')
+      } else await run(terminal, step.commands, step.shown)
+    }
 
-  first.pressCtrlC()
-  expect((await first.result()).output).toContain('Stopping the servers')
-  for (const line of exports.split('\n')) {
-    const connect = () => new pg.Client({ connectionString: line.split('=')[1]! }).connect().catch(({ code }) => code)
-    await expect.poll(connect).toBe('ECONNREFUSED')
-  }
-})
+    first.pressCtrlC()
+    expect((await first.result()).output).toContain('Stopping the servers')
+    for (const line of exports.split('\n')) {
+      const connect = () => new pg.Client({ connectionString: line.split('=')[1]! }).connect().catch(({ code }) => code)
+      await expect.poll(connect).toBe('ECONNREFUSED')
+    }
+  },
+)
 
 test('the demo refuses a flag that --databases-only would ignore', async () => {
   const { code, stderr } = await concordat(['demo', '--databases-only', '--seconds', '5'])

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import type { KeyValueStore, KvValue } from '../../src/databases/kv/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { KvProcess } from './key-value.support.ts'
@@ -44,44 +43,43 @@ async function write(store: KeyValueStore, numbers: readonly number[], value: (n
   await Promise.all(Array.from({ length: WRITERS }, writer))
 }
 
-test.runIf(isLongRun)(
-  'a participant with less memory than data writes, reads old and new, and goes on after kill -9',
-  async () => {
-    // A lone participant needs no coordinator.
-    const fleet = await Fleet.prepare({ size: 1 })
-    const participant = await KvProcess.start(fleet, 'archive', { limits: { checkpointBytes: 1_000_000 } })
-    await participant.end('SIGTERM')
-    await participant.restart(SMALL)
-    const store = participant.store(60_000)
-    let peakBytes = 0
-    const looking = setInterval(() => {
-      peakBytes = Math.max(peakBytes, ownBytes(participant.pid))
-    }, 10)
-    try {
-      await write(store, all, (number) => (rewritten.includes(number) ? 'first' : bytesOf(number)))
-      await write(store, rewritten, bytesOf)
-      let number = 0
-      for (let from: string | undefined = ''; from !== undefined; ) {
-        const page = await store.scan({ from })
-        for (const { key, value } of page.entries) {
-          expect(key).toBe(keyOf(number))
-          expect(bytesOf(number).equals(value as Uint8Array), key).toBe(true)
-          number += 1
-        }
-        from = page.next
+test('a participant with less memory than data writes, reads old and new, and goes on after kill -9', {
+  tags: ['slow'],
+}, async () => {
+  // A lone participant needs no coordinator.
+  const fleet = await Fleet.prepare({ size: 1 })
+  const participant = await KvProcess.start(fleet, 'archive', { limits: { checkpointBytes: 1_000_000 } })
+  await participant.end('SIGTERM')
+  await participant.restart(SMALL)
+  const store = participant.store(60_000)
+  let peakBytes = 0
+  const looking = setInterval(() => {
+    peakBytes = Math.max(peakBytes, ownBytes(participant.pid))
+  }, 10)
+  try {
+    await write(store, all, (number) => (rewritten.includes(number) ? 'first' : bytesOf(number)))
+    await write(store, rewritten, bytesOf)
+    let number = 0
+    for (let from: string | undefined = ''; from !== undefined; ) {
+      const page = await store.scan({ from })
+      for (const { key, value } of page.entries) {
+        expect(key).toBe(keyOf(number))
+        expect(bytesOf(number).equals(value as Uint8Array), key).toBe(true)
+        number += 1
       }
-      expect(number).toBe(VALUES)
-      await participant.kill()
-      await participant.restart(SMALL)
-      for (const number of all.filter((each) => each % 25 === 0)) {
-        expect(bytesOf(number).equals((await store.get(keyOf(number))) as Uint8Array), keyOf(number)).toBe(true)
-      }
-      await store.put(keyOf(1), 'third')
-      expect(await store.get(keyOf(1))).toBe('third')
-    } finally {
-      clearInterval(looking)
+      from = page.next
     }
-    // Half of that is usual. Were all of the data in memory, it would be nearly twice as much.
-    expect(peakBytes).toBeLessThan(DATA_BYTES)
-  },
-)
+    expect(number).toBe(VALUES)
+    await participant.kill()
+    await participant.restart(SMALL)
+    for (const number of all.filter((each) => each % 25 === 0)) {
+      expect(bytesOf(number).equals((await store.get(keyOf(number))) as Uint8Array), keyOf(number)).toBe(true)
+    }
+    await store.put(keyOf(1), 'third')
+    expect(await store.get(keyOf(1))).toBe('third')
+  } finally {
+    clearInterval(looking)
+  }
+  // Half of that is usual. Were all of the data in memory, it would be nearly twice as much.
+  expect(peakBytes).toBeLessThan(DATA_BYTES)
+})

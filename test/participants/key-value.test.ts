@@ -1,7 +1,7 @@
+// @module-tag slow
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Concordat, service } from '../../src/client/index.ts'
 import { type KeyValueStore, kv } from '../../src/databases/kv/index.ts'
 import { keyValueParticipant } from '../../src/participant/index.ts'
@@ -125,29 +125,26 @@ test('P4, P7: kill -9 after the vote: the branch is in doubt over the restart, k
   await Promise.all([accounts.inDoubt(0), stock.inDoubt(0)])
 })
 
-test.runIf(isLongRun)(
-  'P7: kill -9 of a participant, and of all coordinators, while it is in doubt: the decision comes in the end',
-  async () => {
-    await accountsStore.put('account/ada', 10)
-    const brake = await Brake.start(fleet)
-    const transaction = braked(brake)
-    transaction.catch(() => {})
-    await Promise.all([accounts.inDoubt(1), stock.inDoubt(1)])
-    await fleet.kill(...fleet.running)
-    await accounts.kill()
-    await accounts.restart()
-    await pause(1_500)
-    await accounts.inDoubt(1)
-    fleet.startAll()
-    brake.release()
-    await Promise.all([accounts.inDoubt(0), stock.inDoubt(0)])
-    const [money, pears] = [await accountsStore.get('account/ada'), await stockStore.get('stock/pears')]
-    expect([
-      [9, 1],
-      [10, undefined],
-    ]).toContainEqual([money, pears])
-  },
-)
+test('P7: kill -9 of a participant, and of all coordinators, while it is in doubt: the decision comes in the end', async () => {
+  await accountsStore.put('account/ada', 10)
+  const brake = await Brake.start(fleet)
+  const transaction = braked(brake)
+  transaction.catch(() => {})
+  await Promise.all([accounts.inDoubt(1), stock.inDoubt(1)])
+  await fleet.kill(...fleet.running)
+  await accounts.kill()
+  await accounts.restart()
+  await pause(1_500)
+  await accounts.inDoubt(1)
+  fleet.startAll()
+  brake.release()
+  await Promise.all([accounts.inDoubt(0), stock.inDoubt(0)])
+  const [money, pears] = [await accountsStore.get('account/ada'), await stockStore.get('stock/pears')]
+  expect([
+    [9, 1],
+    [10, undefined],
+  ]).toContainEqual([money, pears])
+})
 
 test('a branch of before a restart does not go on as an empty one: its next call fails, and so does its commit', async () => {
   await accountsStore.put('account/ada', 10)
@@ -191,60 +188,51 @@ test('PREPARE for a branch that a restart ended is a vote to abort, at once', as
   expect(performance.now() - begunMs).toBeLessThan(5_000)
 })
 
-test.runIf(isLongRun)(
-  'an application is killed mid-branch: its locks are free at once, and nothing of it is left',
-  async () => {
-    await stockStore.put('stock/pears', 1)
-    const stores = [stock, accounts].map(({ name, address }) => ({ name, address }))
-    await crashApplication({ stores, key: 'stock/pears', die: 'beforeCommit' })
-    const begunMs = performance.now()
-    expect(await stockStore.get('stock/pears')).toBe(1)
-    expect(performance.now() - begunMs).toBeLessThan(5_000)
-    await until('nothing is at work', async () => {
-      const statuses = await Promise.all([stock.status(), accounts.status()])
-      return statuses.every((status) => status?.open === 0 && status.transactions === 0)
-    })
-  },
-)
+test('an application is killed mid-branch: its locks are free at once, and nothing of it is left', async () => {
+  await stockStore.put('stock/pears', 1)
+  const stores = [stock, accounts].map(({ name, address }) => ({ name, address }))
+  await crashApplication({ stores, key: 'stock/pears', die: 'beforeCommit' })
+  const begunMs = performance.now()
+  expect(await stockStore.get('stock/pears')).toBe(1)
+  expect(performance.now() - begunMs).toBeLessThan(5_000)
+  await until('nothing is at work', async () => {
+    const statuses = await Promise.all([stock.status(), accounts.status()])
+    return statuses.every((status) => status?.open === 0 && status.transactions === 0)
+  })
+})
 
-test.runIf(isLongRun)(
-  'a process that stands still loses its branches by its silence: an application, and a participant',
-  async () => {
-    await stockStore.put('stock/pears', 1)
-    const stores = [{ name: stock.name, address: stock.address }]
-    const frozen = startApplication({ stores, key: 'stock/pears', die: 'frozenBeforeCommit' })
-    await until('it works in its branch', async () => (await stock.status())?.open === 1)
-    // Sooner than by the time of its transaction or of a lock.
-    const begunMs = performance.now()
-    expect(await stockStore.get('stock/pears')).toBe(1)
-    expect(performance.now() - begunMs).toBeLessThan(9_500)
-    await frozen.kill()
+test('a process that stands still loses its branches by its silence: an application, and a participant', async () => {
+  await stockStore.put('stock/pears', 1)
+  const stores = [{ name: stock.name, address: stock.address }]
+  const frozen = startApplication({ stores, key: 'stock/pears', die: 'frozenBeforeCommit' })
+  await until('it works in its branch', async () => (await stock.status())?.open === 1)
+  // Sooner than by the time of its transaction or of a lock.
+  const begunMs = performance.now()
+  expect(await stockStore.get('stock/pears')).toBe(1)
+  expect(performance.now() - begunMs).toBeLessThan(9_500)
+  await frozen.kill()
 
-    const lost = await failure(
-      concordat.transaction(async (tx) => {
-        const branch = await tx.enlist(stockStore)
-        await branch.put('stock/pears', 2)
-        stock.signal('SIGSTOP')
-        await branch.put('stock/pears', 3)
-      }),
-    )
-    expect(lost).toMatchObject({ code: 'KV_BRANCH_LOST', retryable: true })
-    stock.signal('SIGCONT')
-    expect(await stockStore.get('stock/pears')).toBe(1)
-  },
-)
+  const lost = await failure(
+    concordat.transaction(async (tx) => {
+      const branch = await tx.enlist(stockStore)
+      await branch.put('stock/pears', 2)
+      stock.signal('SIGSTOP')
+      await branch.put('stock/pears', 3)
+    }),
+  )
+  expect(lost).toMatchObject({ code: 'KV_BRANCH_LOST', retryable: true })
+  stock.signal('SIGCONT')
+  expect(await stockStore.get('stock/pears')).toBe(1)
+})
 
-test.runIf(isLongRun)(
-  'P1: an application is killed right after its commit request: both participants have it, or neither',
-  async () => {
-    const stores = [stock, accounts].map(({ name, address }) => ({ name, address }))
-    for (let round = 0; round < 3; round++) {
-      await crashApplication({ stores, key: 'both', die: 'afterCommitRequest' })
-      const [one, other] = [await stockStore.get('both'), await accountsStore.get('both')]
-      expect(one).toBe(other)
-    }
-  },
-)
+test('P1: an application is killed right after its commit request: both participants have it, or neither', async () => {
+  const stores = [stock, accounts].map(({ name, address }) => ({ name, address }))
+  for (let round = 0; round < 3; round++) {
+    await crashApplication({ stores, key: 'both', die: 'afterCommitRequest' })
+    const [one, other] = [await stockStore.get('both'), await accountsStore.get('both')]
+    expect(one).toBe(other)
+  }
+})
 
 test('a deadlock fails the younger with a retryable code; run again it commits', async () => {
   let deadlocks = 0
@@ -280,25 +268,22 @@ test('a lone participant commits in one phase, without any coordinator', async (
   expect(await failure(broken)).toMatchObject({ code: 'TXN_ABORTED', participant: 'accounts' })
 })
 
-test.runIf(isLongRun)(
-  'SIGTERM lets transactions come to their end, and ends with 0; its users wait for the next start',
-  async () => {
-    const brake = await Brake.start(fleet)
-    await accountsStore.put('account/ada', 10)
-    const transaction = braked(brake)
-    await accounts.inDoubt(1)
-    const ended = accounts.end('SIGTERM')
-    await pause(200)
-    brake.release()
-    await transaction
-    expect(await ended).toEqual({ code: 0, signal: null })
-    expect(accounts.log).toContain('"msg":"stopped"')
-    const reading = accountsStore.get('account/ada')
-    await accounts.restart()
-    expect(await reading).toBe(9)
-    expect((await accounts.status())?.inDoubtCount).toBe(0)
-  },
-)
+test('SIGTERM lets transactions come to their end, and ends with 0; its users wait for the next start', async () => {
+  const brake = await Brake.start(fleet)
+  await accountsStore.put('account/ada', 10)
+  const transaction = braked(brake)
+  await accounts.inDoubt(1)
+  const ended = accounts.end('SIGTERM')
+  await pause(200)
+  brake.release()
+  await transaction
+  expect(await ended).toEqual({ code: 0, signal: null })
+  expect(accounts.log).toContain('"msg":"stopped"')
+  const reading = accountsStore.get('account/ada')
+  await accounts.restart()
+  expect(await reading).toBe(9)
+  expect((await accounts.status())?.inDoubtCount).toBe(0)
+})
 
 test('a participant in the application’s own process takes part without a port, and goes on where it was', async () => {
   const options = {
@@ -337,26 +322,23 @@ test('a wrong address is told by either side: a coordinator is no participant, a
   expect(unavailable.message).toContain('WRONG_SERVICE')
 })
 
-test.runIf(isLongRun)(
-  'P7: when its data can’t be written the participant ends itself, and after the next start nothing is missing',
-  async () => {
-    await stock.end('SIGTERM')
-    // Files end at 20 MB for this process, as on a disk that is full: the log fits, and the data soon does not.
-    await stock.restart(['bash', '-c', 'trap "" XFSZ; ulimit -f 20000; exec "$@"', 'bash'])
-    const ended = stock.ended()
-    const told: string[] = []
-    const value = 'x'.repeat(900_000)
-    const writing = (async () => {
-      for (let number = 0; number < 60; number++) {
-        await stockStore.put(`big/${number}`, value)
-        told.push(`big/${number}`)
-      }
-    })().catch((error: unknown) => error)
-    expect(await ended).toEqual({ code: 1, signal: null })
-    expect(stock.log).toMatch(/KV_STORE_FAILED|WAL_FAILED/)
-    await stock.restart()
-    await writing
-    expect(told.length).toBeGreaterThan(8)
-    for (const key of told) expect(await stockStore.get(key), key).toBe(value)
-  },
-)
+test('P7: when its data can’t be written the participant ends itself, and after the next start nothing is missing', async () => {
+  await stock.end('SIGTERM')
+  // Files end at 20 MB for this process, as on a disk that is full: the log fits, and the data soon does not.
+  await stock.restart(['bash', '-c', 'trap "" XFSZ; ulimit -f 20000; exec "$@"', 'bash'])
+  const ended = stock.ended()
+  const told: string[] = []
+  const value = 'x'.repeat(900_000)
+  const writing = (async () => {
+    for (let number = 0; number < 60; number++) {
+      await stockStore.put(`big/${number}`, value)
+      told.push(`big/${number}`)
+    }
+  })().catch((error: unknown) => error)
+  expect(await ended).toEqual({ code: 1, signal: null })
+  expect(stock.log).toMatch(/KV_STORE_FAILED|WAL_FAILED/)
+  await stock.restart()
+  await writing
+  expect(told.length).toBeGreaterThan(8)
+  for (const key of told) expect(await stockStore.get(key), key).toBe(value)
+})

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import type { FailpointName } from '../../src/base/index.ts'
 import { OutcomeUnknownError } from '../../src/client/index.ts'
 import { Orders } from '../crash-points/orders.ts'
@@ -48,18 +47,17 @@ async function fleetWithTrap(point: FailpointName): Promise<{ readonly fleet: Fl
   return { fleet, orders }
 }
 
-test.runIf(isLongRun)(
-  'kill -9 of the leader before any record: the client repeats its request, and the next leader commits it',
-  async () => {
-    const { fleet, orders } = await fleetWithTrap('coordinator.request.received')
-    const trip = new Trip(fleet)
-    await trip.book(await trip.start())
-    expect(orders.taken('coordinator')).toMatchObject({ txid: trip.txid })
-    await until('the leader is gone', () => fleet.running.length === 2)
-    expect(await trip.booked()).toBe(2)
-    expect(await fleet.outcome(trip.txid)).toMatchObject({ kind: 'committed' })
-  },
-)
+test('kill -9 of the leader before any record: the client repeats its request, and the next leader commits it', {
+  tags: ['slow'],
+}, async () => {
+  const { fleet, orders } = await fleetWithTrap('coordinator.request.received')
+  const trip = new Trip(fleet)
+  await trip.book(await trip.start())
+  expect(orders.taken('coordinator')).toMatchObject({ txid: trip.txid })
+  await until('the leader is gone', () => fleet.running.length === 2)
+  expect(await trip.booked()).toBe(2)
+  expect(await fleet.outcome(trip.txid)).toMatchObject({ kind: 'committed' })
+})
 
 test.each([
   ['before it told a participant', 'coordinator.decision.before-send'],
@@ -73,26 +71,25 @@ test.each([
   expect(await trip.booked()).toBe(2)
 })
 
-test.runIf(isLongRun)(
-  'P8: with a majority of the coordinators lost, branches stay in doubt and their client hears so; they end when one is back',
-  async () => {
-    const { fleet, orders } = await fleetWithTrap('coordinator.commit.before-propose')
-    const trip = new Trip(fleet)
-    const instances = await trip.start()
-    const { node: leader } = await fleet.leader()
-    await fleet.kill(fleet.ids.find((id) => id !== leader)!)
-    // All votes are in when the leader dies, and the one that is left decides nothing.
-    const heard = await trip.book(instances, 5_000).catch((error: unknown) => error)
-    expect(heard).toBeInstanceOf(OutcomeUnknownError)
-    expect(orders.taken('coordinator')).toMatchObject({ txid: trip.txid })
-    const open = await Promise.all(instances.map((instance) => instance.open()))
-    expect(open.flat().map(({ state }) => state)).toEqual(['inDoubt', 'inDoubt'])
-    expect((await fleet.operator('outcome', trip.txid, '--timeout', '1000')).code).toBe(3)
+test('P8: with a majority of the coordinators lost, branches stay in doubt and their client hears so; they end when one is back', {
+  tags: ['slow'],
+}, async () => {
+  const { fleet, orders } = await fleetWithTrap('coordinator.commit.before-propose')
+  const trip = new Trip(fleet)
+  const instances = await trip.start()
+  const { node: leader } = await fleet.leader()
+  await fleet.kill(fleet.ids.find((id) => id !== leader)!)
+  // All votes are in when the leader dies, and the one that is left decides nothing.
+  const heard = await trip.book(instances, 5_000).catch((error: unknown) => error)
+  expect(heard).toBeInstanceOf(OutcomeUnknownError)
+  expect(orders.taken('coordinator')).toMatchObject({ txid: trip.txid })
+  const open = await Promise.all(instances.map((instance) => instance.open()))
+  expect(open.flat().map(({ state }) => state)).toEqual(['inDoubt', 'inDoubt'])
+  expect((await fleet.operator('outcome', trip.txid, '--timeout', '1000')).code).toBe(3)
 
-    // Another coordinator may have led by then.
-    fleet.start(fleet.ids.find((id) => fleet.pidOf(id) === orders.taken('coordinator')?.pid)!)
-    const booked = await trip.booked()
-    expect([0, 2]).toContain(booked)
-    expect(await fleet.outcome(trip.txid)).toMatchObject({ kind: booked === 2 ? 'committed' : 'aborted' })
-  },
-)
+  // Another coordinator may have led by then.
+  fleet.start(fleet.ids.find((id) => fleet.pidOf(id) === orders.taken('coordinator')?.pid)!)
+  const booked = await trip.booked()
+  expect([0, 2]).toContain(booked)
+  expect(await fleet.outcome(trip.txid)).toMatchObject({ kind: booked === 2 ? 'committed' : 'aborted' })
+})

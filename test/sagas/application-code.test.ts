@@ -1,7 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { quiet } from '../../lab/support/saga/application.ts'
 import { sleep, systemClock } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
@@ -33,7 +32,7 @@ async function application(...resources: ReturnType<typeof postgres<pg.Pool>>[])
   return trips
 }
 
-test.runIf(isLongRun)('S20: a compensation waits for the prepared branch of its step', async () => {
+test('S20: a compensation waits for the prepared branch of its step', { tags: ['slow'] }, async () => {
   const released = new Signal()
   class SlowClient extends pg.Client {
     override query(...given: never[]): never {
@@ -63,7 +62,7 @@ test.runIf(isLongRun)('S20: a compensation waits for the prepared branch of its 
   expect((await hotels.query('select * from nights')).rows).toEqual([])
 })
 
-test.runIf(isLongRun)('S21: a step with two attempts kills two processes', async () => {
+test('S21: a step with two attempts kills two processes', { tags: ['slow'] }, async () => {
   program()
   const env = { FLIGHTS: await createDatabase('s21'), DATA: testFolder() }
   const start = () => TestProcess.node([fileURLToPath(new URL('deadly-application.mjs', import.meta.url))], { env })

@@ -1,7 +1,6 @@
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { testServers } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -35,7 +34,7 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
   expect((await pool.query('select id, guest from seats')).rows).toEqual([{ id: 7, guest: 'Ann' }])
 })
 
-test.runIf(isLongRun)('an expense waits without a process until somebody approves it', async () => {
+test('an expense waits without a process until somebody approves it', { tags: ['slow'] }, async () => {
   program()
   const servers = testServers()
   const DATABASE = (await servers.startPostgres()).url()

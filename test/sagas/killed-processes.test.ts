@@ -1,9 +1,9 @@
+// @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -49,7 +49,7 @@ async function prepare(name: string) {
   return { start, booked, prepared, data, pool: pools.get(flights!)!, hotelsUrl: hotels!.url(name) }
 }
 
-test.runIf(isLongRun).each([
+test.each([
   { row: 'S1', dies: 'before COMMIT', times: 2, is: 'before the commit of its step' },
   { row: 'S2', dies: 'after COMMIT', times: 1, is: 'after the commit, before it knew of it' },
 ])('$row: a process that is killed $is leaves one booking', async ({ row, dies, times }) => {
@@ -62,17 +62,15 @@ test.runIf(isLongRun).each([
   expect(await booked(flights!)).toBe(1)
 })
 
-test.each(
-  [
-    { row: 'S3', dies: 'after PREPARE TRANSACTION', isDecided: false, is: 'between PREPARE and the decision' },
-    {
-      row: 'S4',
-      dies: 'before COMMIT PREPARED',
-      isDecided: true,
-      is: 'after the decision, before it commits the branches',
-    },
-  ].slice(0, isLongRun ? 2 : 1),
-)('$row: a process that is killed $is leaves one booking in each database', async ({ row, dies, isDecided }) => {
+test.each([
+  { row: 'S3', dies: 'after PREPARE TRANSACTION', isDecided: false, is: 'between PREPARE and the decision' },
+  {
+    row: 'S4',
+    dies: 'before COMMIT PREPARED',
+    isDecided: true,
+    is: 'after the decision, before it commits the branches',
+  },
+])('$row: a process that is killed $is leaves one booking in each database', async ({ row, dies, isDecided }) => {
   const { start, booked, prepared, hotelsUrl } = await prepare(row.toLowerCase())
   expect(await start({ DIES: dies, HOTELS: hotelsUrl }).ended).toBe('SIGKILL')
   expect(await prepared()).toBeGreaterThan(0)
@@ -116,21 +114,18 @@ test('S5: a process that stood still in a step commits nothing when another one 
   expect(await booked(flights!)).toBe(1)
 })
 
-test.runIf(isLongRun)(
-  'S10: when the power fails in a step, for the application and its database, the next start books once',
-  async () => {
-    const { start, booked } = await prepare('s10')
-    const first = start({ PAUSE_MS: '60000' })
-    await first.says(/works/)
-    await Promise.all([flights!.kill(), first.kill()])
-    await flights!.restart()
-    expect(await booked(flights!)).toBe(0)
-    const next = start()
-    await next.ended
-    expect(next.stdout).toBe('works in flights\nbooked\n')
-    expect(await booked(flights!)).toBe(1)
-  },
-)
+test('S10: when the power fails in a step, for the application and its database, the next start books once', async () => {
+  const { start, booked } = await prepare('s10')
+  const first = start({ PAUSE_MS: '60000' })
+  await first.says(/works/)
+  await Promise.all([flights!.kill(), first.kill()])
+  await flights!.restart()
+  expect(await booked(flights!)).toBe(0)
+  const next = start()
+  await next.ended
+  expect(next.stdout).toBe('works in flights\nbooked\n')
+  expect(await booked(flights!)).toBe(1)
+})
 
 test('a runner takes the saga of a killed process before the silence alone would let it', async () => {
   const { start, booked, pool } = await prepare('quick')
@@ -143,7 +138,7 @@ test('a runner takes the saga of a killed process before the silence alone would
   expect(await booked(flights!)).toBe(1)
 })
 
-test.runIf(isLongRun)('S15: two processes that begin the same saga book once, and both hear the result', async () => {
+test('S15: two processes that begin the same saga book once, and both hear the result', async () => {
   const { start, booked, pool, data } = await prepare('s15')
   await pool.query('create table booked (what text)')
   const both = [start({ PAUSE_MS: '500' }), start({ PAUSE_MS: '500', DATA: join(data, 'another') })]
@@ -152,13 +147,11 @@ test.runIf(isLongRun)('S15: two processes that begin the same saga book once, an
   expect(await booked(flights!)).toBe(1)
 })
 
-test.each(
-  [
-    { row: 'S18', is: 'before it acknowledges', death: { KILLED_AFTER: 'consumed' } },
-    { row: 'S16', is: 'after publishing', death: { KILLED_AFTER: 'published' } },
-    { row: 'S17', is: 'after the decision', death: { DIES: 'before COMMIT PREPARED' } },
-  ].slice(0, isLongRun ? 3 : 1),
-)(
+test.each([
+  { row: 'S18', is: 'before it acknowledges', death: { KILLED_AFTER: 'consumed' } },
+  { row: 'S16', is: 'after publishing', death: { KILLED_AFTER: 'published' } },
+  { row: 'S17', is: 'after the decision', death: { DIES: 'before COMMIT PREPARED' } },
+])(
   '$row: when a process is killed $is, the next one drops the repeat and publishes its message',
   async ({ row, death }) => {
     const { start, booked, prepared, hotelsUrl } = await prepare(row.toLowerCase())
@@ -172,7 +165,7 @@ test.each(
   },
 )
 
-test.runIf(isLongRun)('S19: a second consumer of a message waits for the first one, and then drops it', async () => {
+test('S19: a second consumer of a message waits for the first one, and then drops it', async () => {
   const { start, booked, pool, data } = await prepare('s19')
   const first = start({ CONSUMES: 'order', WAITS: 'yes' })
   await first.says(/sends/)

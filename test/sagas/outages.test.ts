@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { standbyOf } from '../../lab/support/databases/standby.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -70,38 +69,37 @@ async function prepare(name: string, fleet?: Fleet, token?: string) {
   return { flights, hotels, application }
 }
 
-test.runIf(isLongRun)(
-  'S7: while the database of the sagas is away none begins, a running one waits, and its caller hears that',
-  async () => {
-    const { flights, application } = await prepare('s7')
-    const trips = application()
-    let [isCalled, answer] = [false, (): void => {}]
-    const trip = trips.define('trip', async (saga, _: object) => {
-      await saga.call('pay', () => {
-        isCalled = true
-        return new Promise<void>((resolve) => {
-          answer = resolve
-        })
+test('S7: while the database of the sagas is away none begins, a running one waits, and its caller hears that', {
+  tags: ['slow'],
+}, async () => {
+  const { flights, application } = await prepare('s7')
+  const trips = application()
+  let [isCalled, answer] = [false, (): void => {}]
+  const trip = trips.define('trip', async (saga, _: object) => {
+    await saga.call('pay', () => {
+      isCalled = true
+      return new Promise<void>((resolve) => {
+        answer = resolve
       })
-      await saga.step('seat', () => flights.book('seat'))
     })
-    await trips.start()
-    const first = expect(trip.run('one', {}, { waitMs: 3_000 })).rejects.toMatchObject({ code: 'SAGA_PENDING' })
-    await until('it pays', () => isCalled)
-    await crash(flightsServer!)
+    await saga.step('seat', () => flights.book('seat'))
+  })
+  await trips.start()
+  const first = expect(trip.run('one', {}, { waitMs: 3_000 })).rejects.toMatchObject({ code: 'SAGA_PENDING' })
+  await until('it pays', () => isCalled)
+  await crash(flightsServer!)
+  answer()
+  await expect(trip.begin('two', {})).rejects.toThrow()
+  await first
+  await flightsServer!.restart()
+  // The call may come again, because its receipt could not be written.
+  await until('it is booked', async () => {
     answer()
-    await expect(trip.begin('two', {})).rejects.toThrow()
-    await first
-    await flightsServer!.restart()
-    // The call may come again, because its receipt could not be written.
-    await until('it is booked', async () => {
-      answer()
-      return (await flights.booked().catch(() => [])).length === 1
-    })
-    expect(await trip.run('one', {})).toBeUndefined()
-    expect((await trips.list()).map(({ id }) => id)).toEqual(['one'])
-  },
-)
+    return (await flights.booked().catch(() => [])).length === 1
+  })
+  expect(await trip.run('one', {})).toBeUndefined()
+  expect((await trips.list()).map(({ id }) => id)).toEqual(['one'])
+})
 
 test('S8: while the database of a step is away its saga waits, and turns back at its deadline; others go on', async () => {
   const { flights, hotels, application } = await prepare('s8')
@@ -146,7 +144,7 @@ test('S9: without coordinators, steps in the database of the sagas go on, and ot
   expect([await flights.booked(), await hotels.booked()]).toEqual([['seat'], ['room']])
 })
 
-test.runIf(isLongRun)('while the coordinators refuse the token, a step waits and uses up no attempts', async () => {
+test('while the coordinators refuse the token, a step waits and uses up no attempts', { tags: ['slow'] }, async () => {
   const fleet = await Fleet.prepare({ size: 1, config: { access: { tokens: [] } } })
   fleet.startAll()
   await fleet.leader()
@@ -185,34 +183,33 @@ test('S11: a saga that is cancelled during a step leaves nothing of it', async (
   expect(await flights.booked()).toEqual([])
 })
 
-test.runIf(isLongRun)(
-  'S14: a standby that takes over without the last commits has lost a step with its receipt, and it is done again',
-  async () => {
-    const { flights, application } = await prepare('s14')
-    const trips = application()
-    const trip = trips.define('trip', async (saga, _: object) => {
-      await saga.event('go')
-      await saga.step('seat', () => flights.book('seat'))
-      await saga.event('end')
-    })
-    await trips.start()
-    const waits = (): Promise<boolean> =>
-      until('it waits', async () => (await trips.list({ state: 'waiting' }).catch(() => [])).length === 1)
-    await trip.begin('1', {})
-    await waits()
-    const { rows } = await flights.database.query('show data_directory')
-    const replace = await standbyOf(flightsServer!, String(rows[0]?.data_directory))
-    await until('it is told', () => trip.tell('1', 'go').catch(() => false))
-    await until('it is booked', async () => (await flights.booked().catch(() => [])).length === 1)
-    await waits()
-    await replace('takesOver')
-    await until('the booking is lost', async () => (await flights.booked().catch(() => ['?'])).length === 0)
-    await until('it is told again', () => trip.tell('1', 'go').catch(() => false))
-    await trip.tell('1', 'end')
-    expect(await trip.run('1', {})).toBeUndefined()
-    expect(await flights.booked()).toEqual(['seat'])
-  },
-)
+test('S14: a standby that takes over without the last commits has lost a step with its receipt, and it is done again', {
+  tags: ['slow'],
+}, async () => {
+  const { flights, application } = await prepare('s14')
+  const trips = application()
+  const trip = trips.define('trip', async (saga, _: object) => {
+    await saga.event('go')
+    await saga.step('seat', () => flights.book('seat'))
+    await saga.event('end')
+  })
+  await trips.start()
+  const waits = (): Promise<boolean> =>
+    until('it waits', async () => (await trips.list({ state: 'waiting' }).catch(() => [])).length === 1)
+  await trip.begin('1', {})
+  await waits()
+  const { rows } = await flights.database.query('show data_directory')
+  const replace = await standbyOf(flightsServer!, String(rows[0]?.data_directory))
+  await until('it is told', () => trip.tell('1', 'go').catch(() => false))
+  await until('it is booked', async () => (await flights.booked().catch(() => [])).length === 1)
+  await waits()
+  await replace('takesOver')
+  await until('the booking is lost', async () => (await flights.booked().catch(() => ['?'])).length === 0)
+  await until('it is told again', () => trip.tell('1', 'go').catch(() => false))
+  await trip.tell('1', 'end')
+  expect(await trip.run('1', {})).toBeUndefined()
+  expect(await flights.booked()).toEqual(['seat'])
+})
 
 test('S15: a saga that two processes begin at the same time runs once', async () => {
   const { flights, application } = await prepare('s15')

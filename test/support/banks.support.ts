@@ -1,19 +1,12 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
+import { has } from '../../lab/support/base/tags.ts'
 import { parseGid } from '../../src/base/index.ts'
 import type { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
-import {
-  findMariadb,
-  type LocalServer,
-  LocalServers,
-  MARIADB_INSTALL_HINT,
-} from '../../src/demo/local-databases/index.ts'
-
-export const noMariadb = findMariadb() === undefined
-if (noMariadb) console.warn(`the MariaDB stories are skipped; to run them: ${MARIADB_INSTALL_HINT}`)
+import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 
 /** Accounts in each bank. */
 export const ACCOUNTS = 64
@@ -74,7 +67,7 @@ export class Banks {
       const [north, south, east] = await Promise.all([
         servers.startPostgres(),
         servers.startPostgres(),
-        noMariadb ? undefined : servers.startMariadb(),
+        has('mariadb') ? servers.startMariadb() : undefined,
       ])
       const urls = { north: north.url(), south: south.url(), east: east?.url() }
       await Promise.all([

@@ -1,11 +1,11 @@
 import { onTestFinished } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { amount } from '../../lab/support/base/extent.ts'
 import type { Prng } from '../../src/base/index.ts'
 import { Killer, type Victim } from '../../src/demo/local-fleet/index.ts'
 import type { Fleet } from './fleet.support.ts'
 
 /** How long a test of random kills runs at least, in ms. */
-export const runMs = isLongRun ? 60_000 : 5_000
+export const runMs = amount(5_000, 60_000)
 /** On a slow machine it goes on until enough has happened to prove something, but not for ever. */
 const RUN_MS_MAX = 600_000
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { SEED } from '../../lab/support/base/extent.ts'
 import { neededSite } from '../../src/databases/sql/call-sites.ts'
 import { keepWorkspace } from '../../src/demo/local-databases/index.ts'
 import { runEndOfFileTasks } from './end-of-file.support.ts'
@@ -11,8 +11,7 @@ keepWorkspace()
 neededSite(undefined)
 afterAll(runEndOfFileTasks)
 
-// `npm test` tries the same cases each time, so a failure comes from a change. The long run draws new ones, and prints the seed of a failure.
-if (!isLongRun) fc.configureGlobal({ seed: 1 })
+fc.configureGlobal({ seed: SEED + 1 })
 
 // `pool.end()` of pg resolves before its sockets have closed. If the test then stops the server, the pool reports the lost
 // sessions, and an event without a listener fails the whole run.

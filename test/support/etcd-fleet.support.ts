@@ -1,11 +1,8 @@
 import { onTestFinished } from 'vitest'
-import { findEtcd, LocalEtcd, type LocalEtcdOptions } from '../../src/demo/local-databases/index.ts'
+import { LocalEtcd, type LocalEtcdOptions } from '../../src/demo/local-databases/index.ts'
 import type { DoctorReport, Finding } from '../../src/operator/doctor/index.ts'
 import { Fleet, type FleetOptions } from './fleet.support.ts'
 import { concordat } from './program.support.ts'
-
-/** Why tests with a real etcd can't run here; undefined when they can. */
-export const etcdObstacle = findEtcd() === undefined ? 'etcd is not installed' : undefined
 
 /** What `concordat doctor` finds about etcd, with the configuration of the fleet's first coordinator. */
 export async function etcdFindings(fleet: Fleet): Promise<readonly Finding[]> {

@@ -1,17 +1,13 @@
 import { relative } from 'node:path'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { root } from './program.support.ts'
 
 /** Files that take far longer than their size suggests. */
 const FIRST = [
-  ...(isLongRun
-    ? [
-        'src/workflows/saga/crash-testing/every-crash.test.ts',
-        'src/consensus/raft/random-schedule.test.ts',
-        'lab/sim/saga/scenes.test.ts',
-      ]
-    : []),
+  'src/workflows/saga/crash-testing/every-crash.test.ts',
+  'src/consensus/raft/random-schedule.test.ts',
+  'lab/sim/saga/scenes.test.ts',
+
   'lab/sim/crash-points/crash-points.test.ts',
   'test/demo/demo.test.ts',
   'test/crash-points/crash-points.test.ts',

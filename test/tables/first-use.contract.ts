@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { deferred } from '../../src/base/index.ts'
 import { inbox, outbox } from '../../src/workflows/messages/index.ts'
 import { sagas } from '../../src/workflows/saga/index.ts'
@@ -60,7 +59,7 @@ export function testFirstUse(servers: TableServers, driver: Driver): void {
       await expect(failed).rejects.toThrow(/the tables of the outbox can't be used/)
     })
 
-    test.runIf(isLongRun)('works if the outbox was declared inside the transaction', async () => {
+    test('works if the outbox was declared inside the transaction', { tags: ['slow'] }, async () => {
       const { pool: open } = await servers.schema(driver)
       const [pool, admin] = [open({ max: 1 }), open()]
       await migrate(admin, declare(admin, false).schema)

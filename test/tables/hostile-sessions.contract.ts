@@ -1,6 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { ContractInstance, gidOf, newTxid } from '../../lab/contracts/journal.contract.ts'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { type Gid, parseClusterId } from '../../src/base/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { mysqlJournal, postgresJournal } from '../../src/participant/sql-journal/open-journal.ts'
@@ -16,8 +15,11 @@ const VALUE = { text: TEXT, empty: '' }
 
 /** Sagas, outbox, inbox, witness and service journal work in a pool with any of these settings, beside one with the usual ones. */
 export function testHostileSessions(servers: TableServers, driver: Driver): void {
-  const settings = HOSTILE_SETTINGS.filter(({ drivers, isQuick }) => drivers.includes(driver) && (isQuick || isLongRun))
-  for (const setting of settings) describe(`with ${setting.name}`, () => testSetting(servers, driver, setting))
+  for (const setting of HOSTILE_SETTINGS.filter(({ drivers }) => drivers.includes(driver))) {
+    describe(`with ${setting.name}`, { tags: setting.isQuick ? [] : ['slow'] }, () =>
+      testSetting(servers, driver, setting),
+    )
+  }
 }
 
 function testSetting(servers: TableServers, driver: Driver, setting: HostileSetting): void {
@@ -136,17 +138,18 @@ function testSetting(servers: TableServers, driver: Driver, setting: HostileSett
     expect([...rows]).toEqual([{ gid: gidOf(txid), state: 'committed' }])
   })
 
-  test.runIf(isMysql(driver))('witness rows are written to the default database, found, and deleted', async () => {
-    const { hostile, usual, transaction } = await open(() => '')
-    await usual.query('CREATE TABLE words (n int AUTO_INCREMENT PRIMARY KEY)')
-    const [home] = await usual.query('SELECT DATABASE() AS name')
-    for (const _ of [1, 2]) await transaction(() => hostile.query(`INSERT INTO ${home?.name}.words VALUES (NULL)`))
-    const rows = () => usual.query("SELECT gid FROM concordat_witness WHERE gid NOT LIKE 'forgotten%'")
-    const gids = (await rows()).map(({ gid }) => gid as Gid)
-    expect(gids).toHaveLength(2)
-    const { inDoubt } = hostile.database
-    expect(await inDoubt.witnesses?.missing(gids, `${home?.name}.`)).toEqual([])
-    await inDoubt.forgetEvidence(parseClusterId('tables'), Date.now() + 60_000)
-    expect(await rows()).toEqual([])
-  })
+  if (isMysql(driver))
+    test('witness rows are written to the default database, found, and deleted', async () => {
+      const { hostile, usual, transaction } = await open(() => '')
+      await usual.query('CREATE TABLE words (n int AUTO_INCREMENT PRIMARY KEY)')
+      const [home] = await usual.query('SELECT DATABASE() AS name')
+      for (const _ of [1, 2]) await transaction(() => hostile.query(`INSERT INTO ${home?.name}.words VALUES (NULL)`))
+      const rows = () => usual.query("SELECT gid FROM concordat_witness WHERE gid NOT LIKE 'forgotten%'")
+      const gids = (await rows()).map(({ gid }) => gid as Gid)
+      expect(gids).toHaveLength(2)
+      const { inDoubt } = hostile.database
+      expect(await inDoubt.witnesses?.missing(gids, `${home?.name}.`)).toEqual([])
+      await inDoubt.forgetEvidence(parseClusterId('tables'), Date.now() + 60_000)
+      expect(await rows()).toEqual([])
+    })
 }

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { tagsOf } from '../../lab/support/base/tags.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { inbox } from '../../src/workflows/messages/index.ts'
 import type { Driver, TableServers } from './servers.support.ts'
@@ -54,7 +54,7 @@ export function testInbox(servers: TableServers, driver: Driver): void {
       expect([await isNew('19990'), await isNew('19991')]).toEqual([true, false])
     })
 
-    test.runIf(driver === 'pg' || isLongRun)('deletes expired ids in the background', async () => {
+    test('deletes expired ids in the background', { tags: tagsOf(driver, driver === 'pg') }, async () => {
       const { pool, addOld } = await open()
       await addOld('old')
       const billing = inbox(servers.concordat, { database: pool.database, name: 'billing', retentionMs: 3_600_000 })

@@ -5,21 +5,15 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { onTestFinished } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
-import { findMariadb, findMysql, type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 
 export type Driver = 'pg' | 'postgres.js' | 'MariaDB' | 'MySQL'
 
-export const DRIVERS: readonly Driver[] = [
-  'pg',
-  'postgres.js',
-  ...(findMariadb() === undefined ? [] : (['MariaDB'] as const)),
-  ...(!isLongRun || findMysql() === undefined ? [] : (['MySQL'] as const)),
-]
+export const DRIVERS: readonly Driver[] = ['pg', 'postgres.js', 'MariaDB', 'MySQL']
 
 export function isMysql(driver: Driver): boolean {
   return driver === 'MariaDB' || driver === 'MySQL'
@@ -53,7 +47,6 @@ export class TableServers {
   #schemas = 0
 
   async start(): Promise<void> {
-    await Promise.all(DRIVERS.map((driver) => this.#server(driver)))
     this.concordat = await Concordat.embedded({ dataDir: join(this.#folder, 'log'), clusterId: 'tables' })
   }
 

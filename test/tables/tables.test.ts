@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe } from 'vitest'
-import { isLongRun } from '../../lab/support/base/extent.ts'
+import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
 import { testFirstUse } from './first-use.contract.ts'
 import { testHostileSessions } from './hostile-sessions.contract.ts'
 import { testInbox } from './inbox.contract.ts'
@@ -10,10 +10,10 @@ const servers = new TableServers()
 beforeAll(() => servers.start())
 afterAll(() => servers.close())
 
-describe.each(DRIVERS)('%s', (driver) => {
-  if (driver !== 'postgres.js' || isLongRun) {
+describeEach(DRIVERS, (driver) => tagsOf(driver, driver !== 'MySQL'))('%s', (driver) => {
+  describe('with the usual settings', { tags: tagsOf(driver, driver !== 'postgres.js') }, () => {
     testFirstUse(servers, driver)
     testInbox(servers, driver)
-  }
+  })
   testHostileSessions(servers, driver)
 })

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { FAILPOINT_NAMES, FAILPOINTS, type Failpoint, type FailpointName } from '../../../src/base/index.ts'
-import { isLongRun } from '../../support/base/extent.ts'
+import { amount, SEED } from '../../support/base/extent.ts'
+import { testEach } from '../../support/base/tags.ts'
 import { runCrashPoint } from './crash-run.ts'
 import { faultOf, type SimulatedRow, simulatedRows } from './rows.ts'
 import { scenarioOf } from './scenarios.ts'
 import { FOUR_WAYS } from './ways.ts'
 
-// `npm test` tries one of the ways of every sixth point, to stay fast. The long run and `npm run crash-points` try all.
 const rows = simulatedRows()
 const points = [...new Set(rows.map(({ point }) => point))]
 
@@ -20,15 +20,15 @@ test('every point is reached in the simulator, in all of the four ways that ther
   }
 })
 
-/** The way changes from point to point. */
+/** The way changes from point to point and from commit to commit. The long run and `npm run crash-points` try all. */
 function waysInSuite(point: FailpointName, index: number): readonly SimulatedRow[] {
   const ways = rows.filter((row) => row.point === point)
-  return isLongRun ? ways : [ways[index % ways.length]!]
+  return Array.from({ length: amount(1, ways.length) }, (_, next) => ways[(SEED + index + next) % ways.length]!)
 }
 
-const tried = points.filter((_, index) => isLongRun || index % 6 === 0)
+const cases = points.map((point, index) => ({ point, index, promises: FAILPOINTS[point].promises }))
 
-test.each(tried.map((point, index) => ({ point, index, promises: FAILPOINTS[point].promises })))(
+testEach(cases, ({ index }) => (index % 6 === 0 ? [] : ['slow']))(
   '$promises: a crash at $point',
   async ({ point, index }) => {
     const faults: string[] = []

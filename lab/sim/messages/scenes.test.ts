@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { armFailpoints, sleep } from '../../../src/base/index.ts'
-import { isLongRun } from '../../support/base/extent.ts'
+import { amount, batches, seeds } from '../../support/base/extent.ts'
 import type { Process } from '../kernel/process.ts'
 import { ShopWorld } from './world.ts'
 
@@ -20,7 +20,7 @@ describe('in the simulator each sale has one message, in its order, and one bill
     { scene: 'S18: the consumer dies before it acknowledges', at: 'billed', act: dies, repeats: 1 },
     { scene: 'S19: two consumers get one message', at: 'billing', act: isSlow, repeats: 1 },
   ])('$scene', async ({ at, act, repeats }) => {
-    for (let seed = 1; seed <= (isLongRun ? 50 : 1); seed++) {
+    for (const seed of seeds(amount(1, 50))) {
       const played = new ShopWorld(seed)
       let hasHappened = false
       const pass = (point: string, process: Process | undefined): Promise<void> | void => {
@@ -37,7 +37,7 @@ describe('in the simulator each sale has one message, in its order, and one bill
   })
 
   test('a rejected message holds back its key until it is set aside, while processes die', async () => {
-    for (let seed = 1; seed <= (isLongRun ? 100 : 1); seed++) {
+    for (const seed of seeds(amount(1, 100))) {
       const played = new ShopWorld(seed)
       played.hasRejectedMessage = true
       played.harass()
@@ -45,10 +45,10 @@ describe('in the simulator each sale has one message, in its order, and one bill
     }
   })
 
-  test.each(isLongRun ? [1, 101, 201] : [1])(
-    'P1, P7: while processes die, stand still and lose their connections, from seed %i',
-    async (first) => {
-      for (let seed = first; seed < first + (isLongRun ? 100 : 2); seed++) {
+  test.each(batches(amount(2, 300), 100))(
+    'P1, P7: while processes die, stall and lose their connections, batch %#',
+    async ({ batch }) => {
+      for (const seed of batch) {
         const played = new ShopWorld(seed)
         played.harass()
         expect({ seed, problems: await played.play() }).toEqual({ seed, problems: [] })

@@ -1,5 +1,4 @@
 import { beforeAll, expect, test } from 'vitest'
-import { isLongRun } from '../../support/base/extent.ts'
 import { WorkerPool } from '../campaign/worker-pool.ts'
 import { planOf } from '../faults/plan.ts'
 import { simulate } from './simulation.ts'
@@ -25,7 +24,7 @@ test('one seed decides everything: twice the same run, and different seeds diffe
   expect(new Set(first).size).toBe(SEEDS.length)
 })
 
-test.runIf(isLongRun)('other processes come to the same, whatever ran in them before', async () => {
+test('other processes come to the same, whatever ran in them before', { tags: ['slow'] }, async () => {
   const pool = new WorkerPool(1, ['--import', './scripts/lib/typescript.mjs'])
   const waiting = SEEDS.toReversed()
   try {
@@ -45,7 +44,7 @@ test.runIf(isLongRun)('other processes come to the same, whatever ran in them be
   }
 })
 
-test.runIf(isLongRun)('participants take everything from the seed as well', async () => {
+test('participants take everything from the seed as well', { tags: ['slow'] }, async () => {
   const once = await simulate(planOf(4, 'participants'))
   await fingerprint(1)
   expect(await simulate(planOf(4, 'participants'))).toEqual(once)

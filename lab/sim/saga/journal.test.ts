@@ -5,7 +5,7 @@ import { NotWritten } from '../../../src/workflows/saga/errors.ts'
 import { VERSION_NOTE } from '../../../src/workflows/saga/journal/notes.ts'
 import { SagaJournal } from '../../../src/workflows/saga/journal/saga-journal.ts'
 import type { SagaState, StepState } from '../../../src/workflows/saga/journal/saga-rows.ts'
-import { isLongRun } from '../../support/base/extent.ts'
+import { amount, seeds } from '../../support/base/extent.ts'
 import { useApplication } from '../../support/saga/application.ts'
 import { overPg } from '../../support/saga/ledgers.ts'
 import { SimDatabase, simResource } from '../databases/index.ts'
@@ -93,7 +93,7 @@ async function answerOf(journal: SagaJournal, { run }: Call): Promise<unknown> {
 
 test('the simulated journal does to rows what the statements of the real one do', async () => {
   const net = loopbackOfTest()
-  for (let seed = 1; seed <= (isLongRun ? 50 : 1); seed++) {
+  for (const seed of seeds(amount(1, 50))) {
     const name = `flights${seed}`
     const database = new SimDatabase({ name, engine: 'postgres' })
     SimJournal.createTables(database)

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { armFailpoints, type FailpointName, Prng, sleep } from '../../../src/base/index.ts'
 import { Refused } from '../../../src/workflows/saga/index.ts'
-import { isLongRun } from '../../support/base/extent.ts'
+import { amount, batches, seeds } from '../../support/base/extent.ts'
 import { drawPlan, eventsOf, type Part, type Plan } from '../../support/saga/generated-plan.ts'
 import { SagaWorld } from './world.ts'
 
@@ -206,7 +206,7 @@ const SCENES: readonly Scene[] = [
 
 describe('a saga in the simulator is done whole or compensated whole', () => {
   test.each(SCENES)('$scene', async ({ prepare, refuses }) => {
-    for (let seed = 1; seed <= (isLongRun ? 50 : 1); seed++) {
+    for (const seed of seeds(amount(1, 50))) {
       const played = new SagaWorld({ seed, plan: trip(refuses ?? seed % 2 === 1), coordinators: 3 })
       const hasHappened = prepare(played)
       const problems = await played.play().finally(() => armed.splice(0).map(({ disarm }) => disarm()))
@@ -214,14 +214,10 @@ describe('a saga in the simulator is done whole or compensated whole', () => {
     }
   })
 
-  // In batches, because all seeds together take longer than one test may.
-  const batches = Array.from({ length: 20 }, (_, batch) => ({
-    seeds: Array.from({ length: 50 }, (_, index) => 50 * batch + index + 1),
-  }))
-  test.each(isLongRun ? batches : [{ seeds: [1, 2, 3, 4, 48] }])(
+  test.each([{ batch: [48] }, ...batches(amount(4, 1_000), 50)])(
     'P1, P7: generated sagas, while processes die, stand still and lose their connections, batch %#',
-    async ({ seeds }) => {
-      for (const seed of seeds) {
+    async ({ batch }) => {
+      for (const seed of batch) {
         const plan = drawPlan(new Prng(seed))
         const played = new SagaWorld({ seed, plan, events: eventsOf(plan) })
         played.harass()

@@ -1,25 +1,21 @@
+// @module-tag slow
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../support/base/extent.ts'
+import { amount, seeds } from '../../support/base/extent.ts'
 import { planOf } from '../faults/plan.ts'
 import { simulate } from '../run/simulation.ts'
 import { replayCommand } from '../shrink/story.ts'
 import { FAILED_JOINING_SEEDS, FAILED_PARTICIPANT_SEEDS } from './failed-seeds.ts'
 
-/** The fixed set has the seeds from 1 to this, and those that once failed. */
-const FIXED_SEEDS = isLongRun ? 100 : 0
 /** Seeds with many audits; together so many that a change of the timing leaves enough. */
 const AUDITED_SEEDS = [31, 49, 142]
-/** `npm test` tries every third seed that once failed. */
-const isTried = (_: unknown, index: number): boolean => isLongRun || index % 3 === 0
 
 test('P1, P3, P4, P7: no fault of the participants’ seeds breaks a promise, and every audit sees the whole', async () => {
   // Every fifth run also has joined calls.
-  const fixed = Array.from({ length: FIXED_SEEDS }, (_, index) => index + 1)
   const runs = [
-    ...fixed.map((seed) => ({ seed, profile: seed % 5 === 0 ? 'joining' : 'participants' }) as const),
+    ...seeds(amount(5, 100)).map((seed) => ({ seed, profile: seed % 5 === 0 ? 'joining' : 'participants' }) as const),
     ...AUDITED_SEEDS.map((seed) => ({ seed, profile: 'participants' }) as const),
-    ...FAILED_PARTICIPANT_SEEDS.filter(isTried).map(({ seed }) => ({ seed, profile: 'participants' }) as const),
-    ...FAILED_JOINING_SEEDS.filter(isTried).map(({ seed }) => ({ seed, profile: 'joining' }) as const),
+    ...FAILED_PARTICIPANT_SEEDS.map(({ seed }) => ({ seed, profile: 'participants' }) as const),
+    ...FAILED_JOINING_SEEDS.map(({ seed }) => ({ seed, profile: 'joining' }) as const),
   ]
   const broken: string[] = []
   let audits = 0

@@ -1,43 +1,32 @@
-import { expect, test } from 'vitest'
-import { isLongRun } from '../../support/base/extent.ts'
-import { planOf } from '../faults/plan.ts'
+import { expect } from 'vitest'
+import { amount, seeds } from '../../support/base/extent.ts'
+import { testEach } from '../../support/base/tags.ts'
+import { type Profile, planOf } from '../faults/plan.ts'
 import { simulate } from '../run/simulation.ts'
 import { replayCommand } from '../shrink/story.ts'
 import { FAULTS_OF } from './failed-faults.ts'
 import { FAILED_DATABASE_SEEDS, FAILED_SEEDS } from './failed-seeds.ts'
 
-/**
- * The set has the seeds from 1 to this, and those that once failed: every sixteenth one in `npm test`.
- * `npm run sim -- --seeds 500` runs any other number.
- */
-const FIXED_SEEDS = isLongRun ? 200 : 2
 /** The number of test files that share the set, so that they run in parallel. */
 const SHARDS = 2
 
-/** Defines the tests of one shard, 0 or 1. */
+/** Defines the tests of one shard, 0 or 1. `npm run sim -- --seeds 500` runs any other number of seeds. */
 export function testShard(shard: number): void {
-  const failed = FAILED_SEEDS.filter((_, i) => isLongRun || i % 16 === 8)
-  const current = new Set([
-    ...range(FIXED_SEEDS),
-    ...FAILED_DATABASE_SEEDS.filter(() => isLongRun).map(({ seed }) => seed),
-  ])
-  const runs = [
-    ...[...current].map((seed) => ({ seed, profile: 'databases', faults: undefined }) as const),
-    ...failed.map(({ seed }) => ({ seed, profile: 'legacy', faults: FAULTS_OF[seed] }) as const),
-  ]
-  const mine = runs.filter((_, i) => i % SHARDS === shard)
-  test(`no fault of ${mine.length} seeds breaks a promise`, async () => {
-    const broken: string[] = []
-    for (const { seed, profile, faults } of mine) {
-      const plan = planOf(seed, profile)
-      const { failure } = await simulate({ ...plan, faults: faults ?? plan.faults })
-      if (failure === undefined) continue
-      broken.push(`${failure.check}: ${failure.what}\n  ${replayCommand(seed, { profile })}`)
-    }
-    expect(broken.join('\n')).toBe('')
-  })
+  const mine = <Case>(cases: readonly Case[]): Case[] => cases.filter((_, index) => index % SHARDS === shard)
+  testEach(mine(seeds(amount(12, 200))), (_, index) => (index === 0 ? [] : ['slow']))(
+    'no fault of seed %i breaks a promise',
+    (seed) => expectToHold(seed, 'databases'),
+  )
+  testEach(mine(FAILED_DATABASE_SEEDS), () => ['slow'])('seed $seed holds, in which $reason', ({ seed }) =>
+    expectToHold(seed, 'databases'),
+  )
+  testEach(mine(FAILED_SEEDS), (_, index) => (index === 4 ? [] : ['slow']))('legacy seed $seed holds', ({ seed }) =>
+    expectToHold(seed, 'legacy', FAULTS_OF[seed]),
+  )
 }
 
-function range(count: number): number[] {
-  return Array.from({ length: count }, (_, i) => i + 1)
+async function expectToHold(seed: number, profile: Profile, faults?: (typeof FAULTS_OF)[number]): Promise<void> {
+  const plan = planOf(seed, profile)
+  const { failure } = await simulate({ ...plan, faults: faults ?? plan.faults })
+  expect(failure && `${failure.check}: ${failure.what}\n  ${replayCommand(seed, { profile })}`).toBeUndefined()
 }

@@ -1,7 +1,7 @@
 import { silentLogger, sleep } from '../../../src/base/index.ts'
 import { Concordat, RemoteCoordinators } from '../../../src/client/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
-import { isLongRun } from '../../support/base/extent.ts'
+import { amount } from '../../support/base/extent.ts'
 import { SimDatabase, type SimSession, simResource } from '../databases/index.ts'
 import { SimFleet } from '../fleet/fleet.ts'
 import type { Process } from '../kernel/process.ts'
@@ -69,7 +69,7 @@ export abstract class ApplicationWorld {
     const look = (): void => {
       const unfinished = this.unfinished() ?? APPLICATIONS.find((name) => this.world.process(name)?.paused)
       // Include the late effects of a replaced process.
-      if (unfinished === undefined) this.world.after(isLongRun ? 10_000 : 3_500, () => this.world.stop())
+      if (unfinished === undefined) this.world.after(amount(3_500, 10_000), () => this.world.stop())
       else if (this.world.nowMs < END_MS) this.world.after(LOOK_MS, look)
       else this.world.fail('liveness', unfinished)
     }

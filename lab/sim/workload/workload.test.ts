@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../support/base/extent.ts'
+import { amount } from '../../support/base/extent.ts'
 import { planOf } from '../faults/plan.ts'
 import { SimRun } from '../run/sim-run.ts'
 import { type RunReport, simulate } from '../run/simulation.ts'
@@ -21,7 +21,7 @@ describe.each(['bank', 'raw'] as const)('the %s workload', (kind) => {
   test('comes to rest in a world without faults, with most of its work committed', async () => {
     // Some seeds have few accounts and slow databases, and most of their transactions abort. So the results of all
     // seeds count together.
-    const seeds = isLongRun ? [1, 2, 3, 4] : [1, 2]
+    const seeds = [1, 2, 3, 4].slice(0, amount(2, 4))
     let committed = 0
     for (const seed of seeds) {
       const { failure, tally } = await quietly(seed, kind)
@@ -32,7 +32,7 @@ describe.each(['bank', 'raw'] as const)('the %s workload', (kind) => {
     expect(committed).toBeGreaterThan((seeds.length * TRANSACTIONS) / 2)
   })
 
-  test.runIf(isLongRun)('is decided by its seed alone', async () => {
+  test('is decided by its seed alone', { tags: ['slow'] }, async () => {
     const [first, again, other] = [await quietly(5, kind), await quietly(5, kind), await quietly(6, kind)]
     expect(again).toEqual(first)
     expect(other.hash).not.toBe(first.hash)

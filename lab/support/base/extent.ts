@@ -18,11 +18,14 @@ export function seeds(count: number): number[] {
   return Array.from({ length: count }, (_, index) => SEED + 1 + index)
 }
 
+/** The same seeds in batches of at most `size`, for a search that would take longer than one test may. */
+export function batches(count: number, size: number): { readonly batch: readonly number[] }[] {
+  const all = seeds(count)
+  return Array.from({ length: Math.ceil(count / size) }, (_, at) => ({ batch: all.slice(at * size, (at + 1) * size) }))
+}
+
 /** The step of tests that crash at each of many places. The long run skips none. */
 export const CRASH_STRIDE = amount(13, 1)
 
 /** The first of the places that such a test tries. Successive commits begin at different ones, and so cover all. */
 export const CRASH_OFFSET = SEED % CRASH_STRIDE
-
-/** @deprecated Use tags or `amount`. */
-export const isLongRun = amount(0, 1) === 1

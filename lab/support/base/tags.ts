@@ -31,7 +31,7 @@ export function describeEach<Case>(cases: readonly Case[], tags: Tags<Case>) {
 
 /** Like `test.for`, but each case has its own tags. */
 export function testEach<Case>(cases: readonly Case[], tags: Tags<Case>) {
-  return (title: string, body: (each: Case) => unknown): void => {
+  return (title: string, body: (each: Case) => Promise<void> | void): void => {
     for (const [index, each] of cases.entries()) test.for([each])(title, { tags: tags(each, index) }, () => body(each))
   }
 }

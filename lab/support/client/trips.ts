@@ -3,12 +3,8 @@ import pg from 'pg'
 import { mysql } from '../../../src/databases/mysql/index.ts'
 import { postgres } from '../../../src/databases/postgres/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
-import {
-  findMariadb,
-  type LocalServer,
-  LocalServers,
-  MARIADB_INSTALL_HINT,
-} from '../../../src/demo/local-databases/index.ts'
+import { type LocalServer, LocalServers } from '../../../src/demo/local-databases/index.ts'
+import { has } from '../base/tags.ts'
 
 /** Real databases with one table each: `bookings (who text)`. */
 export class Trips {
@@ -21,7 +17,7 @@ export class Trips {
   readonly #pools: { readonly flights: pg.Pool; readonly payments: pg.Pool; readonly hotels: mysql2.Pool | undefined }
 
   /** @param withMariadb false: PostgreSQL only, which starts faster */
-  static async start(withMariadb = findMariadb() !== undefined): Promise<Trips> {
+  static async start(withMariadb = has('mariadb')): Promise<Trips> {
     const servers = new LocalServers()
     try {
       const [postgresServer, mariadbServer] = await Promise.all([
@@ -94,9 +90,6 @@ export class Trips {
 export function book(session: pg.PoolClient, who: string): Promise<unknown> {
   return session.query('INSERT INTO bookings VALUES ($1)', [who])
 }
-
-export const noMariadb = findMariadb() === undefined
-if (noMariadb) console.warn(`the MariaDB stories are skipped; ${MARIADB_INSTALL_HINT}`)
 
 function quietPool(url: string): pg.Pool {
   const pool = new pg.Pool({ connectionString: url, max: 8 })

@@ -1,19 +1,10 @@
 import { rmSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { type Document, MongoClient } from 'mongodb'
+import { programOf } from '../../../scripts/lib/needs.mjs'
 import { DatabaseProcess, type ServerCommand } from '../../../src/demo/local-databases/database-process.ts'
-import { findProgram } from '../../../src/demo/local-databases/find-program.ts'
 import { freePorts } from '../../../src/demo/local-databases/index.ts'
 import { enterWorkspace, leaveWorkspace } from '../../../src/demo/local-databases/workspace.ts'
-import { isLongRun } from '../base/extent.ts'
-
-const program = process.env.CONCORDAT_MONGOD || findProgram('mongod')
-
-export const triesMongodb = isLongRun && program !== undefined
-
-/** For a suite: says how to get MongoDB when it is not here. */
-export const MONGODB_TITLE =
-  program === undefined ? 'MongoDB (skipped: install micromamba, or name a mongod in CONCORDAT_MONGOD)' : 'MongoDB'
 
 /** A private `mongod` on 127.0.0.1, with fail points. */
 export class LocalMongodb {
@@ -37,7 +28,7 @@ export class LocalMongodb {
     const server = new LocalMongodb(`127.0.0.1:${port}`, {
       // mongod logs to stdout.
       program: '/bin/sh',
-      args: ['-c', 'exec "$0" "$@" >&2', program!, '--dbpath', folder, ...flags.trim().split(/\s+/)],
+      args: ['-c', 'exec "$0" "$@" >&2', programOf('mongodb'), '--dbpath', folder, ...flags.trim().split(/\s+/)],
       account: {},
       folder,
       readyText: 'Waiting for connections',

@@ -4,10 +4,7 @@ import { type ClusterId, type Logger, type NodeId, systemClock } from '../../../
 import { EtcdClient, type EtcdEndpoints } from '../../../src/consensus/etcd/client/client.ts'
 import { EtcdLog } from '../../../src/consensus/etcd/etcd-log.ts'
 import type { EtcdLogOptions } from '../../../src/consensus/etcd/options.ts'
-import { findEtcd, LocalEtcd } from '../../../src/demo/local-databases/index.ts'
-
-/** Why tests with a real etcd can't run here; undefined when they can. */
-export const etcdObstacle = findEtcd() === undefined ? 'etcd is not installed (apt-get install etcd-server)' : undefined
+import { LocalEtcd } from '../../../src/demo/local-databases/index.ts'
 
 export const silentLogger: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
 

@@ -76,16 +76,6 @@ export class Namespaces {
   }
 }
 
-/** Why this machine can't have such a network, or undefined. */
-export function whyNoNamespaces(): string | undefined {
-  if (process.getuid?.() !== 0) return 'only root may make network namespaces'
-  const name = `cdt${process.pid}probe`
-  const probe = `ip netns add ${name} && ip netns exec ${name} sysctl -qw net.ipv4.conf.all.route_localnet=1 && ip netns exec ${name} ip link add hub type bridge`
-  const { status, stderr } = spawnSync('sh', ['-c', probe], { encoding: 'utf8' })
-  spawnSync('ip', ['netns', 'del', name])
-  return status === 0 ? undefined : `network namespaces can't be made here (${stderr.trim()})`
-}
-
 function run(program: string, ...args: readonly string[]): void {
   const { status, stderr, error } = spawnSync(program, args, { encoding: 'utf8' })
   if (status !== 0) throw new Error(`${program} ${args.join(' ')}: ${error?.message ?? stderr.trim()}`)

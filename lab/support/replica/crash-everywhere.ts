@@ -1,5 +1,5 @@
 import type { MemoryDisk } from '../../fakes/memory-disk.ts'
-import { CRASH_STRIDE } from '../base/extent.ts'
+import { CRASH_STRIDE, SEED } from '../base/extent.ts'
 import { eventually } from './replica-group.ts'
 
 export interface CrashOptions {
@@ -21,7 +21,7 @@ export async function crashEverywhere(
   judge: (left: MemoryDisk, isDone: boolean) => Promise<void>,
   { stride = CRASH_STRIDE, draw = (step) => step % 2 }: CrashOptions = {},
 ): Promise<number> {
-  for (let step = 0; ; step += stride) {
+  for (let step = SEED % stride; ; step += stride) {
     const disk = begin.crash(() => 1, { fate: ({ index }) => (index >= step ? 'crash' : 'done') })
     const worked = work(disk).then(
       () => 'done',

@@ -5,8 +5,8 @@ import { afterAll } from 'vitest'
 import { mysql } from '../../../src/databases/mysql/index.ts'
 import { postgres } from '../../../src/databases/postgres/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
-import { findMariadb, findMysql, type LocalServers } from '../../../src/demo/local-databases/index.ts'
-import { isLongRun } from '../base/extent.ts'
+import type { LocalServers } from '../../../src/demo/local-databases/index.ts'
+import { describeEach, tagsOf } from '../base/tags.ts'
 
 /** A database with a table of what was done, over one driver. */
 export interface Ledger {
@@ -61,31 +61,21 @@ async function overMysql(url: string, name: string): Promise<Ledger> {
   }
 }
 
-/** The drivers to test, each with a database of its own: one for each kind of database, and in the long run all. */
-export const drivers = [
+/** The drivers to test, each with a database of its own. */
+const DRIVERS = [
   { driver: 'pg', open: async (servers: LocalServers) => overPg((await servers.startPostgres()).url(), 'first') },
-  ...(isLongRun
-    ? [
-        {
-          driver: 'postgres.js',
-          open: async (servers: LocalServers) => overPostgresJs((await servers.startPostgres()).url(), 'second'),
-        },
-      ]
-    : []),
-  ...(findMariadb() === undefined
-    ? []
-    : [
-        {
-          driver: 'MariaDB',
-          open: async (servers: LocalServers) => overMysql((await servers.startMariadb()).url(), 'third'),
-        },
-      ]),
-  ...(!isLongRun || findMysql() === undefined
-    ? []
-    : [
-        {
-          driver: 'MySQL',
-          open: async (servers: LocalServers) => overMysql((await servers.startMysql()).url(), 'fourth'),
-        },
-      ]),
+  {
+    driver: 'postgres.js',
+    open: async (servers: LocalServers) => overPostgresJs((await servers.startPostgres()).url(), 'second'),
+  },
+  {
+    driver: 'MariaDB',
+    open: async (servers: LocalServers) => overMysql((await servers.startMariadb()).url(), 'third'),
+  },
+  { driver: 'MySQL', open: async (servers: LocalServers) => overMysql((await servers.startMysql()).url(), 'fourth') },
 ]
+
+/** Runs a suite once for each driver. @param quick the drivers that `npm test` tries */
+export function eachDriver(quick: readonly string[] = ['pg', 'MariaDB']) {
+  return describeEach(DRIVERS, ({ driver }) => tagsOf(driver, quick.includes(driver)))
+}

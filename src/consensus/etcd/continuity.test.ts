@@ -1,6 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
-import { etcdObstacle } from '../../../lab/support/etcd/etcd-group.ts'
+import { amount } from '../../../lab/support/base/extent.ts'
 import {
   appendAsOldRelease,
   type CopyableEtcd,
@@ -57,7 +56,7 @@ function isRead({ success }: EtcdTransaction): boolean {
   return success.every(({ kind }) => kind === 'range') && success.some(({ key }) => key === keys.head)
 }
 
-describe.skipIf(etcdObstacle !== undefined)('after etcd was restored', () => {
+describe('after etcd was restored', { tags: ['etcd'] }, () => {
   test('a leader whose key was restored too stops, and the next leader sets the guard before it leads', async () => {
     const original = await startEtcd()
     const proxy = await startProxy(original)
@@ -185,7 +184,7 @@ describe.skipIf(etcdObstacle !== undefined)('after etcd was restored', () => {
     expect(follower.recorder.applied).toEqual(['shared', 'first', 'lost'])
   })
 
-  test.runIf(isLongRun)('a lower revision stops a follower that misses no entry', async () => {
+  test('a lower revision stops a follower that misses no entry', { tags: ['slow'] }, async () => {
     const { original, restored, proxy } = await fork()
     for (let i = 0; i < 10; i++) await original.client.transact({ success: [{ kind: 'put', key: 'other', value: '' }] })
     await appendAsOldRelease(original)
@@ -195,7 +194,9 @@ describe.skipIf(etcdObstacle !== undefined)('after etcd was restored', () => {
     expect((await lead(restored, ['new'])).recorder.applied).toEqual(['shared', 'guard', 'new'])
   })
 
-  test.runIf(isLongRun)('a coordinator keeps running, without leading, until it has marked the rollback', async () => {
+  test('a coordinator keeps running, without leading, until it has marked the rollback', {
+    tags: ['slow'],
+  }, async () => {
     const { restored, proxy } = await fork()
     const leader = await lead(proxy, ['lost'])
     let refusals = 0
@@ -211,7 +212,7 @@ describe.skipIf(etcdObstacle !== undefined)('after etcd was restored', () => {
     expect((await lead(restored, ['new'])).recorder.applied).toEqual(['shared', 'guard', 'new'])
   })
 
-  test.runIf(isLongRun)('a second restore, to a copy with the first guard, sets another guard', async () => {
+  test('a second restore, to a copy with the first guard, sets another guard', { tags: ['slow'] }, async () => {
     const { restored, proxy } = await fork()
     const first = await lead(proxy, ['lost'])
     proxy.switchTo(restored)
@@ -227,7 +228,7 @@ describe.skipIf(etcdObstacle !== undefined)('after etcd was restored', () => {
   })
 })
 
-describe.skipIf(etcdObstacle !== undefined)('coordinators stop, and leave no mark,', () => {
+describe('coordinators stop, and leave no mark,', { tags: ['etcd'] }, () => {
   test('when the prefix was deleted', async () => {
     const etcd = await startEtcd()
     const leader = await lead(etcd, ['lost'])
@@ -252,7 +253,7 @@ describe.skipIf(etcdObstacle !== undefined)('coordinators stop, and leave no mar
   })
 })
 
-describe.skipIf(etcdObstacle !== undefined)('a coordinator keeps running', () => {
+describe('a coordinator keeps running', { tags: ['etcd'] }, () => {
   test('after a stale read from a lagging member, and after a late answer', async () => {
     const { original, restored: lagging } = await fork()
     const leader = await lead(original, ['recent'])
@@ -283,7 +284,7 @@ describe.skipIf(etcdObstacle !== undefined)('a coordinator keeps running', () =>
     await appendAsOldRelease(etcd, 'old release')
     await etcd.client.transact({ success: [{ kind: 'delete', key: keys.leader }] })
     // The long run exceeds the number of leaderships that etcd remembers.
-    for (let round = 0; round < (isLongRun ? 110 : 3); round++) {
+    for (let round = 0; round < amount(3, 110); round++) {
       const leader = await lead(etcd, [`a ${round}`, `b ${round}`], { snapshotBatches: 2, compacts: true })
       await leader.log.close()
     }

@@ -1,6 +1,6 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { decisionLogContract, type LogGroup } from '../../../lab/contracts/decision-log.contract.ts'
-import { etcdObstacle, openClient, openLog, SHORT_LEASE, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
+import { openClient, openLog, SHORT_LEASE, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { eventually } from '../../../lab/support/replica/replica-group.ts'
 import { type Clock, type NodeId, systemClock } from '../../base/index.ts'
@@ -30,34 +30,33 @@ async function openGroup(count: number, prefix = etcd.newPrefix()): Promise<LogG
   }
 }
 
-describe.skipIf(etcdObstacle !== undefined)('etcd', () => {
+describe('etcd', { tags: ['etcd'] }, () => {
   decisionLogContract('one coordinator on etcd', () => openGroup(1))
   decisionLogContract('three coordinators on etcd', () => openGroup(3))
 })
 
-test.skipIf(etcdObstacle !== undefined)(
-  'a leader hands over to the coordinator that is first; coordinators have no votes to change',
-  async () => {
-    const { endpoints } = await etcd.get()
-    const prefix = etcd.newPrefix()
-    const logs = [1, 2].map((id) => openLog(id, { endpoints, prefix }, { ...SHORT_LEASE, clock }))
-    const recorders = logs.map(() => new Recorder())
-    onTestFinished(async () => {
-      await Promise.all(logs.map((log) => log.close()))
-    })
-    for (const [at, log] of logs.entries()) await log.start(recorders[at]!)
-    const first = await eventually('one leads', () => logs[recorders.findIndex(({ leads }) => leads)])
-    const other = logs.find((log) => log !== first)!
-    await eventually('it knows the other one', () => first.members().members.filter(({ alive }) => alive).length === 2)
-    await expect(first.transferLeadership(2 as NodeId)).rejects.toMatchObject({ code: 'ETCD_LOG_UNSUPPORTED' })
-    await expect(first.changeMembers()).rejects.toMatchObject({ code: 'ETCD_LOG_UNSUPPORTED' })
-    expect(await first.transferLeadership()).toBe(other.status().raft.nodeId)
-    await eventually('the other one leads', () => recorders[logs.indexOf(other)]!.leads)
-    await expect(first.transferLeadership()).rejects.toMatchObject({ code: 'NOT_LEADER' })
-  },
-)
+test('a leader hands over to the coordinator that is first; coordinators have no votes to change', {
+  tags: ['etcd'],
+}, async () => {
+  const { endpoints } = await etcd.get()
+  const prefix = etcd.newPrefix()
+  const logs = [1, 2].map((id) => openLog(id, { endpoints, prefix }, { ...SHORT_LEASE, clock }))
+  const recorders = logs.map(() => new Recorder())
+  onTestFinished(async () => {
+    await Promise.all(logs.map((log) => log.close()))
+  })
+  for (const [at, log] of logs.entries()) await log.start(recorders[at]!)
+  const first = await eventually('one leads', () => logs[recorders.findIndex(({ leads }) => leads)])
+  const other = logs.find((log) => log !== first)!
+  await eventually('it knows the other one', () => first.members().members.filter(({ alive }) => alive).length === 2)
+  await expect(first.transferLeadership(2 as NodeId)).rejects.toMatchObject({ code: 'ETCD_LOG_UNSUPPORTED' })
+  await expect(first.changeMembers()).rejects.toMatchObject({ code: 'ETCD_LOG_UNSUPPORTED' })
+  expect(await first.transferLeadership()).toBe(other.status().raft.nodeId)
+  await eventually('the other one leads', () => recorders[logs.indexOf(other)]!.leads)
+  await expect(first.transferLeadership()).rejects.toMatchObject({ code: 'NOT_LEADER' })
+})
 
-test.skipIf(etcdObstacle !== undefined)('a new leader knows the protocol versions of the others', async () => {
+test('a new leader knows the protocol versions of the others', { tags: ['etcd'] }, async () => {
   const { endpoints } = await etcd.get()
   const keys = new Keys(etcd.newPrefix())
   const client = openClient({ endpoints })

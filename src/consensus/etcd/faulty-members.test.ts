@@ -3,8 +3,7 @@ import { closeSync, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
-import { etcdObstacle, openClient, openLog, SharedEtcd, silentLogger } from '../../../lab/support/etcd/etcd-group.ts'
+import { openClient, openLog, SharedEtcd, silentLogger } from '../../../lab/support/etcd/etcd-group.ts'
 import { startGrpcProxy, startSlowLink } from '../../../lab/support/etcd/faulty-members.ts'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { eventually } from '../../../lab/support/replica/replica-group.ts'
@@ -43,7 +42,7 @@ async function endpoint(): Promise<string> {
   return (await etcd.get()).endpoints[0]!
 }
 
-describe.skipIf(etcdObstacle !== undefined)('a slow or silent etcd', () => {
+describe('a slow or silent etcd', { tags: ['etcd'] }, () => {
   test('delays appends when it answers after the shortest timeout, and does not stop them', async () => {
     const links = [await startSlowLink(await endpoint()), await startSlowLink(await endpoint())]
     const { recorder, append } = await run(
@@ -57,13 +56,13 @@ describe.skipIf(etcdObstacle !== undefined)('a slow or silent etcd', () => {
     expect([recorder.applied, recorder.terms.length]).toEqual([['fast', 'slow'], 1])
   })
 
-  test.runIf(isLongRun)('can be led with the default lease while its answers take 1.2 s', async () => {
+  test('can be led with the default lease while its answers take 1.2 s', { tags: ['slow'] }, async () => {
     const { url } = await startSlowLink(await endpoint(), 1_200)
     const { append } = await run(1, { endpoints: [url], prefix: etcd.newPrefix() }, { leaseSeconds: 3 })
     for (const payload of ['one', 'two', 'three']) await append(payload)
   })
 
-  test.runIf(isLongRun)('gets a warning when the lease is too short for it', async () => {
+  test('gets a warning when the lease is too short for it', { tags: ['slow'] }, async () => {
     const { url } = await startSlowLink(await endpoint(), 2_500)
     const warnings: string[] = []
     const logger = { ...silentLogger, warn: (_: object, line: string) => void warnings.push(line) }
@@ -90,7 +89,7 @@ describe.skipIf(etcdObstacle !== undefined)('a slow or silent etcd', () => {
   })
 })
 
-describe.skipIf(etcdObstacle !== undefined)('an error of one member', () => {
+describe('an error of one member', { tags: ['etcd'] }, () => {
   /** Fails the next transaction that mentions `key`, before or after etcd has carried it out. */
   function failOnce(key: string, error: GrpcError, when: 'before' | 'after'): void {
     const { call } = GrpcConnection.prototype
@@ -140,7 +139,7 @@ describe.skipIf(etcdObstacle !== undefined)('an error of one member', () => {
   })
 })
 
-describe.skipIf(etcdObstacle !== undefined)('behind grpc-proxy', () => {
+describe('behind grpc-proxy', { tags: ['etcd'] }, () => {
   async function behindProxy(member: string): Promise<string[]> {
     const directory = mkdtempSync(join(tmpdir(), 'concordat-proxy-'))
     onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
@@ -163,7 +162,7 @@ describe.skipIf(etcdObstacle !== undefined)('behind grpc-proxy', () => {
     await two.append('three')
   })
 
-  test.runIf(isLongRun)('a batch that is too large is divided', async () => {
+  test('a batch that is too large is divided', { tags: ['slow'] }, async () => {
     const own = await LocalEtcd.start({ settings: { 'max-request-bytes': '100000' } })
     onTestFinished(() => own.stop())
     const { log, recorder, append } = await run(1, {

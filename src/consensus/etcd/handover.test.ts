@@ -1,5 +1,5 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { etcdObstacle, openClient, openLog, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
+import { openClient, openLog, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
 import { startSlowLink } from '../../../lab/support/etcd/faulty-members.ts'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { type Clock, systemClock } from '../../base/index.ts'
@@ -26,7 +26,7 @@ async function startLeader(clock: Clock) {
   return { log, recorder, link, takeOver, deleteKey }
 }
 
-describe.skipIf(etcdObstacle !== undefined)('a transfer of the leadership', () => {
+describe('a transfer of the leadership', { tags: ['etcd'] }, () => {
   test('names the new leader, also after this process stalled', async () => {
     let stalledMs = 0
     // Its abstention does not end during the test.

@@ -1,5 +1,5 @@
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { etcdObstacle, openClient, openLog, SHORT_LEASE, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
+import { openClient, openLog, SHORT_LEASE, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { eventually } from '../../../lab/support/replica/replica-group.ts'
 import { systemClock } from '../../base/index.ts'
@@ -51,7 +51,7 @@ async function disarm(operator: GrpcConnection): Promise<void> {
   await operator.call(path, Buffer.concat([Buffer.of(0x08, 2, 0x10), member, Buffer.of(0x18, 1)]), 60_000)
 }
 
-describe.skipIf(etcdObstacle !== undefined)('the store of etcd', () => {
+describe('the store of etcd', { tags: ['etcd'] }, () => {
   test('stays small: a snapshot replaces the log before it, also for those who were away', async () => {
     const { endpoints } = await etcd.get()
     const prefix = etcd.newPrefix()

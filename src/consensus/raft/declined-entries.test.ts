@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest'
 import { appendsOf, at, entriesOf, id, OneNode, only, recoveredLog } from '../../../lab/raft/one-node.ts'
 import { Script } from '../../../lab/raft/script.ts'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { Prng } from '../../base/index.ts'
 import type { RaftMessage } from '../../protocol/raft-messages.ts'
 import { ENTRY_OVERHEAD_BYTES, entriesBytes } from './log/positions.ts'
@@ -272,37 +271,36 @@ test('a follower that turns out to have the whole rest of a compacted log gets n
   expect([...node.propose(1), ...node.propose(1)].filter((effect) => effect.kind === 'send')).toHaveLength(4)
 })
 
-test.runIf(isLongRun)(
-  'reordered and repeated messages cause few extra entries while a follower takes none, and two heartbeats later it has everything',
-  () => {
-    for (let seed = 1; seed <= 100; seed++) {
-      const random = new Prng(seed)
-      const group = new Group({ cacheBytesMax: random.pick([0, 1_000_000]) })
-      const { model } = group.script
-      for (let i = 0; i < 150; i++) {
-        group.strips = random.chance(0.7)
-        if (random.chance(0.2)) group.propose(random.between(1, 15))
-        if (random.chance(0.2)) group.script.tick(1, 1)
-        if (random.chance(0.7)) group.completeDisks()
-        const message = model.network[random.below(Math.min(5, model.network.length))]
-        if (message === undefined) continue
-        if (random.chance(0.8)) model.network.splice(model.network.indexOf(message), 1)
-        group.receive(message)
-      }
-      group.strips = true
-      group.deliver()
-      expect(model.network, `seed ${seed} comes to an end`).toEqual([])
-      group.heartbeat()
-      group.heartbeat()
-      group.heartbeat()
-      group.beginCount()
-      group.heartbeat()
-      expect(group.withEntries, `seed ${seed} is paced`).toBeLessThanOrEqual(1)
-      expect(group.bytes).toBeLessThanOrEqual(ENTRY_BYTES + ENTRY_OVERHEAD_BYTES)
-      group.strips = false
-      group.heartbeat()
-      group.heartbeat()
-      expect(group.lag, `seed ${seed}`).toBe(0)
+test('reordered and repeated messages cause few extra entries while a follower takes none, and two heartbeats later it has everything', {
+  tags: ['slow'],
+}, () => {
+  for (let seed = 1; seed <= 100; seed++) {
+    const random = new Prng(seed)
+    const group = new Group({ cacheBytesMax: random.pick([0, 1_000_000]) })
+    const { model } = group.script
+    for (let i = 0; i < 150; i++) {
+      group.strips = random.chance(0.7)
+      if (random.chance(0.2)) group.propose(random.between(1, 15))
+      if (random.chance(0.2)) group.script.tick(1, 1)
+      if (random.chance(0.7)) group.completeDisks()
+      const message = model.network[random.below(Math.min(5, model.network.length))]
+      if (message === undefined) continue
+      if (random.chance(0.8)) model.network.splice(model.network.indexOf(message), 1)
+      group.receive(message)
     }
-  },
-)
+    group.strips = true
+    group.deliver()
+    expect(model.network, `seed ${seed} comes to an end`).toEqual([])
+    group.heartbeat()
+    group.heartbeat()
+    group.heartbeat()
+    group.beginCount()
+    group.heartbeat()
+    expect(group.withEntries, `seed ${seed} is paced`).toBeLessThanOrEqual(1)
+    expect(group.bytes).toBeLessThanOrEqual(ENTRY_BYTES + ENTRY_OVERHEAD_BYTES)
+    group.strips = false
+    group.heartbeat()
+    group.heartbeat()
+    expect(group.lag, `seed ${seed}`).toBe(0)
+  }
+})

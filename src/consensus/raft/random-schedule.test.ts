@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import { RandomSchedule } from '../../../lab/raft/random-schedule.ts'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { amount, batches } from '../../../lab/support/base/extent.ts'
 
-/** In one test. The long run has five batches, because 20,000 schedules take longer than one test may on a busy machine. */
-const SCHEDULES = isLongRun ? 4_000 : 40
-const FIRST_SEEDS = Array.from({ length: isLongRun ? 5 : 1 }, (_, batch) => batch * SCHEDULES + 1)
+const BATCHES = batches(amount(40, 20_000), 4_000)
 const STEPS = 600
 /** Seeds that failed once; they stay. */
 const REGRESSIONS: readonly number[] = [2_362, 8_779, 21_550, 23_844, 25_348, 25_621, 27_926]
-/** In these happens what happens in one schedule of several hundred. */
+/** These reach the marks that most batches reach, whichever seeds the commit chooses. */
+const COMMON = Array.from({ length: 40 }, (_, index) => index + 1)
+/** These reach the marks that only one schedule of several hundred reaches. */
 const RARE: readonly number[] = [616, 1_052, 1_155, 1_159, 1_200, 1_283, 1_616, 1_978]
 
 function runSchedule(seed: number, batchesSpareFollowers = false): RandomSchedule {
@@ -29,19 +29,18 @@ test.each(REGRESSIONS)('schedule %i, which failed once, keeps every safety prope
   runSchedule(seed)
 })
 
-test.each(FIRST_SEEDS)(
-  'from seed %i: every safety property holds, and the group is live, while spare followers get their entries in batches',
-  (first) => {
-    for (let seed = first; seed < first + SCHEDULES; seed++) runSchedule(seed, true)
+test.each(BATCHES)(
+  'batch %#: every safety property holds, and the group is live, while spare followers get their entries in batches',
+  ({ batch }) => {
+    for (const seed of batch) runSchedule(seed, true)
   },
 )
 
-test.each(FIRST_SEEDS)(
-  `from seed %i: every safety property holds after each step of ${SCHEDULES} random schedules, and the group is live afterwards`,
-  (first) => {
+test.each(BATCHES)(
+  'batch %#: every safety property holds after each step of random schedules, and the group is live afterwards',
+  ({ batch }) => {
     const marks = new Map<string, number>()
-    const seeds = new Set([...Array.from({ length: SCHEDULES }, (_, index) => first + index), ...RARE])
-    for (const seed of seeds) {
+    for (const seed of new Set([...batch, ...COMMON, ...RARE])) {
       for (const [name, count] of runSchedule(seed).model.checks.marks) marks.set(name, (marks.get(name) ?? 0) + count)
     }
     // A schedule proves nothing about what never happens in it.
@@ -74,7 +73,7 @@ test.each(FIRST_SEEDS)(
       'change: notServing',
       'change: transferring',
     ]) {
-      expect(marks.get(name) ?? 0, `how often "${name}" happened`).toBeGreaterThan(SCHEDULES / 100)
+      expect(marks.get(name) ?? 0, `how often "${name}" happened`).toBeGreaterThan(batch.length / 100)
     }
     for (const name of [
       'crashedBeforeInstall',
@@ -83,7 +82,7 @@ test.each(FIRST_SEEDS)(
       'chunkGap',
       'wordOfCommit',
     ]) {
-      expect(marks.get(name) ?? 0, `how often "${name}" happened`).toBeGreaterThan(SCHEDULES / 2_000)
+      expect(marks.get(name) ?? 0, `how often "${name}" happened`).toBeGreaterThan(batch.length / 2_000)
     }
   },
 )

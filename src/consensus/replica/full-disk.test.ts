@@ -1,6 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
 import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { eventually, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
 import type { NodeId } from '../../base/index.ts'
 import type { RaftMessage } from '../../protocol/index.ts'
@@ -109,21 +108,20 @@ test('a follower with a full disk still votes, and the elected node serves once 
   expect(await fleet.leader()).toBe(other)
 })
 
-test.runIf(isLongRun)(
-  'a leader whose reserve is used up transfers the leadership to a node with space, and decisions continue',
-  async () => {
-    const leader = await startThree()
-    fill(leader)
-    const count = (20 * SEGMENT_BYTES) / 1_000
-    const last = await propose(count)
-    expect(last.nodeId).not.toBe(leader.nodeId)
-    const { members } = last.replica.members()
-    expect(members.map(({ problems }) => problems?.[0]?.state)).toContain('disk full')
-    expect(leader.fatal).toEqual([])
-    makeRoom(leader)
-    await fleet.applied(count)
-  },
-)
+test('a leader whose reserve is used up transfers the leadership to a node with space, and decisions continue', {
+  tags: ['slow'],
+}, async () => {
+  const leader = await startThree()
+  fill(leader)
+  const count = (20 * SEGMENT_BYTES) / 1_000
+  const last = await propose(count)
+  expect(last.nodeId).not.toBe(leader.nodeId)
+  const { members } = last.replica.members()
+  expect(members.map(({ problems }) => problems?.[0]?.state)).toContain('disk full')
+  expect(leader.fatal).toEqual([])
+  makeRoom(leader)
+  await fleet.applied(count)
+})
 
 test('when every disk is full, nothing is decided and no node stops, and everything continues when there is space again', async () => {
   const leader = await startThree()

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { amount, SEED } from '../../../lab/support/base/extent.ts'
 import { load, loadUntilCut, SHORT_LOG } from '../../../lab/support/replica/load-until-cut.ts'
 import { eventually, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
 import { type NodeId, Prng } from '../../base/index.ts'
@@ -36,7 +36,14 @@ class Fuse {
 /** The state grows with each round, and so does the log between snapshots: so there are several fleets. */
 const ROUNDS = 6
 
-test.each(isLongRun ? [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15] : [0, 5, 10])(
+/** Some of the numbers below `count`, which change from commit to commit. The long run takes all. */
+function fleets(count: number, step: number): number[] {
+  return Array.from({ length: count }, (_, number) => number).filter(
+    (number) => (number + SEED) % amount(step, 1) === 0,
+  )
+}
+
+test.each(fleets(16, 5))(
   'a follower that dies anywhere on its way through a snapshot is made equal by the next start (fleet %i)',
   async (number) => {
     const prng = new Prng(number)
@@ -75,7 +82,7 @@ function isThrough({ recorder }: TestNode, leader: TestNode): boolean {
   return recorder.applied.length >= leader.recorder.applied.length
 }
 
-test.each(isLongRun ? [0, 1, 2, 3, 4, 5] : [0, 3])(
+test.each(fleets(6, 3))(
   'a leader that dies anywhere while it takes and sends snapshots loses nothing, and stops no other node (fleet %i)',
   async (number) => {
     const prng = new Prng(number)

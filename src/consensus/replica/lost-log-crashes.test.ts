@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import type { MemoryDiskOptions } from '../../../lab/fakes/memory-faults.ts'
-import { CRASH_STRIDE } from '../../../lab/support/base/extent.ts'
+import { CRASH_OFFSET, CRASH_STRIDE } from '../../../lab/support/base/extent.ts'
 import { CLUSTER } from '../../../lab/support/replica/replica-group.ts'
 import { Prng, parseNodeId, systemClock } from '../../base/index.ts'
 import { type Entry, EntryKind, type LogIndex, type Term } from '../../protocol/index.ts'
@@ -138,7 +138,7 @@ test.each(DAMAGES)(
     const counted = copy()
     await open(counted).then((storage) => storage.close())
     expect(counted.operations).toBeGreaterThan(20)
-    for (let dieAt = 0; dieAt < counted.operations; dieAt += CRASH_STRIDE) {
+    for (let dieAt = CRASH_OFFSET; dieAt < counted.operations; dieAt += CRASH_STRIDE) {
       for (const draw of [() => 0, (bound: number) => bound - 1, (bound: number) => prng.below(bound)]) {
         const dying = copy({ fate: ({ index }) => (index === dieAt ? 'crash' : 'done') })
         await open(dying)

@@ -2,7 +2,6 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { awake, InvalidOptionsError, parseNodeId, silentLogger, systemClock, waitAtMost } from '../../base/index.ts'
 import { freePorts } from '../../demo/local-databases/free-ports.ts'
@@ -110,21 +109,20 @@ test('the leadership moves on request from any node, and every node hears of it'
   expect((await nodes[leader - 1]!.log.propose({ push: 'b' })).length).toBe(2)
 })
 
-test.runIf(isLongRun)(
-  'a transfer waits for a voter that has not answered the leader yet, but not for a node that is no voter',
-  async () => {
-    const ports = await freePorts(3)
-    members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
-    const patient = { electionTimeoutMs: 3_000 }
-    const [{ log }] = await Promise.all([start(1, patient), start(2, patient)])
-    await log.propose({ push: 'a' })
-    const refusal = { code: 'LOG_MEMBERS', reason: 'TRANSFER_FAILED' }
-    await expect(log.transferLeadership(9, { timeoutMs: 3_600_000 })).rejects.toMatchObject(refusal)
-    await expect(log.transferLeadership(3, { timeoutMs: 200 })).rejects.toMatchObject(refusal)
-    await Promise.all([log.transferLeadership(3), start(3, patient)])
-    await expect.poll(() => log.leader).toBe(3)
-  },
-)
+test('a transfer waits for a voter that has not answered the leader yet, but not for a node that is no voter', {
+  tags: ['slow'],
+}, async () => {
+  const ports = await freePorts(3)
+  members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
+  const patient = { electionTimeoutMs: 3_000 }
+  const [{ log }] = await Promise.all([start(1, patient), start(2, patient)])
+  await log.propose({ push: 'a' })
+  const refusal = { code: 'LOG_MEMBERS', reason: 'TRANSFER_FAILED' }
+  await expect(log.transferLeadership(9, { timeoutMs: 3_600_000 })).rejects.toMatchObject(refusal)
+  await expect(log.transferLeadership(3, { timeoutMs: 200 })).rejects.toMatchObject(refusal)
+  await Promise.all([log.transferLeadership(3), start(3, patient)])
+  await expect.poll(() => log.leader).toBe(3)
+})
 
 test('a transfer waits for a voter that the others report as unreachable', async () => {
   const unreachable = [{ nodeId: 3, role: 'voter', problems: [{ kind: 'unreachable' }] }]
@@ -265,20 +263,19 @@ test('a machine that throws stops its node, also after a restart, until it is co
   await mended.close()
 })
 
-test.runIf(isLongRun)(
-  'under mutual TLS the nodes work together, and one with a foreign certificate stays outside',
-  async () => {
-    const tls = (name: string) => ({ key: pemFile(`${name}-key`), cert: pemFile(name), ca: pemFile('authority') })
-    const ports = await freePorts(3)
-    members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
-    const [first, , foreign] = await Promise.all(
-      ['node', 'node', 'foreign'].map((name, at) => start(at + 1, { tls: tls(name) })),
-    )
-    expect((await first!.log.propose({ push: 'a' })).list).toEqual(['a'])
-    await expect(foreign!.log.propose({ push: 'b' }, { timeoutMs: 300 })).rejects.toThrow(LogUnavailableError)
-    expect(foreign!.list).toEqual([])
-  },
-)
+test('under mutual TLS the nodes work together, and one with a foreign certificate stays outside', {
+  tags: ['slow'],
+}, async () => {
+  const tls = (name: string) => ({ key: pemFile(`${name}-key`), cert: pemFile(name), ca: pemFile('authority') })
+  const ports = await freePorts(3)
+  members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
+  const [first, , foreign] = await Promise.all(
+    ['node', 'node', 'foreign'].map((name, at) => start(at + 1, { tls: tls(name) })),
+  )
+  expect((await first!.log.propose({ push: 'a' })).list).toEqual(['a'])
+  await expect(foreign!.log.propose({ push: 'b' }, { timeoutMs: 300 })).rejects.toThrow(LogUnavailableError)
+  expect(foreign!.list).toEqual([])
+})
 
 test('after the loss of a majority, the remaining node goes on alone, and the lost ones cannot come back', async () => {
   const nodes = await open(3)

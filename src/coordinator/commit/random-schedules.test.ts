@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { amount, seeds } from '../../../lab/support/base/extent.ts'
 import {
   branch,
   LOCAL,
@@ -14,11 +14,11 @@ import { Prng, type Txid } from '../../base/index.ts'
 /** A request and the answers to it, over all leaders. */
 type Asked = { readonly txid: Txid; readonly answer: Replies }
 
-const SCHEDULES = isLongRun ? 1_000 : 80
+const SCHEDULES = amount(80, 1_000)
 const STEPS = 60
 
 test('P2, P3, P8: over random requests, votes, back-pressure and lost leaders, each caller hears one answer and no caller hears another outcome', async () => {
-  for (let seed = 1; seed <= SCHEDULES; seed++) await runSchedule(seed)
+  for (const seed of seeds(SCHEDULES)) await runSchedule(seed)
 })
 
 async function runSchedule(seed: number): Promise<void> {

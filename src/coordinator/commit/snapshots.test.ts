@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { amount, seeds } from '../../../lab/support/base/extent.ts'
 import {
   branch,
   LOCAL,
@@ -150,7 +150,7 @@ test('a leader never restores, neither from the beginning nor when it began as a
 type Asked = { readonly txid: ReturnType<typeof newTxid>; readonly answer: Replies }
 
 test('P2, P8: over random requests to leaders that come and go, half of them begun at snapshots, no caller hears two outcomes', async () => {
-  for (let seed = 1; seed <= (isLongRun ? 500 : 60); seed++) await runSchedule(seed)
+  for (const seed of seeds(amount(60, 500))) await runSchedule(seed)
 })
 
 async function runSchedule(seed: number): Promise<void> {

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { amount } from '../../../lab/support/base/extent.ts'
 import { log, settlementLog, TXIDS } from '../../../lab/support/ledger/arbitraries.ts'
 import { names, ReferenceLedger, words } from '../../../lab/support/ledger/reference-ledger.ts'
 import { ByteWriter, type Txid } from '../../base/index.ts'
@@ -9,7 +9,7 @@ import type { LedgerCommand, LedgerEffect } from './commands.ts'
 import { Ledger } from './ledger.ts'
 
 // fast-check prints the seed and the shortest failing log.
-const RUNS = { numRuns: isLongRun ? 3_000 : 50 }
+const RUNS = { numRuns: amount(50, 3_000) }
 
 test.each([
   ['log', log],

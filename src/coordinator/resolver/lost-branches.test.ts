@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished } from 'vitest'
 import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { tagsOf, testEach } from '../../../lab/support/base/tags.ts'
 import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
 import { standbyOf } from '../../../lab/support/databases/standby.ts'
 import { type BranchId, makeTxid, type NodeId, silentLogger, systemClock, type Txid } from '../../base/index.ts'
@@ -12,7 +12,7 @@ import { Replica } from '../../consensus/replica/index.ts'
 import { mysql, mysqlFromUrl } from '../../databases/mysql/index.ts'
 import { postgres, postgresFromUrl } from '../../databases/postgres/index.ts'
 import type { BranchSession, Resource } from '../../databases/sql/index.ts'
-import { findMariadb, findMysql, type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { Coordinator } from '../commit/coordinator.ts'
 import { localClient } from '../commit/local-client.ts'
 import { remoteDatabase } from '../commit/remote-participant.ts'
@@ -24,7 +24,6 @@ const BRANCH = 0 as BranchId
 /** The differences between the databases. */
 interface Kind {
   readonly title: string
-  readonly isHere: boolean
   /** The SQL that returns the data directory. */
   readonly folder: string
   start(servers: LocalServers): Promise<LocalServer>
@@ -51,7 +50,6 @@ const inMysql = {
 const KINDS: readonly Kind[] = [
   {
     title: 'PostgreSQL',
-    isHere: true,
     folder: "SELECT current_setting('data_directory') AS folder",
     start: (servers) => servers.startPostgres(),
     open: (url) => postgresFromUrl(url, { name: 'flights', witness: true }),
@@ -62,13 +60,8 @@ const KINDS: readonly Kind[] = [
       return { branch: await resource.begin({ cluster: CLUSTER, txid, branch: BRANCH }), close: () => pool.end() }
     },
   },
-  { title: 'MariaDB', isHere: findMariadb() !== undefined, start: (servers) => servers.startMariadb(), ...inMysql },
-  {
-    title: 'MySQL',
-    isHere: isLongRun && findMysql() !== undefined,
-    start: (servers) => servers.startMysql(),
-    ...inMysql,
-  },
+  { title: 'MariaDB', start: (servers) => servers.startMariadb(), ...inMysql },
+  { title: 'MySQL', start: (servers) => servers.startMysql(), ...inMysql },
 ]
 
 async function startCoordinator(kind: Kind, url: string): Promise<Coordinator> {
@@ -125,7 +118,7 @@ async function commitOne(coordinator: Coordinator, kind: Kind, url: string): Pro
   return txid
 }
 
-test.each(KINDS.filter(({ isHere }) => isHere))(
+testEach(KINDS, ({ title }) => tagsOf(title, title !== 'MySQL'))(
   '$title: an acknowledged branch that a failover lost is reported by its missing witness row',
   async (kind) => {
     const servers = new LocalServers()

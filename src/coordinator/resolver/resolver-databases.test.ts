@@ -9,7 +9,7 @@ import { Replica } from '../../consensus/replica/index.ts'
 import { mysql, mysqlInDoubtFromUrl } from '../../databases/mysql/index.ts'
 import { postgres, postgresInDoubtFromUrl } from '../../databases/postgres/index.ts'
 import type { BranchSession, PreparedBranches, Resource } from '../../databases/sql/index.ts'
-import { findMariadb, type LocalServer, LocalServers, MARIADB_INSTALL_HINT } from '../../demo/local-databases/index.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { BranchRecord } from '../../protocol/index.ts'
 import type { CoordinatorClient } from '../../protocol/requests.ts'
 import { Coordinator } from '../commit/coordinator.ts'
@@ -111,10 +111,8 @@ async function eventually(what: string, check: () => Promise<boolean> | boolean)
   }
 }
 
-const MARIADB = findMariadb() === undefined ? `MariaDB (skipped: run "${MARIADB_INSTALL_HINT}")` : 'MariaDB'
-
 describe('the resolver on PostgreSQL', () => resolverSuite(postgresDatabase))
-describe.skipIf(findMariadb() === undefined)(`the resolver on ${MARIADB}`, () => resolverSuite(mariadbDatabase))
+describe('the resolver on MariaDB', { tags: ['mariadb'] }, () => resolverSuite(mariadbDatabase))
 
 function resolverSuite(startDatabase: (servers: LocalServers) => Promise<Database>): void {
   const servers = new LocalServers()

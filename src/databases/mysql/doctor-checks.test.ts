@@ -150,9 +150,8 @@ eachProduct(
       await admin.end()
     })
 
-    test.runIf(product.name === 'MySQL')(
-      'tables without a primary key are named where there is a binary log',
-      async () => {
+    if (product.name === 'MySQL')
+      test('tables without a primary key are named where there is a binary log', async () => {
         const admin = await mysql2.createConnection(good.url())
         await admin.query('create table keyless (id int, n int, unique (n))')
         await admin.query('create table unique_only (id int not null unique)')
@@ -163,8 +162,7 @@ eachProduct(
         )
         await admin.query('drop table keyless, unique_only')
         await admin.end()
-      },
-    )
+      })
 
     test('a replica that is read-only is an error', async () => {
       const admin = await mysql2.createConnection(good.url())

@@ -8,7 +8,7 @@ import {
   newIdentity,
   resourceContract,
 } from '../../../lab/contracts/resource.contract.ts'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { tagsOf } from '../../../lab/support/base/tags.ts'
 import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
@@ -105,10 +105,14 @@ eachProduct((product) => {
   })
 
   resourceContract('mysql over mysql2 promises, with a witness', () => promiseWorld(true, false))
-  if (isLongRun)
-    resourceContract('mysql over mysql2 with several statements in a text', () => promiseWorld(false, true))
-  const alsoCallbacks = isLongRun || product.name === 'MariaDB' ? resourceContract : () => {}
-  alsoCallbacks('mysql over mysql2 callbacks', async (): Promise<ContractWorld<PoolConnection>> => {
+  describe('with multipleStatements', { tags: ['slow'] }, () =>
+    resourceContract('mysql over mysql2 promises', () => promiseWorld(false, true)),
+  )
+  describe('with callbacks', { tags: tagsOf(product.name, product.name === 'MariaDB') }, () =>
+    resourceContract('mysql over mysql2', callbackWorld),
+  )
+
+  async function callbackWorld(): Promise<ContractWorld<PoolConnection>> {
     const pool: Pool = mysql2.createPool({ uri: server.url(), connectionLimit: 5 })
     const resolver = await mysqlInDoubtFromUrl(server.url(), { name: 'resolver', witness: false })
     const query = (session: PoolConnection, sql: string, values: string[] = []): Promise<unknown> =>
@@ -131,7 +135,7 @@ eachProduct((product) => {
         await new Promise<void>((resolve) => pool.end(() => resolve()))
       },
     }
-  })
+  }
 
   describe('traps', () => {
     let pool: PromisePool

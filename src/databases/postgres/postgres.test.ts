@@ -134,13 +134,11 @@ test('over postgres.js, who waits for a session gets one, also when the connecti
   await sql.end({ timeout: 1 })
 })
 
-test.skipIf(process.env.CONCORDAT_POSTGRES_JS === '4')(
-  'a postgres.js 3 pool whose sessions can not be had is refused',
-  () => {
+if (process.env.CONCORDAT_POSTGRES_JS !== '4')
+  test('a postgres.js 3 pool whose sessions can not be had is refused', () => {
     const sql = postgresJs(server.url(), { fetch_types: false })
     expect(() => postgres(sql, { name: 'test' })).toThrow(/fetch_types/)
-  },
-)
+  })
 
 describe('PostgreSQL', () => {
   let pool: pg.Pool
@@ -425,23 +423,24 @@ describe.each(['pg', 'postgres.js'] as const)('a PostgreSQL connection lost, ove
     return { identity, branch }
   }
 
-  test.runIf(driver === 'pg')('and not noticed does not use up a resolver’s sessions (P7)', async () => {
-    const small = new pg.Pool({
-      connectionString: server.url().replace(String(server.port), String(proxy.port)),
-      max: 1,
+  if (driver === 'pg')
+    test('and not noticed does not use up a resolver’s sessions (P7)', async () => {
+      const small = new pg.Pool({
+        connectionString: server.url().replace(String(server.port), String(proxy.port)),
+        max: 1,
+      })
+      const access = {
+        resource: 'far',
+        driver: pgDriver(small as unknown as PgPoolShape),
+        errors: POSTGRES_ERRORS,
+        clock: systemClock,
+      }
+      const inDoubt = new PostgresInDoubt(access, undefined, () => small.end(), 2_000)
+      proxy.stallAt('pg_prepared_xacts')
+      await expect(inDoubt.list(CONTRACT_CLUSTER)).rejects.toThrow(ResourceUnavailableError)
+      expect(await inDoubt.list(parseClusterId('other'))).toEqual([])
+      await inDoubt.close()
     })
-    const access = {
-      resource: 'far',
-      driver: pgDriver(small as unknown as PgPoolShape),
-      errors: POSTGRES_ERRORS,
-      clock: systemClock,
-    }
-    const inDoubt = new PostgresInDoubt(access, undefined, () => small.end(), 2_000)
-    proxy.stallAt('pg_prepared_xacts')
-    await expect(inDoubt.list(CONTRACT_CLUSTER)).rejects.toThrow(ResourceUnavailableError)
-    expect(await inDoubt.list(parseClusterId('other'))).toEqual([])
-    await inDoubt.close()
-  })
 
   test('or led through a proxy that numbers sessions itself, tells no number: it may belong to another client', async () => {
     const { branch } = await beginWriting()

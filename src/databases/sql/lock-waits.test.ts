@@ -1,9 +1,9 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { describeEach, has, needsOf, tagsOf } from '../../../lab/support/base/tags.ts'
 import { PRODUCTS, type Product } from '../../../lab/support/databases/products.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { mysql, mysqlFromUrl } from '../mysql/index.ts'
@@ -23,7 +23,7 @@ beforeAll(async () => {
     servers.startPostgres().then((started) => {
       server = started
     }),
-    ...PRODUCTS.filter(({ isHere }) => isHere).map(async (product) => {
+    ...PRODUCTS.filter(({ name }) => needsOf(name).every((need) => has(need))).map(async (product) => {
       const started = await product.start(servers, { settings: { innodb_lock_wait_timeout: '60' } })
       others.set(product.name, started)
       const session = await mysql2.createConnection({ uri: started.url(), multipleStatements: true })
@@ -101,125 +101,119 @@ function sessionOf(branch: BranchSession<unknown>): string {
   return branch.sessionId!
 }
 
-describe.each(Object.keys(worlds))('with %s', (name) => {
-  test.skipIf(PRODUCTS.some((product) => product.name === name && !product.isHere))(
-    'a session that waits is listed with the sessions that it waits for, and its statement can be ended, once',
-    async () => {
-      const { application, coordinator, take, cancelled } = await worlds[name]!()
-      const [holder, waiter] = [await application.begin(newIdentity()), await application.begin(newIdentity())]
-      expect([holder.underWay, waiter.underWay]).toEqual([undefined, undefined])
-      await take(holder.session, 1)
-      await take(waiter.session, 2)
-      const [held, waiting] = [sessionOf(holder), sessionOf(waiter)]
-      expect(await coordinator.lockWaits!.list([held, waiting])).toEqual([])
+describeEach(Object.keys(worlds), (name) => needsOf(name))('with %s', (name) => {
+  test('a session that waits is listed with the sessions that it waits for, and its statement can be ended, once', async () => {
+    const { application, coordinator, take, cancelled } = await worlds[name]!()
+    const [holder, waiter] = [await application.begin(newIdentity()), await application.begin(newIdentity())]
+    expect([holder.underWay, waiter.underWay]).toEqual([undefined, undefined])
+    await take(holder.session, 1)
+    await take(waiter.session, 2)
+    const [held, waiting] = [sessionOf(holder), sessionOf(waiter)]
+    expect(await coordinator.lockWaits!.list([held, waiting])).toEqual([])
 
-      const failure = take(waiter.session, 1).then(
-        () => 'it went on',
-        (error: { code?: unknown }) => error.code,
-      )
-      const wait = await vi.waitFor(async () => {
-        const [found, ...more] = await coordinator.lockWaits!.list([held, waiting])
-        expect(found).toMatchObject({ session: waiting, blockers: [held] })
-        expect(more).toEqual([])
-        return found!
-      }, PATIENCE)
-      expect(waiter.underWay).toBe(2)
-      expect(holder.underWay).toBeUndefined()
-      // Two looks at one wait give it one name.
-      await new Promise((resolve) => setTimeout(resolve, 150))
-      expect(await coordinator.lockWaits!.list([waiting])).toEqual([wait])
+    const failure = take(waiter.session, 1).then(
+      () => 'it went on',
+      (error: { code?: unknown }) => error.code,
+    )
+    const wait = await vi.waitFor(async () => {
+      const [found, ...more] = await coordinator.lockWaits!.list([held, waiting])
+      expect(found).toMatchObject({ session: waiting, blockers: [held] })
+      expect(more).toEqual([])
+      return found!
+    }, PATIENCE)
+    expect(waiter.underWay).toBe(2)
+    expect(holder.underWay).toBeUndefined()
+    // Two looks at one wait give it one name.
+    await new Promise((resolve) => setTimeout(resolve, 150))
+    expect(await coordinator.lockWaits!.list([waiting])).toEqual([wait])
 
-      expect(await coordinator.lockWaits!.cancel({ ...wait, wait: `${wait.wait}0` })).toBe(false)
-      expect(await coordinator.lockWaits!.cancel(wait)).toBe(true)
-      expect(await failure).toBe(cancelled)
-      await new Promise((resolve) => setTimeout(resolve, 150))
-      expect(await coordinator.lockWaits!.cancel(wait)).toBe(false)
-      // A command to end its statement may still be on its way: no other caller may get that session.
-      waiter.closeAtEnd!()
-      await waiter.abort()
-      const next = await application.begin(newIdentity())
-      await take(next.session, 3)
-      expect(sessionOf(next)).not.toBe(waiting)
-      await next.abort()
-      await take(holder.session, 2)
-      await holder.abort()
-    },
-  )
+    expect(await coordinator.lockWaits!.cancel({ ...wait, wait: `${wait.wait}0` })).toBe(false)
+    expect(await coordinator.lockWaits!.cancel(wait)).toBe(true)
+    expect(await failure).toBe(cancelled)
+    await new Promise((resolve) => setTimeout(resolve, 150))
+    expect(await coordinator.lockWaits!.cancel(wait)).toBe(false)
+    // A command to end its statement may still be on its way: no other caller may get that session.
+    waiter.closeAtEnd!()
+    await waiter.abort()
+    const next = await application.begin(newIdentity())
+    await take(next.session, 3)
+    expect(sessionOf(next)).not.toBe(waiting)
+    await next.abort()
+    await take(holder.session, 2)
+    await holder.abort()
+  })
 })
 
-describe.each(PRODUCTS.filter(({ isHere, name }) => isHere && (isLongRun || name === 'MariaDB')))(
-  'with share locks in $name',
-  ({ name }) => {
-    const share = (id: number): string => `SELECT n FROM t WHERE id = ${id} LOCK IN SHARE MODE`
-    /** What MariaDB leaves open, MySQL tells. */
-    const unlessAmbiguous = (...blockers: string[]): string[] => (name === 'MySQL' ? blockers : [])
+describeEach(PRODUCTS, ({ name }) => tagsOf(name, name === 'MariaDB'))('with share locks in $name', ({ name }) => {
+  const share = (id: number): string => `SELECT n FROM t WHERE id = ${id} LOCK IN SHARE MODE`
+  /** What MariaDB leaves open, MySQL tells. */
+  const unlessAmbiguous = (...blockers: string[]): string[] => (name === 'MySQL' ? blockers : [])
 
-    /**
-     * Runs each session's statements, one session after the other. The last statement of those in `waiters` waits.
-     *
-     * @returns the blockers of each waiting session, by name
-     */
-    async function waitsAmong(
-      holders: Record<string, readonly string[]>,
-      waiters: Record<string, readonly string[]>,
-    ): Promise<Record<string, readonly string[]>> {
-      const { coordinator } = await overMysql2(name)
-      const url = others.get(name)!.url()
-      const names = new Map<string, string>()
-      onTestFinished(async () => {
-        const admin = await mysql2.createConnection(url)
-        for (const id of [...names.keys()].reverse()) await admin.query(`KILL ${id}`)
-        await admin.end()
-      })
-      let waits: readonly LockWait[] = []
-      for (const [who, statements] of Object.entries({ ...holders, ...waiters })) {
-        const session = await mysql2.createConnection(url)
-        session.on('error', () => {})
-        const id = String(session.threadId)
-        names.set(id, who)
-        for (const sql of ['BEGIN', ...statements.slice(0, who in waiters ? -1 : undefined)]) await session.query(sql)
-        if (!(who in waiters)) continue
-        session.query(statements.at(-1)!).catch(() => {})
-        do {
-          await new Promise((resolve) => setTimeout(resolve, PATIENCE.interval))
-          waits = await coordinator.lockWaits!.list([id])
-        } while (!waits.some((wait) => wait.session === id))
-      }
-      const named = (id: string): string => names.get(id) ?? id
-      return Object.fromEntries(waits.map(({ session, blockers }) => [named(session), blockers.map(named).sort()]))
+  /**
+   * Runs each session's statements, one session after the other. The last statement of those in `waiters` waits.
+   *
+   * @returns the blockers of each waiting session, by name
+   */
+  async function waitsAmong(
+    holders: Record<string, readonly string[]>,
+    waiters: Record<string, readonly string[]>,
+  ): Promise<Record<string, readonly string[]>> {
+    const { coordinator } = await overMysql2(name)
+    const url = others.get(name)!.url()
+    const names = new Map<string, string>()
+    onTestFinished(async () => {
+      const admin = await mysql2.createConnection(url)
+      for (const id of [...names.keys()].reverse()) await admin.query(`KILL ${id}`)
+      await admin.end()
+    })
+    let waits: readonly LockWait[] = []
+    for (const [who, statements] of Object.entries({ ...holders, ...waiters })) {
+      const session = await mysql2.createConnection(url)
+      session.on('error', () => {})
+      const id = String(session.threadId)
+      names.set(id, who)
+      for (const sql of ['BEGIN', ...statements.slice(0, who in waiters ? -1 : undefined)]) await session.query(sql)
+      if (!(who in waiters)) continue
+      session.query(statements.at(-1)!).catch(() => {})
+      do {
+        await new Promise((resolve) => setTimeout(resolve, PATIENCE.interval))
+        waits = await coordinator.lockWaits!.list([id])
+      } while (!waits.some((wait) => wait.session === id))
     }
+    const named = (id: string): string => names.get(id) ?? id
+    return Object.fromEntries(waits.map(({ session, blockers }) => [named(session), blockers.map(named).sort()]))
+  }
 
-    test('a writer waits for the readers of its row, and for no reader without locks', async () => {
-      const holders = { one: [share(1)], two: [share(1)], plain: ['SELECT * FROM t'] }
-      expect(await waitsAmong(holders, { writer: [SQL(1)] })).toEqual({ writer: ['one', 'two'] })
-    })
+  test('a writer waits for the readers of its row, and for no reader without locks', async () => {
+    const holders = { one: [share(1)], two: [share(1)], plain: ['SELECT * FROM t'] }
+    expect(await waitsAmong(holders, { writer: [SQL(1)] })).toEqual({ writer: ['one', 'two'] })
+  })
 
-    test('of two readers of different rows, neither is blamed for the lock of the other', async () => {
-      const holders = { one: [share(1)], other: [share(2)] }
-      expect(await waitsAmong(holders, { writer: [SQL(1)] })).toEqual({ writer: unlessAmbiguous('one') })
-    })
+  test('of two readers of different rows, neither is blamed for the lock of the other', async () => {
+    const holders = { one: [share(1)], other: [share(2)] }
+    expect(await waitsAmong(holders, { writer: [SQL(1)] })).toEqual({ writer: unlessAmbiguous('one') })
+  })
 
-    test('a reader that waits has its own blockers, and blocks nobody ahead of it or elsewhere', async () => {
-      const holders = { one: [share(1)], two: [SQL(2)], three: [SQL(3)], plain: ['SELECT * FROM t'] }
-      const waiters = { forTwo: [share(2)], forThree: [share(3)], writer: [SQL(1)], behind: [share(1)] }
-      expect(await waitsAmong(holders, waiters)).toEqual({
-        forTwo: ['two'],
-        forThree: ['three'],
-        writer: ['one'],
-        behind: ['writer'],
-      })
+  test('a reader that waits has its own blockers, and blocks nobody ahead of it or elsewhere', async () => {
+    const holders = { one: [share(1)], two: [SQL(2)], three: [SQL(3)], plain: ['SELECT * FROM t'] }
+    const waiters = { forTwo: [share(2)], forThree: [share(3)], writer: [SQL(1)], behind: [share(1)] }
+    expect(await waitsAmong(holders, waiters)).toEqual({
+      forTwo: ['two'],
+      forThree: ['three'],
+      writer: ['one'],
+      behind: ['writer'],
     })
+  })
 
-    test('a reader does not wait for a writer that queues behind it', async () => {
-      const waiters = { first: [share(1)], writer: [SQL(1)], last: [share(1)] }
-      expect(await waitsAmong({ holder: [SQL(1)] }, waiters)).toEqual({
-        first: ['holder'],
-        writer: ['holder', ...unlessAmbiguous('first')].sort(),
-        last: ['holder', ...unlessAmbiguous('writer')],
-      })
+  test('a reader does not wait for a writer that queues behind it', async () => {
+    const waiters = { first: [share(1)], writer: [SQL(1)], last: [share(1)] }
+    expect(await waitsAmong({ holder: [SQL(1)] }, waiters)).toEqual({
+      first: ['holder'],
+      writer: ['holder', ...unlessAmbiguous('first')].sort(),
+      last: ['holder', ...unlessAmbiguous('writer')],
     })
-  },
-)
+  })
+})
 
 test('a session that stands between two others is listed too', async () => {
   const { application, coordinator, take } = await worlds.pg!()

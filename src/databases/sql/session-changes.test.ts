@@ -1,9 +1,10 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
-import { findMariadb, type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import { describeEach, has, needsOf } from '../../../lab/support/base/tags.ts'
+import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { mysql } from '../mysql/index.ts'
 import { postgres } from '../postgres/index.ts'
 import { changesSession } from './branch-work.ts'
@@ -52,13 +53,12 @@ test.each([
   expect(changesSession(text)).toBe(false)
 })
 
-const noMariadb = findMariadb() === undefined
 const servers = new LocalServers()
 let server: LocalServer
 let east: LocalServer | undefined
 beforeAll(async () => {
   server = await servers.startPostgres()
-  east = noMariadb ? undefined : await servers.startMariadb()
+  east = has('mariadb') ? await servers.startMariadb() : undefined
 })
 afterAll(() => servers.close())
 
@@ -109,7 +109,7 @@ const ENDS: Readonly<Record<string, (branch: BranchSession<unknown>) => Promise<
   'is rolled back': (branch) => branch.abort(),
 }
 
-describe.each(noMariadb ? ['pg', 'postgres.js'] : ['pg', 'postgres.js', 'mysql2'])('over %s', (driver) => {
+describeEach(['pg', 'postgres.js', 'mysql2'], (driver) => needsOf(driver))('over %s', (driver) => {
   const [changes, look] =
     driver === 'mysql2'
       ? [
@@ -134,18 +134,16 @@ describe.each(noMariadb ? ['pg', 'postgres.js'] : ['pg', 'postgres.js', 'mysql2'
   })
 })
 
-test
-  .skipIf(noMariadb)
-  .each([
-    'SET LOCAL sort_buffer_size = 65536',
-    '/*!40014 SET sort_buffer_size = 65536 */',
-    '/*M!100100 SET sort_buffer_size = 65536 */',
-    '/*!SET*/ sort_buffer_size = 65536',
-    '/*M!999999\\- enable the sandbox mode */ /*!40101 SET sort_buffer_size = 65536 */',
-    'SET GLOBAL net_retry_count = 10, SESSION sort_buffer_size = 65536',
-    'SET STATEMENT max_statement_time = 60 FOR SET sort_buffer_size = 65536',
-    "EXECUTE IMMEDIATE 'SET sort_buffer_size = 65536'",
-  ])('in MariaDB, the next user has nothing of %s', async (text) => {
+test.each([
+  'SET LOCAL sort_buffer_size = 65536',
+  '/*!40014 SET sort_buffer_size = 65536 */',
+  '/*M!100100 SET sort_buffer_size = 65536 */',
+  '/*!SET*/ sort_buffer_size = 65536',
+  '/*M!999999\\- enable the sandbox mode */ /*!40101 SET sort_buffer_size = 65536 */',
+  'SET GLOBAL net_retry_count = 10, SESSION sort_buffer_size = 65536',
+  'SET STATEMENT max_statement_time = 60 FOR SET sort_buffer_size = 65536',
+  "EXECUTE IMMEDIATE 'SET sort_buffer_size = 65536'",
+])('in MariaDB, the next user has nothing of %s', { tags: ['mariadb'] }, async (text) => {
   const world = WORLDS.mysql2!()
   onTestFinished(async () => void (await world.close()))
   const branch = await world.begin()

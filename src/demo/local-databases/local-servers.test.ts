@@ -7,16 +7,7 @@ import { fileURLToPath } from 'node:url'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, describe, expect, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
-import {
-  findMariadb,
-  findMysql,
-  type LocalServer,
-  LocalServerFailedError,
-  LocalServers,
-  MARIADB_INSTALL_HINT,
-  MYSQL_INSTALL_HINT,
-} from './index.ts'
+import { type LocalServer, LocalServerFailedError, LocalServers } from './index.ts'
 
 const servers = new LocalServers()
 afterAll(() => servers.close())
@@ -54,44 +45,36 @@ const start = {
   mysql: (group: LocalServers) => group.startMysql(),
 }
 const kinds = ['postgres', 'mariadb', 'mysql'] as const
-/** What to run to get a kind that this machine lacks. */
-const missing: Partial<Record<string, string>> = {
-  ...(findMariadb() === undefined ? { mariadb: MARIADB_INSTALL_HINT } : {}),
-  ...(findMysql() === undefined ? { mysql: MYSQL_INSTALL_HINT } : {}),
-}
+const TAGS = { postgres: [], mariadb: ['mariadb'], mysql: ['slow', 'mysql'] }
 
 for (const kind of kinds) {
-  const hint = missing[kind]
-  describe.skipIf(hint !== undefined || (kind === 'mysql' && !isLongRun))(
-    hint === undefined ? kind : `${kind} (skipped: run "${hint}")`,
-    () => {
-      test('keeps its data and port over kill -9 and over a clean restart, and is gone after stop', async () => {
-        const server = await start[kind](servers)
-        const { port, pid } = server
-        await ask(server, 'CREATE TABLE t (k int)')
-        await ask(server, 'INSERT INTO t VALUES (7)')
-        await server.kill()
-        expect(server.pid).toBeUndefined()
-        await server.restart()
-        expect(server.port).toBe(port)
-        expect(server.pid).not.toBe(pid)
-        await server.restart()
-        expect(await ask(server, 'SELECT k FROM t')).toEqual([{ k: 7 }])
-        await server.stop()
-        await server.stop()
-        await expect(ask(server, 'SELECT 1')).rejects.toThrow()
-        await expect(server.restart()).rejects.toThrow(LocalServerFailedError)
-      })
+  describe(kind, { tags: TAGS[kind] }, () => {
+    test('keeps its data and port over kill -9 and over a clean restart, and is gone after stop', async () => {
+      const server = await start[kind](servers)
+      const { port, pid } = server
+      await ask(server, 'CREATE TABLE t (k int)')
+      await ask(server, 'INSERT INTO t VALUES (7)')
+      await server.kill()
+      expect(server.pid).toBeUndefined()
+      await server.restart()
+      expect(server.port).toBe(port)
+      expect(server.pid).not.toBe(pid)
+      await server.restart()
+      expect(await ask(server, 'SELECT k FROM t')).toEqual([{ k: 7 }])
+      await server.stop()
+      await server.stop()
+      await expect(ask(server, 'SELECT 1')).rejects.toThrow()
+      await expect(server.restart()).rejects.toThrow(LocalServerFailedError)
+    })
 
-      test('a second server is apart from the first', async () => {
-        const [first, second] = await Promise.all([start[kind](servers), start[kind](servers)])
-        expect(first.port).not.toBe(second.port)
-        await ask(first, 'CREATE TABLE only_here (k int)')
-        await expect(ask(second, 'SELECT * FROM only_here')).rejects.toThrow()
-        await Promise.all([first.stop(), second.stop()])
-      })
-    },
-  )
+    test('a second server is apart from the first', async () => {
+      const [first, second] = await Promise.all([start[kind](servers), start[kind](servers)])
+      expect(first.port).not.toBe(second.port)
+      await ask(first, 'CREATE TABLE only_here (k int)')
+      await expect(ask(second, 'SELECT * FROM only_here')).rejects.toThrow()
+      await Promise.all([first.stop(), second.stop()])
+    })
+  })
 }
 
 test('commits are synchronous, and settings reach the server', async () => {
@@ -108,31 +91,30 @@ test('a server that refuses to start says why, and the group still closes', asyn
   await group.close()
 })
 
-test.runIf(isLongRun)(
-  'servers and their folder go when the process that started them is killed with SIGKILL',
-  async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
-    chmodSync(folder, 0o755)
-    const index = fileURLToPath(new URL('index.ts', import.meta.url))
-    const script = join(folder, 'parent.mjs')
-    writeFileSync(
-      script,
-      `import { startPostgres } from ${JSON.stringify(index)}\n` +
-        `const server = await startPostgres()\nconsole.log(JSON.stringify({ pid: server.pid }))\nsetInterval(() => {}, 1000)\n`,
-    )
-    const parent = spawn(process.execPath, ['--import', './scripts/lib/typescript.mjs', script], {
-      cwd: fileURLToPath(new URL('../../..', import.meta.url)),
-      env: { ...process.env, TMPDIR: folder },
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
-    const [line] = (await once(parent.stdout, 'data')) as [Buffer]
-    const { pid } = JSON.parse(line.toString()) as { pid: number }
-    expect(isAlive(pid)).toBe(true)
-    const serverFolder = readdirSync(folder).find((name) => name.startsWith('cdt-'))!
-    expect(serverFolder).toBeDefined()
-    parent.kill('SIGKILL')
-    await expect.poll(() => isAlive(pid)).toBe(false)
-    await expect.poll(() => existsSync(join(folder, serverFolder))).toBe(false)
-    rmSync(folder, { recursive: true })
-  },
-)
+test('servers and their folder go when the process that started them is killed with SIGKILL', {
+  tags: ['slow'],
+}, async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
+  chmodSync(folder, 0o755)
+  const index = fileURLToPath(new URL('index.ts', import.meta.url))
+  const script = join(folder, 'parent.mjs')
+  writeFileSync(
+    script,
+    `import { startPostgres } from ${JSON.stringify(index)}\n` +
+      `const server = await startPostgres()\nconsole.log(JSON.stringify({ pid: server.pid }))\nsetInterval(() => {}, 1000)\n`,
+  )
+  const parent = spawn(process.execPath, ['--import', './scripts/lib/typescript.mjs', script], {
+    cwd: fileURLToPath(new URL('../../..', import.meta.url)),
+    env: { ...process.env, TMPDIR: folder },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  const [line] = (await once(parent.stdout, 'data')) as [Buffer]
+  const { pid } = JSON.parse(line.toString()) as { pid: number }
+  expect(isAlive(pid)).toBe(true)
+  const serverFolder = readdirSync(folder).find((name) => name.startsWith('cdt-'))!
+  expect(serverFolder).toBeDefined()
+  parent.kill('SIGKILL')
+  await expect.poll(() => isAlive(pid)).toBe(false)
+  await expect.poll(() => existsSync(join(folder, serverFolder))).toBe(false)
+  rmSync(folder, { recursive: true })
+})

@@ -5,7 +5,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { CuttingProxy } from '../../../lab/contracts/cutting-proxy.contract.ts'
 import { ContractInstance, gidOf, journalContract, newTxid } from '../../../lab/contracts/journal.contract.ts'
 import { type SharedWorld, sharedJournalContract } from '../../../lab/contracts/shared-journal.contract.ts'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
 import { type Send, SqlWorld, WORK_TABLE } from '../../../lab/support/participant/sql-world.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { postgresJournal } from './open-journal.ts'
@@ -148,4 +147,4 @@ describe('a journal in PostgreSQL', () => {
   })
 })
 
-describe.runIf(isLongRun)('a journal in PostgreSQL, over postgres.js', () => sharedJournalContract(withPostgresJs))
+describe('a journal in PostgreSQL, over postgres.js', { tags: ['slow'] }, () => sharedJournalContract(withPostgresJs))

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { amount } from '../../../lab/support/base/extent.ts'
 import { cutAnywhere, FuzzGuard, harmed, randomBytes } from '../../../lab/support/base/fuzz.ts'
 import { anyMessage } from '../../../lab/support/wire/arbitraries.ts'
 import { ByteWriter, CodecError, Prng } from '../../base/index.ts'
@@ -57,7 +57,7 @@ test('a stream of frames with random damage', () => {
         check(bytes, prng)
       },
     ),
-    { numRuns: isLongRun ? 20_000 : 1_500 },
+    { numRuns: amount(1_500, 20_000) },
   )
 })
 
@@ -85,7 +85,7 @@ test('random bodies after a valid header', () => {
       head.writeUInt32BE(size + 1, 0)
       check(Buffer.concat([head, randomBytes(size, prng)]), prng)
     }),
-    { numRuns: isLongRun ? 30_000 : 2_000 },
+    { numRuns: amount(2_000, 30_000) },
   )
 })
 

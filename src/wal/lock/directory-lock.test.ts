@@ -1,4 +1,4 @@
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,11 +9,8 @@ import { buildSync } from 'esbuild'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { lockDirectory } from './directory-lock.ts'
 import type { LockSettings } from './holder-file.ts'
-import { isOnLocalFileSystem } from './kernel-locks.ts'
 
 const CONTAINER = ['--pid', '--net', '--mount-proc', '--fork', '--kill-child']
-const canUnshare = spawnSync('unshare', [...CONTAINER, 'true']).status === 0 && (await isOnLocalFileSystem(tmpdir()))
-if (!canUnshare) console.warn('the lock tests with containers are skipped: they need root and `unshare`')
 
 /** With this interval no lease expires during a test, so only the kernel can tell that a holder has exited. */
 const NO_LEASE = { heartbeatMs: 3_600_000 }
@@ -101,10 +98,10 @@ async function startHolder(settings: Partial<LockSettings>, path = directory): P
   return holder
 }
 
-describe.runIf(canUnshare).each([
+describe.each([
   ['with the flock command', NO_LEASE],
   ['without the flock command', { ...NO_LEASE, ...NO_FLOCK }],
-])('containers %s', (_, settings) => {
+])('containers %s', { tags: ['containers'] }, (_, settings) => {
   test('a holder excludes other containers and the host until it is killed, even while it is paused', async () => {
     // Longer than a socket address.
     const path = join(directory, 'long'.repeat(40))
@@ -137,7 +134,7 @@ describe.runIf(canUnshare).each([
   })
 })
 
-describe.runIf(canUnshare)('containers', () => {
+describe('containers', { tags: ['containers'] }, () => {
   test('fs.cpSync copies the directory of a running container, and the copy is not locked', async () => {
     await startHolder(NO_LEASE)
     const copy = `${directory}.copy`

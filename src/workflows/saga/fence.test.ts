@@ -1,14 +1,13 @@
-import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { expect, test } from 'vitest'
 import { useApplication } from '../../../lab/support/saga/application.ts'
-import { drivers } from '../../../lab/support/saga/ledgers.ts'
+import { eachDriver } from '../../../lab/support/saga/ledgers.ts'
 import { Refused, type Saga } from './index.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 
 const SAGAS = 400
 const CALLERS = 40
 
-describe.runIf(isLongRun).each(drivers)('the fence over $driver', ({ open }) => {
+eachDriver([])('the fence over $driver', ({ open }) => {
   const application = useApplication(open)
 
   test('each step takes effect once while two busy runners take sagas from each other', async () => {

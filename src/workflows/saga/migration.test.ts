@@ -1,6 +1,6 @@
-import { describe, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
-import { drivers } from '../../../lab/support/saga/ledgers.ts'
+import { eachDriver } from '../../../lab/support/saga/ledgers.ts'
 import { sendIn } from '../sql-tables/table-sessions.ts'
 import { Sagas } from './index.ts'
 
@@ -83,7 +83,7 @@ ${end}`,
   ],
 }
 
-describe.each(drivers)('the tables of release 0.3.0 over $driver', ({ open }) => {
+eachDriver()('the tables of release 0.3.0 over $driver', ({ open }) => {
   const application = useApplication(open)
 
   test('get what is missing, by the printed statements or by `create`, and their sagas go on', async () => {

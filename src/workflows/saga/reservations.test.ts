@@ -1,10 +1,9 @@
-import { describe, expect, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { expect, test } from 'vitest'
 import { useApplication } from '../../../lab/support/saga/application.ts'
-import { drivers } from '../../../lab/support/saga/ledgers.ts'
+import { eachDriver } from '../../../lab/support/saga/ledgers.ts'
 import { everyCrash, Refused, type Saga } from './index.ts'
 
-describe.each(isLongRun ? drivers : drivers.slice(0, 1))('reservations over $driver', ({ driver, open }) => {
+eachDriver(['pg'])('reservations over $driver', ({ driver, open }) => {
   const application = useApplication(open)
 
   interface Trip {
@@ -67,9 +66,10 @@ describe.each(isLongRun ? drivers : drivers.slice(0, 1))('reservations over $dri
     expect(await application.found('locked')).toEqual(['locked'])
   })
 
-  test.runIf(isLongRun && driver === 'pg')(
-    'P1, P7: wherever its process dies, all reservations of a saga are confirmed, or all are cancelled',
-    async () => {
+  if (driver === 'pg')
+    test('P1, P7: wherever its process dies, all reservations of a saga are confirmed, or all are cancelled', {
+      tags: ['slow'],
+    }, async () => {
       const trips = application.start()
       trips.define('trip', book)
       for (const refuse of [false, true]) {
@@ -82,6 +82,5 @@ describe.each(isLongRun ? drivers : drivers.slice(0, 1))('reservations over $dri
           },
         })
       }
-    },
-  )
+    })
 })

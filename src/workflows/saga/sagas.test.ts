@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
-import { drivers, type Ledger, overPg } from '../../../lab/support/saga/ledgers.ts'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { testEach } from '../../../lab/support/base/tags.ts'
+import { eachDriver, type Ledger, overPg } from '../../../lab/support/saga/ledgers.ts'
 import { silentLogger } from '../../base/index.ts'
 import { Concordat } from '../../client/index.ts'
 import { postgres } from '../../databases/postgres/index.ts'
@@ -28,7 +28,7 @@ beforeAll(async () => {
   concordat = await Concordat.embedded({ dataDir: join(directory, 'log'), resources: [other.resource as never] })
 })
 
-describe.each(drivers)('sagas over $driver', ({ open }) => {
+eachDriver()('sagas over $driver', ({ open }) => {
   let ledger: Ledger
   beforeAll(async () => {
     ledger = await open(servers)
@@ -230,26 +230,25 @@ describe.each(drivers)('sagas over $driver', ({ open }) => {
   })
 
   // The quick run has the generated sagas of every-crash.test.ts.
-  test.runIf(isLongRun)(
-    'P1, P7: wherever its process dies or stands still, a saga is done whole or compensated whole',
-    async () => {
-      const trips = application()
-      trips.define('trip', book)
-      const series = `crash${Math.random().toString(36).slice(2, 8)}`
-      for (const refuse of [false, true]) {
-        const word = (run: number): string => `${series}${refuse ? 'r' : 'd'}${run}-`
-        let run = 0
-        const runs = await everyCrash(trips, 'trip', {
-          input: (number) => ({ word: word(number), refuse }),
-          check: async ({ end }) => {
-            expect(end).toBe(refuse ? 'compensated' : 'done')
-            expect(await found(word(run++))).toHaveLength(refuse ? 0 : 3)
-          },
-        })
-        expect(runs).toBeGreaterThan(16)
-      }
-    },
-  )
+  test('P1, P7: wherever its process dies or stands still, a saga is done whole or compensated whole', {
+    tags: ['slow'],
+  }, async () => {
+    const trips = application()
+    trips.define('trip', book)
+    const series = `crash${Math.random().toString(36).slice(2, 8)}`
+    for (const refuse of [false, true]) {
+      const word = (run: number): string => `${series}${refuse ? 'r' : 'd'}${run}-`
+      let run = 0
+      const runs = await everyCrash(trips, 'trip', {
+        input: (number) => ({ word: word(number), refuse }),
+        check: async ({ end }) => {
+          expect(end).toBe(refuse ? 'compensated' : 'done')
+          expect(await found(word(run++))).toHaveLength(refuse ? 0 : 3)
+        },
+      })
+      expect(runs).toBeGreaterThan(16)
+    }
+  })
 })
 
 /** The answer to one in so many statements that write, drawn at random, is lost with its connection, after the server did what they say. */
@@ -287,7 +286,7 @@ class LosesAnswers extends pg.Client {
   }
 }
 
-test.each(isLongRun ? [4, 6, 8, 10] : [5, 9])(
+testEach([4, 5, 6, 8, 9, 10], (every) => (every % 2 === 1 ? [] : ['slow']))(
   'P7: when one answer in %i is lost, every step still happens once',
   async (every) => {
     const server = await servers.startPostgres()

@@ -1,15 +1,14 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { isLongRun } from '../../../lab/support/base/extent.ts'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { useApplication } from '../../../lab/support/saga/application.ts'
-import { drivers } from '../../../lab/support/saga/ledgers.ts'
+import { eachDriver } from '../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../base/index.ts'
 import { sendIn } from '../sql-tables/table-sessions.ts'
 import { Refused, type Sagas } from './index.ts'
 import { EventTable } from './journal/event-table.ts'
 
-describe.each(isLongRun ? drivers : drivers.slice(0, 1))('waiting sagas over $driver', ({ open }) => {
+eachDriver(['pg'])('waiting sagas over $driver', ({ open }) => {
   const application = useApplication(open)
 
   const until = async (look: () => Promise<boolean>): Promise<void> => {

@@ -1,7 +1,8 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { programOf } from '../../../scripts/lib/needs.mjs'
+import { packagesFolder } from '../../../scripts/lib/packages.mjs'
 import type { WaitingMessage } from '../../../src/workflows/messages/index.ts'
-import { root } from '../../support/program.support.ts'
 import { BullMqOnRedis } from './bullmq.support.ts'
 import { Kafka } from './kafka.support.ts'
 import { Nats } from './nats.support.ts'
@@ -40,21 +41,16 @@ export interface BrokerSetting {
 const KINDS = { rabbitmq: RabbitMq, nats: Nats, bullmq: BullMqOnRedis, kafka: Kafka, platformatic: Kafka }
 export type BrokerName = keyof typeof KINDS
 
-type Found = Readonly<Partial<Record<BrokerName, string>>> & { readonly clients?: string }
-
-/** The servers and clients that `npm run test:brokers` has found. */
-const found = JSON.parse(process.env.CONCORDAT_BROKERS ?? '{}') as Found
-
-export const clients = found.clients
+/** The need that brings each one's server. */
+export const SERVER_OF = { rabbitmq: 'rabbitmq', nats: 'nats', bullmq: 'redis', kafka: 'kafka', platformatic: 'kafka' }
 export const brokerNames = Object.keys(KINDS) as BrokerName[]
 
-export function isFound(name: BrokerName): boolean {
-  return found[name] !== undefined
-}
+/** The folder with the clients of all brokers. */
+export const clients = packagesFolder('broker-clients')
 
 /** Loads a client. */
-export const load = createRequire(join(clients ?? root, 'package.json'))
+export const load = createRequire(join(clients, 'package.json'))
 
 export function brokerOf(name: BrokerName, folder: string): Broker {
-  return new KINDS[name]({ program: found[name]!, folder, load })
+  return new KINDS[name]({ program: programOf(SERVER_OF[name]), folder, load })
 }

@@ -1,4 +1,4 @@
-<!-- The server of Apache Kafka, for `npm run test:brokers`. -->
+<!-- The server of Apache Kafka, for the tests of brokers. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>concordat.test</groupId>

@@ -1,5 +1,5 @@
 import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { freePorts } from '../../../src/demo/local-databases/index.ts'
 import type { WaitingMessage } from '../../../src/workflows/messages/index.ts'
 import type { Broker, BrokerSetting, Received } from './broker.support.ts'
@@ -79,22 +79,29 @@ export class RabbitMq implements Broker {
   }
 
   async #plan(): Promise<void> {
-    const { program, folder } = this.#setting
+    const { program: erl, folder } = this.#setting
+    const programs = dirname(erl)
     const [port, distribution, names] = (await freePorts(3)) as [number, number, number]
     // Erlang's register of nodes would otherwise be started as a service, and stay.
     const registry = { ERL_EPMD_PORT: String(names), ERL_EPMD_ADDRESS: '127.0.0.1' }
-    this.#names = new Server({ command: ['epmd'], port: names, logFile: join(folder, 'epmd.log'), env: registry })
+    this.#names = new Server({
+      command: [join(programs, 'epmd')],
+      port: names,
+      logFile: join(folder, 'epmd.log'),
+      env: registry,
+    })
     await this.#names.start()
     const [config, plugins] = [join(folder, 'rabbitmq.conf'), join(folder, 'plugins')]
     writeFileSync(config, `listeners.tcp.default = 127.0.0.1:${port}\nlog.console = true\nlog.file = false\n`)
     writeFileSync(plugins, '[].')
     this.url = `amqp://127.0.0.1:${port}`
     this.#server = new Server({
-      command: [program],
+      command: [join(programs, '../lib/rabbitmq/sbin/rabbitmq-server')],
       port,
       logFile: join(folder, 'log'),
       env: {
         ...registry,
+        PATH: `${programs}:${process.env.PATH}`,
         HOME: folder,
         // The server takes the place of its script, so it gets the signals.
         RUNNING_UNDER_SYSTEMD: '1',

@@ -4,8 +4,6 @@ import { type AddressInfo, createServer } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { isLongRun } from '../../../../lab/support/base/extent.ts'
-import { etcdObstacle } from '../../../../lab/support/etcd/etcd-group.ts'
 import { systemClock } from '../../../base/index.ts'
 import { LocalEtcd } from '../../../demo/local-databases/index.ts'
 import { GrpcConnection } from './grpc-connection.ts'
@@ -42,41 +40,37 @@ async function runWithClient(endpoint: string, code: string): Promise<void> {
   await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program], options)
 }
 
-test.runIf(isLongRun && etcdObstacle === undefined)(
-  'the process survives thousands of reconnections to a member without a leader',
-  async () => {
-    const etcd = await LocalEtcd.start({ members: 2 })
-    onTestFinished(() => etcd.stop())
-    await etcd.members[1]!.kill()
-    await runWithClient(
-      etcd.endpoints[0]!,
-      `await Promise.all([() => client.keepLeaseAlive(1), read, read].map(async (call) => {
+test('the process survives thousands of reconnections to a member without a leader', {
+  tags: ['slow', 'etcd'],
+}, async () => {
+  const etcd = await LocalEtcd.start({ members: 2 })
+  onTestFinished(() => etcd.stop())
+  await etcd.members[1]!.kill()
+  await runWithClient(
+    etcd.endpoints[0]!,
+    `await Promise.all([() => client.keepLeaseAlive(1), read, read].map(async (call) => {
         for (let count = 0; count < 2500; count++) {
           await call().catch(() => {})
           await new Promise((resolve) => setTimeout(resolve, Math.random() * 4))
         }
       }))`,
-    )
-  },
-)
+  )
+})
 
-test.runIf(isLongRun && process.platform === 'linux')(
-  'a member whose machine is down does not keep the process alive',
-  async () => {
-    // Linux drops connection attempts while a listener's backlog is full. This listener never accepts.
-    const listener = execFile(process.execPath, [
-      '--eval',
-      `const server = net.createServer().listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => {
+test('a member whose machine is down does not keep the process alive', { tags: ['slow', 'linux'] }, async () => {
+  // Linux drops connection attempts while a listener's backlog is full. This listener never accepts.
+  const listener = execFile(process.execPath, [
+    '--eval',
+    `const server = net.createServer().listen({ host: '127.0.0.1', port: 0, backlog: 1 }, () => {
         fs.writeSync(1, String(server.address().port))
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100_000)
         process.exit()
       })`,
-    ])
-    onTestFinished(() => void listener.kill('SIGKILL'))
-    const [port] = await once(listener.stdout!, 'data')
-    await runWithClient(
-      `http://127.0.0.1:${port}`,
-      'for (let count = 0; count < 3; count++) await read().catch(() => {})',
-    )
-  },
-)
+  ])
+  onTestFinished(() => void listener.kill('SIGKILL'))
+  const [port] = await once(listener.stdout!, 'data')
+  await runWithClient(
+    `http://127.0.0.1:${port}`,
+    'for (let count = 0; count < 3; count++) await read().catch(() => {})',
+  )
+})

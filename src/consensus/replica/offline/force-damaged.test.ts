@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import type { MemoryDiskOptions } from '../../../../lab/fakes/memory-faults.ts'
-import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
+import { CRASH_OFFSET, CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { crashEverywhere } from '../../../../lab/support/replica/crash-everywhere.ts'
 import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId, systemClock } from '../../../base/index.ts'
@@ -215,7 +215,7 @@ test('after a full disk interrupted a recovery, running it again finds all reada
   const begin = await damagedDisk(true)
   const undisturbed = begin.crash(() => 1, {})
   const { after } = await force(undisturbed)
-  for (let steps = 0, isDone = false; !isDone; steps += 3 * CRASH_STRIDE) {
+  for (let steps = 3 * CRASH_OFFSET, isDone = false; !isDone; steps += 3 * CRASH_STRIDE) {
     const disk = begin.crash(() => 1, { fate: ({ index }) => (index >= steps ? 'ENOSPC' : 'done') })
     isDone = await force(disk).then(
       () => true,

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
-import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
+import { CRASH_OFFSET, CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { CLUSTER, silentLogger } from '../../../../lab/support/replica/replica-group.ts'
 import { Prng, parseNodeId, systemClock } from '../../../base/index.ts'
 import {
@@ -299,7 +299,7 @@ test.each(STORIES)('a crash at each operation of: $name', async (story) => {
   const { operations } = counted
   expect(operations).toBeGreaterThan(60)
   const prng = new Prng(operations)
-  for (let dieAt = 0; dieAt < operations; dieAt += CRASH_STRIDE) {
+  for (let dieAt = CRASH_OFFSET; dieAt < operations; dieAt += CRASH_STRIDE) {
     for (const draw of DRAWS) {
       const { disk, promises } = await tellUntil(story, dieAt)
       if (!disk.dead) continue

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../../../lab/support/base/extent.ts'
+import { amount, seeds } from '../../../../lab/support/base/extent.ts'
 import { Prng } from '../../../base/index.ts'
 import { decodeEntry } from './entry.ts'
 import { type DueEntry, Proposals } from './proposals.ts'
@@ -169,8 +169,8 @@ class World {
 }
 
 test('whatever is late, lost or refused, every command takes effect exactly once', () => {
-  const worlds = isLongRun ? 20_000 : 300
-  for (let seed = 1; seed <= worlds; seed++) {
+  const worlds = amount(300, 20_000)
+  for (const seed of seeds(worlds)) {
     const world = new World(seed)
     const texts = Array.from({ length: 12 }, (_, at) => `${at}`)
     for (const text of texts) {

@@ -111,6 +111,6 @@ test('over any transactions, the unique rule refuses exactly those that leave a 
         for (const entry of index) expect(sameValue(table.get(entry.key), entry.value)).toBe(true)
       }
     }),
-    { numRuns: 300, seed: 1 },
+    { numRuns: 300 },
   )
 })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
-import { CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
+import { CRASH_OFFSET, CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { openOn, settle, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
 import { Prng, type Txid } from '../../../base/index.ts'
@@ -200,7 +200,7 @@ test.each(['crash', 'crashAfter'] as const)(
   'P4, P7: after a %s at any operation, in whatever state the power leaves the disk, no vote, decision or effect is lost',
   async (fate) => {
     let worlds = 0
-    for (let index = 0; ; index += CRASH_STRIDE) {
+    for (let index = CRASH_OFFSET; ; index += CRASH_STRIDE) {
       const { disk, coordinator, ended } = await liveUntil(index, fate)
       if (!ended) break
       for (const [number, draw] of draws(index).entries()) {
@@ -216,7 +216,7 @@ test.each(['crash', 'crashAfter'] as const)(
 )
 
 test('P4: a failed operation at any point ends the participant, and nothing that it said before is lost', async () => {
-  for (let index = 0; ; index += CRASH_STRIDE) {
+  for (let index = CRASH_OFFSET; ; index += CRASH_STRIDE) {
     const { disk, coordinator, ended } = await liveUntil(index, 'EIO')
     if (!ended) break
     await check(disk.crash(draws(index)[1]!), coordinator, `EIO at ${index}`)
@@ -227,7 +227,7 @@ test('P4: a start that crashes at any operation, and the start after it, lose no
   for (const last of [60, 110, 160]) {
     const { disk, coordinator } = await liveUntil(last, 'crash')
     const left = disk.crash(draws(last)[1]!)
-    for (let index = 0; ; index += CRASH_STRIDE) {
+    for (let index = CRASH_OFFSET; ; index += CRASH_STRIDE) {
       const fate = (operation: { index: number }) => (operation.index === index ? 'crash' : 'done')
       const start = left.crash(draws(index)[1]!, { fate })
       const opened = await openOn(start).catch(() => undefined)

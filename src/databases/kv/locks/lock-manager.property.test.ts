@@ -7,7 +7,7 @@ import { type LockEffect, LockManager } from './lock-manager.ts'
 import type { LockMode } from './lock-request.ts'
 import { keySpan, rangeSpan, type Span } from './span.ts'
 
-const RUNS = { numRuns: 500, seed: 1 }
+const RUNS = { numRuns: 500 }
 const KEYS = [...'abcdef']
 
 interface Place {

@@ -58,13 +58,13 @@ test('every request and every answer is read as it was written', () => {
     fc.property(request, (given) => {
       expect(decodeRequest(encodeRequest(given))).toEqual(given)
     }),
-    { seed: 1, numRuns: 500 },
+    { numRuns: 500 },
   )
   fc.assert(
     fc.property(answer, (given) => {
       expect(decodeAnswer(encodeAnswer(given))).toEqual(given)
     }),
-    { seed: 1, numRuns: 500 },
+    { numRuns: 500 },
   )
 })
 
@@ -88,7 +88,7 @@ test('any bytes either decode or give a CodecError', () => {
         }
       }
     }),
-    { seed: 1, numRuns: 3_000 },
+    { numRuns: 3_000 },
   )
 })
 

@@ -5,7 +5,6 @@ import { setTimeout as pause } from 'node:timers/promises'
 import v8 from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test } from 'vitest'
-import { isLongRun } from '../../../../lab/support/base/extent.ts'
 import { deferred, silentLogger, systemClock } from '../../../base/index.ts'
 import { Authorizer } from '../../../coordinator/access/index.ts'
 import { HttpAccessControl } from './access-control.ts'
@@ -39,7 +38,7 @@ async function heapBytes(): Promise<number> {
   return process.memoryUsage().heapUsed
 }
 
-test.runIf(isLongRun)('answered requests leave nothing in memory', async () => {
+test('answered requests leave nothing in memory', { tags: ['slow'] }, async () => {
   const { ask } = await serve(() => json(200, {}))
   const REQUESTS = 5_000
   const grownBytes: number[] = []

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../../../lab/support/base/extent.ts'
+import { amount, seeds } from '../../../../lab/support/base/extent.ts'
 import { Publishing, upTo } from '../../../../lab/support/messages/publishing.ts'
 import { Prng } from '../../../base/index.ts'
 import type { WaitingMessage } from '../message.ts'
@@ -79,7 +79,7 @@ test('a process whose broker is down lets its lease run out, so that another one
   expect(outbox.meta.lease).toHaveBeenCalledOnce()
 })
 
-test.each(upTo(isLongRun ? 200 : 10))(
+test.each(seeds(amount(10, 200)))(
   'each key keeps its order while the broker and transactions fail at random: seed %i',
   async (seed) => {
     const random = new Prng(seed)

@@ -1,6 +1,7 @@
 import pg from 'pg'
 import { beforeAll, expect, test } from 'vitest'
-import { isLongRun } from '../../../../lab/support/base/extent.ts'
+import { amount, batches } from '../../../../lab/support/base/extent.ts'
+import { testEach } from '../../../../lab/support/base/tags.ts'
 import { quiet, useApplication } from '../../../../lab/support/saga/application.ts'
 import { GeneratedWorld } from '../../../../lab/support/saga/generated.ts'
 import { drawPlan, eventsOf, type Plan } from '../../../../lab/support/saga/generated-plan.ts'
@@ -49,16 +50,15 @@ async function walk(seed: number, Journal: typeof SagaJournal): Promise<void> {
   await everyCrash(saga, plan, check, { events: eventsOf(plan), cancel: seed % 2 === 0 })
 }
 
-/** How many sagas a test walks through, and the first seeds of the tests. The two short ones work in two databases. */
-const SEEDS = isLongRun ? 100 : 2
-const FIRST = isLongRun ? Array.from({ length: 10 }, (_, index) => index * SEEDS + 1) : [4]
+/** The sagas of seeds 4 and 5 are short, and work in two databases. */
+const BATCHES = [{ batch: [4, 5] }, ...batches(amount(4, 1_000), 100)]
 
-test.each(FIRST)(
-  'P1, P7: generated sagas, from seed %i on, are done whole or compensated whole, wherever their process dies',
-  async (seed) => {
-    const [seeds, atOnce] = [Array.from({ length: SEEDS }, (_, index) => seed + index), 4]
-    for (let next = 0; next < SEEDS; next += atOnce) {
-      await Promise.all(seeds.slice(next, next + atOnce).map((each) => walk(each, SagaJournal)))
+testEach(BATCHES, (_, index) => (index === 0 ? [] : ['slow']))(
+  'P1, P7: generated sagas are done whole or compensated whole, wherever their process dies, from seed $batch.0',
+  async ({ batch }) => {
+    const atOnce = 4
+    for (let next = 0; next < batch.length; next += atOnce) {
+      await Promise.all(batch.slice(next, next + atOnce).map((seed) => walk(seed, SagaJournal)))
     }
   },
 )

@@ -1,6 +1,6 @@
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../../lab/support/saga/application.ts'
-import { drivers } from '../../../../lab/support/saga/ledgers.ts'
+import { eachDriver } from '../../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../../base/index.ts'
 import { sendIn } from '../../sql-tables/table-sessions.ts'
 import { Refused, type Saga, type SagaOptions, Sagas } from '../index.ts'
@@ -12,7 +12,7 @@ class NoAnswer extends Error {
   readonly config = { token: 'secret' }
 }
 
-describe.each(drivers)('sagas in ordinary application code over $driver', ({ open }) => {
+eachDriver()('sagas in ordinary application code over $driver', ({ open }) => {
   const application = useApplication(open)
   const send: ReturnType<typeof sendIn> = (...statement) => {
     const { resource } = application.ledger

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { isLongRun } from '../../../../../lab/support/base/extent.ts'
+import { amount, seeds } from '../../../../../lab/support/base/extent.ts'
 import { type NodeId, Prng, parseNodeId } from '../../../../base/index.ts'
 import { reviewStop, type StopFacts, stampOf } from './stop-review.ts'
 
-const SEEDS = isLongRun ? 3_000 : 100
+const SEEDS = amount(100, 3_000)
 
 type Advice = ReturnType<typeof reviewStop>
 
@@ -167,7 +167,7 @@ function heardBy({ reports }: Member): StopFacts['heard'] {
 }
 
 test.each([3, 5])('of %i members that are told to stop at any moment, a majority always goes on', (size) => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const fleet = new StoppingFleet(size, seed)
     for (let step = 0; step < 200; step++) fleet.step(true)
     for (let step = 0; step < 500; step++) fleet.step(false)

@@ -1,1 +1,0 @@
-export const BROKER_CLIENTS: Readonly<Record<string, string>>
