@@ -10,6 +10,7 @@ import { KERNEL_NEEDS } from './kernel.mjs'
 import { fetchedMysql, fetchMysql } from './mysql.mjs'
 import { fetchNodeVersions, NODE_MAJORS, nodeOfMajor } from './node-versions.mjs'
 import { hasPackages, installedPackages } from './packages.mjs'
+import { RELEASE_NEEDS } from './releases.mjs'
 
 const PYTHON_CHECK =
   'import sys, sqlite3, ensurepip; sys.exit(sys.version_info < (3, 9) or sqlite3.sqlite_version_info < (3, 33))'
@@ -131,6 +132,7 @@ export const NEEDS = {
   redis: fromConda('Redis', 'redis', 'redis-server=8', 'redis-server'),
   nats: unpacked('NATS', 'nats-server', 'usr/sbin/nats-server'),
   kafka: program('Kafka', fetchedKafka, fetchKafka, 'Run: sudo apt-get install default-jre-headless maven'),
+  ...RELEASE_NEEDS,
 }
 
 /** The path of the program that meets a need. Call it only in a test that has the need as a tag. */

@@ -1,0 +1,4 @@
+import type { Need } from './needs.mjs'
+
+export const previousReleaseFolder: string
+export const RELEASE_NEEDS: Readonly<Record<string, Need>>
