@@ -1,0 +1,76 @@
+// Two replicas of an application share a deciding database. They follow docs/operating/upgrade.md under load.
+import { expect, test } from 'vitest'
+import type { Step } from './application.support.ts'
+import { ApplicationProcess } from './application-process.support.ts'
+import { Bookings } from './bookings.support.ts'
+import type { Release } from './releases.support.ts'
+
+type Slot = 0 | 1
+
+/** There are only two replicas, so the survivor must be the one that finishes what a killed replica leaves behind. */
+class Replicas {
+  readonly #bookings: Bookings
+  readonly #running: [ApplicationProcess, ApplicationProcess]
+
+  private constructor(bookings: Bookings, running: [ApplicationProcess, ApplicationProcess]) {
+    this.#bookings = bookings
+    this.#running = running
+  }
+
+  static async start(release: Release, bookings: Bookings): Promise<Replicas> {
+    const start = () => ApplicationProcess.start(release, bookings)
+    const replicas = new Replicas(bookings, await Promise.all([start(), start()]))
+    await replicas.#progress()
+    return replicas
+  }
+
+  /** Shuts a replica down gracefully, and starts `successor` in its place. */
+  async replace(slot: Slot, successor: Release): Promise<void> {
+    await this.#running[slot].close()
+    await this.#start(slot, successor)
+  }
+
+  /** Kills a replica in the middle of a commit, and starts `successor` once the survivor has finished that transaction. */
+  async kill(slot: Slot, before: Step, successor: Release): Promise<void> {
+    const [victim, survivor] = [this.#running[slot], this.#running[1 - slot]!]
+    const { txid, abandon } = await victim.stallBefore(before)
+    await abandon()
+    expect(await survivor.outcome(txid)).toBe(before === 'commit' ? 'committed' : 'aborted')
+    expect(await survivor.outcome(victim.committed[0]!)).toBe('committed')
+    await this.#start(slot, successor)
+  }
+
+  async pause(): Promise<void> {
+    await Promise.all(this.#running.map((replica) => replica.pause()))
+  }
+
+  async #start(slot: Slot, release: Release): Promise<void> {
+    this.#running[slot] = await ApplicationProcess.start(release, this.#bookings)
+    await this.#progress()
+  }
+
+  async #progress(): Promise<void> {
+    await Promise.all(this.#running.map((replica) => replica.progress()))
+  }
+}
+
+test('replicas with a deciding database are upgraded and rolled back under load, and each release recovers the other’s branches', {
+  tags: ['slow', 'mariadb', 'previous-release'],
+}, async () => {
+  const bookings = await Bookings.start()
+  // The previous release creates the tables.
+  const replicas = await Replicas.start('previous', bookings)
+
+  // Upgrade. The current release recovers from both crashes of the previous one.
+  await replicas.replace(0, 'current')
+  await replicas.kill(1, 'commit', 'previous')
+  await replicas.kill(1, 'decide', 'current')
+
+  // Roll back. The previous release recovers from both crashes of the current one.
+  await replicas.replace(0, 'previous')
+  await replicas.kill(1, 'commit', 'current')
+  await replicas.kill(1, 'decide', 'previous')
+
+  await replicas.pause()
+  await bookings.audit()
+})
