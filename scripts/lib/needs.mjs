@@ -133,6 +133,7 @@ export const NEEDS = {
   nats: unpacked('NATS', 'nats-server', 'usr/sbin/nats-server'),
   kafka: program('Kafka', fetchedKafka, fetchKafka, 'Run: sudo apt-get install default-jre-headless maven'),
   ...RELEASE_NEEDS,
+  helm: fromConda('Helm', 'helm', 'kubernetes-helm=4', 'helm', ['version']),
 }
 
 /** The path of the program that meets a need. Call it only in a test that has the need as a tag. */

@@ -1,10 +1,11 @@
-import { execFileSync, spawnSync } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { hostname } from 'node:os'
+import { devNull, hostname } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
+import { programOf } from '../../scripts/lib/needs.mjs'
 import { loadConfig } from '../../src/coordinator/config/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
@@ -41,41 +42,42 @@ test('the manifests for Kubernetes have a valid configuration, with a member for
   }
 })
 
-test.skipIf(process.platform === 'win32')(
-  'certificates and gateways on Kubernetes have the names that callers in another namespace use',
-  () => {
-    const folder = testFolder()
-    const commands = /^# {3}ns=default[\s\S]*?^# {3}concordat certificates .*$/m.exec(read('kubernetes.yaml'))![0]
-    const script = `concordat() { "$NODE" "$PROGRAM" "$@"; }\n${commands.replace(/^# +/gm, '').replace('=default', '=bank')}`
-    execFileSync('sh', ['-ec', script], { cwd: folder, env: { NODE: process.execPath, PROGRAM: program() } })
-    const manifests = parseAllDocuments(read('kubernetes.yaml')).map((each) => each.toJS())
-    const text: string = manifests.find(({ kind }) => kind === 'ConfigMap').data['concordat.yaml']
-    const file = join(folder, 'concordat.yaml')
-    for (const pod of ['concordat-1', 'concordat-2', 'concordat-3']) {
-      writeFileSync(file, text.replaceAll(`${pod}: `, `${hostname()}: `))
-      const { http, members } = loadConfig(file, [], { ...DATABASES, HOSTNAME: pod, NAMESPACE: 'bank' })
-      const known = [...http!.names, ...members.map(({ address }) => address.split(':')[0])]
-      const certificate = new X509Certificate(readFileSync(join(folder, 'tls', `${pod}.crt`)))
-      for (const host of ['concordat', `${pod}.concordat`]) {
-        for (const name of ['', '.bank', '.bank.svc', '.bank.svc.cluster.local'].map((domain) => host + domain))
-          expect([certificate.checkHost(name), known.includes(name)]).toEqual([name, true])
-      }
+test('certificates and gateways on Kubernetes have the names that callers in another namespace use', {
+  tags: ['linux'],
+}, () => {
+  const folder = testFolder()
+  const commands = /^# {3}ns=default[\s\S]*?^# {3}concordat certificates .*$/m.exec(read('kubernetes.yaml'))![0]
+  const script = `concordat() { "$NODE" "$PROGRAM" "$@"; }\n${commands.replace(/^# +/gm, '').replace('=default', '=bank')}`
+  execFileSync('sh', ['-ec', script], { cwd: folder, env: { NODE: process.execPath, PROGRAM: program() } })
+  const manifests = parseAllDocuments(read('kubernetes.yaml')).map((each) => each.toJS())
+  const text: string = manifests.find(({ kind }) => kind === 'ConfigMap').data['concordat.yaml']
+  const file = join(folder, 'concordat.yaml')
+  for (const pod of ['concordat-1', 'concordat-2', 'concordat-3']) {
+    writeFileSync(file, text.replaceAll(`${pod}: `, `${hostname()}: `))
+    const { http, members } = loadConfig(file, [], { ...DATABASES, HOSTNAME: pod, NAMESPACE: 'bank' })
+    const known = [...http!.names, ...members.map(({ address }) => address.split(':')[0])]
+    const certificate = new X509Certificate(readFileSync(join(folder, 'tls', `${pod}.crt`)))
+    for (const host of ['concordat', `${pod}.concordat`]) {
+      for (const name of ['', '.bank', '.bank.svc', '.bank.svc.cluster.local'].map((domain) => host + domain))
+        expect([certificate.checkHost(name), known.includes(name)]).toEqual([name, true])
     }
-    const { containers, topologySpreadConstraints } = manifests.find(({ kind }) => kind === 'StatefulSet').spec.template
-      .spec
-    expect(containers[0].env).toMatchObject([{ name: 'NAMESPACE' }])
-    expect(topologySpreadConstraints).toMatchObject([{ nodeTaintsPolicy: 'Honor' }])
-  },
-)
+  }
+  const { containers, topologySpreadConstraints } = manifests.find(({ kind }) => kind === 'StatefulSet').spec.template
+    .spec
+  expect(containers[0].env).toMatchObject([{ name: 'NAMESPACE' }])
+  expect(topologySpreadConstraints).toMatchObject([{ nodeTaintsPolicy: 'Honor' }])
+})
 
-const hasHelm = spawnSync('helm', ['version']).status === 0
-if (!hasHelm) console.warn('the test of the chart is skipped; to run it, put helm on PATH')
-
-test.runIf(hasHelm)('the Helm chart renders the manifests', () => {
+test('the Helm chart renders the manifests', { tags: ['slow', 'helm'] }, () => {
   const folder = join(root, 'examples/deployment/chart')
-  const rendered = execFileSync('helm', ['template', 'concordat', folder, '--kube-version', '1.31.0'], {
-    encoding: 'utf8',
-  })
+  const rendered = execFileSync(
+    programOf('helm'),
+    ['template', 'concordat', folder, '--kube-version', '1.31.0', '--kubeconfig', devNull],
+    {
+      encoding: 'utf8',
+      env: { HOME: testFolder() },
+    },
+  )
   const asValues = (text: string): unknown[] => parseAllDocuments(text).map((each) => each.toJS())
   // Helm puts them into the order of their installation.
   const byKind = (a: { kind: string }, b: { kind: string }): number => a.kind.localeCompare(b.kind)
