@@ -136,12 +136,7 @@ async function writeDurably(folder: string, path: string, text: string): Promise
     await file.close()
   }
   await rename(unfinished, path)
-  const directory = await open(folder, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
-  }
+  await nodeDisk.syncDirectory(folder)
 }
 
 function randomSeed(): number {

@@ -1,7 +1,7 @@
 export interface OpenOptions {
   /** Creates the file, which must not exist yet. Without this option it must exist. */
   readonly create?: boolean
-  /** Each write is on disk before its callback runs (`O_DSYNC`). */
+  /** Each write is on disk before its callback runs (`O_DSYNC`, or a sync on Windows). */
   readonly durable?: boolean
   /** A write starts, and is reported as done, only while this lease is valid. It comes from the same disk's `lock`. */
   readonly lease?: DirectoryLease

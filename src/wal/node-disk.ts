@@ -1,6 +1,6 @@
 import { close, constants, fstat, fsync, open, type PathLike, read, write } from 'node:fs'
 import { mkdir, readdir, rename, unlink } from 'node:fs/promises'
-import { dirname, resolve } from 'node:path'
+import { dirname, resolve, toNamespacedPath } from 'node:path'
 import { promisify } from 'node:util'
 import type { DirectoryLease, Disk, DiskFile, OpenOptions } from './disk.ts'
 import { writeAll } from './disk.ts'
@@ -13,16 +13,22 @@ const closeAsync = promisify(close)
 
 const ZEROS = Buffer.alloc(1024 * 1024)
 
+/** Node.js has no `O_DSYNC` on Windows, so there each durable write is followed by a sync. */
+const HAS_DSYNC = constants.O_DSYNC !== undefined
+/** Windows syncs only what is open for writing, and other systems cannot open a directory for writing. */
+const DIRECTORY_ACCESS = process.platform === 'win32' ? constants.O_RDWR : constants.O_RDONLY
+
 /** The real file system. */
 export const nodeDisk: Disk = {
   async makeDirectory(path) {
     const first = await mkdir(path, { recursive: true })
     if (first === undefined) return
     // Each new name is stored in its parent: sync from the deepest parent up to the one that existed before.
-    const stop = dirname(resolve(first))
-    for (let parent = dirname(resolve(path)); ; parent = dirname(parent)) {
-      await syncDirectory(parent)
-      if (parent === stop) return
+    // On Windows, `first` may have the prefix `\\?\`.
+    const top = toNamespacedPath(resolve(first))
+    for (let created = resolve(path); created !== dirname(created); created = dirname(created)) {
+      await syncDirectory(dirname(created))
+      if (toNamespacedPath(created) === top) return
     }
   },
   list: (path) => readdir(path),
@@ -34,7 +40,7 @@ export const nodeDisk: Disk = {
 }
 
 async function syncDirectory(path: string): Promise<void> {
-  const fd = await openAsync(path, constants.O_RDONLY, 0)
+  const fd = await openAsync(path, DIRECTORY_ACCESS, 0)
   try {
     await fsyncAsync(fd)
   } finally {
@@ -44,9 +50,10 @@ async function syncDirectory(path: string): Promise<void> {
 
 async function openNodeFile(path: string, options: OpenOptions = {}): Promise<DiskFile> {
   const create = options.create ? constants.O_CREAT | constants.O_EXCL : 0
-  const durable = options.durable ? constants.O_DSYNC : 0
+  const durable = options.durable && HAS_DSYNC ? constants.O_DSYNC : 0
   // Readable only by the owner, because the log contains data of the application's transactions.
-  return new NodeFile(await openAsync(path, constants.O_RDWR | create | durable, 0o600), options.lease)
+  const fd = await openAsync(path, constants.O_RDWR | create | durable, 0o600)
+  return new NodeFile(fd, options.lease, options.durable === true && !HAS_DSYNC)
 }
 
 /** Calls `done` outside the promise chain, so that an exception from it is as fatal as in any other I/O callback. */
@@ -60,10 +67,12 @@ function afterRenewal(lease: DirectoryLease, done: (error: Error | null) => void
 class NodeFile implements DiskFile {
   readonly #fd: number
   readonly #lease: DirectoryLease | undefined
+  readonly #syncsEachWrite: boolean
 
-  constructor(fd: number, lease: DirectoryLease | undefined) {
+  constructor(fd: number, lease: DirectoryLease | undefined, syncsEachWrite: boolean) {
     this.#fd = fd
     this.#lease = lease
+    this.#syncsEachWrite = syncsEachWrite
   }
 
   write(bytes: Uint8Array, offset: number, done: (error: Error | null) => void): void {
@@ -76,9 +85,14 @@ class NodeFile implements DiskFile {
       if (error !== null) return done(error)
       // POSIX allows a short write, for example when the disk is almost full. Writing the rest then reports the reason.
       if (written < bytes.length) return this.write(bytes.subarray(written), offset + written, done)
-      if (lease?.isValid === false) return afterRenewal(lease, done)
-      done(null)
+      if (!this.#syncsEachWrite) return this.#acknowledge(done)
+      fsync(this.#fd, (syncError) => (syncError === null ? this.#acknowledge(done) : done(syncError)))
     })
+  }
+
+  #acknowledge(done: (error: Error | null) => void): void {
+    if (this.#lease?.isValid === false) afterRenewal(this.#lease, done)
+    else done(null)
   }
 
   async read(target: Uint8Array, offset: number): Promise<number> {

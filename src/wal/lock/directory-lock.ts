@@ -1,4 +1,4 @@
-import { readdir, readlink, rename, rm, symlink } from 'node:fs/promises'
+import { readdir, rename, rm } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { DirectoryLock } from '../disk.ts'
 import { WalLockedError } from '../errors.ts'
@@ -14,13 +14,15 @@ import {
 } from './holder-file.ts'
 import { isOnLocalFileSystem } from './kernel-locks.ts'
 import { RenewedLease, waitForGracePeriod, watchLease } from './lease.ts'
+import { createLink, draftNumber, readLink } from './lock-link.ts'
 import { findProcess, ownProcessName, parseProcessName, pidScope } from './process-identity.ts'
 
 /**
  * The lock on a data directory. docs/internals/disk.md lists what it guarantees.
  *
  * The holder is named in `lock.<n>` with the highest n: a symbolic link with the target `<pid> <start>`. The system
- * creates a link together with its content in one step, only if the name is free, and even on a full disk.
+ * creates a link together with its content in one step, only if the name is free, and even on a full disk. On
+ * Windows it is a file with the same content.
  *
  * A process that finds a stale `lock.<n>` takes over by creating `lock.<n+1>`, which only one process can do, and then
  * checks whether there is a higher one. The highest link is never removed. Even a release only changes its target, so a
@@ -41,7 +43,7 @@ interface Contender extends LockSettings {
 }
 
 export function isLockFile(name: string): boolean {
-  return LOCK_NAME.test(name) || PENDING_NAME.test(name) || holderNumber(name) !== undefined
+  return LOCK_NAME.test(name) || PENDING_NAME.test(name) || (holderNumber(name) ?? draftNumber(name)) !== undefined
 }
 
 /**
@@ -91,7 +93,8 @@ async function refuseIfHeld(contender: Contender, number: number): Promise<'free
   const isForeign = files.length > 0 && files.every((file) => file.scope !== scope)
   const found = await findProcess(holder)
   // Without start times, any process with this pid counts as the holder: it is better to refuse than to share.
-  if (found === 'running' || (found === 'pidInUse' && !isForeign)) {
+  // Windows reuses pids too quickly for that, so there the holder's pipe decides.
+  if (found === 'running' || (found === 'pidInUse' && !isForeign && !(await areClosedPipes(files, contender)))) {
     throw new WalLockedError(directory, holder.pid, link, isForeign)
   }
   const undecided: HolderFile[] = []
@@ -105,6 +108,12 @@ async function refuseIfHeld(contender: Contender, number: number): Promise<'free
   const lease = await watchLease(undecided, contender.heartbeatMs)
   if (lease === 'renewed') throw new WalLockedError(directory, holder.pid, link, isForeign)
   return lease === 'expired' ? 'expired' : 'changed'
+}
+
+async function areClosedPipes(files: readonly HolderFile[], settings: LockSettings): Promise<boolean> {
+  if (files.length === 0 || files.some(({ kind }) => kind !== 'pipe')) return false
+  const states = await Promise.all(files.map((file) => probeHolder(file, settings)))
+  return states.every((state) => state === 'free')
 }
 
 /** Creates a holder file and then `lock.<number>`. Undefined if another process has this number or a higher one. */
@@ -148,7 +157,7 @@ async function renew(contender: Contender, link: string, file: OwnHolderFile): P
   try {
     await file.touch()
     // An earlier release that takes over removes only the link.
-    if ((await readlink(link)) === contender.name) return undefined
+    if ((await readLink(link)) === contender.name) return undefined
   } catch (error) {
     // A full copy-on-write file system can refuse a heartbeat. That must not stop a log that the kernel protects.
     if (!isMissing(error) && contender.isLocal && file.kind !== 'lease') return undefined
@@ -161,7 +170,7 @@ async function renew(contender: Contender, link: string, file: OwnHolderFile): P
 
 async function removeLocksUpTo(directory: string, top: number): Promise<void> {
   for (const name of await readdir(directory)) {
-    const number = linkNumber(name) ?? holderNumber(name)
+    const number = linkNumber(name) ?? holderNumber(name) ?? draftNumber(name)
     if (number !== undefined && number <= top) await rm(`${directory}/${name}`, { force: true })
   }
 }
@@ -176,23 +185,12 @@ function linkNumber(name: string): number | undefined {
   return number === undefined ? undefined : Number(number)
 }
 
-/** Empty if a newer holder has removed the link, or if a copy has turned it into a regular file (EINVAL). */
+/** Empty if a newer holder has removed the link, or if it is neither a link nor a file (EINVAL). */
 async function targetOf(link: string): Promise<string> {
   try {
-    return await readlink(link)
+    return await readLink(link)
   } catch (error) {
     if (isMissing(error) || (error as NodeJS.ErrnoException).code === 'EINVAL') return ''
-    throw error
-  }
-}
-
-/** False if the name is taken. */
-async function createLink(target: string, path: string): Promise<boolean> {
-  try {
-    await symlink(target, path)
-    return true
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false
     throw error
   }
 }

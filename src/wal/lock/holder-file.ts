@@ -1,8 +1,11 @@
 import { randomBytes } from 'node:crypto'
 import { lstat, open, rename, rm, utimes } from 'node:fs/promises'
-import { holdSocket, type KernelState, probeFlock, probeSocket, tryFlock } from './kernel-locks.ts'
+import { HAS_NAMED_PIPES, holdSocket, type KernelState, probeFlock, probeSocket, tryFlock } from './kernel-locks.ts'
 
-const HOLDER_NAME = /^lock\.(\d{1,15})\.([0-9a-f]{12})-[0-9a-f]{12}\.(flock|socket|lease|sock)$/
+const HOLDER_NAME = /^lock\.(\d{1,15})\.([0-9a-f]{12})-[0-9a-f]{12}\.(flock|socket|pipe|lease|sock)$/
+
+/** Separate kinds, because a system that looks for the other one finds nothing, and would consider its holder dead. */
+const LISTENER_KIND = HAS_NAMED_PIPES ? 'pipe' : 'socket'
 
 /** What differs between machines and in tests. */
 export interface LockSettings {
@@ -23,9 +26,10 @@ export interface HolderFile {
   /** The process's `pidScope`. */
   readonly scope: string
   /**
-   * Besides sending heartbeats, the process holds a `flock` on the file, listens on a `socket` beside it, or neither.
+   * Besides sending heartbeats, the process holds a `flock` on the file, listens on a `socket` beside it or on
+   * a named `pipe`, or does none of these.
    */
-  readonly kind: 'flock' | 'socket' | 'lease'
+  readonly kind: 'flock' | 'socket' | 'pipe' | 'lease'
 }
 
 /** The holder file of this process. */
@@ -71,8 +75,8 @@ export async function createHolderFile(
     await file.chmod(0o644).catch(() => undefined)
     const hasFlock = (await tryFlock(settings.flockCommand, file, 'exclusive')) === 'free'
     // A socket is the second choice, because fs.cp refuses to copy a directory that contains one.
-    if (!hasFlock && settings.isLocal) closeSocket = await holdSocket(socketPath(path))
-    const kind = hasFlock ? 'flock' : closeSocket === undefined ? 'lease' : 'socket'
+    if (!hasFlock && (settings.isLocal || HAS_NAMED_PIPES)) closeSocket = await holdSocket(socketPath(path))
+    const kind = hasFlock ? 'flock' : closeSocket === undefined ? 'lease' : LISTENER_KIND
     if (kind !== 'lease') await rename(path, `${stem}.${kind}`)
     path = `${stem}.${kind}`
     return { path, scope, kind, touch: () => touch(path), remove }
@@ -85,7 +89,7 @@ export async function createHolderFile(
 /** Asks the kernel whether the file's process is alive. */
 export async function probeHolder({ path, kind }: HolderFile, settings: LockSettings): Promise<KernelState> {
   if (kind === 'flock') return probeFlock(settings.flockCommand, path)
-  return kind === 'socket' ? probeSocket(socketPath(path)) : 'unknown'
+  return kind === LISTENER_KIND ? probeSocket(socketPath(path)) : 'unknown'
 }
 
 /** The time of the last heartbeat, by the holder's clock; undefined if the file is gone. */

@@ -10,6 +10,9 @@ import { basename, dirname } from 'node:path'
 /** `unknown`: the kernel could not be asked. */
 export type KernelState = 'held' | 'free' | 'unknown'
 
+/** On Windows the socket is a named pipe, which is not stored in the directory and so works with any file system. */
+export const HAS_NAMED_PIPES = process.platform === 'win32'
+
 /** statfs(2) types of file systems that only one kernel can have mounted. */
 const LOCAL_FILE_SYSTEMS: ReadonlySet<number> = new Set([
   0xef53, // ext2, ext3, ext4
@@ -36,6 +39,8 @@ export async function isOnLocalFileSystem(directory: string): Promise<boolean> {
  * open file and therefore outlasts the command.
  */
 export async function tryFlock(command: string, file: FileHandle, mode: 'exclusive' | 'shared'): Promise<KernelState> {
+  // Windows has no flock(1), and would look for a program of this name in the working directory.
+  if (process.platform === 'win32') return 'unknown'
   try {
     // Not the application's PATH, in which a package could supply another program of this name.
     const child = spawn(command, ['-n', mode === 'shared' ? '-s' : '-x', '3'], {
@@ -76,10 +81,10 @@ export async function holdSocket(path: string): Promise<(() => Promise<void>) | 
     server.on('error', () => undefined)
     return async () => {
       await new Promise((resolve) => server.close(resolve))
-      await address.directory.close()
+      await address.close()
     }
   } catch {
-    await address.directory.close()
+    await address.close()
     return undefined
   }
 }
@@ -98,17 +103,18 @@ export async function probeSocket(path: string): Promise<KernelState> {
     if (code === 'EAGAIN') return 'held'
     return code === 'ECONNREFUSED' || code === 'ENOENT' ? 'free' : 'unknown'
   } finally {
-    await address.directory.close()
+    await address.close()
   }
 }
 
-/** A socket address has at most 108 bytes. This one fits, and is valid while `directory` is open. */
-async function shortAddress(path: string): Promise<{ path: string; directory: FileHandle } | undefined> {
+/** A socket address has at most 108 bytes. This one fits, and is valid until it is closed. */
+async function shortAddress(path: string): Promise<{ path: string; close(): Promise<void> } | undefined> {
+  if (HAS_NAMED_PIPES) return { path: `\\\\.\\pipe\\concordat-${basename(path)}`, close: async () => {} }
   const directory = await open(dirname(path), 'r').catch(() => undefined)
   if (directory === undefined) return undefined
   try {
     await access(`/proc/self/fd/${directory.fd}`)
-    return { path: `/proc/self/fd/${directory.fd}/${basename(path)}`, directory }
+    return { path: `/proc/self/fd/${directory.fd}/${basename(path)}`, close: () => directory.close() }
   } catch {
     await directory.close()
     return undefined
