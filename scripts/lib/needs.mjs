@@ -10,6 +10,7 @@ import { KERNEL_NEEDS } from './kernel.mjs'
 import { fetchedMysql, fetchMysql } from './mysql.mjs'
 import { fetchNodeVersions, NODE_MAJORS, nodeOfMajor } from './node-versions.mjs'
 import { hasPackages, installedPackages } from './packages.mjs'
+import { PLATFORM_NEEDS } from './platforms.mjs'
 import { RELEASE_NEEDS } from './releases.mjs'
 
 const PYTHON_CHECK =
@@ -133,6 +134,7 @@ export const NEEDS = {
   nats: unpacked('NATS', 'nats-server', 'usr/sbin/nats-server'),
   kafka: program('Kafka', fetchedKafka, fetchKafka, 'Run: sudo apt-get install default-jre-headless maven'),
   ...RELEASE_NEEDS,
+  ...PLATFORM_NEEDS,
   helm: fromConda('Helm', 'helm', 'kubernetes-helm=4', 'helm', ['version']),
 }
 
