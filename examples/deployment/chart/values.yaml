@@ -5,6 +5,8 @@
 # The fleet's name: part of every branch's name in the databases, so never change it.
 cluster: shop
 image: concordat
+# For a private registry: [{ name: my-registry }].
+imagePullSecrets: []
 # The number of the coordinator in each pod, by its place. When a volume is lost, its pod needs a number that was never used, with
 # `join: true`: [1, 2, 4].
 nodes: [1, 2, 3]
@@ -20,7 +22,13 @@ tlsSecret: concordat-tls
 clusterDomain: cluster.local
 # Whose certificates may change the fleet.
 operators: [admin]
+# The size of each volume. An upgrade does not resize volumes: it keeps the old size, and prints the commands that resize them.
 storage: 5Gi
-# The cluster's default class when empty.
+# The cluster's default class when empty. An upgrade keeps the old class.
 storageClass: ""
 resources: { requests: { cpu: 500m, memory: 256Mi }, limits: { memory: 1Gi } }
+nodeSelector: {}
+tolerations: []
+# When empty, the pods are spread over Kubernetes nodes. A list replaces that rule, and `labelSelector` defaults to this release's pods:
+# [{ maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule }].
+topologySpreadConstraints: []

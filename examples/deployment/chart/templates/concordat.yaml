@@ -74,13 +74,27 @@ spec:
       terminationGracePeriodSeconds: 45
       securityContext:
         { runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations: {{ toJson . }}
+      {{- end }}
       topologySpreadConstraints:
+        {{- $ownPods := dict "matchLabels" (dict "app" .Release.Name) }}
+        {{- range .Values.topologySpreadConstraints }}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $ownPods) | toJson }}
+        {{- else }}
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
           # Otherwise a tainted node, such as the control plane, counts as empty, and can keep a pod from being scheduled.
           nodeTaintsPolicy: Honor
           labelSelector: { matchLabels: { app: {{ .Release.Name }} } }
+        {{- end }}
       containers:
         - name: concordat
           image: {{ .Values.image }}
@@ -105,11 +119,12 @@ spec:
       volumes:
         - { name: tls, secret: { secretName: {{ .Values.tlsSecret }}, defaultMode: 0440 } }
         - { name: config, configMap: { name: {{ .Release.Name }} } }
+  {{- $claim := include "concordat.claimTemplate" . | fromJson }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOncePod]
-        {{- with .Values.storageClass }}
+        {{- with $claim.storageClass }}
         storageClassName: {{ . }}
         {{- end }}
-        resources: { requests: { storage: {{ .Values.storage }} } }
+        resources: { requests: { storage: {{ $claim.storage }} } }
