@@ -135,6 +135,12 @@ export const NEEDS = {
   kafka: program('Kafka', fetchedKafka, fetchKafka, 'Run: sudo apt-get install default-jre-headless maven'),
   ...RELEASE_NEEDS,
   ...PLATFORM_NEEDS,
+  kubernetes: fromConda(
+    'the control plane of Kubernetes',
+    'kubernetes',
+    ['kubernetes-server=1.34', 'kubernetes-client=1.34'],
+    'kube-apiserver',
+  ),
   helm: fromConda('Helm', 'helm', 'kubernetes-helm=4', 'helm', ['version']),
 }
 

@@ -16,7 +16,7 @@ import { join } from 'node:path'
 import { root } from './prepare.mjs'
 
 /** The commit of the latest release. Update it after each release. */
-const PREVIOUS_RELEASE = '31a9d6f2'
+export const PREVIOUS_RELEASE = '31a9d6f2'
 
 /** The built package. It is below `node_modules`, so it finds the database drivers. */
 export const previousReleaseFolder = join(root, 'node_modules/.cache/concordat', `release-${PREVIOUS_RELEASE}`)
