@@ -46,6 +46,21 @@ async function aborted(work: Promise<unknown>): Promise<TransactionAbortedError>
   return error as TransactionAbortedError
 }
 
+test('a COMMIT hidden in a string is not reported as an abort, and the callback does not run again', async () => {
+  let runs = 0
+  const error = await failure(
+    concordat.transaction({ attempts: 3 }, async (tx) => {
+      runs += 1
+      await bookBoth(tx)
+      await (await tx.enlist(trips.flights)).query('SELECT 1; COMMIT')
+    }),
+  )
+  expect(error).toMatchObject({ code: 'BRANCH_ESCAPED', retryable: false })
+  expect(error).toHaveProperty('message', expect.stringMatching(/in "flights".*may be committed/))
+  expect([runs, await trips.bookings(who), coordinators.commits]).toEqual([1, [1, 0], []])
+  await expect.poll(() => trips.prepared()).toBe(0)
+})
+
 describe('fast paths', () => {
   test('two writers are prepared, decided once, committed and acknowledged', async () => {
     const result = await concordat.transaction(async (tx) => {

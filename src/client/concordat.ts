@@ -195,6 +195,7 @@ export class Concordat {
    * `flights.pool`) are part of the transaction; see docs/guides/transactions.md.
    *
    * @throws TransactionAbortedError when the transaction could not commit: everything was rolled back
+   * @throws ConcordatError `BRANCH_ESCAPED` when a statement ended a database's transaction: part of the work may be committed there
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; ask `outcome(txid)`
    * @throws CoordinatorUnavailableError when no coordinator sent the cluster's id in time: nothing was done
    * @throws RequestRefusedError when the coordinators refuse the certificate or token: nothing was done

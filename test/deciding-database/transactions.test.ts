@@ -67,7 +67,7 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
           for (const each of [flights, hotels]) await each.book(id)
           await flights.query(`SELECT 1; ${ending}`)
         })
-        await expect(booking).rejects.toMatchObject({ cause: { code: 'BRANCH_ESCAPED' } })
+        await expect(booking).rejects.toMatchObject({ code: 'BRANCH_ESCAPED', retryable: false })
       }
       expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
       expect(await app.decisions()).not.toContain('commit')

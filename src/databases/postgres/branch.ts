@@ -141,7 +141,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
     const statements = () => this.#statements.insertCommitRow(this.#isUnmarked ? '' : this.#gid, table, row)
     const inserted = ({ rows: [{ ours } = {}] }: PostgresResult): InsertResult => {
-      if (ours !== true) throw new BranchEscapedError(this.#gid)
+      if (ours !== true) throw this.#escaped()
       this.#hasCommitRow = true
       return 'inserted'
     }
@@ -161,7 +161,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const commit = () => (this.#hasCommitRow ? held.run('COMMIT') : this.#send(held, statements))
     return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then((reply) => {
       if (!this.#hasCommitRow && !this.#identify(reply).isOurs) {
-        return new BranchOutcomeUnknownError(this.#gid, { cause: new BranchEscapedError(this.#gid) })
+        return new BranchOutcomeUnknownError(this.#gid, { cause: this.#escaped() })
       }
       return reply.command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)
     })
@@ -223,7 +223,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const { xid, isOurs, place } = this.#identify(reply)
     const isPrepared = reply.command.startsWith('PREPARE')
     if (!isOurs) {
-      const escaped = aborted(new BranchEscapedError(this.#gid))
+      const escaped = aborted(this.#escaped())
       return isPrepared ? this.#dropPrepared(held).then(() => escaped) : escaped
     }
     // In a failed transaction PREPARE raises no error: it answers ROLLBACK.
@@ -241,10 +241,14 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   /** Only SELECTs so far: most of these branches end here with a plain COMMIT. */
   async #prepareUnlessRead(held: DriverSession<unknown>): Promise<PrepareResult> {
     const { xid, isOurs } = this.#identify(await this.#send(held, () => [IDENTIFY]))
-    if (!isOurs) return aborted(new BranchEscapedError(this.#gid))
+    if (!isOurs) return aborted(this.#escaped())
     if (xid !== undefined) return this.#prepareNow(held)
     const { command } = await held.run('COMMIT')
     return command === 'COMMIT' ? READ_ONLY : aborted(new BranchAbortedError(this.#gid))
+  }
+
+  #escaped(): BranchEscapedError {
+    return new BranchEscapedError(this.#gid, { resource: this.#resource })
   }
 
   #voteCommit(xid: string, place: unknown): PrepareResult {

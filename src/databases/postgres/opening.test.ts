@@ -69,7 +69,7 @@ describe.each(Object.entries(ESCAPES))('P1: a transaction that was replaced by %
   test('is not prepared', async () => {
     const own = await begun()
     await replace(own)
-    expect(await own.branch.prepare()).toMatchObject({ kind: 'abort', cause: { code: 'BRANCH_ESCAPED' } })
+    expect(await own.branch.prepare()).toMatchObject({ cause: { code: 'BRANCH_ESCAPED' } })
     expect(await own.listPrepared()).toEqual([])
   })
 

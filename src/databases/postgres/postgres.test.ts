@@ -214,10 +214,11 @@ describe('PostgreSQL', () => {
     ]) {
       const identity = newIdentity()
       const branch = await resource.begin(identity)
-      await branch.session.query('INSERT INTO t VALUES ($1)', ['escaped'])
+      await branch.session.query('INSERT INTO t VALUES ($1)', [identity.txid])
       await branch.session.query(text)
-      const vote = await branch.prepare()
-      expect(vote).toMatchObject({ kind: 'abort', cause: { code: 'BRANCH_ESCAPED' } })
+      // The row has committed. The cause is what keeps `transaction()` from reporting an abort.
+      expect(await branch.prepare()).toMatchObject({ cause: { code: 'BRANCH_ESCAPED', resource: 'flights' } })
+      expect(await count(identity.txid)).toBe(1)
       expect(await resource.inDoubt.list(identity.cluster)).toEqual([])
     }
     const lone = await resource.begin(newIdentity())

@@ -96,14 +96,18 @@ export class BranchStatementRefusedError extends ConcordatError {
 export class BranchEscapedError extends ConcordatError {
   readonly code = 'BRANCH_ESCAPED'
   readonly gid: Gid
+  /** The name of the database. A participant's journal has none. */
+  readonly resource: string | undefined
 
-  constructor(gid: Gid, options?: ErrorOptions) {
+  constructor(gid: Gid, { resource, ...options }: ErrorOptions & { readonly resource?: string } = {}) {
+    const where = resource === undefined ? '' : ` in "${resource}"`
     super(
-      `the work of branch ${gid} did not stay in its database transaction, so parts of it may be committed already. ` +
+      `the work of branch ${gid}${where} did not stay in its database transaction, so parts of it may be committed already. ` +
         'Look for COMMIT, ROLLBACK or cancelled statements in the application.',
       options,
     )
     this.gid = gid
+    this.resource = resource
   }
 }
 
