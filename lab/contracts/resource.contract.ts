@@ -114,19 +114,20 @@ export function resourceContract<Session>(
     })
 
     if (takesSql)
-      test('a branch is busy while a statement runs, and its abort does not wait for a slow one', {
-        timeout: 10_000,
-      }, async () => {
+      test('a branch is busy while a statement runs, and its abort does not wait for a slow one', async () => {
         const { branch, key } = await beginWriting()
         expect(branch.isBusy).toBe(false)
-        const statement = world.send!(branch.session, world.slow!).catch(() => {})
+        let hasCompleted = false
+        world.send!(branch.session, world.slow!).then(
+          () => (hasCompleted = true),
+          () => {},
+        )
         // postgres.js sends a query in the next microtask.
         await new Promise((resolve) => setImmediate(resolve))
         expect(branch.isBusy).toBe(true)
-        // Were the abort to wait for the statement, this test would run into its timeout.
         expect(await branch.abort()).toEqual({ kind: 'done' })
+        expect(hasCompleted).toBe(false)
         expect(await world.count(key)).toBe(0)
-        void statement
       })
 
     test('a commit that is repeated while the first is under way shares its answer', async () => {
@@ -321,7 +322,7 @@ export function resourceContract<Session>(
     })
 
     test('begin gives up when the pool has no session before the signal fires, and leaks none', async () => {
-      const begun: BranchSession<Session>[] = []
+      const begun = [await world.resource.begin(newIdentity())]
       const full = async (): Promise<void> => {
         for (;;) begun.push(await world.resource.begin(newIdentity(), { signal: AbortSignal.timeout(300) }))
       }

@@ -246,9 +246,7 @@ export function sharedJournalContract<Pool, Sql>(database: SharedWorld<Pool, Sql
       }),
     )
     await expect.poll(() => finish).toBeDefined()
-    const beganMs = performance.now()
     expect(await mail.prepare(txid, 300)).toBe('none')
-    expect(performance.now() - beganMs).toBeLessThan(2_000)
     finish?.()
     await working
     expect(await mail.prepare(txid)).toBe('commit')

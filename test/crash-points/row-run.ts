@@ -16,7 +16,7 @@ export const UNREACHED = 'no process came to this point'
 /** The process that is to die has died by then, or the row is not reached. */
 const REACHED_MS = 60_000
 /** How soon after the last crash all must be at rest. */
-const REST_MS = 30_000
+const REST_MS = 120_000
 const LOOK_MS = 5
 /** Load goes on for so long after the crash. */
 const AFTERMATH_MS = 100

@@ -19,7 +19,7 @@ test('a follower that was frozen (SIGSTOP) for longer than an election wakes up,
   fleet.signal(frozen, 'SIGSTOP')
   const before = decisions.committed.length
   await pause(FROZEN_MS)
-  expect(decisions.committed.length, 'two of three go on').toBeGreaterThan(before)
+  await until('two of three go on', () => decisions.committed.length > before + 100)
   fleet.signal(frozen, 'SIGCONT')
   await fleet.whole()
   expect(await fleet.leader()).toMatchObject({ node: leader, term })

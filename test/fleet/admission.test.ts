@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -6,6 +7,7 @@ import type { BranchRecord } from '../../src/protocol/index.ts'
 import { asCluster, newTxid, votedBranch } from '../support/decisions.support.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
+import { until } from '../support/waiting.support.ts'
 
 const clusterId = asCluster('test')
 const LOCAL = [votedBranch(0)]
@@ -20,24 +22,24 @@ test('an application beyond its limit is refused and others are served; when it 
   const config = { participants: ['mail'], clients: { openMax: 2 } }
   const fleet = await Fleet.start({ size: 1, config })
   const [greedy, modest] = [fleet.port('greedy'), fleet.port('modest')]
-  const open = [newTxid(), newTxid()].map((txid) =>
-    greedy.commit({ clusterId, txid, timeoutMs: 4_000, answerMs: 8_000, branches: ABSENT }),
-  )
-  const refused = await greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 700, branches: LOCAL })
+  const txids = [newTxid(), newTxid()]
+  const open = txids.map((txid) => greedy.commit({ clusterId, txid, timeoutMs: NEVER_MS, branches: ABSENT }))
+  await until('both are open', async () => (await fleet.leader()).transactions.preparing === 2)
+  const refused = await greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 3_000, branches: LOCAL })
   expect(refused).toMatchObject({ kind: 'refused', code: 'CLIENT_OVER_QUOTA', retryable: true })
   expect(refused).toMatchObject({ message: expect.stringContaining('2 transactions (clients.openMax)') })
-  const other = await modest.commit({ clusterId, txid: newTxid(), timeoutMs: 2_000, branches: LOCAL })
+  const other = await modest.commit({ clusterId, txid: newTxid(), timeoutMs: NEVER_MS, branches: LOCAL })
   expect(other).toMatchObject({ outcome: { kind: 'committed' } })
   // What frees locks is never refused.
   const given = { clusterId, txid: newTxid(), participant: undefined, branches: [] }
-  expect(await greedy.abort(given, 2_000)).toMatchObject({ outcome: { kind: 'aborted' } })
-  expect(await greedy.inquire({ clusterId, txid: newTxid(), settle: true }, 2_000)).toMatchObject({
+  expect(await greedy.abort(given, NEVER_MS)).toMatchObject({ outcome: { kind: 'aborted' } })
+  expect(await greedy.inquire({ clusterId, txid: newTxid(), settle: true }, NEVER_MS)).toMatchObject({
     outcome: { kind: 'aborted' },
   })
   // The client repeats it by itself until there is room.
-  const patient = greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 8_000, branches: LOCAL })
-  for (const reply of await Promise.all(open))
-    expect(reply).toMatchObject({ outcome: { kind: 'aborted', reason: 'deadline' } })
+  const patient = greedy.commit({ clusterId, txid: newTxid(), timeoutMs: NEVER_MS, branches: LOCAL })
+  for (const txid of txids) await greedy.abort({ ...given, txid }, NEVER_MS)
+  for (const reply of await Promise.all(open)) expect(reply).toMatchObject({ outcome: { kind: 'aborted' } })
   expect(await patient).toMatchObject({ outcome: { kind: 'committed' } })
 })
 

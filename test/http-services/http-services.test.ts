@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { OutcomeUnknownError } from '../../src/client/index.ts'
 import { crashApplication } from '../participants/booking.support.ts'
 import { failure } from '../support/fixtures.support.ts'
@@ -29,14 +30,12 @@ describe('three coordinators, a service in Python and one on Fastify', { tags: [
       await bank.payments.call(tx, '/charge', { account: 'ada', amount: 5_000 })
     })
     expect(String(await failure(tooMuch))).toContain('NOT_ENOUGH_MONEY')
-    // Enlisted and never called: no service holds it, and Python says so at once. The deadline is far away.
-    const startMs = performance.now()
-    const uncalled = concordat.transaction(async (tx) => {
+    // Enlisted and never called: no service holds it, and Python says so without waiting for the deadline.
+    const uncalled = concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
       await bank.savings.call(tx, '/credit', { amount: 7 })
       await tx.enlist({ kind: 'service', name: 'payments' })
     })
     expect(await failure(uncalled)).toMatchObject({ reason: 'votedAbort', participant: 'payments' })
-    expect(performance.now() - startMs).toBeLessThan(10_000)
     expect(await bank.settled()).toEqual([960, 40])
     const status = await bank.fleet.operator('status')
     expect(status.stdout).toMatch(/PARTICIPANT +INSTANCES\npayments +1\nsavings +1/)

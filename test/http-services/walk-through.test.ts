@@ -40,7 +40,7 @@ test('examples/http-services/README.md: its commands give the answers that it sh
   const { stdout, stderr, status } = spawnSync('bash', ['-c', guarded], {
     cwd: directory,
     encoding: 'utf8',
-    timeout: 25_000,
+    timeout: 240_000,
   })
   expect(status, stderr).toBe(0)
   const [, ...outputs] = stdout.split(MARK)

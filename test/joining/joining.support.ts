@@ -79,18 +79,6 @@ export class Places {
     return rows.map(({ gid }) => gid)
   }
 
-  /** Whether each branch that is still prepared has its COMMIT under way, which may wait long for a disk. */
-  async isCommitting(): Promise<boolean> {
-    const { rows } = await this.stockPool.query(
-      `select from pg_prepared_xacts
-       where not exists (select from pg_stat_activity where starts_with(query, 'COMMIT PREPARED ' || quote_literal(gid)))`,
-    )
-    const inMail = async (sql: string): Promise<number> =>
-      (((await this.mailPool?.query(sql))?.[0] ?? []) as unknown[]).length
-    const committing = await inMail("select 1 from information_schema.processlist where info like 'XA COMMIT%'")
-    return rows.length === 0 && (await inMail('xa recover')) <= committing
-  }
-
   /** Sessions of PostgreSQL that are inside a transaction. */
   async inTransaction(): Promise<number> {
     const sql = "select count(*)::int as n from pg_stat_activity where state like 'idle in transaction%'"
@@ -137,26 +125,34 @@ export interface Deciding {
 
 /** One coordinator in this process, on its own log and a real port: for stories in which no coordinator dies. */
 export class LoneCoordinator implements Deciding {
-  readonly cluster = 'test'
+  readonly cluster: string
   readonly addresses: readonly string[]
   readonly server: CoordinatorServer
   readonly #directory: string
 
-  private constructor(server: CoordinatorServer, address: string, directory: string) {
+  private constructor(server: CoordinatorServer, cluster: string, address: string, directory: string) {
+    this.cluster = cluster
     this.server = server
     this.addresses = [address]
     this.#directory = directory
   }
 
-  static async start(places: Places): Promise<LoneCoordinator> {
+  static async start(places: Places, { cluster = 'test', graceMs = 1_000 } = {}): Promise<LoneCoordinator> {
     const directory = mkdtempSync(join(tmpdir(), 'cdt-joining-'))
     const address = `127.0.0.1:${(await freePorts(1))[0]}`
     const members = [{ id: 1, address }]
     const data = join(directory, 'data')
-    const config = configSchema.parse({ cluster: 'test', node: 1, data, members, resources: places.configured })
+    const config = configSchema.parse({
+      cluster,
+      node: 1,
+      data,
+      members,
+      resources: places.configured,
+      resolver: { graceMs },
+    })
     const server = await CoordinatorServer.start(config, silentLogger)
     await until('the coordinator serves', () => server.status().serving)
-    return new LoneCoordinator(server, address, directory)
+    return new LoneCoordinator(server, cluster, address, directory)
   }
 
   /** Decisions that not every branch has acknowledged. */

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { has } from '../../lab/support/base/tags.ts'
 import { type BranchId, makeTxid, parseClusterId } from '../../src/base/index.ts'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
@@ -74,24 +75,26 @@ async function failure(work: Promise<unknown>): Promise<Record<string, unknown>>
 test('P1: caller, called service and the service that this one calls commit together, promptly', {
   tags: ['mariadb'],
 }, async () => {
+  // Its resolver never acts, so the called services must carry out the decision themselves.
+  const passive = await LoneCoordinator.start(places, { cluster: 'passive', graceMs: NEVER_MS })
+  onTestFinished(() => passive.stop())
+  await using caller = new Concordat({ coordinators: passive.addresses })
   const last = await noting(async (tx) => {
     const mail = await tx.enlist(places.mail)
     await mail.query('insert into entries values (?)', ['mailed'])
-  })
-  const middle = await noting((tx) => post(tx, last.url, 'last'))
-  await concordat.transaction(async (tx) => {
+  }, passive)
+  const middle = await noting((tx) => post(tx, last.url, 'last'), passive)
+  await caller.transaction(async (tx) => {
     await note(tx, 'caller')
     expect((await post(tx, middle.url, 'middle')).ok).toBe(true)
     // Nothing is prepared before the commit request.
     expect(await places.prepared()).toEqual([])
   })
   const all = ['caller', 'last', 'mailed', 'middle']
-  // Well below the resolver's grace time: the called services carry the decision out themselves.
-  await until('the called services commit', () => places.isCommitting(), 900)
   await until('they have committed', async () => (await places.entries()).length === all.length)
   expect(await places.entries()).toEqual(all)
   await until('nothing is open there', () => middle.joins.openCount + last.joins.openCount === 0)
-  await until('every branch has acknowledged', () => fleet.decided === 0)
+  await until('every branch has acknowledged', () => passive.decided === 0)
 })
 
 test('P1: a caller that throws takes all of it back, promptly', async () => {
@@ -173,16 +176,14 @@ describe('a called service that fails', () => {
 
   test('P1: one that is gone when its vote is asked for aborts the transaction at once, not at its deadline', async () => {
     const called = await noting()
-    const startMs = performance.now()
     const error = await failure(
-      concordat.transaction(async (tx) => {
+      concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
         await note(tx, 'caller')
         await post(tx, called.url, 'called')
         await called.joins.close()
       }),
     )
     expect(error).toMatchObject({ code: 'TXN_ABORTED', reason: 'unreachable', retryable: true })
-    expect(performance.now() - startMs).toBeLessThan(10_000)
     await places.quiet()
     expect(await places.entries()).toEqual([])
     await until('its acknowledgement is not waited for', () => fleet.decided === 0)
@@ -193,7 +194,7 @@ test('a call that waits for the locks of another call of its transaction fails a
   tags: ['mariadb'],
 }, async () => {
   await places.stockPool.query('insert into entries values ($1)', ['wanted'])
-  await places.mailPool?.query('insert into entries values (?)', ['wanted'])
+  await places.mailPool!.query('insert into entries values (?)', ['wanted'])
   const warnings: string[] = []
   const warn = (details: { err?: Error }): void => void warnings.push(details.err?.message ?? '')
   const logger = { debug() {}, info() {}, warn, error() {} }
@@ -214,7 +215,6 @@ test('a call that waits for the locks of another call of its transaction fails a
     }),
   )
   for (const where of ['stock', 'mail']) {
-    const startMs = performance.now()
     const error = await failure(
       concordat.transaction(async (tx) => {
         expect((await post(tx, url, where)).status).toBe(200)
@@ -222,7 +222,6 @@ test('a call that waits for the locks of another call of its transaction fails a
       }),
     )
     expect(error).toMatchObject({ reason: 'callFailed' })
-    expect(performance.now() - startMs).toBeLessThan(5_000)
     expect(warnings.at(-1)).toContain(`waited in "${where}" for a lock that another call of the same transaction holds`)
   }
 })
@@ -326,11 +325,13 @@ describe('a call that was not reported', () => {
   })
 
   test('a caller that hangs up before the answer frees the called service at once', async () => {
-    const called = await noting((tx) => new Promise((resolve) => tx.signal.addEventListener('abort', resolve)))
-    const error = await failure(
-      concordat.transaction((tx) => post(tx, called.url, 'slow', { signal: AbortSignal.timeout(200) })),
-    )
-    expect(error.name).toBe('TimeoutError')
+    const caller = new AbortController()
+    const called = await noting((tx) => {
+      caller.abort()
+      return new Promise((resolve) => tx.signal.addEventListener('abort', resolve))
+    })
+    const error = await failure(concordat.transaction((tx) => post(tx, called.url, 'slow', { signal: caller.signal })))
+    expect(error.name).toBe('AbortError')
     await places.quiet()
     expect(await places.entries()).toEqual([])
   })
@@ -339,22 +340,24 @@ describe('a call that was not reported', () => {
 describe('deadlines', () => {
   test('the called service has what is left of the caller’s time, and no more', async () => {
     let leftMs = 0
-    const called = await noting(async (tx, _what, request) => {
+    const called = await noting((_tx, _what, request) => {
       leftMs = Number(String(request.headers['concordat-tx']).split(';').at(-1))
-      await new Promise((resolve) => tx.signal.addEventListener('abort', resolve))
     })
-    let spentMs = 0
-    const error = await failure(
-      concordat.transaction({ timeoutMs: 1_000 }, async (tx) => {
-        const begunMs = performance.now()
-        await pause(100)
-        spentMs = performance.now() - begunMs
-        await post(tx, called.url, 'slow')
-      }),
-    )
-    expect(error).toMatchObject({ code: 'TXN_ABORTED', reason: 'deadline' })
+    await concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
+      await pause(100)
+      await post(tx, called.url, 'late')
+    })
     expect(leftMs).toBeGreaterThan(0)
-    expect(leftMs).toBeLessThanOrEqual(Math.ceil(1_000 - spentMs))
+    expect(leftMs).toBeLessThan(NEVER_MS - 90)
+    await places.quiet()
+  })
+
+  test('a call that outlasts the caller’s deadline is rolled back', async () => {
+    const called = await noting((tx) => new Promise((resolve) => tx.signal.addEventListener('abort', resolve)))
+    // Connects to the coordinator before the short deadline starts.
+    await concordat.outcome(newTxid())
+    const error = await failure(concordat.transaction({ timeoutMs: 1_000 }, (tx) => post(tx, called.url, 'slow')))
+    expect(error).toMatchObject({ code: 'TXN_ABORTED', reason: 'deadline' })
     await places.quiet()
     expect(await places.entries()).toEqual([])
   })

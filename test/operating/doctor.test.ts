@@ -147,9 +147,7 @@ test('over mutual TLS the doctor comes with its own certificate', { tags: ['slow
   const fleet = await Fleet.prepare({ config: { tls, resources: resources().slice(0, 1) } })
   fleet.startAll()
   await expect
-    .poll(async () => worse((await examine(fleet)).found).filter((each) => each.startsWith('error')), {
-      timeout: 20_000,
-    })
+    .poll(async () => worse((await examine(fleet)).found).filter((each) => each.startsWith('error')))
     .toEqual([])
   const { found } = await examine(fleet)
   expect(

@@ -11,7 +11,7 @@ test('branches in a service that does not answer are reported neither as ended n
     size: 1,
     config: { participants: [{ name: 'wallet', url: `http://127.0.0.1:${port}` }] },
   })
-  const concordat = new Concordat({ coordinators: fleet.addresses })
+  const concordat = new Concordat({ coordinators: fleet.addresses, clusterId: fleet.cluster })
   onTestFinished(() => concordat.close())
   const before = await fleet.operator('in-doubt')
   expect(before.code).toBe(1)

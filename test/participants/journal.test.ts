@@ -118,7 +118,6 @@ test('P1, P4: services are killed amid prepare and commit, their database too, a
   await until(
     'no branch is in doubt, and journal and work agree',
     async () => (await Promise.all(purses.map(({ store }) => store.odd()))).flat().length === 0,
-    40_000,
   ).catch(async (error: Error) => {
     expect(await Promise.all(purses.map(({ store }) => store.odd())), `${context}: ${error.message}`).toEqual([[], []])
   })

@@ -1,3 +1,4 @@
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { kv } from '../../src/databases/kv/index.ts'
 
@@ -20,7 +21,7 @@ function kill(): Promise<never> {
   return new Promise(() => {})
 }
 
-await concordat.transaction(async (tx) => {
+await concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
   for (const store of handles) await (await tx.enlist(store)).add(key, 1)
   console.log(tx.txid)
   if (die === 'frozenBeforeCommit') process.kill(process.pid, 'SIGSTOP')

@@ -1,6 +1,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { type Concordat, TransactionAbortedError } from '../../src/client/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
@@ -64,13 +65,11 @@ test('a callback that throws, a vote to abort and a reader leave nothing behind'
 
 test('an unknown service aborts the transaction at once', async () => {
   const hotel = await hotels.start('one')
-  const startMs = performance.now()
-  const work = concordat.transaction(async (tx) => {
+  const work = concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
     await hotel.book(tx, 'room')
     await tx.enlist({ kind: 'service', name: 'unknown' })
   })
   expect(await failure(work)).toMatchObject({ reason: 'unreachable', participant: 'unknown' })
-  expect(performance.now() - startMs).toBeLessThan(5_000)
   await nothingLeft()
 })
 

@@ -1,9 +1,8 @@
-import { performance } from 'node:perf_hooks'
 import type { Prng } from '../../../src/base/prng.ts'
 
 // What all fuzz tests of readers share: ways to harm bytes, and a guard over time and memory.
 
-/** Slower than this, three times in a row, is a hang: ten times what a reader may take, since machines are shared. */
+/** More CPU time than this, three times in a row, is a hang. A single run may include a garbage collection. */
 const WATCHDOG_MS = 1000
 /** Far above what any of these readers needs, far below what a made-up count or length could ask for. */
 const GROWTH_BYTES_MAX = 256 * 1024 * 1024
@@ -65,7 +64,8 @@ export class FuzzGuard {
   run<T>(input: Buffer, read: () => T): T {
     let result = timed(read)
     for (let tries = 1; result.tookMs > WATCHDOG_MS; tries++) {
-      if (tries === 3) throw new Error(`an input took ${result.tookMs} ms, three times: ${input.toString('hex')}`)
+      if (tries === 3)
+        throw new Error(`an input took ${result.tookMs} ms of CPU time, three times: ${input.toString('hex')}`)
       result = timed(read)
     }
     const growth = usedBytes() - this.#startBytes
@@ -75,9 +75,10 @@ export class FuzzGuard {
 }
 
 function timed<T>(read: () => T): { readonly value: T; readonly tookMs: number } {
-  const startMs = performance.now()
+  const start = process.cpuUsage()
   const value = read()
-  return { value, tookMs: performance.now() - startMs }
+  const { user, system } = process.cpuUsage(start)
+  return { value, tookMs: (user + system) / 1_000 }
 }
 
 function usedBytes(): number {

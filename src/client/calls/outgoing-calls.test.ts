@@ -98,9 +98,7 @@ describe('a signal that the application passes to all its calls', () => {
   test('has no listener left when the calls are over', async () => {
     const { signal } = new AbortController()
     await concordat.transaction(async (tx) => void (await (await tx.fetch(url, { signal })).text()))
-    await expect
-      .poll(() => collectGarbage().then(() => getEventListeners(signal, 'abort')), { timeout: 30_000 })
-      .toEqual([])
+    await expect.poll(() => collectGarbage().then(() => getEventListeners(signal, 'abort'))).toEqual([])
   })
 
   test('still ends the reading of an answer after the transaction', async () => {

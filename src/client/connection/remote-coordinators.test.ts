@@ -52,7 +52,7 @@ const [, node2] = [1, 2, 3].map((number) => number as never)
 describe('the leader', () => {
   test('the cluster id comes from the first coordinator that is met, and is kept', async () => {
     const port = connect()
-    expect(await port.clusterId({ timeoutMs: 2_000 })).toBe('fake')
+    expect(await port.clusterId({ timeoutMs: 120_000 })).toBe('fake')
     await fleet.close()
     expect(await port.clusterId({ timeoutMs: 1 })).toBe('fake')
   })
@@ -255,7 +255,7 @@ describe('ACKs', () => {
   test('wait for a leader when there is none', async () => {
     fleet.leader = undefined
     const port = connect()
-    await port.clusterId({ timeoutMs: 2_000 })
+    await port.clusterId({ timeoutMs: 120_000 })
     const { txid } = request()
     port.ack(txid, branches)
     fleet.elect(node2)

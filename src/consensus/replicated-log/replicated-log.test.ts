@@ -195,7 +195,7 @@ test('a change of the members that is still tried ends when the log is closed', 
   const [node] = await open(1)
   const [port] = await freePorts(1)
   const adding = node!.log.addMember(2, `127.0.0.1:${port}`, { timeoutMs: 3_600_000 }).catch((error: unknown) => error)
-  await expect.poll(() => node!.log.status().members, { timeout: 30_000 }).toHaveLength(2)
+  await expect.poll(() => node!.log.status().members).toHaveLength(2)
   await stop(1)
   expect(await waitAtMost(systemClock, 10_000, adding)).toBeInstanceOf(LogMembersError)
 })

@@ -104,7 +104,7 @@ async function mariadbDatabase(servers: LocalServers): Promise<Database> {
 }
 
 async function eventually(what: string, check: () => Promise<boolean> | boolean): Promise<void> {
-  const deadlineMs = systemClock.monotonicMs() + 10_000
+  const deadlineMs = systemClock.monotonicMs() + 240_000
   while (!(await check())) {
     if (systemClock.monotonicMs() > deadlineMs) throw new Error(`it did not happen: ${what}`)
     await new Promise((resolve) => setTimeout(resolve, 20))

@@ -59,7 +59,7 @@ eachProduct(
 
     /** Until it is true and throws nothing. */
     async function until(check: () => Promise<boolean>): Promise<void> {
-      for (let left = 40; ; left--) {
+      for (let left = 240_000 / PAUSE_MS; ; left--) {
         const done = await check().catch((error: unknown) => {
           if (left === 0) throw error
           return false

@@ -111,7 +111,7 @@ test('a transaction that waits for itself is refused at once, also while one of 
   const [pool, other] = pools(shares, [1, 4]) as [SharedPool, SharedPool]
   await take(shares, txidOf(3), other, 'hotels', undefined)
   const giveBack = await take(shares, txidOf(1), pool, 'flights', undefined)
-  await expect(take(shares, txidOf(1), pool, 'flights', AbortSignal.timeout(1_000))).rejects.toMatchObject({
+  await expect(take(shares, txidOf(1), pool, 'flights', undefined)).rejects.toMatchObject({
     code: 'RESOURCE_UNAVAILABLE',
     resource: 'flights',
   })

@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { LEADING, statementHead } from './sql-text.ts'
 
@@ -35,8 +36,8 @@ test('a comment before a statement ends at its own end, not at that of a later o
   expect(ends.test('/* MySQL /* does not */ end')).toBe(true)
 })
 
-test('many comments before a statement take no time', () => {
-  const startMs = performance.now()
-  expect(new RegExp(`${LEADING}end\\b`).test(`${'/* note */\n'.repeat(28)}select 1`)).toBe(false)
-  expect(performance.now() - startMs).toBeLessThan(1_000)
+test('many comments before a statement cause no exponential backtracking', () => {
+  const given = { pattern: new RegExp(`${LEADING}end\\b`), text: `${'/* note */\n'.repeat(100)}select 1` }
+  // 2^100 steps would never end, and Vitest can't interrupt synchronous code.
+  expect(runInNewContext('pattern.test(text)', given, { timeout: 120_000 })).toBe(false)
 })

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { type MemoryNetwork, memoryNetwork } from '../../../../lab/fakes/memory-network.ts'
+import { NEVER_MS } from '../../../../lab/support/base/never.ts'
 import { fresh, type TestParticipant } from '../../../../lab/support/kv/participant.ts'
 import { makeTxid, parseBranchId, parseClusterId, sleep, systemClock, type Txid } from '../../../base/index.ts'
 import type { Listener } from '../../../protocol/wire/index.ts'
@@ -158,9 +159,8 @@ test('another participant, and none at all, are told at once or in time', async 
   expect(elsewhere.message).toMatch(/can't be reached .*WRONG_PARTICIPANT: this is the key-value store stock/)
   await other.close()
   await listener.close()
-  const [begunMs, missing] = [performance.now(), storeOf('stock', 300)]
+  const missing = storeOf('stock', 300, NEVER_MS)
   expect(await failure(missing.put('a', 1))).toMatchObject({ code: 'KV_UNAVAILABLE', retryable: true })
-  expect(performance.now() - begunMs).toBeLessThan(3_000)
   const waiting = failure(missing.get('a'))
   await missing.close()
   expect(await waiting).toMatchObject({ code: 'KV_CLOSED' })
