@@ -252,7 +252,8 @@ test('a path that leads nowhere has a code, an advice and no stack', async () =>
     expect(stderr).toContain(`${path} can't be `)
     expect(stderr).toMatch(/Nothing was changed\. Check the path and its permissions\. \[PATH_UNUSABLE\]\n$/)
     expect(stderr).not.toMatch(/^ +at /m)
-    if (stdout !== '') expect(jsonError(stdout)).toMatchObject({ code: 'PATH_UNUSABLE', retryable: false })
+    if (args.includes('--coordinators')) expect(stdout).toBe('')
+    else expect(jsonError(stdout)).toMatchObject({ code: 'PATH_UNUSABLE', retryable: false })
   }
   const backup = join(fleet.directory, 'a.backup')
   expect(await concordat(['backup', backup, '--coordinators', fleet.addressOf(1)])).toMatchObject({ code: 0 })

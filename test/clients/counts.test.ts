@@ -46,7 +46,7 @@ test('a transfer needs few promises, timers, writes to the databases and stateme
 
 // V8 allocates objects in the old generation for good if most of the first hundred that a line creates survive. A process that starts
 // under load opens a connection for each of its first branches.
-test('a connection does not keep the branch alive for which it was opened', async () => {
+test('a connection does not keep the branch alive for which it was opened', { tags: ['mariadb'] }, async () => {
   const servers = new LocalServers()
   onTestFinished(() => servers.close())
   const urls = (await Promise.all([servers.startPostgres(), servers.startMariadb()])).map((server) => server.url())

@@ -56,7 +56,9 @@ test('a coordinator counts its decisions, says whether it is ready, and every me
     const asked = readFileSync(join(root, 'examples/monitoring', file), 'utf8').matchAll(
       /(concordat_\w+?)(?:_bucket|_count)?\b/g,
     )
-    for (const [, name] of asked) expect(shown, file).toContain(name)
+    const names = [...asked].map(([, name]) => name)
+    expect(names, file).not.toEqual([])
+    for (const name of names) expect(shown, file).toContain(name)
   }
 })
 

@@ -111,6 +111,7 @@ test('P7: so is one of before a crash', async () => {
   next.inquirer.start()
   next.knowledge = { kind: 'unknown' }
   await next.clock.advance(39_900)
+  expect(next.asked).not.toEqual([])
   expect(next.asked.every(({ settle }) => !settle)).toBe(true)
   await next.clock.advance(6_000)
   expect(next.calls).toEqual(['abort'])
@@ -138,6 +139,7 @@ test('P1: a branch that promised nothing is not committed because its transactio
   mail.prepare(refused)
   await mail.clock.advance(60_000)
   expect(mail).toMatchObject({ calls: ['prepare'], acks: [] })
+  expect(mail.asked).not.toEqual([])
   expect(mail.asked.every(({ settle }) => !settle)).toBe(true)
   mail.knowledge = { kind: 'forgotten' }
   await mail.clock.advance(6_000)

@@ -101,19 +101,25 @@ eachProduct(
       expect(await limits()).toEqual(before)
     })
 
-    test('a binary log of statements is refused at the start, with what to do', async () => {
+    function startWithStatementFormat() {
       const pool = world.makePool(2)
       onTestFinished(() => void pool.end())
-      const logged = product.name === 'MySQL'
       pool.on('connection', (connection) => void connection.query("SET SESSION binlog_format = 'STATEMENT'"))
-      const starting = ContractInstance.start(new SqlWorld(mysqlJournal(pool), world.send, look))
-      // Without a binary log the setting has no effect.
-      if (!logged) return void (await starting)
-      await expect(starting).rejects.toMatchObject({
-        code: 'JOURNAL_UNUSABLE',
-        message: expect.stringContaining('Set binlog_format to ROW'),
+      return ContractInstance.start(new SqlWorld(mysqlJournal(pool), world.send, look))
+    }
+
+    // Only MySQL has a binary log by default.
+    if (product.name === 'MySQL')
+      test('a binary log of statements is refused at the start, with what to do', async () => {
+        await expect(startWithStatementFormat()).rejects.toMatchObject({
+          code: 'JOURNAL_UNUSABLE',
+          message: expect.stringContaining('Set binlog_format to ROW'),
+        })
       })
-    })
+    else
+      test('without a binary log, its format does not matter', async () => {
+        await expect(startWithStatementFormat()).resolves.toBeInstanceOf(ContractInstance)
+      })
 
     test('a table that is not of InnoDB is refused', async () => {
       await admin.query('CREATE TABLE quick_journal LIKE concordat_journal')

@@ -159,14 +159,16 @@ test('a saga turns back although the reason has a character that PostgreSQL canâ
   const binary = (): never => {
     throw new Error('"\0" is not valid JSON')
   }
+  let refusal: unknown
   const garbled = trips.define('garbled', async (saga) => {
-    await saga.step('seat', binary, { attempts: 1 }).catch((error) => expect(error).toBeInstanceOf(Refused))
+    refusal = await saga.step('seat', binary, { attempts: 1 }).catch((error: unknown) => error)
     await saga.call('pay', binary, { attempts: 1 })
   })
   await trips.start()
   await expect(garbled.run('1', {}, { waitMs: Number.POSITIVE_INFINITY })).rejects.toMatchObject({
     code: 'SAGA_COMPENSATED',
   })
+  expect(refusal).toBeInstanceOf(Refused)
 })
 
 test('a saga that was stuck at a step with a colon in its name ends with its own reason', async () => {
