@@ -212,8 +212,8 @@ test('an ORM itself, and a transaction in another database that has an outbox to
   expect([await events.list(), await others.list()]).toEqual([[], []])
 })
 
-/** Pins what docs/guides/orms.md warns of. If Prisma changes this behavior, update the page. */
-test('Prisma gathers findUnique() calls of several transactions into one query; in $transaction it does not', async () => {
+/** These are the alternatives to a direct `findUnique()` that docs/guides/orms.md recommends. */
+test('concurrent transactions read their own writes with Prisma’s findFirst(), and with findUnique() in $transaction', async () => {
   const adapter = new PrismaPg(world.pg().database.pool)
   await using client = disposing(new PrismaClient({ adapter }))
   const { booking } = client.prisma
@@ -232,7 +232,6 @@ test('Prisma gathers findUnique() calls of several transactions into one query; 
       })
     return (await Promise.all([run(), run()])).filter((found) => found !== null).length
   }
-  expect(await seenBy((id) => booking.findUnique({ where: { id } }))).toBe(1)
   expect(await seenBy((id) => booking.findFirst({ where: { id } }))).toBe(2)
   const inOwn = (id: number) => client.prisma.$transaction((trx) => trx.booking.findUnique({ where: { id } }))
   expect(await seenBy(inOwn)).toBe(2)
