@@ -1,3 +1,4 @@
+// @module-tag mariadb
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'

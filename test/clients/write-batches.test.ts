@@ -1,3 +1,4 @@
+// @module-tag mariadb
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { TestProcess } from '../support/test-process.support.ts'

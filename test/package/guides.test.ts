@@ -36,7 +36,9 @@ async function startServer(args: readonly string[], cwd: string, env: NodeJS.Pro
   return { process, post }
 }
 
-test('the transaction examples of the guides book in both databases or in neither', { tags: ['slow'] }, async () => {
+test('the transaction examples of the guides book in both databases or in neither', {
+  tags: ['slow', 'mariadb'],
+}, async () => {
   const [cwd, servers] = [projectOfGuides(), testServers()]
   const [flights, hotels] = await Promise.all([servers.startPostgres(), servers.startMariadb()])
   const env = { FLIGHTS_URL: flights.url(), HOTELS_URL: hotels.url() }
