@@ -1,5 +1,7 @@
 // The databases of a process that tests kill. HOTELS adds a second one.
 // DIES names the statement of a step at which it kills itself, such as "after COMMIT": when the database has done it.
+import { createHash } from 'node:crypto'
+import { Socket } from 'node:net'
 import { Concordat } from 'concordat'
 import { postgres } from 'concordat/postgres'
 import pg from 'pg'
@@ -8,24 +10,35 @@ const { FLIGHTS, HOTELS, DATA, DIES = '' } = process.env
 const [when, ...words] = DIES.split(' ')
 const fatal = words.join(' ')
 
-class MortalClient extends pg.Client {
-  #works = false
+/** A session that has sent a statement before may send only the name under which it has prepared it. */
+const spellings = [fatal, `concordat_${createHash('sha256').update(fatal).digest('hex').slice(0, 16)}`]
+const die = () => process.kill(process.pid, 'SIGKILL')
 
-  query(...given) {
-    const text = String(given[0]?.text ?? given[0])
-    this.#works ||= text.includes('insert into booked')
-    const isFatal = fatal !== '' && text.includes(fatal) && (this.#works || fatal === 'COMMIT PREPARED')
-    if (!isFatal) return super.query(...given)
-    const die = () => process.kill(process.pid, 'SIGKILL')
-    if (when === 'before') return die()
-    const last = given.at(-1)
-    if (typeof last === 'function') return super.query(...given.slice(0, -1), die)
-    return super.query(...given).then(die)
+/** Watches the socket, because Concordat's own statements do not pass through `query`. */
+class MortalSocket extends Socket {
+  #works = fatal === 'COMMIT PREPARED'
+
+  _write(bytes, ...rest) {
+    this.#watch(bytes)
+    super._write(bytes, ...rest)
+  }
+
+  _writev(chunks, done) {
+    for (const { chunk } of chunks) this.#watch(chunk)
+    super._writev(chunks, done)
+  }
+
+  #watch(bytes) {
+    if (this.#works && spellings.some((text) => bytes.includes(text))) {
+      if (when === 'before') die()
+      this.prependListener('data', die)
+    }
+    this.#works ||= bytes.includes('insert into booked')
   }
 }
 
 const open = async (connectionString, name) => {
-  const pool = new pg.Pool({ connectionString, Client: MortalClient })
+  const pool = new pg.Pool({ connectionString, ...(fatal !== '' && { stream: () => new MortalSocket() }) })
   pool.on('error', () => {})
   const database = postgres(pool, { name })
   await database.query('create table if not exists booked (what text)')
