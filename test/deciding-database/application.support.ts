@@ -1,6 +1,5 @@
 // One replica of an application, as a process of its own. It reads requests from stdin and answers on stdout, in lines of JSON.
 import { createInterface } from 'node:readline'
-import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { Concordat, type DecidingDatabaseOptions, type TransactionOptions } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
@@ -10,6 +9,8 @@ import { armFromEnvironment, dieOrWait } from '../../src/operator/cli/serve/arme
 export interface Orders extends Pick<DecidingDatabaseOptions, 'keepMs' | 'synchronousFailover'> {
   /** By name. `flights` decides. */
   readonly urls: Readonly<Record<string, string>>
+  /** Whether the deciding database uses postgres.js in place of `pg`. */
+  readonly usesPostgresJs?: boolean
   /** By name: the URLs of `settle` pools. */
   readonly settle?: Readonly<Record<string, string>>
   /** The size of each pool. */
@@ -45,6 +46,7 @@ export interface Line {
 
 const {
   urls,
+  usesPostgresJs = false,
   settle = {},
   max: othersMax = 4,
   decidingMax = othersMax,
@@ -66,14 +68,21 @@ function pgPool(connectionString: string, max: number): pg.Pool {
   return pool
 }
 
-function open(name: string, url: string) {
+/** Loads only the drivers that it needs, because tests start hundreds of these processes. */
+async function open(name: string, url: string) {
   const max = name === 'flights' ? decidingMax : othersMax
+  if (name === 'flights' && usesPostgresJs) {
+    const pool = (await import('postgres')).default(url, { max, onnotice: () => {} })
+    pools.push(pool)
+    const resource = postgres(pool, { name })
+    return { resource, query: async (sql: string): Promise<unknown> => resource.sql.unsafe(sql) }
+  }
   if (url.startsWith('postgres:')) {
     const direct = settle[name]
     const resource = postgres(pgPool(url, max), { name, ...(direct !== undefined && { settle: pgPool(direct, max) }) })
     return { resource, query: (sql: string): Promise<unknown> => resource.query(sql) }
   }
-  const pool = mysql2.createPool({ uri: url, connectionLimit: max })
+  const pool = (await import('mysql2/promise')).createPool({ uri: url, connectionLimit: max })
   pools.push(pool)
   const resource = mysql(pool, { name })
   return { resource, query: (sql: string): Promise<unknown> => resource.query(sql) }
@@ -83,7 +92,9 @@ function write(line: Line): void {
   console.log(JSON.stringify(line))
 }
 
-const databases = new Map(Object.entries(urls).map(([name, url]) => [name, open(name, url)]))
+const databases = new Map(
+  await Promise.all(Object.entries(urls).map(async ([name, url]) => [name, await open(name, url)] as const)),
+)
 const concordat = new Concordat({
   decideIn: databases.get('flights')!.resource,
   resources: [...databases.values()].map(({ resource }) => resource),

@@ -1,7 +1,7 @@
 // The rows of docs/internals/deciding-database.md in which an application or a connection fails.
 import { afterAll, describe, expect, test } from 'vitest'
 import { failure } from '../support/fixtures.support.ts'
-import { connect, eachDriver, isPostgres, Servers } from './deployment.support.ts'
+import { connect, eachDriver, Servers } from './deployment.support.ts'
 import { Relay } from './relay.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
 import { commitOf, expectSettled, idsIn } from './scenes.support.ts'
@@ -38,11 +38,15 @@ eachDriver(['pg'])('%s decides, and a replica is killed', (driver) => {
     const relay = await Relay.before(app.flightsUrl)
     const dying = new ReplicaProcess(app, { urls: { flights: relay.url } })
     const holding = relay.hold(commitOf(driver))
-    const txid = await dying.dieAt('database.one-phase.sent', booking(1))
+    const { txid, resume } = await dying.stallAt('database.one-phase.before-send', booking(1))
+    // The crash point after sending comes too early for postgres.js, which writes in a later tick.
+    resume().catch(() => {})
+    const commit = await holding
+    await dying.process.kill()
     const next = new ReplicaProcess(app)
     expect((await next.resolve()).inDoubt).toMatchObject([{ txid, reason: 'running' }])
     expect(await next.outcome(txid)).toBe('unknown')
-    await (await holding).deliver()
+    await commit.deliver()
     await next.resolve()
     await expectSettled(app, [1])
   })
@@ -91,8 +95,8 @@ eachDriver()('%s decides', (driver) => {
     const app = await servers.deployment(driver)
     const relay = await Relay.before(app.flightsUrl)
     const slow = new ReplicaProcess(app, { urls: { flights: relay.url } })
-    // In PostgreSQL the name is a parameter, behind its length.
-    const holding = relay.hold(isPostgres(driver) ? '\x06hotels' : `true, 'hotels', 0`)
+    // With `pg` the name is a parameter, behind its length.
+    const holding = relay.hold(driver === 'pg' ? '\x06hotels' : `true, 'hotels', 0`)
     const result = slow.book(1)
     const insert = await holding
     await expect.poll(async () => (await app.prepared()) + (await app.decisions()).length).toBeGreaterThan(0)

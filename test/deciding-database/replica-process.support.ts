@@ -26,10 +26,11 @@ export class ReplicaProcess {
   readonly #waiting = new Map<number, (line: Line) => void>()
 
   /** @param orders its `urls` are added to those of the deployment, or replace them */
-  constructor({ flightsUrl, hotelsUrl }: Deployment, orders: Partial<Orders> = {}) {
+  constructor({ driver, flightsUrl, hotelsUrl }: Deployment, orders: Partial<Orders> = {}) {
     const urls = { flights: flightsUrl, hotels: hotelsUrl, ...orders.urls }
     const env = { CONCORDAT_FAILPOINT_FILE: this.#crashPoint, CONCORDAT_FAILPOINT_CONSENT: 'this-process-may-die' }
-    this.process = TestProcess.node([javascriptOf(PROGRAM), JSON.stringify({ ...orders, urls })], { env })
+    const all: Orders = { ...orders, urls, usesPostgresJs: driver === 'postgres.js' }
+    this.process = TestProcess.node([javascriptOf(PROGRAM), JSON.stringify(all)], { env })
     createInterface({ input: this.process.child.stdout }).on('line', (text) => {
       const line = JSON.parse(text) as Line
       if (line.warning !== undefined) this.warnings.push(line.warning)

@@ -37,15 +37,18 @@ export async function dataDirectoryOf(server: LocalServer): Promise<string> {
 /**
  * Starts a second server on a raw copy of the first one's files. The first one crashes and restarts for that.
  *
- * @param role a `promoted` copy has the identity of a standby that took over: a new timeline, or another `server_id`
+ * @param role a `promoted` copy has the identity of a standby that took over: a new timeline, or another `server_id` and `server_uuid`
  * @returns `url` with the port of the copy
  */
 export async function copyOf(original: LocalServer, url: string, role: 'copy' | 'promoted'): Promise<string> {
   const servers = testServers()
   const isPostgres = original.kind === 'postgres'
+  const settings = role === 'promoted' ? { server_id: '2' } : {}
   const copy = await (isPostgres
     ? servers.startPostgres({ settings: { max_prepared_transactions: '0' } })
-    : servers.startMariadb({ settings: role === 'promoted' ? { server_id: '2' } : {} }))
+    : original.kind === 'mysql'
+      ? servers.startMysql({ settings })
+      : servers.startMariadb({ settings }))
   const [from, to] = [await dataDirectoryOf(original), await dataDirectoryOf(copy)]
   await Promise.all([original.kill(), copy.kill()])
   rmSync(to, { recursive: true, maxRetries: 20 })
@@ -54,6 +57,7 @@ export async function copyOf(original: LocalServer, url: string, role: 'copy' | 
     writeFileSync(join(to, 'recovery.signal'), '')
     appendFileSync(join(to, 'postgresql.auto.conf'), "restore_command = 'false'\n")
   }
+  if (original.kind === 'mysql' && role === 'promoted') rmSync(join(to, 'auto.cnf'))
   await Promise.all([original.restart(), copy.restart()])
   return copy.url(new URL(url).pathname.slice(1))
 }

@@ -3,8 +3,8 @@ import { dirname, join, relative } from 'node:path'
 import { buildSync } from 'esbuild'
 import { root } from './program.support.ts'
 
-/** Below `node_modules`, so that the programs find their packages, and they are not committed. */
-const FOLDER = join(root, 'node_modules/.cache/concordat-tests')
+/** In the repository, so that the programs find their packages. */
+const FOLDER = join(root, '.tmp/programs')
 
 const made = new Map<string, string>()
 
