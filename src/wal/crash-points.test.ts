@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import type { Fate } from '../../lab/fakes/memory-faults.ts'
-import { CRASH_OFFSET, CRASH_STRIDE } from '../../lab/support/base/extent.ts'
+import { amount, CRASH_OFFSET, CRASH_STRIDE } from '../../lab/support/base/extent.ts'
 import { DIRECTORY, drawFrom, SMALL_SEGMENT_BYTES, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { everyCrash, opened, Promised } from '../../lab/support/wal/storage-failures.ts'
 
@@ -49,7 +49,7 @@ test.each(['crash', 'crashAfter'] as const)(
         expect(promised.complaint(result), `${fate} at ${index}, ${label}`).toBeUndefined()
       }
     }
-    expect(worlds).toBeGreaterThan(1000 / CRASH_STRIDE)
+    expect(worlds).toBeGreaterThan(amount(5, 1000))
   },
 )
 

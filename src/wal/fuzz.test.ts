@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
-import { amount } from '../../lab/support/base/extent.ts'
+import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { DIRECTORY, IDENTITY, settle, strings, TextLog } from '../../lab/support/wal/fixture.ts'
 import { ConcordatError, Prng } from '../base/index.ts'
 import { Batch } from './batch.ts'
@@ -69,7 +69,7 @@ async function healthy(): Promise<{ segments: Buffer[]; positions: Position[] }>
 }
 
 test('files of random bytes with segment names are either refused or read', async () => {
-  const prng = new Prng(1)
+  const prng = new Prng(SEED + 1)
   for (let round = 0; round < ROUNDS * 1; round++) {
     const disk = new MemoryDisk()
     for (let number = 1 + prng.below(3); number < 5; number += 1 + prng.below(2)) {
@@ -84,7 +84,7 @@ test('files of random bytes with segment names are either refused or read', asyn
 test('spliced segments are either refused or read, and never return a record that was not written there', async () => {
   const { segments } = await healthy()
   const written = new Set(strings(7, 1250))
-  const prng = new Prng(2)
+  const prng = new Prng(SEED + 2)
   const outcomes = { opened: 0, refused: 0 }
   for (let round = 0; round < ROUNDS * 3; round++) {
     const disk = new MemoryDisk()
@@ -115,7 +115,7 @@ function splice(disk: MemoryDisk, segments: readonly Buffer[], prng: Prng): void
 }
 
 test('records with valid checksums and senseless content are either refused or read', async () => {
-  const prng = new Prng(3)
+  const prng = new Prng(SEED + 3)
   const outcomes = { opened: 0, refused: 0 }
   for (let round = 0; round < 800; round++) {
     const disk = new MemoryDisk()
@@ -166,7 +166,7 @@ function forge(content: Buffer, at: number, base: number, prng: Prng): number {
 }
 
 test('headers with valid checksums and senseless fields are either refused or read', async () => {
-  const prng = new Prng(4)
+  const prng = new Prng(SEED + 4)
   for (let round = 0; round < ROUNDS * 4; round++) {
     const disk = new MemoryDisk()
     const content = Buffer.alloc(SEGMENT_BYTES)
@@ -180,7 +180,7 @@ test('headers with valid checksums and senseless fields are either refused or re
 })
 
 test('reading a record whose bytes are now random fails, and needs no more memory than its segment', async () => {
-  const prng = new Prng(5)
+  const prng = new Prng(SEED + 5)
   for (let round = 0; round < ROUNDS * 1; round++) {
     const disk = new MemoryDisk()
     const log = await TextLog.open(disk)

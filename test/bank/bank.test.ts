@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { SEED } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { enough, runMs } from '../support/chaos.support.ts'
@@ -10,7 +11,7 @@ const WORKERS = 6
 test('P1, P4, P7: money goes round four kinds of banks while participants and leaders are killed; every audit sees all of it', {
   tags: ['slow'],
 }, async () => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
+  const seed = SEED + 1
   const prng = new Prng(seed)
   const { fleet, banks, processes } = await FourBanks.open()
   await using concordat = new Concordat({ coordinators: fleet.addresses, closeTimeoutMs: 1_000 })

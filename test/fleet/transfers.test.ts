@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished, test } from 'vitest'
+import { SEED } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { Banks } from '../support/banks.support.ts'
@@ -54,7 +55,7 @@ test('money moves between real databases while the leader is killed, and no outc
 })
 
 test('money moves while coordinators are killed at random, fifteen times', { tags: ['slow'] }, async () => {
-  const seed = 7
+  const seed = SEED + 1
   const prng = new Prng(seed)
   const fleet = await Fleet.start({ config: { resources: banks.configured } })
   const transfers = transfersOf('random', seed)

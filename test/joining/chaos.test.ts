@@ -1,6 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import type pg from 'pg'
 import { expect, onTestFailed, test } from 'vitest'
+import { SEED } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Killer, type Victim } from '../../src/demo/local-fleet/index.ts'
@@ -46,7 +47,7 @@ class Program implements Victim {
 test('P1, P7: callers and called services are killed at random, and no money is made or lost, nor anything left open', {
   tags: ['slow'],
 }, async () => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
+  const seed = SEED + 1
   onTestFailed(() => console.error(`seed ${seed}`))
   const prng = new Prng(seed)
   const servers = testServers()

@@ -1,4 +1,5 @@
 import { expect, onTestFailed, test } from 'vitest'
+import { SEED } from '../../lab/support/base/extent.ts'
 import { Prng, parseGid } from '../../src/base/index.ts'
 import { enough, killAtRandom } from '../support/chaos.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
@@ -17,7 +18,7 @@ function txidsOf(gids: readonly string[]): ReadonlySet<string> {
 test('P1, P7: instances and leaders are killed at random, and every transaction is in both services or in none', {
   tags: ['slow'],
 }, async () => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
+  const seed = SEED + 1
   const prng = new Prng(seed)
   const fleet = await Fleet.start({ config: { participants: ['payments', 'hotels'] } })
   const concordat = application(fleet)

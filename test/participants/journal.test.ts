@@ -1,6 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
+import { SEED } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import { service } from '../../src/client/index.ts'
 import type { LocalServer } from '../../src/demo/local-databases/index.ts'
@@ -53,7 +54,7 @@ async function stage() {
 test('P1, P4: services are killed amid prepare and commit, their database too, and at the end no money is lost or made', {
   tags: ['slow'],
 }, async () => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
+  const seed = SEED + 1
   const prng = new Prng(seed)
   const { server, purses, concordat } = await stage()
   const instances = await Promise.all(purses.map((purse) => Promise.all([purse.start(), purse.start()])))

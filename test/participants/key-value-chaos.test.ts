@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { SEED } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import type { Transaction } from '../../src/client/index.ts'
 import type { KeyValueStore } from '../../src/databases/kv/index.ts'
@@ -24,7 +25,7 @@ function sumOf(entries: readonly { readonly value: unknown }[]): number {
 test('P1, P4, P7: participants and leaders are killed at random; no audit ever sees a sum that is not the whole', {
   tags: ['slow'],
 }, async () => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
+  const seed = SEED + 1
   const prng = new Prng(seed)
   const fleet = await Fleet.start({ config: { participants: ['north', 'south'] } })
   const concordat = application(fleet)

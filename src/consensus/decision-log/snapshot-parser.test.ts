@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
+import { SEED } from '../../../lab/support/base/extent.ts'
 import { cutAnywhere, FuzzGuard, harmed, randomBytes } from '../../../lab/support/base/fuzz.ts'
 import { Prng, parseClusterId, parseNodeId } from '../../base/index.ts'
 import type { LogIndex, Term } from '../../protocol/index.ts'
@@ -56,7 +57,7 @@ function parse(bytes: Buffer, cut = (left: number) => left): { parser: SnapshotP
 }
 
 test('a snapshot is parsed correctly from pieces of any size', () => {
-  const prng = new Prng(1)
+  const prng = new Prng(SEED + 1)
   for (const cut of [(left: number) => left, () => 1, () => 7, (left: number) => prng.between(1, left)]) {
     const { parser, content } = parse(FILE, cut)
     expect(parser.fault).toBeUndefined()
@@ -129,7 +130,7 @@ test('another major version is not reported as damage, and a newer minor version
 })
 
 test('after a rewind, the incomplete part is parsed again', () => {
-  const prng = new Prng(3)
+  const prng = new Prng(SEED + 3)
   for (let round = 0; round < 200; round++) {
     const pieces: Buffer[] = []
     const parser = new SnapshotParser((content) => pieces.push(Buffer.from(content)))
@@ -149,7 +150,7 @@ test('after a rewind, the incomplete part is parsed again', () => {
 })
 
 test('for any bytes, the parser stops soon, uses little memory, and passes on only checked content', () => {
-  const prng = new Prng(7)
+  const prng = new Prng(SEED + 7)
   const guard = new FuzzGuard()
   const big = fileOf(...Array.from({ length: 20 }, (_, at) => Buffer.alloc(CHUNK_BYTES_MAX, at)))
   for (let round = 0; round < 3000; round++) {

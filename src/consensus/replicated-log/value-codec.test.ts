@@ -28,7 +28,7 @@ test.each([
   [undefined, 'the command is undefined'],
   [new Map([['a', 1]]), 'the command is a Map, and the log stores JSON values or a Uint8Array: use [...map]'],
   [
-    { at: new Date() },
+    { at: new Date(0) },
     'the command.at is a Date, and the log stores JSON values or a Uint8Array: use date.toISOString()',
   ],
   [{ a: [1, Number.NaN] }, 'the command.a[1] is NaN'],

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { SEED } from '../../../../lab/support/base/extent.ts'
 import { harmed } from '../../../../lab/support/base/fuzz.ts'
 import { TXIDS } from '../../../../lab/support/base/txids.ts'
 import { Prng, parseBranchId } from '../../../base/index.ts'
@@ -68,7 +69,7 @@ test('a record that was cut short, or has bytes left over, or an unknown type, i
 })
 
 test('whatever is in a record, it is read or malformed, and nothing else happens', () => {
-  const prng = new Prng(1)
+  const prng = new Prng(SEED + 1)
   for (let round = 0; round < 5000; round++) {
     const { type, payload } = encodeKvRecord(prng.pick(RECORDS))
     try {
