@@ -18,6 +18,7 @@ import {
   type CrashPointStep,
   LEADING,
   type PhaseTwoVerb,
+  ResourceMisconfiguredError,
   START,
   type StatementRules,
   withCrashPoints,
@@ -52,6 +53,8 @@ interface Own<Client> {
   readonly onNoWitness: () => void
   readonly access: Access<MysqlPooledSession<Client>>
   readonly locks: BranchLocks
+  /** Set if the server would not keep a prepared branch. */
+  readonly whyNotPrepare: string | undefined
 }
 
 interface Parts<Client> extends Own<Client> {
@@ -99,6 +102,9 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async prepare(held: MysqlPooledSession<unknown>): Promise<PrepareResult> {
+    const { whyNotPrepare, access } = this.#own
+    if (whyNotPrepare !== undefined)
+      return { kind: 'abort', cause: new ResourceMisconfiguredError(access.resource, whyNotPrepare) }
     const failure = await this.writeWitness(held)
     // Nothing was prepared, so the branch is not in doubt: its writes are rolled back with the session.
     if (failure !== undefined) return { kind: 'abort', cause: failure }

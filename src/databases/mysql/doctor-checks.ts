@@ -95,8 +95,8 @@ function version(name: string, has: (what: string) => boolean): Observation {
   if (has('binlogUnsafeXa'))
     return warning(
       'binlogUnsafeXa',
-      `It is MySQL ${name} with a binary log, which can disagree with XA after a crash.`,
-      'Upgrade to 8.0.30 or newer.',
+      `It is MySQL ${name} with a binary log, which loses prepared branches in a crash. Transactions that must prepare a branch there abort.`,
+      'Upgrade to 8.0.30 or newer, or start the server with --skip-log-bin.',
     )
   return ok('version', `${/mariadb/i.test(name) ? 'MariaDB' : 'MySQL'} ${name}.`)
 }

@@ -176,9 +176,14 @@ export class MysqlResource<Client> implements Resource<Client> {
   readonly #preparedMax: number | undefined
   /** Once: the first branch surveys the server, in its own session before it begins. */
   readonly #survey = once(async (held: HeldSession<Client>) => {
-    assertUsable(this.name, await surveyMysql(held.run))
+    const findings = await surveyMysql(held.run)
+    assertUsable(this.name, findings)
     const id = (await held.run('SELECT CONNECTION_ID() AS id'))[0]?.id
-    return { hasServerSessionId: hasServerSessionId(held, id), server: await ServerLocks.survey(this.name, held.run) }
+    return {
+      hasServerSessionId: hasServerSessionId(held, id),
+      server: await ServerLocks.survey(this.name, held.run),
+      whyNotPrepare: findings.find(({ what }) => what === 'binlogUnsafeXa')?.message,
+    }
   })
 
   constructor(
@@ -228,7 +233,7 @@ export class MysqlResource<Client> implements Resource<Client> {
     const signal = LazyBeginOptions.signalOf(options)
     const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
     return beginInSession(access, identity.txid, signal, async (held) => {
-      const { hasServerSessionId, server } = await this.#survey(held)
+      const { hasServerSessionId, server, whyNotPrepare } = await this.#survey(held)
       const witness = await this.#witness?.rowFor(held.run)
       if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)
       const { isolation } = options
@@ -251,6 +256,7 @@ export class MysqlResource<Client> implements Resource<Client> {
         onNoWitness: () => this.#witness?.invalidate(),
         slots: this.#gate,
         locks,
+        whyNotPrepare,
         writesRowFirst: server.isMariadb && isSerializable,
       })
     })

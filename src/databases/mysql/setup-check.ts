@@ -8,7 +8,7 @@ import { xaRecover } from './xa.ts'
  */
 const MARIADB_MIN = [10, 5, 2] as const
 const MYSQL_MIN = [8, 0, 29] as const
-/** In older versions, MySQL's binary log and XA disagree after a crash. */
+/** In older versions with a binary log, XA PREPARE returns before InnoDB has flushed the branch. */
 const MYSQL_BINLOG_SAFE = [8, 0, 30] as const
 
 type Version = readonly [number, number, number]
@@ -52,7 +52,8 @@ export function versionFindings(version: string, hasBinlog: boolean): readonly S
     return [{ severity: 'fatal', what: 'serverTooOld', message }]
   }
   if (onMariadb || !hasBinlog || !isBefore(found, MYSQL_BINLOG_SAFE)) return []
-  const message = `it is MySQL ${version} with a binary log, which can disagree with XA after a crash; use 8.0.30 or newer.`
+  const message = `it is MySQL ${version} with a binary log, which loses prepared branches in a crash, so none is prepared there. Upgrade to 8.0.30 or newer, or start it with --skip-log-bin.`
+  // Not fatal: a deciding database, a transaction over one database and recovery need no XA PREPARE.
   return [{ severity: 'warning', what: 'binlogUnsafeXa', message }]
 }
 

@@ -14,8 +14,8 @@ const PROGRAM_VARIABLE = 'CONCORDAT_MYSQLD'
 export const MYSQL_INSTALL_HINT = 'node scripts/needs.mjs mysql'
 
 const DATABASE = 'app'
-/** A small redo log: these servers are many, and short-lived. */
-const LOG_SIZE = '--innodb-redo-log-capacity=16M'
+/** A small redo log: these servers are many, and short-lived. MySQL 8.0.29 lacks the option, which `loose` allows. */
+const LOG_SIZE = '--loose-innodb-redo-log-capacity=16M'
 
 /**
  * MySQL's server program, or undefined when it is not on this machine: the one that `CONCORDAT_MYSQLD` names, else
