@@ -114,7 +114,7 @@ function waitingSessions(rows: readonly Row[], waits: readonly Row[], key: strin
 
 function tablesOf(locks: readonly Row[]): readonly LockedTable[] {
   const found = new Map(locks.map(({ name, mode }) => [String(name), String(mode)]))
-  return [...found].map(([name, mode]) => ({ name, mode }))
+  return [...found.keys()].sort().map((name) => ({ name, mode: found.get(name)! }))
 }
 
 function text(value: unknown): string | undefined {

@@ -96,7 +96,10 @@ export const RECOVER_REFUSED =
 /** See `ErrorClassifier.explainAccess`. */
 export function explainAccess(resource: string, thrown: unknown): Error {
   const cause = toError(thrown)
-  const { errno } = thrown as { errno?: unknown }
+  const { errno, code } = thrown as { errno?: unknown; code?: unknown }
+  // Newer versions of mysql2 send a password to MySQL only over TLS, or with an option that the message names.
+  if (code === 'PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED')
+    return new ResourceMisconfiguredError(resource, cause.message, { cause })
   if (typeof errno === 'number' && REFUSED.has(errno)) {
     return new ResourceMisconfiguredError(resource, `it refuses the user or the database name: ${cause.message}`, {
       cause,

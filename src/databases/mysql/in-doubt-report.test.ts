@@ -25,7 +25,7 @@ eachProduct(
       await admin.query('create table nights (id int primary key, guest text) engine=InnoDB')
       await admin.query("insert into nights values (1, 'nobody'), (2, 'nobody')")
       await admin.query('create table rooms (id int primary key) engine=InnoDB')
-      await admin.query("create user poor identified by 'x'")
+      await admin.query('create user poor')
       await admin.query('grant all on app.* to poor')
       if (product.name === 'MySQL') await admin.query('grant xa_recover_admin on *.* to poor')
     })
@@ -91,7 +91,7 @@ eachProduct(
 
     async function look(user = 'root'): Promise<InDoubtReport> {
       const url = new URL(server.url())
-      if (user !== 'root') Object.assign(url, { username: user, password: 'x' })
+      url.username = user
       const resource = await mysqlFromUrl(url.href, { name: 'hotels' })
       try {
         return await resource.inspection!.inDoubt(CLUSTER)

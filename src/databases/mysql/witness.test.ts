@@ -16,7 +16,7 @@ eachProduct(
       admin = promiseMysql.createPool({ uri: server.url(), connectionLimit: 2 })
       await admin.query('create table seats (id int)')
       await admin.query('create database elsewhere')
-      await admin.query("create user poor identified by 'x'")
+      await admin.query('create user poor')
       await admin.query('grant select, insert, update, delete on app.seats to poor')
       if (product.name === 'MySQL') await admin.query('grant xa_recover_admin on *.* to poor')
     })
@@ -27,7 +27,7 @@ eachProduct(
 
     function poolOf(more: object = {}, user = 'root'): Pool {
       const url = new URL(server.url())
-      if (user !== 'root') Object.assign(url, { username: user, password: 'x' })
+      url.username = user
       const pool = promiseMysql.createPool({ uri: url.href, connectionLimit: 3, ...more })
       onTestFinished(() => pool.end())
       return pool
@@ -40,7 +40,7 @@ eachProduct(
 
     async function coordinators(user = 'root', database = 'app') {
       const url = new URL(server.url(database))
-      if (user !== 'root') Object.assign(url, { username: user, password: 'x' })
+      url.username = user
       const resource = await mysqlFromUrl(url.href, { name: 'hotels' })
       onTestFinished(() => resource.inDoubt.close())
       return resource
@@ -172,7 +172,7 @@ eachProduct(
     })
 
     test('a session of a server that became read-only does not go back to its pool', async () => {
-      await admin.query("create user app identified by 'x'")
+      await admin.query('create user app')
       await admin.query('grant all on app.* to app')
       if (product.name === 'MySQL') await admin.query('grant xa_recover_admin on *.* to app')
       const pool = poolOf({ connectionLimit: 1 }, 'app')
@@ -188,7 +188,7 @@ eachProduct(
     })
 
     test('a right that is granted later works without a restart', async () => {
-      await admin.query("create user later identified by 'x'")
+      await admin.query('create user later')
       await admin.query('grant select on app.seats to later')
       const resource = await coordinators('later')
       await expect(resource.lockWaits!.list(['1'])).rejects.toThrow()
