@@ -4,7 +4,7 @@ import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { OWN_TYPES } from '../result-values.ts'
-import { guardPgClient } from './guarded-client.ts'
+import { guardPgClient, mayLackSync } from './guarded-client.ts'
 import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
 
@@ -84,6 +84,9 @@ class PgSession<Client> implements DriverSession<Client> {
 
   readonly run: Run = (sql) => {
     return new Promise((resolve, reject) => {
+      // The session is closed, as `pool.query` does after an error.
+      if (mayLackSync.delete(this.#client) && this.#client.readyForQuery === false)
+        this.#lost ??= new Error('the session is not ready after a failed query')
       if (this.#lost !== undefined) return reject(this.#lost)
       const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }
       writeBatch.hold(this.#client.connection?.stream)

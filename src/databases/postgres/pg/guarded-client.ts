@@ -13,6 +13,7 @@ import {
   withCallback,
   writeBatch,
 } from '../../sql/index.ts'
+import { sqlStateOf } from '../errors.ts'
 import { withParameters } from '../local-settings.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 
@@ -24,11 +25,18 @@ const HANDLERS = 'RowDescription DataRow PortalSuspended CommandComplete ReadyFo
   .split(' ')
   .map((message) => `handle${message}`)
 
+/**
+ * The clients whose last query failed in a way after which `pg` may send no Sync, and then waits forever for ReadyForQuery: with the option
+ * `rows`, or in older versions with a value that it can't serialize.
+ */
+export const mayLackSync = new WeakSet<PgClientShape>()
+
 /** The first argument of `query`, unless that is a string. */
 interface Config {
   readonly name?: unknown
   readonly text?: unknown
   readonly values?: unknown
+  readonly rows?: unknown
   callback?: unknown
   /** pg-query-stream has its statement here. */
   readonly cursor?: Config
@@ -86,7 +94,11 @@ function isUnchanged(original: unknown, copy: unknown): boolean {
 /** Runs a query. Uses a callback, as pg's own pool does. */
 export function pgQuery(client: PgClientShape, config: unknown, values?: unknown): Promise<PgResults> {
   return new Promise((resolve, reject) => {
-    const answer = (error: unknown, result: PgResults): void => (error ? reject(error) : resolve(result))
+    const answer = (error: unknown, result: PgResults): void => {
+      if (error && (sqlStateOf(error) === undefined || (config as Config).rows)) mayLackSync.add(client)
+      else mayLackSync.delete(client)
+      return error ? reject(error) : resolve(result)
+    }
     const given = (config as Config | undefined)?.callback
     writeBatch.hold(client.connection?.stream)
     client.query(...(values === undefined ? [config, answer] : [config, values, answer]))

@@ -4,6 +4,8 @@ import pg from 'pg'
 import Cursor from 'pg-cursor'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../../lab/contracts/resource.contract.ts'
+import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
+import { systemClock } from '../../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../../demo/local-databases/index.ts'
 import { postgres } from '../index.ts'
 
@@ -28,11 +30,11 @@ const HIDDEN_DEALLOCATE = `DO $$ BEGIN EXECUTE 'DEALLOCATE ALL'; END $$`
 const count = async (key: string) => (await admin.query('SELECT FROM t WHERE k = $1', [key])).rowCount
 
 /** A database whose branches all use the same connection. */
-function open() {
+function open(clock = systemClock) {
   const pool = new pg.Pool({ connectionString: server.url(), max: 1 })
   pool.on('error', () => {})
   onTestFinished(() => pool.end())
-  const database = postgres(pool, { name: 'shop' })
+  const database = postgres(pool, { name: 'shop', clock })
   const begin = () => database.begin(newIdentity(), { mayDeferBegin: true })
   const book = async (key: string) => {
     const branch = await begin()
@@ -99,13 +101,20 @@ test('a session that the server ended while it was idle is reported as unavailab
   await branch.abort()
 })
 
-test('a first statement that the driver refuses leaves the session usable', async () => {
-  const { begin, book } = open()
-  const branch = await begin()
-  const unwritable = { toPostgres: () => expect.fail('no value') }
-  await expect(branch.session.query(INSERT, [unwritable])).rejects.toThrow('no value')
-  await branch.abort()
-  await book('after a refusal')
+test.each([
+  ['a value that the driver refuses', { text: INSERT, values: [{ toPostgres: () => expect.fail('no value') }] }],
+  ['the option `rows`', { text: 'SELECT 1 / $1::int', values: [0], rows: 100 }],
+])('after a statement with %s has failed, the pool serves the next branch', async (key, statement) => {
+  // No timeout ever expires.
+  const { begin, book } = open(new VirtualClock())
+  for (const isFirst of [true, false]) {
+    const branch = await begin()
+    if (!isFirst) await branch.session.query(INSERT, [key])
+    await expect(branch.session.query(statement as pg.QueryConfig)).rejects.toThrow(/no value|division by zero/)
+    await branch.abort()
+    await book(key)
+  }
+  expect(await count(key)).toBe(2)
 })
 
 test('a query that is still in flight when the pool hands out its client keeps its own answer', async () => {
@@ -141,7 +150,7 @@ test('a branch that loses the prepared statements unnoticed aborts, and the sess
   expect(await count('deallocated')).toBe(1)
 })
 
-test('a branch without statements sends nothing, and the driver knows that a committed session is idle', async () => {
+test('a branch without statements sends nothing', async () => {
   const { pool, begin, book } = open()
   await book('before')
   const client = await pool.connect()
@@ -151,11 +160,16 @@ test('a branch without statements sends nothing, and the driver knows that a com
   await (await begin()).commitOnePhase()
   await (await begin()).abort()
   expect(stream.bytesWritten).toBe(before)
-  const branch = await begin()
-  await branch.session.query(INSERT, ['one phase'])
-  await branch.commitOnePhase()
-  expect([client.getTransactionStatus(), await count('one phase')]).toEqual(['I', 1])
 })
+
+if ('getTransactionStatus' in pg.Client.prototype) {
+  test('the driver knows that a committed session is idle', async () => {
+    const branch = await open().begin()
+    await branch.session.query(INSERT, ['one phase'])
+    await branch.commitOnePhase()
+    expect([branch.session.getTransactionStatus(), await count('one phase')]).toEqual(['I', 1])
+  })
+}
 
 test('a pool whose sessions keep losing their prepared statements fails only once', async () => {
   const { pool, begin } = open()
