@@ -5,6 +5,7 @@ import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { type JsListResult, namedRows } from '../result-values.ts'
 import { guardSql } from './guarded-sql.ts'
+import { isCopying } from './query.ts'
 import { JsReservations } from './reservations.ts'
 import {
   isVersion3,
@@ -22,6 +23,9 @@ const RENEW =
 
 /** Returns no row, because version 3 would count it in the first result of the replacing connection. */
 const TERMINATE = 'SELECT 1 WHERE pg_terminate_backend(pg_backend_pid()) IS NULL'
+
+/** The code of the driver's error for a statement during a COPY. */
+const COPY_IN_PROGRESS = 'COPY_IN_PROGRESS'
 
 /** Adapts a `sql` function of the `postgres` package (postgres.js). */
 export function postgresJsDriver<Client>(sql: JsSqlShape): PostgresDriver<Client> {
@@ -92,7 +96,7 @@ class JsSession<Client> implements DriverSession<Client> {
     if (!isVersion3(this.#sql)) this.#destroy()
     else if (this.#lost === undefined) this.#terminate(TERMINATE)
     // The driver sends no statement during a COPY that the application has left open.
-    else if ((this.#lost as { code?: unknown }).code === 'COPY_IN_PROGRESS') this.#connection?.terminate()
+    else if ((this.#lost as { code?: unknown }).code === COPY_IN_PROGRESS) this.#connection?.terminate()
     this.#connection = undefined
     this.#lose(new Error('the session was closed'))
   }
@@ -114,6 +118,9 @@ class JsSession<Client> implements DriverSession<Client> {
   async #send(text: string): Promise<PostgresResult> {
     if (this.#lost !== undefined) throw this.#lost
     try {
+      // Early releases of version 3.4 would queue the statement forever. Later ones throw this error themselves.
+      if (isCopying(this.#sql) && isVersion3(this.#sql))
+        throw Object.assign(new Error('a COPY is still open'), { code: COPY_IN_PROGRESS })
       const query = this.#sql.unsafe(text, [], { onexecute: (connection) => this.#watch(connection) })
       if (this.#query?.connection === undefined) this.#query = query
       // If the application transforms whole rows, values pass unchanged, but bytes do not.

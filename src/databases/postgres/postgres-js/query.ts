@@ -1,4 +1,4 @@
-import { Stream } from 'node:stream'
+import { Stream, Writable } from 'node:stream'
 import type { Call } from '../../sql/index.ts'
 import { attachCallSite, bindCallback, callSite, type Method, neededSite, usualSite } from '../../sql/index.ts'
 import { POSTGRES_STATEMENTS } from '../branch.ts'
@@ -14,6 +14,14 @@ const origins = new WeakMap<object, Error>()
 const cursorEnds = new WeakMap<JsQueryShape, Promise<void>>()
 /** The latest call of a cursor's callback. Version 3 ends the query without waiting for the call with the last rows. */
 const lastCalls = new WeakMap<JsQueryShape, Promise<unknown>>()
+
+/** The stream of each session's latest COPY FROM STDIN. */
+const copies = new WeakMap<JsReservedShape, Writable>()
+
+/** Whether the application has left a COPY FROM STDIN open in this session. */
+export function isCopying(session: JsReservedShape): boolean {
+  return copies.get(session)?.writable === true
+}
 
 export function isQuery(made: unknown): made is JsQueryShape {
   return typeof (made as { handler?: unknown } | null)?.handler === 'function'
@@ -62,7 +70,11 @@ export function relay(
     new Promise((resolve, reject) => {
       // Nothing was sent, so the branch is unharmed. Version 3 has rejected the query, and would never answer again.
       if (query.cancelled === true) return resolve(void query.reject(cancelled()))
-      application = intercept(query, { resolve, reject })
+      const answer = (result: unknown): void => {
+        if (result instanceof Writable) copies.set(session, result)
+        resolve(result)
+      }
+      application = intercept(query, { resolve: answer, reject })
       handlerOf(session)(query)
     })
   const answered = run({ text: queryText(query), withValues: () => withValues(query), send })
