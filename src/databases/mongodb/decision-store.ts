@@ -117,7 +117,11 @@ export class MongodbDecisionStore implements DecisionStore {
     const found = (cursor as { readonly firstBatch: readonly ListedCollection[] }).firstBatch
     if (found.length < 3) return undefined
     // Another process may be between the two steps of that write.
-    if (!this.#isOpen && (await command(database, { count: meta, query: { _id: META_ID } })).n === 0) return undefined
+    if (!this.#isOpen) {
+      // Not `count`, which MongoDB before 5.0.9 refuses in the strict Stable API.
+      const { cursor } = await command(database, { find: meta, filter: { _id: META_ID } })
+      if ((cursor as { readonly firstBatch: readonly unknown[] }).firstBatch.length === 0) return undefined
+    }
     return found.find(({ name }) => name === decision)?.info.uuid?.toString('hex')
   }
 
@@ -129,7 +133,7 @@ export class MongodbDecisionStore implements DecisionStore {
     }
   }
 
-  /** Commands that can be repeated. */
+  /** Repeating them is harmless. Before MongoDB 7.0, `create` then fails with NamespaceExists. */
   get #creation(): readonly Document[] {
     const { decision, claim, meta } = this.#names
     const u = { $setOnInsert: { version: VERSION, watermarkMs: 0, cleanedMs: 0 } }
