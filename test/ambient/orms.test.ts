@@ -60,7 +60,7 @@ const CASES: readonly Case[] = [
   },
 ]
 
-/** The cases whose handles and errors `npm test` tries. The long run tries all, and the drivers' own handles. */
+/** The cases whose handles and errors `npm test` tries. The others, and the drivers' own handles, are slow tests. */
 const QUICK: ReadonlySet<string> = new Set(['Drizzle over pg', 'Kysely over mysql2', 'Prisma over pg'])
 
 const BREAK = new Error('the application changed its mind')

@@ -75,7 +75,7 @@ export function watchFaults(page: Page, origin: string): readonly string[] {
 }
 
 /**
- * Expects the page to fit its screen; in the long run, both screens. If CONCORDAT_PICTURES names a folder, keeps screenshots there:
+ * Expects the page to fit both screens. If CONCORDAT_PICTURES names a folder, keeps screenshots there:
  * phone and desktop, light and dark.
  */
 export async function picture(page: Page, name: string): Promise<void> {

@@ -4,7 +4,7 @@ import type { Driver, PoolSettings } from './servers.support.ts'
 export interface HostileSetting extends PoolSettings {
   readonly name: string
   readonly drivers: readonly Driver[]
-  /** Whether `npm test` tries it. The long run tries all. */
+  /** Whether `npm test` tries it. The others are slow tests. */
   readonly isQuick?: boolean
   /** Runs first in each transaction of the application. `other` is a schema that has all tables too. */
   readonly inTransaction?: (other: string) => string
