@@ -7,9 +7,6 @@ import { LongestFirst } from './test/support/sequence.support.ts'
 const root = fileURLToPath(new URL('.', import.meta.url)).replace(/[^\w/]/g, '\\$&')
 const source = (path: string): string => fileURLToPath(new URL(`src/exports/${path}.ts`, import.meta.url))
 
-/** Tests that do not name a version of postgres.js use 3, unless the environment asks for 4. */
-const usesPostgresJs4 = process.env.CONCORDAT_POSTGRES_JS === '4'
-
 /**
  * Node itself loads the production code. In Vitest's module runner each use of an import is a chain of getters, and the simulator
  * takes twice as long. The gateway has JSX, which only Vitest compiles, and the commands import it.
@@ -38,7 +35,6 @@ export default defineConfig({
       { find: 'concordat/postgres', replacement: source('postgres') },
       { find: 'concordat/mysql', replacement: source('mysql') },
       { find: 'concordat/mongodb', replacement: source('mongodb') },
-      ...(usesPostgresJs4 ? [{ find: /^postgres$/, replacement: 'postgres-4' }] : []),
     ],
   },
   test: {
@@ -49,8 +45,7 @@ export default defineConfig({
       NODE_EXTRA_CA_CERTS: '',
       CONCORDAT_NPM_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '',
     },
-    // An alias does not reach the modules that Node loads.
-    server: { deps: { external: usesPostgresJs4 ? [] : [LOADED_BY_NODE] } },
+    server: { deps: { external: [LOADED_BY_NODE] } },
     setupFiles: ['test/support/strip-types.support.ts', 'test/support/each-file.support.ts'],
     include: ['{src,lab,test}/**/*.test.ts'],
     tags: [

@@ -5,11 +5,11 @@ export const NODE_MAJORS = [20, 22, 24]
 
 /** The `node` program of a major version: the running one, or one that was fetched before. */
 export function nodeOfMajor(major) {
-  return process.versions.node.startsWith(`${major}.`) ? process.execPath : condaProgram(`node-${major}`, 'node')
+  return process.versions.node.startsWith(`${major}.`) ? process.execPath : condaProgram(`nodejs-${major}`, 'node')
 }
 
 export function fetchNodeVersions() {
   for (const major of NODE_MAJORS) {
-    if (nodeOfMajor(major) === undefined) installFromConda(`node-${major}`, `nodejs=${major}`, 'node')
+    if (nodeOfMajor(major) === undefined) installFromConda(`nodejs-${major}`, `nodejs=${major}`, 'node')
   }
 }

@@ -8,6 +8,7 @@ import Cursor from 'pg-cursor'
 import postgresJs from 'postgres'
 import { DataTypes, Sequelize } from 'sequelize'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { packageVersion } from '../../lab/support/base/package-version.ts'
 import { describeEach, needsOf, testEach } from '../../lab/support/base/tags.ts'
 import { deferred } from '../../src/base/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
@@ -60,7 +61,10 @@ test('a listener can be removed, and one that was added with once() is called on
 describeEach(['pg', 'mysql2'], (driver) => needsOf(driver))("Kysely's onCreateConnection over %s", (driver) => {
   const [set, show] =
     driver === 'pg'
-      ? [(zone: string) => `SET timezone = '${zone}'`, "SELECT current_setting('timezone') zone, pg_backend_pid() id"]
+      ? [
+          (zone: string) => `SET timezone = '${zone}'`,
+          "SELECT current_setting('timezone') AS zone, pg_backend_pid() AS id",
+        ]
       : [(zone: string) => `SET time_zone = '${zone}'`, 'SELECT @@time_zone zone, connection_id() id']
 
   function open() {
@@ -298,14 +302,25 @@ describe('mysql2', { tags: ['mariadb'] }, () => {
     await expect(run).rejects.toMatchObject({ cause: { code: 'ER_BAD_FIELD_ERROR' } })
   })
 
-  test('a transaction may end right after a break out of a stream', async () => {
+  function breakOutOfStream(): Promise<void> {
     const { pool } = world.callbacks().database
-    await transaction(async () => {
+    return transaction(async () => {
       await pool.promise().query("INSERT INTO notes VALUES ('kept')")
       for await (const _ of pool.query('SELECT seq FROM seq_1_to_20000').stream()) break
     })
-    expect(await world.notes('')).toEqual(['kept'])
-  })
+  }
+
+  if (packageVersion('mysql2').startsWith('3.11.')) {
+    test('a break out of a stream aborts, because this version of the driver stops reading its connection', async () => {
+      await expect(breakOutOfStream()).rejects.toMatchObject({ code: 'TXN_ABORTED' })
+      expect(await world.notes('')).toEqual([])
+    })
+  } else {
+    test('a transaction may end right after a break out of a stream', async () => {
+      await breakOutOfStream()
+      expect(await world.notes('')).toEqual(['kept'])
+    })
+  }
 
   test('a stream fails when its connection is lost', async () => {
     const { pool, database } = world.callbacks()

@@ -21,6 +21,11 @@ const OPTIONS: Readonly<Record<string, MongoClientOptions>> = {
   },
 }
 
+/** Before MongoDB 7.0, `create` fails if the collection exists. */
+function ignoreExisting(error: { readonly codeName?: string }): void {
+  if (error.codeName !== 'NamespaceExists') throw error
+}
+
 describe.each(Object.entries(OPTIONS))(`MongoDB with %s options`, { tags: ['slow', 'mongodb'] }, (name, options) => {
   decisionStoreContract<ClientSession>(
     async () => {
@@ -32,7 +37,7 @@ describe.each(Object.entries(OPTIONS))(`MongoDB with %s options`, { tags: ['slow
         resource: mongodb(client, { name: 'orders' }),
         async migrate(schema) {
           for (const [, database, command] of schema.matchAll(/^db\.getSiblingDB\("(\w+)"\)\.runCommand\((.*)\);$/gm))
-            await admin.db(database).command(JSON.parse(command!))
+            await admin.db(database).command(JSON.parse(command!)).catch(ignoreExisting)
         },
         drop: async (table) => void (await admin.db().dropCollection(table)),
         async book(session, _id) {

@@ -6,6 +6,7 @@ import { type ClientSession, MongoClient } from 'mongodb'
 import pg from 'pg'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { openShop } from '../../examples/orm/mongoose.ts'
+import { packageVersion } from '../../lab/support/base/package-version.ts'
 import { LocalMongodb } from '../../lab/support/databases/mongodb.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mongodb } from '../../src/databases/mongodb/index.ts'
@@ -165,10 +166,11 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     await collection.deleteOne({ _id: 7 })
     await setTimeout(0)
     expect(warnings).toEqual([
-      expect.stringMatching(
-        /^insert on shop_\d+\.bookings in "orders" .* without its session \(.*transactions\.test\.ts:\d+/,
-      ),
+      expect.stringMatching(/^insert on shop_\d+\.bookings in "orders" .* without its session/),
     ])
+    // Version 6.0 of the driver uses callbacks, so the caller is not on the stack.
+    const place = packageVersion('mongodb').startsWith('6.0.') ? /session: / : /session \(.*transactions\.test\.ts:\d+/
+    expect(warnings[0]).toMatch(place)
   })
 
   test('examples/orm/mongoose.ts commits and rolls back an order with its charge', async () => {

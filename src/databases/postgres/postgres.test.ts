@@ -9,6 +9,7 @@ import {
   newIdentity,
   resourceContract,
 } from '../../../lab/contracts/resource.contract.ts'
+import { packageVersion } from '../../../lab/support/base/package-version.ts'
 import { makeGid, parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import {
@@ -134,7 +135,7 @@ test('over postgres.js, who waits for a session gets one, also when the connecti
   await sql.end({ timeout: 1 })
 })
 
-if (process.env.CONCORDAT_POSTGRES_JS !== '4')
+if (packageVersion('postgres').startsWith('3.'))
   test('a postgres.js 3 pool whose sessions can not be had is refused', () => {
     const sql = postgresJs(server.url(), { fetch_types: false })
     expect(() => postgres(sql, { name: 'test' })).toThrow(/fetch_types/)
