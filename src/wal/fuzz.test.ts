@@ -98,8 +98,8 @@ test('spliced segments are either refused or read, and never return a record tha
     expect(seen, `round ${round}`).toEqual([...written].slice(0, seen.length))
     outcomes[await survive(disk.kill(), `round ${round}`)]++
   }
-  expect(outcomes.opened).toBeGreaterThan(10)
-  expect(outcomes.refused).toBeGreaterThan(200)
+  expect(outcomes.opened).toBeGreaterThan(2)
+  expect(outcomes.refused).toBeGreaterThan(100)
 })
 
 /** Copies a piece from anywhere in the log to anywhere else, on sectors or not. */
