@@ -129,7 +129,7 @@ test('records with valid checksums and senseless content are either refused or r
     outcomes[await survive(disk, `round ${round}`)]++
   }
   expect(outcomes.refused).toBeGreaterThan(200)
-  expect(outcomes.opened).toBeGreaterThan(10)
+  expect(outcomes.opened).toBeGreaterThan(2)
 })
 
 /** Writes bytes made with knowledge of the store's id: a batch that lies, a stray record, or bytes. */

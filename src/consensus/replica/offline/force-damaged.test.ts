@@ -259,15 +259,17 @@ test('a recovery finds the readable entries of a log that was being set aside wh
   const options = { directory: DIRECTORY, identity: { clusterId: CLUSTER, nodeId: NODE }, segmentBytesMax: SMALL }
   const setAside = (disk: MemoryDisk) => setAsideDamagedLog({ ...options, disk, firstRecords }, logDamage!)
   let halves = 0
-  await crashEverywhere(begin, setAside, async (disk) => {
+  const judge = async (disk: MemoryDisk): Promise<void> => {
     if (disk.paths.some((path) => path.endsWith('.aside'))) halves++
     // From there on only the fresh log counts: nothing says any more that the other was not finished with.
     else if (!disk.paths.includes(`${DIRECTORY}/000000000001.wal`)) return
     const { before } = await force(disk)
     expect(before.last).toEqual(last)
     expect(await contents(disk)).toEqual([...texts(1, 1, 30), ...texts(2, 31, 49), GUARD])
-  })
-  expect(halves).toBeGreaterThan(5 / CRASH_STRIDE)
+  }
+  // A larger stride could step over all of the few states in question.
+  await crashEverywhere(begin, setAside, judge, { stride: 1 })
+  expect(halves).toBeGreaterThan(5)
 })
 
 test('a recovery does not restore entries that an installed snapshot discarded', async () => {
