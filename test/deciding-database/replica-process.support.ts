@@ -36,6 +36,11 @@ export class ReplicaProcess {
       if (line.warning !== undefined) this.warnings.push(line.warning)
       else this.#waiting.get(line.id!)?.(line)
     })
+    this.process.child.on('exit', (code) => {
+      if (!code) return
+      const failure = { message: `the replica exited with code ${code}` } as Failure
+      for (const answer of this.#waiting.values()) answer({ failure })
+    })
   }
 
   /** @returns the txid @throws Failure */
@@ -55,7 +60,7 @@ export class ReplicaProcess {
     return this.ask({ kind: 'resolve' })
   }
 
-  /** Stays pending if the process dies. */
+  /** Stays pending if the process is killed, and rejects if it crashes. */
   ask<T>(request: Request): Promise<T> {
     const id = this.#waiting.size
     const answer = new Promise<T>((resolve, reject) =>
