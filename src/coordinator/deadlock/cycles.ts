@@ -18,6 +18,8 @@ export interface WaitEdge {
   readonly branch: BranchId
   /** The waiting transaction's statement. */
   readonly statement: number
+  /** Whether it waits only through sessions of no reported transaction. */
+  readonly isIndirect?: boolean
   /** Equal in two snapshots only if the same statement still waits for the same transaction. */
   readonly key: string
 }
@@ -84,10 +86,11 @@ function* edgesAt(
   for (const { txid: waiter, branch, statement, node } of here) {
     const wait = waitOf.get(node)
     if (statement === 0 || wait === undefined) continue
+    const direct = new Set(wait.blockers.map((each) => owners.get(each)))
     for (const blocker of reachable(wait, waitOf, owners)) {
       if (blocker === waiter) continue
       const key = [participant, node, branch, statement, wait.wait, waiter, blocker].join(' ')
-      yield { waiter, blocker, participant, branch, statement, key }
+      yield { waiter, blocker, participant, branch, statement, key, isIndirect: !direct.has(blocker) }
     }
   }
 }

@@ -98,6 +98,20 @@ describe('the detector', () => {
     expect(detector.status).toEqual({ found: 1, waiting: 2 })
   })
 
+  test.each([
+    ['waits for the report of a transaction that closed the cycle last', [waiting(THIRD, ['5', '6'], [2, 0])], THIRD],
+    ['breaks a cycle through a session that is never reported', [], YOUNG],
+  ])('%s', async (_name, late, victim) => {
+    close()
+    north.waits = [
+      { session: '3', wait: 'a', blockers: ['5'] },
+      { session: '5', wait: 'c', blockers: ['1'] },
+    ]
+    await pass(3)
+    await pass(10, [...BOTH, ...late])
+    expect(verdicts.map(({ txid }) => txid)).toEqual([victim])
+  })
+
   test('asks no database while all wait in one database: that one finds its cycles itself', async () => {
     await pass(10, [waiting(OLD, ['1', '2'], [2, 0]), waiting(YOUNG, ['3', '4'], [2, 0])])
     expect([...north.asked, ...south.asked]).toEqual([])

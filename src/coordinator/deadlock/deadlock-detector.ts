@@ -47,6 +47,14 @@ const PAUSE_FACTOR = 4
 /** If a victim still waits after this time, in ms, it is considered again. */
 const ABORTING_MS = 2_000
 
+/** A wait counts once this many consecutive snapshots contain it. */
+const SNAPSHOTS_MIN = 2
+/**
+ * The same for a wait through an unknown session. That may belong to the youngest transaction of the cycle, which its
+ * application reports up to four reports after the wait began. Each snapshot follows a report.
+ */
+const INDIRECT_SNAPSHOTS_MIN = 5
+
 const NOTHING: WaitSnapshot = { databases: new Map(), stores: new Map() }
 
 /**
@@ -55,8 +63,8 @@ const NOTHING: WaitSnapshot = { databases: new Map(), stores: new Map() }
  * It does nothing until applications report that transactions have waited for a while in at least two participants.
  * Then it asks those databases which session waits for which, and asks applications and joined services about unknown
  * sessions. A cycle counts as a deadlock when
- * 1. two consecutive snapshots contain each of its waits, and
- * 2. after the second one, every transaction in it was reported again with the same statement.
+ * 1. consecutive snapshots contain each of its waits, and
+ * 2. after the last one, every transaction in it was reported again with the same statement.
  *
  * None of this is replicated, and it decides nothing: a transaction is aborted by its own application.
  */
@@ -68,9 +76,9 @@ export class DeadlockDetector {
   readonly #victims = new Map<Txid, number>()
   /** The last snapshot. */
   #seen = NOTHING
-  /** The keys of its edges. */
-  #edges: ReadonlySet<string> = new Set()
-  /** Cycles in the last two snapshots, and the number of the last report at that time. */
+  /** The keys of its edges, each with the number of consecutive snapshots that contain it. */
+  #edges: ReadonlyMap<string, number> = new Map()
+  /** Cycles in the last snapshots, and the number of the last report at that time. */
   #suspects: { readonly cycles: readonly Cycle[]; readonly report: number } = { cycles: [], report: 0 }
   #timer: Timer | undefined
   #isTakingSnapshot = false
@@ -170,9 +178,11 @@ export class DeadlockDetector {
       reported.flatMap(({ txid, isDying }) => (isDying || this.#victims.has(txid) ? [txid] : [])),
     )
     const active = [...edges.values()].filter(({ waiter }) => !aborting.has(waiter))
-    const twice = active.filter(({ key }) => this.#edges.has(key))
-    this.#suspects = { cycles: cyclesOf(twice), report: this.#registry.reports }
-    this.#edges = new Set(edges.keys())
+    this.#edges = new Map([...edges.keys()].map((key) => [key, (this.#edges.get(key) ?? 0) + 1]))
+    const lasting = active.filter(
+      ({ key, isIndirect }) => this.#edges.get(key)! >= (isIndirect ? INDIRECT_SNAPSHOTS_MIN : SNAPSHOTS_MIN),
+    )
+    this.#suspects = { cycles: cyclesOf(lasting), report: this.#registry.reports }
     this.#seen = seen
     return aborting.size === 0 && cyclesOf(active).length === 0
   }
