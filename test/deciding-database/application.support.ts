@@ -60,13 +60,6 @@ armFromEnvironment(
     instruction[1] === 'stall' ? void process.kill(process.pid, 'SIGSTOP') : dieOrWait(hit, instruction, taken),
 )
 
-// postgres.js 3 leaves its own query for array types unhandled, if a connection that `reserve()` opens closes during it.
-if (usesPostgresJs) {
-  process.on('unhandledRejection', (error: { readonly query?: string }) => {
-    if (error.query?.includes('pg_catalog.pg_type') !== true) throw error
-  })
-}
-
 const pools: { end(): Promise<void> }[] = []
 
 function pgPool(connectionString: string, max: number): pg.Pool {

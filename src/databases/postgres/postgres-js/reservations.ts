@@ -1,4 +1,5 @@
 import { sqlStateOf } from '../errors.ts'
+import { surviveLostArrayTypes } from './array-types.ts'
 import { isVersion3, type JsReservedShape, type JsSqlShape } from './shapes.ts'
 
 /**
@@ -34,6 +35,7 @@ export class JsReservations {
     this.#sql = sql
     this.#reserve = sql.reserve.bind(sql)
     if (!isVersion3(sql)) return
+    surviveLostArrayTypes(sql)
     const { onclose } = sql.options
     sql.options.onclose = (...args) => {
       onclose?.(...args)
