@@ -39,6 +39,7 @@ interface Unsent {
  */
 export class Ambient implements AmbientTransaction {
   readonly txid: Txid
+  readonly isStrict: boolean
   /** Defined until `release()`. */
   #tx: SurroundingTransaction | undefined
   #isClosed = false
@@ -50,7 +51,8 @@ export class Ambient implements AmbientTransaction {
   /** Whether calls still ran at the end, so they may fail afterwards. */
   #hasLeftWork = false
 
-  constructor(transaction: SurroundingTransaction) {
+  constructor(transaction: SurroundingTransaction, isStrict = false) {
+    this.isStrict = isStrict
     this.txid = transaction.txid
     this.#tx = transaction
   }
@@ -84,6 +86,10 @@ export class Ambient implements AmbientTransaction {
       underWay.count -= 1
       if (underWay.count === 0) this.#underWay.delete(resource)
     }
+  }
+
+  abortWith(error: Error): void {
+    this.#tx?.abortWith(error)
   }
 
   usedRaw(use: RawUse): void {

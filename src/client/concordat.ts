@@ -147,6 +147,7 @@ export class Concordat {
         clusterId: () => this.#clusterId,
       }),
       deadlockDetection,
+      isStrict: settings.strict,
       decideIn: deciding?.settings.decideIn.name,
       tracing,
       clusterId: (waitMs, cancellation) =>
@@ -318,6 +319,11 @@ export class Concordat {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  /** @internal The option `strict`, for sagas and messages. */
+  get isStrict(): boolean {
+    return this.#settings.strict
   }
 
   /** @internal See `uncommitted` in commit-order.ts. */

@@ -15,6 +15,11 @@ import type { TransactionOptions } from './transaction.ts'
 
 /** Options of a `Concordat` for all its transactions. Times are in milliseconds. */
 export interface CommonOptions {
+  /**
+   * Refuses calls that would not commit or roll back with their transaction, such as a query on the original pool, with `UNSAFE_CALL`.
+   * Without it they only cause a warning. Set it in every new application. Default false.
+   */
+  readonly strict?: boolean
   /** The default of a transaction's `timeoutMs`, 1 to 86,400,000. Default 30,000. */
   readonly timeoutMs?: number
   /**
@@ -63,6 +68,7 @@ const level = option.rule<IsolationLevel>(`one of ${ISOLATION_LEVELS.map((each) 
 )
 
 export const COMMON_OPTIONS = {
+  strict: option.withDefault(option.flag, false),
   timeoutMs: option.withDefault(timeout, DEFAULTS.timeoutMs),
   decisionTimeoutMs: option.withDefault(timeout, DEFAULTS.decisionTimeoutMs),
   closeTimeoutMs: option.withDefault(timeout, DEFAULTS.closeTimeoutMs),

@@ -25,6 +25,7 @@ export interface TransactionRunnerParts {
   readonly txids: TxidSource
   readonly committer: Committer
   readonly deadlockDetection: boolean
+  readonly isStrict: boolean
   /** The name of the deciding database, if there is one. */
   readonly decideIn: string | undefined
   readonly tracing: Tracing
@@ -63,7 +64,7 @@ export class TransactionRunner {
     try {
       for (let attempt = 1, leftMs = timeoutMs; ; attempt++) {
         const tx = this.#begin(options, leftMs)
-        const ambient = new Ambient(tx)
+        const ambient = new Ambient(tx, this.#parts.isStrict)
         let failure: unknown
         try {
           return await tracing.transaction(tx.txid, () => this.#runAndCommit(tx, ambient, callback))

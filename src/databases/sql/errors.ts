@@ -154,3 +154,8 @@ export class ConnectionReleasedError extends ConcordatError {
     this.resource = resource
   }
 }
+
+/** A call or a configuration was refused, because its work would not commit or roll back with its transaction. Nothing was sent. */
+export class UnsafeCallError extends ConcordatError {
+  readonly code = 'UNSAFE_CALL'
+}

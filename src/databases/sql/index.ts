@@ -1,7 +1,7 @@
 /** What the SQL adapters share: the `Resource` interface, the lifecycle of a branch, and ambient transactions. */
 
 export type { RawUse, UsedSession } from './ambient/ambient-transaction.ts'
-export { type AmbientTransaction, type Enlistable, inBranch } from './ambient/ambient-transaction.ts'
+export { type AmbientTransaction, type Enlistable, inBranch, refuseUnsafe } from './ambient/ambient-transaction.ts'
 export type { Lender } from './ambient/borrowed-connection.ts'
 export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './ambient/borrowed-connection.ts'
 export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from './ambient/callbacks.ts'
@@ -65,6 +65,7 @@ export {
   ResourceExhaustedError,
   ResourceMisconfiguredError,
   ResourceUnavailableError,
+  UnsafeCallError,
 } from './errors.ts'
 export type {
   Blocked,

@@ -1,4 +1,5 @@
 import type { Txid } from '../../../base/index.ts'
+import { UnsafeCallError } from '../errors.ts'
 import type { AnyResource } from '../resource.ts'
 
 /** A participant with branches: a database, or a key-value store, whose `begin` returns the branch. */
@@ -24,6 +25,10 @@ export interface AmbientTransaction {
    * @throws TransactionEndedError when the transaction has ended
    */
   started(participant: string): () => void
+  /** The option `strict`. */
+  readonly isStrict?: boolean
+  /** Makes the transaction abort with `error`, even if its callback goes on and returns. */
+  abortWith?(error: Error): void
   /** The isolation level that was requested for this database. */
   isolationOf?(participant: string): string | undefined
   /** The application used a database's unwrapped pool. */
@@ -58,6 +63,13 @@ export async function inBranch<Session, T>(
   } finally {
     done()
   }
+}
+
+/** The error for a call that `tx` can't include. Like a failed statement, it aborts the transaction even if it is caught. */
+export function refuseUnsafe(tx: AmbientTransaction, message: string): UnsafeCallError {
+  const error = new UnsafeCallError(message)
+  tx.abortWith?.(error)
+  return error
 }
 
 /** The session that a `RawUse` got. */
