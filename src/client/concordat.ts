@@ -17,6 +17,7 @@ import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
 import { Committer } from './commit/committer.ts'
+import { Escapes } from './commit/escapes.ts'
 import { Finisher } from './commit/finisher.ts'
 import { GroupCommit } from './commit/group-commit.ts'
 import { IsolationWarning } from './commit/isolation-warning.ts'
@@ -52,6 +53,7 @@ import { TxidSource } from './txid-source.ts'
  *
  * - `unknown`: it still runs, is not decided yet, or its outcome can't be proven: its only database has no evidence, the coordinators
  *   lost the part of their log with the decision, or it was not begun against their log. Ask again, and don't run the transaction again.
+ *   After a BranchEscapedError it stays `unknown`.
  * - `forgotten`: it has ended, and the coordinators no longer remember how. If it was committed, every branch committed.
  */
 export type TransactionOutcome = 'committed' | 'aborted' | 'unknown' | 'forgotten'
@@ -95,6 +97,7 @@ export class Concordat {
   readonly #deciding: DecisionClient | undefined
   readonly #background: Background
   readonly #unknownOutcomes: UnknownOutcomes
+  readonly #escapes: Escapes
   readonly #txids: TxidSource
   readonly #transactions: TransactionRunner
   #clusterId: ClusterId | undefined
@@ -121,6 +124,7 @@ export class Concordat {
     const unknownOutcomes = new UnknownOutcomes({ coordinators, finisher, background })
     const txids = new TxidSource({ coordinators, clock, logger, randomFill, claims })
     this.#deciding = deciding
+    this.#escapes = new Escapes(logger)
     this.#txids = txids
     this.#settings = settings
     this.#clock = clock
@@ -146,6 +150,7 @@ export class Concordat {
         decisionTimeoutMs,
         clusterId: () => this.#clusterId,
       }),
+      escapes: this.#escapes,
       deadlockDetection,
       isStrict: settings.strict,
       decideIn: deciding?.settings.decideIn.name,
@@ -196,7 +201,7 @@ export class Concordat {
    * `flights.pool`) are part of the transaction; see docs/guides/transactions.md.
    *
    * @throws TransactionAbortedError when the transaction could not commit: everything was rolled back
-   * @throws ConcordatError `BRANCH_ESCAPED` when a statement ended a database's transaction: part of the work may be committed there
+   * @throws BranchEscapedError instead of any other error, when work left a database's transaction and may be committed there
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; ask `outcome(txid)`
    * @throws CoordinatorUnavailableError when no coordinator sent the cluster's id in time: nothing was done
    * @throws RequestRefusedError when the coordinators refuse the certificate or token: nothing was done
@@ -258,7 +263,7 @@ export class Concordat {
     const { timeoutMs = DEFAULTS.outcomeTimeoutMs } = options
     checkCommon({ timeoutMs })
     if (this.#closing !== undefined) throw new ConcordatClosedError()
-    if (this.#transactions.isRunning(id)) return 'unknown'
+    if (this.#transactions.isRunning(id) || this.#escapes.has(id)) return 'unknown'
     return awake(this.#clock, async () => {
       const evidence = await this.#unknownOutcomes.askOnePhase(id)
       if (evidence !== undefined) return evidence === 'none' ? 'unknown' : evidence

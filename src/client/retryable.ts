@@ -1,5 +1,5 @@
 import { withCauses } from '../base/index.ts'
-import { isFromDatabase, isRetryable, sayRetryable } from '../databases/sql/index.ts'
+import { escapeIn, isFromDatabase, isRetryable, sayRetryable } from '../databases/sql/index.ts'
 import type { Branch } from './branches/branch.ts'
 import { databasesIn } from './branches/branch.ts'
 
@@ -15,9 +15,10 @@ export function markRetryable(thrown: unknown, branches: readonly Branch[]): voi
 
 /**
  * Whether the whole transaction may run again after it ended with `thrown`. The outermost error with a `retryable` decides, because
- * the code that threw it knew its causes. After an unknown outcome the answer is no: the transaction may be committed.
+ * the code that threw it knew its causes. After an unknown outcome or an escape the answer is no: work may be committed.
  */
 export function mayRunAgain(thrown: unknown): boolean {
+  if (escapeIn(thrown) !== undefined) return false
   for (const error of withCauses(thrown)) {
     const { code, retryable } = error as { code?: unknown; retryable?: unknown }
     if (typeof code === 'string' && code.endsWith('OUTCOME_UNKNOWN')) return false

@@ -4,6 +4,7 @@ import type { CoordinatorClient } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import type { Committer } from './commit/committer.ts'
+import type { Escapes } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, TransactionAbortedError } from './errors.ts'
@@ -24,6 +25,7 @@ export interface TransactionRunnerParts {
   readonly random: () => number
   readonly txids: TxidSource
   readonly committer: Committer
+  readonly escapes: Escapes
   readonly deadlockDetection: boolean
   readonly isStrict: boolean
   /** The name of the deciding database, if there is one. */
@@ -112,7 +114,7 @@ export class TransactionRunner {
   }
 
   async #runAndCommit<T>(tx: ActiveTransaction, ambient: Ambient, callback: TransactionCallback<T>): Promise<T> {
-    const { committer } = this.#parts
+    const { committer, escapes } = this.#parts
     try {
       if (tx.abortCause !== undefined) throw tx.abortCause
       const value = await tx.unlessAborted(within(ambient, () => callback(tx)))
@@ -131,8 +133,9 @@ export class TransactionRunner {
       const namesRunningCall = error instanceof TransactionAbortedError && error.reason === 'notAwaited'
       ambient.close(namesRunningCall || tx.isBusy)
       await committer.rollBack(tx)
-      markRetryable(error, tx.branches)
-      throw error
+      const failure = escapes.errorOf(tx, error)
+      markRetryable(failure, tx.branches)
+      throw failure
     }
   }
 

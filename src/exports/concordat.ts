@@ -38,7 +38,7 @@ export {
   type UnresolvedBranch,
   UnsupportedTransactionError,
 } from '../client/index.ts'
-export { DecisionTablesError, type IsolationLevel, outside } from '../databases/sql/index.ts'
+export { BranchEscapedError, DecisionTablesError, type IsolationLevel, outside } from '../databases/sql/index.ts'
 
 // Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
 

@@ -1,7 +1,10 @@
-import { BRANCHES_MAX, type BranchId, isParticipantName, type Txid } from '../base/index.ts'
+import { BRANCHES_MAX, type BranchId, type Gid, isParticipantName, parseGid, type Txid } from '../base/index.ts'
 
 /** The response header in which a called service reports its branches. */
 export const REPORT_HEADER = 'concordat-joined'
+
+/** The response header that lists escaped branches. It is separate, because earlier releases refuse a report with more fields. */
+export const ESCAPES_HEADER = 'concordat-escaped'
 
 /** A branch that a call added to the transaction. */
 export interface ReportedBranch {
@@ -49,4 +52,20 @@ export function parseCallReport(text: string): CallReport | undefined {
     branches.push({ branch: Number(number) as BranchId, kind: kind === 's' ? 'service' : 'kv', participant })
   }
   return { txid: txid as Txid, call: Number(call), state, branches }
+}
+
+/** A branch whose work may be committed whatever the decision. */
+interface ReportedEscape {
+  readonly gid: Gid
+  readonly resource: string | undefined
+}
+
+export function formatEscapes(escapes: readonly ReportedEscape[]): string {
+  return String(new URLSearchParams(escapes.map(({ gid, resource = '' }): [string, string] => [gid, resource])))
+}
+
+/** Returns the escapes that belong to `txid`. */
+export function parseEscapes(text: string, txid: Txid): readonly { readonly gid: Gid; readonly resource: string }[] {
+  const own = [...new URLSearchParams(text)].filter(([gid]) => parseGid(gid)?.txid === txid)
+  return own.slice(0, BRANCHES_MAX).map(([gid, resource]) => ({ gid: gid as Gid, resource }))
 }

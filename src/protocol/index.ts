@@ -9,7 +9,14 @@ export {
   VOTE_HEADER,
 } from './branch-ticket.ts'
 export type { CallReport, ReportedBranch } from './call-report.ts'
-export { formatCallReport, parseCallReport, REPORT_HEADER } from './call-report.ts'
+export {
+  ESCAPES_HEADER,
+  formatCallReport,
+  formatEscapes,
+  parseCallReport,
+  parseEscapes,
+  REPORT_HEADER,
+} from './call-report.ts'
 export type { CallTicket } from './call-ticket.ts'
 export { formatCallTicket, parseCallTicket } from './call-ticket.ts'
 export { JOINED_RESOURCE_CHARACTERS_MAX, joinedName, resourceOfJoined } from './joined-name.ts'

@@ -1,5 +1,13 @@
 import { type BranchId, type Clock, parseGid, settleWithin, toError } from '../../base/index.ts'
-import type { AnyResource, BranchSession, Evidence, PrepareResult, SettleResult } from '../../databases/sql/index.ts'
+import {
+  type AnyResource,
+  BranchEscapedError,
+  type BranchSession,
+  type Evidence,
+  escapeIn,
+  type PrepareResult,
+  type SettleResult,
+} from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision } from '../../protocol/index.ts'
 import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-branch.ts'
 
@@ -51,6 +59,8 @@ export class DatabaseBranch implements SessionBranch {
   #mayBecomePrepared = false
   /** The evidence that PREPARE returned, to find out the outcome later. */
   #evidence: string | undefined
+  #escaped: BranchEscapedError | undefined
+  #onEscape: ((error: BranchEscapedError) => void) | undefined
 
   constructor(
     branchId: BranchId,
@@ -142,6 +152,29 @@ export class DatabaseBranch implements SessionBranch {
     return this.session?.unpreparedLocks?.lost
   }
 
+  /** Defined if work of the branch may be committed whatever the decision. */
+  get escaped(): BranchEscapedError | undefined {
+    this.noteEscape()
+    return this.#escaped
+  }
+
+  /** Calls `listener` once if the branch has escaped, or as soon as its vote or its rollback shows that. */
+  onEscape(listener: (error: BranchEscapedError) => void): void {
+    if (this.escaped === undefined) this.#onEscape = listener
+    else listener(this.escaped)
+  }
+
+  /** Looks for an escape in the session, and in the failure of one of the branch's commands. */
+  noteEscape(failure?: unknown): void {
+    const poison = this.session?.poisonedBy
+    if (this.#escaped !== undefined || (poison ?? failure) === undefined) return
+    const found = escapeIn(poison) ?? escapeIn(failure)
+    if (found === undefined) return
+    const resource = this.resource.name
+    this.#escaped = found.resource === resource ? found : new BranchEscapedError(found.gid, { resource, cause: found })
+    this.#onEscape?.(this.#escaped)
+  }
+
   objection(): Error | 'running' | undefined {
     return this.session?.poisonedBy ?? (this.session === undefined || this.isBusy ? 'running' : undefined)
   }
@@ -195,6 +228,7 @@ export class DatabaseBranch implements SessionBranch {
     // If this fails, the session is lost, and the database rolls the branch back.
     this.#isRollingBack = true
     await session?.abort().catch(() => {})
+    this.noteEscape()
     this.#isRollingBack = false
   }
 
@@ -207,6 +241,7 @@ export class DatabaseBranch implements SessionBranch {
       return finished({ kind: 'done' })
     }
     const answered = (result: SettleResult): T | Promise<T> => {
+      this.noteEscape()
       if (result.kind !== 'unknownGid') return result.kind === 'busy' ? finished(result) : done()
       // Usually the resolver has ended the branch already. But a missing branch alone does not prove how it ended.
       const expected = decision === 'commit' ? 'committed' : 'aborted'
@@ -236,6 +271,7 @@ export class DatabaseBranch implements SessionBranch {
   }
 
   #noteVote(vote: PrepareResult): PrepareResult {
+    this.noteEscape('cause' in vote ? vote.cause : undefined)
     // Another branch refused, so the client has rolled this one back meanwhile.
     if (this.#phase === 'ended') return vote
     this.#phase = vote.kind === 'commit' ? 'prepared' : vote.kind === 'unknown' ? 'unknown' : 'ended'
@@ -244,6 +280,7 @@ export class DatabaseBranch implements SessionBranch {
   }
 
   #afterFailedCommit(cause: unknown): OnePhaseResult {
+    this.noteEscape(cause)
     const { code } = toError(cause) as { code?: unknown }
     if (code === 'BRANCH_ABORTED') return { kind: 'aborted', cause: toError(cause).cause ?? cause }
     if (code === 'BRANCH_ENDED') return { kind: 'aborted', cause }

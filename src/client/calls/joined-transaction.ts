@@ -1,12 +1,21 @@
 import type { BranchId, Timer, Txid } from '../../base/index.ts'
 import { calledWithin } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision, Vote } from '../../protocol/index.ts'
-import { type CallReport, type CallTicket, formatCallReport, type ReportedBranch } from '../../protocol/index.ts'
+import {
+  type CallReport,
+  type CallTicket,
+  ESCAPES_HEADER,
+  formatCallReport,
+  formatEscapes,
+  REPORT_HEADER,
+  type ReportedBranch,
+} from '../../protocol/index.ts'
 import { ActiveTransaction } from '../active-transaction.ts'
 import { Ambient } from '../ambient.ts'
 import { databasesIn, hasSession } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
 import type { WorkingBranch } from '../branches/session-branch.ts'
+import { escapesOf, logEscape } from '../commit/escapes.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
 import type { JoinedResource, JoinedWork } from './joined-work.ts'
@@ -121,10 +130,18 @@ export class JoinedTransaction {
       const { txid, work } = { txid: this.txid, work: this.#parts.work }
       if (objection !== undefined)
         work.logger.warn({ txid, err: objection }, 'a joined call can not take part in its transaction')
+      for (const branch of this.branches) branch.onEscape((error) => logEscape(work.logger, txid, error))
       if (this.#phase === 'failed') this.#rollBack()
       else for (const branch of this.#tx.branches.filter(hasSession)) branch.seal()
     }
     return formatCallReport(this.#report())
+  }
+
+  /** As `seal`. @returns the headers for the answer */
+  answer(succeeded: boolean): ReadonlyMap<string, string> {
+    const headers = new Map([[REPORT_HEADER, this.seal(succeeded)]])
+    const escapes = escapesOf(this.#tx)
+    return escapes.length === 0 ? headers : headers.set(ESCAPES_HEADER, formatEscapes(escapes))
   }
 
   /**

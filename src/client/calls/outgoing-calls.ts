@@ -1,11 +1,13 @@
 import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
 import { InvalidOptionsError } from '../../base/index.ts'
-import { atPlace, callSite } from '../../databases/sql/index.ts'
+import { atPlace, BranchEscapedError, callSite } from '../../databases/sql/index.ts'
 import {
   BRANCH_HEADER,
   type CallReport,
+  ESCAPES_HEADER,
   formatCallTicket,
   parseCallReport,
+  parseEscapes,
   REPORT_HEADER,
   type ReportedBranch,
 } from '../../protocol/index.ts'
@@ -61,6 +63,8 @@ const enders = new WeakMap<ReadableStream, AbortController>()
  * 3. The coordinators send PREPARE only to branches that a report named, so no other branch can commit.
  */
 export class OutgoingCalls {
+  /** The escapes that services reported. */
+  readonly escapes: BranchEscapedError[] = []
   readonly #tx: CallingTransaction
   readonly #numbers: BranchNumbers
   readonly #open = new Map<number, OpenCall>()
@@ -198,7 +202,15 @@ export class OutgoingCalls {
     const value = headerIn(headers, REPORT_HEADER)
     const report = value === undefined ? undefined : parseCallReport(value)
     // A report of another transaction came from a cache or a faulty proxy.
-    return report?.txid === this.#tx.txid ? report : undefined
+    if (report?.txid !== this.#tx.txid) return undefined
+    for (const { gid, resource } of parseEscapes(headerIn(headers, ESCAPES_HEADER) ?? '', report.txid)) {
+      const error = new BranchEscapedError(gid, { resource })
+      this.escapes.push(error)
+      // Even an optional call aborts the transaction, because its work can't be rolled back.
+      this.#abortedBy ??= report.call
+      this.#tx.abortWith(error)
+    }
+    return report
   }
 
   #take(report: CallReport, status: number | undefined): void {

@@ -1,6 +1,6 @@
 import { type Txid, toError } from '../../base/index.ts'
 import type { KvError } from '../../databases/kv/index.ts'
-import { BranchEscapedError, isRetryable } from '../../databases/sql/index.ts'
+import { escapeIn, isRetryable } from '../../databases/sql/index.ts'
 import type { Outcome, Refusal } from '../../protocol/index.ts'
 import {
   CoordinatorUnavailableError,
@@ -12,7 +12,8 @@ import {
 /** A branch can't commit. */
 export function votedAbort(txid: Txid, participant: string, cause: unknown): Error {
   // Part of its work may have committed, and TXN_ABORTED promises that nothing has.
-  if (cause instanceof BranchEscapedError) return cause
+  const escaped = escapeIn(cause)
+  if (escaped !== undefined) return escaped
   const what = `"${participant}" can't commit (${toError(cause).message})`
   return new TransactionAbortedError(what, {
     txid,

@@ -159,7 +159,10 @@ export class DecidingBranch {
   #insert(session: DecidingSession, row: CommitRow): Promise<void> {
     return this.#client.store.insertCommitRow(session, row).then(
       (result) => (result === 'inserted' ? undefined : Promise.reject(this.#refused(result))),
-      (cause: unknown) => Promise.reject(votedAbort(row.txid, this.branch.resource.name, cause)),
+      (cause: unknown) => {
+        this.branch.noteEscape(cause)
+        throw votedAbort(row.txid, this.branch.resource.name, cause)
+      },
     )
   }
 

@@ -1,4 +1,4 @@
-import { ConcordatError, type Gid } from '../../base/index.ts'
+import { ConcordatError, type Gid, withCauses } from '../../base/index.ts'
 
 /**
  * The database or service can't be reached, or is temporarily refusing requests. This call decided nothing; try again.
@@ -98,17 +98,34 @@ export class BranchEscapedError extends ConcordatError {
   readonly gid: Gid
   /** The name of the database. A participant's journal has none. */
   readonly resource: string | undefined
+  /** The names of all databases in which the transaction escaped. `resource` is the first. */
+  readonly resources: readonly string[]
 
-  constructor(gid: Gid, { resource, ...options }: ErrorOptions & { readonly resource?: string } = {}) {
+  constructor(gid: Gid, { resource, all, ...options }: EscapeDetails = {}) {
     const where = resource === undefined ? '' : ` in "${resource}"`
     super(
-      `the work of branch ${gid}${where} did not stay in its database transaction, so parts of it may be committed already. ` +
-        'Look for COMMIT, ROLLBACK or cancelled statements in the application.',
+      all?.map(({ message }) => message).join(' Also, ') ??
+        `the work of branch ${gid}${where} did not stay in its database transaction, so parts of it may be committed already. ` +
+          'Look for COMMIT, ROLLBACK or cancelled statements in the application.',
       options,
     )
     this.gid = gid
-    this.resource = resource
+    this.resources = all?.flatMap(({ resources }) => resources) ?? (resource === undefined ? [] : [resource])
+    this.resource = this.resources[0]
   }
+}
+
+interface EscapeDetails extends ErrorOptions {
+  readonly resource?: string
+  /** For the error of a whole transaction: the escapes of its branches. */
+  readonly all?: readonly BranchEscapedError[]
+}
+
+/** Finds an escape in an error or its causes. It compares the code, because a process may have two copies of this package. */
+export function escapeIn(thrown: unknown): BranchEscapedError | undefined {
+  return [...withCauses(thrown)].find(
+    (error): error is BranchEscapedError => 'code' in error && error.code === 'BRANCH_ESCAPED',
+  )
 }
 
 /**

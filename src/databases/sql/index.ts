@@ -62,6 +62,7 @@ export {
   BranchOutcomeUnknownError,
   BranchStatementRefusedError,
   DriverMissingError,
+  escapeIn,
   ResourceExhaustedError,
   ResourceMisconfiguredError,
   ResourceUnavailableError,

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
-import { BRANCH_HEADER, REPORT_HEADER } from '../../protocol/index.ts'
+import { BRANCH_HEADER } from '../../protocol/index.ts'
 import { headerOf } from '../http/service-messages.ts'
 import type { Admitted, CallAdmission } from './call-admission.ts'
 
@@ -77,7 +77,7 @@ export function fastifyJoining(admission: CallAdmission): FastifyJoining {
     })
     instance.addHook('onSend', async ({ raw }, reply, payload) => {
       const joined = admission.joinedBy(raw)
-      if (joined !== undefined) reply.header(REPORT_HEADER, joined.seal(reply.statusCode < FAILED_STATUS))
+      for (const [name, value] of joined?.answer(reply.statusCode < FAILED_STATUS) ?? []) reply.header(name, value)
       return payload
     })
   }
@@ -102,7 +102,7 @@ export function honoMiddleware(admission: CallAdmission): HonoMiddleware {
       throw error
     }
     const succeeded = context.error === undefined && context.res.status < FAILED_STATUS
-    context.res = withReport(context.res, joined.seal(succeeded))
+    context.res = withReport(context.res, joined.answer(succeeded))
     return undefined
   }
 }
@@ -116,7 +116,7 @@ export function fetchJoining(admission: CallAdmission, handler: FetchHandler): F
     const { joined } = admitted
     try {
       const response = await joined.call(() => handler(request))
-      return withReport(response, joined.seal(response.status < FAILED_STATUS))
+      return withReport(response, joined.answer(response.status < FAILED_STATUS))
     } finally {
       joined.seal(false)
     }
@@ -151,7 +151,8 @@ export function joinNode(
 function reportIn(response: ServerResponse, joined: JoinedTransaction): void {
   const { writeHead } = response
   const withReportHeader = (status: number, ...rest: unknown[]): ServerResponse => {
-    if (!response.headersSent) response.setHeader(REPORT_HEADER, joined.seal(status < FAILED_STATUS))
+    if (!response.headersSent)
+      for (const [name, value] of joined.answer(status < FAILED_STATUS)) response.setHeader(name, value)
     return Reflect.apply(writeHead, response, [status, ...rest]) as ServerResponse
   }
   response.writeHead = withReportHeader as ServerResponse['writeHead']
@@ -159,9 +160,9 @@ function reportIn(response: ServerResponse, joined: JoinedTransaction): void {
 }
 
 /** Copies the response, because the headers of a `fetch` response are immutable. */
-function withReport(response: Response, report: string): Response {
+function withReport(response: Response, report: ReadonlyMap<string, string>): Response {
   const headers = new Headers(response.headers)
-  headers.set(REPORT_HEADER, report)
+  for (const [name, value] of report) headers.set(name, value)
   const { status, statusText } = response
   return new Response(response.body, { status, statusText, headers })
 }

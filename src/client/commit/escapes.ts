@@ -1,0 +1,54 @@
+import { type Logger, silentLogger, type Txid, warn } from '../../base/index.ts'
+import { BranchEscapedError } from '../../databases/sql/index.ts'
+import type { ActiveTransaction } from '../active-transaction.ts'
+import { databasesIn } from '../branches/branch.ts'
+
+/** Maximum number of remembered transactions. The oldest is dropped first. */
+const REMEMBERED_MAX = 10_000
+
+/** P10: a transaction in which a branch escaped is never reported as aborted, because part of its work may be committed. */
+export class Escapes {
+  readonly #logger: Logger
+  readonly #txids = new Set<Txid>()
+
+  constructor(logger: Logger) {
+    this.#logger = logger
+  }
+
+  has(txid: Txid): boolean {
+    return this.#txids.has(txid)
+  }
+
+  /** The error of a transaction that failed with `thrown`. Call it after the rollback, which may reveal an escape. */
+  errorOf(tx: ActiveTransaction, thrown: unknown): unknown {
+    // A rollback may outlast the caller's wait.
+    for (const branch of databasesIn(tx.branches).filter(({ escaped }) => escaped === undefined)) {
+      branch.onEscape((error) => {
+        this.#remember(tx.txid)
+        logEscape(this.#logger, tx.txid, error)
+      })
+    }
+    const all = escapesOf(tx)
+    const [first] = all
+    if (first === undefined) return thrown
+    this.#remember(tx.txid)
+    return all.length === 1 && thrown === first ? first : new BranchEscapedError(first.gid, { all, cause: thrown })
+  }
+
+  #remember(txid: Txid): void {
+    const [oldest] = this.#txids.add(txid)
+    if (this.#txids.size > REMEMBERED_MAX && oldest !== undefined) this.#txids.delete(oldest)
+  }
+}
+
+/** The known escapes in this process, and in the services that it called. */
+export function escapesOf({ branches, calls }: ActiveTransaction): readonly BranchEscapedError[] {
+  return [...databasesIn(branches).flatMap(({ escaped }) => escaped ?? []), ...(calls?.escapes ?? [])]
+}
+
+/** Reports an escape that no caller may receive. Without a logger it becomes a process warning. */
+export function logEscape(logger: Logger, txid: Txid, err: BranchEscapedError): void {
+  const message = `${err.code}: ${err.message}`
+  if (logger === silentLogger) warn(logger, {}, message)
+  else logger.error({ txid, resource: err.resource, err }, message)
+}
