@@ -1,8 +1,9 @@
 import type { Gid } from '../../base/index.ts'
-import { type CommitRow, formatNames } from '../sql/index.ts'
+import { type CommitRow, formatNames, type StatementRules } from '../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from './decisions.ts'
 import { literal, type OwnStatement } from './driver.ts'
 import type { ServerProfile } from './setup-check.ts'
+import { postgresRules } from './statement-rules.ts'
 import { WITH_CACHED_POSITION, WITH_POSITION } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
 
@@ -20,6 +21,7 @@ export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
   readonly profile: ServerProfile
+  readonly rules: StatementRules
   readonly witness: PostgresWitness | undefined
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
@@ -34,6 +36,7 @@ export class BranchStatements {
 
   constructor(profile: ServerProfile, witness: PostgresWitness | undefined) {
     this.profile = profile
+    this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     this.#withPosition = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition

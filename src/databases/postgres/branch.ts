@@ -1,4 +1,4 @@
-import type { Gid } from '../../base/index.ts'
+import { assert, type Gid } from '../../base/index.ts'
 import { withWitnessMark } from '../../protocol/index.ts'
 import type {
   Access,
@@ -12,15 +12,12 @@ import type {
   RefusedInsert,
   SettleResult,
   StatementQueue,
-  StatementRules,
 } from '../sql/index.ts'
 import {
   BranchAbortedError,
-  BranchEscapedError,
   BranchLifecycle,
   BranchOutcomeUnknownError,
   type BranchSteps,
-  LEADING,
   type PhaseTwoVerb,
   withCrashPoints,
 } from '../sql/index.ts'
@@ -38,16 +35,6 @@ import { evidenceToken, findPrepared } from './in-doubt.ts'
 import type { Opening } from './opening.ts'
 import { endPrepared } from './phase-two.ts'
 import { CACHE_POSITION, UNKNOWN_POSITION } from './wal-position.ts'
-
-export const POSTGRES_STATEMENTS: StatementRules = {
-  // ROLLBACK TO SAVEPOINT is fine.
-  refused: new RegExp(
-    `${LEADING}(commit|end|abort|rollback(?!\\s+(?:(?:work|transaction)\\s+)?to\\b)|begin|start\\s+transaction|prepare\\s+transaction)\\b`,
-    'i',
-  ),
-  // Explicit locks block other sessions. A plain COMMIT would send notifications although the transaction may abort.
-  binding: /\block\b|advisory|notify|\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b/i,
-}
 
 const COMMIT: OwnStatement = { text: 'COMMIT' }
 const READ_ONLY: PrepareResult = { kind: 'readOnly' }
@@ -72,6 +59,11 @@ interface DeferredRow {
   readonly row: CommitRow
   refusal: RefusedInsert | undefined
 }
+
+/** What Concordat has sent since the application's last statement. After `working`, an end of the transaction may be its own. */
+type Progress =
+  | { readonly kind: 'working' | 'ending' | 'rowInserted' }
+  | { readonly kind: 'rowDeferred'; readonly deferred: DeferredRow }
 
 /** A branch in PostgreSQL: BEGIN … PREPARE TRANSACTION … COMMIT PREPARED. */
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
@@ -107,9 +99,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly prepareObstacle: Parts<unknown>['prepareObstacle']
   readonly #gate: PreparedSlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
-  /** Whether the insert of the commit row has shown that the transaction is still ours. */
-  #hasCommitRow = false
-  #deferredRow: DeferredRow | undefined
+  #progress: Progress = { kind: 'working' }
 
   constructor({ access, gid, queue, opening, statements, slots, slotsOf, prepareObstacle }: Parts<unknown>) {
     this.#gate = slots
@@ -124,14 +114,15 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   prepare(held: DriverSession<unknown>): Promise<PrepareResult> {
     const { mayHaveWritten, affectsOthers } = this.#queue.work
-    return mayHaveWritten || affectsOthers ? this.#prepareNow(held) : this.#prepareUnlessRead(held)
+    const prepare = () => (mayHaveWritten || affectsOthers ? this.#prepareNow(held) : this.#prepareUnlessRead(held))
+    return this.#inTransaction(held, prepare, async (cause) => aborted(cause))
   }
 
   async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
     const { mayHaveWritten, affectsOthers } = this.#queue.work
-    return (
-      !mayHaveWritten && !affectsOthers && this.#identify(await this.#send(held, () => [IDENTIFY])).xid === undefined
-    )
+    if (mayHaveWritten || affectsOthers) return false
+    const ask = async () => this.#identify(await this.#send(held, [IDENTIFY])).xid === undefined
+    return this.#inTransaction(held, ask, async () => false)
   }
 
   explainPrepare(refusal: unknown): Error {
@@ -139,32 +130,40 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
-    const statements = () => this.#statements.insertCommitRow(this.#isUnmarked ? '' : this.#gid, table, row)
+    const statements = this.#statements.insertCommitRow(this.#opening === undefined ? this.#gid : '', table, row)
     const inserted = ({ rows: [{ ours } = {}] }: PostgresResult): InsertResult => {
-      if (ours !== true) throw this.#escaped()
-      this.#hasCommitRow = true
+      if (ours !== true) throw this.#queue.escape()
+      this.#progress = { kind: 'rowInserted' }
       return 'inserted'
     }
-    return this.#send(held, statements).then(inserted, (error) => refusedCommitRow(table, error))
+    const insert = () => this.#send(held, statements).then(inserted, (error) => refusedCommitRow(table, error))
+    return this.#inTransaction(held, insert, (cause) => Promise.reject(cause))
   }
 
   /** Only the pipeline can know without asking that the transaction is still ours, and skips the COMMIT if the insert fails. */
   deferCommitRow(table: string, row: CommitRow): DeferredCommitRow | undefined {
-    if (this.#opening?.isIntact === true) this.#deferredRow = { table, row, refusal: undefined }
-    return this.#deferredRow
+    assert(this.#progress.kind !== 'rowInserted', 'a branch has one commit row')
+    if (this.#opening?.isIntact !== true) return undefined
+    this.#progress = { kind: 'rowDeferred', deferred: { table, row, refusal: undefined } }
+    return this.#progress.deferred
   }
 
   commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {
-    if (this.#deferredRow !== undefined && !this.#hasCommitRow) return this.#commitWithRow(held, this.#deferredRow)
+    const progress = this.#progress
+    if (progress.kind === 'rowDeferred') return this.#commitWithRow(held, progress.deferred)
     if (this.#opening?.isSent === false) return Promise.resolve(undefined)
-    const statements = () => (this.#isUnmarked ? [COMMIT] : [IDENTIFY, COMMIT])
-    const commit = () => (this.#hasCommitRow ? held.run('COMMIT') : this.#send(held, statements))
-    return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then((reply) => {
-      if (!this.#hasCommitRow && !this.#identify(reply).isOurs) {
-        return new BranchOutcomeUnknownError(this.#gid, { cause: this.#escaped() })
-      }
-      return reply.command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)
-    })
+    const isKnown = this.#opening !== undefined || progress.kind === 'rowInserted'
+    const send = () =>
+      progress.kind === 'rowInserted' ? held.run('COMMIT') : this.#send(held, isKnown ? [COMMIT] : [IDENTIFY, COMMIT])
+    const escaped = (): Error => new BranchOutcomeUnknownError(this.#gid, { cause: this.#queue.escape() })
+    const commit = () =>
+      withCrashPoints('one-phase', this.#gid, this.#resource, send).then((reply) => {
+        if (!isKnown && !this.#identify(reply).isOurs) return escaped()
+        return reply.command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)
+      })
+    return progress.kind === 'rowInserted'
+      ? commit()
+      : this.#inTransaction(held, commit, () => held.run('ROLLBACK').then(escaped))
   }
 
   async find(session: DriverSession<unknown>): Promise<PrepareResult | undefined> {
@@ -179,20 +178,29 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async rollBack(held: DriverSession<unknown>): Promise<void> {
+    if (this.#progress.kind === 'working') this.#queue.checkServer()
     if (held.lost === undefined && this.#opening?.isSent !== false) await held.run('ROLLBACK')
   }
 
-  /** If it is true when `#send` builds its statements, they run in our transaction. */
-  get #isUnmarked(): boolean {
-    return this.#opening?.isUnmarked === true
+  /** Calls `work` when the server has answered all statements of the application, unless one of them has ended the transaction. */
+  #inTransaction<T>(
+    held: DriverSession<unknown>,
+    work: () => Promise<T>,
+    escaped: (cause: Error) => Promise<T>,
+  ): Promise<T> {
+    const proceed = (): Promise<T> => {
+      const cause = this.#queue.checkServer()
+      if (this.#progress.kind === 'working') this.#progress = { kind: 'ending' }
+      return cause === undefined ? work() : escaped(cause)
+    }
+    const opening = this.#opening
+    if (opening === undefined || opening.isIntact) return proceed()
+    return opening.isSent ? held.run('SELECT').then(proceed) : Promise.resolve(opening.send(proceed))
   }
 
-  #send(held: DriverSession<unknown>, statements: () => readonly OwnStatement[]): Promise<PostgresResult> {
-    const opening = this.#opening
-    if (opening !== undefined && (!opening.isSent || (opening.isUnmarked && !opening.isIntact)))
-      return Promise.resolve(opening.send(() => this.#send(held, statements)))
+  #send(held: DriverSession<unknown>, statements: readonly OwnStatement[]): Promise<PostgresResult> {
     const pipeline = this.#statements.profile.hasServerSessionId ? held.pipeline : undefined
-    return pipeline?.isIdle === true ? pipeline.run(statements()) : held.run(asOneString(statements()))
+    return pipeline?.isIdle === true ? pipeline.run(statements) : held.run(asOneString(statements))
   }
 
   #commitWithRow({ pipeline }: DriverSession<unknown>, deferred: DeferredRow): Promise<Error | undefined> {
@@ -212,7 +220,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
-    const statements = () => this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots)
+    const statements = this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots)
     return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {
       if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
       return this.#voteOf(held, reply)
@@ -223,7 +231,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const { xid, isOurs, place } = this.#identify(reply)
     const isPrepared = reply.command.startsWith('PREPARE')
     if (!isOurs) {
-      const escaped = aborted(this.#escaped())
+      const escaped = aborted(this.#queue.escape())
       return isPrepared ? this.#dropPrepared(held).then(() => escaped) : escaped
     }
     // In a failed transaction PREPARE raises no error: it answers ROLLBACK.
@@ -240,15 +248,11 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   /** Only SELECTs so far: most of these branches end here with a plain COMMIT. */
   async #prepareUnlessRead(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const { xid, isOurs } = this.#identify(await this.#send(held, () => [IDENTIFY]))
-    if (!isOurs) return aborted(this.#escaped())
+    const { xid, isOurs } = this.#identify(await this.#send(held, [IDENTIFY]))
+    if (!isOurs) return aborted(this.#queue.escape())
     if (xid !== undefined) return this.#prepareNow(held)
     const { command } = await held.run('COMMIT')
     return command === 'COMMIT' ? READ_ONLY : aborted(new BranchAbortedError(this.#gid))
-  }
-
-  #escaped(): BranchEscapedError {
-    return new BranchEscapedError(this.#gid, { resource: this.#resource })
   }
 
   #voteCommit(xid: string, place: unknown): PrepareResult {
@@ -262,7 +266,11 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     readonly place: unknown
   } {
     const { xid, branch, place } = reply.rows[0] ?? {}
-    return { xid: typeof xid === 'string' ? xid : undefined, isOurs: this.#isUnmarked || branch === this.#gid, place }
+    return {
+      xid: typeof xid === 'string' ? xid : undefined,
+      isOurs: this.#opening !== undefined || branch === this.#gid,
+      place,
+    }
   }
 
   async #dropPrepared(held: DriverSession<unknown>): Promise<boolean> {

@@ -26,7 +26,7 @@ export interface OwnStatement {
 export interface Pipeline {
   /** Whether its methods may be called now. */
   readonly isIdle: boolean
-  /** Counts the server's answers that mean, or may mean, that a transaction has ended. It includes those to the client's own queries. */
+  /** Counts the server's answers which show that a transaction has ended. It includes those to the client's own queries. */
   readonly ends: number
   run(statements: readonly OwnStatement[]): Promise<PostgresResult>
   /**
@@ -44,6 +44,8 @@ export interface DriverSession<Client> extends PooledSession {
   /** The application's client in that transaction. */
   guarded(lendable: Lendable): Client
   readonly run: Run
+  /** The status in the server's last ReadyForQuery. Undefined if the driver does not tell. */
+  readonly isInTransaction?: boolean | undefined
   /** Absent if the driver can't do it. */
   readonly pipeline?: Pipeline | undefined
 }

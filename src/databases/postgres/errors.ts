@@ -14,6 +14,19 @@ export function sqlStateOf(error: unknown): string | undefined {
   return typeof code === 'string' && typeof severity === 'string' ? code : undefined
 }
 
+const survived = new WeakSet<object>()
+
+/** Records that ReadyForQuery has followed the error, so its severity was neither FATAL nor PANIC. */
+export function noteSurvived(error: Error): Error {
+  survived.add(error)
+  return error
+}
+
+/** Whether the session is known to have outlived the error. `pg` reports the severity in the server's language. */
+export function isSurvived(error: unknown): boolean {
+  return (error as { severity?: unknown }).severity === 'ERROR' || survived.has(error as object)
+}
+
 /**
  * Whether the error proves that the statement had no effect. It does not if the connection broke, nor if the server
  * ended it (class 57: shutdown, terminated, cancelled; 08: connection), because that may come after the work was done,
@@ -22,15 +35,7 @@ export function sqlStateOf(error: unknown): string | undefined {
  */
 export function isRefusal(error: unknown): boolean {
   const state = sqlStateOf(error)
-  if (state === undefined) return false
-  const severity = (error as { severity: string }).severity
-  return (
-    severity !== 'FATAL' &&
-    severity !== 'PANIC' &&
-    !state.startsWith('57') &&
-    !state.startsWith('08') &&
-    state !== '40003'
-  )
+  return state !== undefined && isSurvived(error) && !/^(?:57|08|40003)/.test(state)
 }
 
 /** Whether the server is read-only. After a switch-over an old session may still lead to the former primary. */

@@ -1,6 +1,5 @@
 /** `concordat/postgres`: PostgreSQL databases as participants. */
 
-export { POSTGRES_STATEMENTS } from './branch.ts'
 export type { DriverSession } from './driver.ts'
 export { POSTGRES_ERRORS, sqlStateOf } from './errors.ts'
 export { postgresFromUrl, postgresInDoubtFromUrl } from './from-url.ts'
@@ -13,3 +12,4 @@ export {
   postgresDriver,
 } from './postgres.ts'
 export { OWN_TYPES, postgresValue } from './result-values.ts'
+export { POSTGRES_STATEMENTS } from './statement-rules.ts'

@@ -1,5 +1,5 @@
 import type { BranchSettings, Call, LocalSettings } from '../sql/index.ts'
-import { BLANK, START } from '../sql/index.ts'
+import { BLANK, START, warnOnce } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 
 const MAY_SET = /\bset_config\b|\blocal\b|(?:^|;)\s*set\b/i
@@ -29,26 +29,37 @@ interface Change {
   readonly isLocal: boolean
 }
 
-let hasWarned = false
-
 /** See `BranchSettings`. */
 export class PostgresSettings implements BranchSettings {
   readonly #run: Run
-  #names: Set<string> | undefined
+  /** The last change of each setting. */
+  #changes: Map<string, { readonly isLocal: boolean; readonly text: string; readonly sender: object }> | undefined
 
   constructor(run: Run) {
     this.#run = run
   }
 
-  note(call: Pick<Call<never>, 'text' | 'withValues'>): void {
-    for (const { name } of changesIn(call)) this.#names = new Set([...(this.#names ?? []), ...settingsNamed(name)])
+  note(call: Pick<Call<never>, 'text' | 'withValues'>, sender: object): void {
+    for (const { name, isLocal } of changesIn(call)) {
+      this.#changes ??= new Map()
+      for (const each of settingsNamed(name)) this.#changes.set(each, { isLocal, text: textOf(call), sender })
+    }
   }
 
-  preserve(send: () => unknown): unknown {
-    if (this.#names === undefined || this.#names.size === 0) return send()
+  overriddenBy(call: Pick<Call<never>, 'text' | 'withValues'>, sender: object): readonly string[] {
+    const names = changesIn(call).flatMap(({ name, isLocal }) => (isLocal ? [] : settingsNamed(name)))
+    return names.filter((name) => {
+      const last = this.#changes?.get(name)
+      return last !== undefined && last.sender !== sender && last.text !== textOf(call)
+    })
+  }
+
+  async preserve(names: readonly string[], send: () => unknown): Promise<unknown> {
     const scope = this.nested()
-    const sending = scope.record([...this.#names]).then(send)
-    return sending.then((result) => scope.restore().then(() => result))
+    await scope.record(names.filter((name) => this.#changes?.get(name)?.isLocal))
+    const result = await send()
+    await scope.restore()
+    return result
   }
 
   nested(): NestedSettings {
@@ -108,9 +119,13 @@ export function withParameters(text: string, values: unknown): string {
   return Array.isArray(values) ? text.replace(/\$(\d+)/g, (_, number) => inlined(values[number - 1])) : text
 }
 
+function textOf(call: Pick<Call<never>, 'text' | 'withValues'>): string {
+  return call.withValues?.() ?? call.text ?? ''
+}
+
 function changesIn(call: Pick<Call<never>, 'text' | 'withValues'>): readonly Change[] {
   if (call.text === undefined || !MAY_SET.test(call.text)) return []
-  const text = call.withValues?.() ?? call.text
+  const text = textOf(call)
   return [...text.matchAll(CHANGE)].map(({ 0: match, 1: local, 2: session, index }) => {
     if ((local ?? session) !== undefined) return { name: local ?? session, isLocal: local !== undefined }
     const [name = '', , isLocal = ''] = argumentsAt(text, index + match.length)
@@ -150,11 +165,8 @@ function escaped(text: string): string {
 }
 
 function warnOfComputedName(): void {
-  if (hasWarned) return
-  hasWarned = true
-  process.emitWarning(
+  warnOnce(
     'A nested transaction calls set_config() with a computed name. That setting stays in effect after its COMMIT, until the end of ' +
       'the surrounding transaction(). Pass the name as a string or a parameter.',
-    'ConcordatWarning',
   )
 }

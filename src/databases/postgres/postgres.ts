@@ -38,7 +38,7 @@ import {
   watchRawPool,
   withSession,
 } from '../sql/index.ts'
-import { POSTGRES_STATEMENTS, postgresBranch } from './branch.ts'
+import { postgresBranch } from './branch.ts'
 import { BranchStatements, SLOTS } from './branch-statements.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
@@ -292,8 +292,9 @@ export class PostgresResource<Client> implements Resource<Client> {
     const statements = this.#statements!
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const defers = mayDeferBegin === true && statements.profile.hasServerSessionId && held.pipeline !== undefined
-    const opening = defers ? new Opening(resource, held, gid, isolation) : undefined
-    const queue = new StatementQueue({ gid, resource, rules: POSTGRES_STATEMENTS, clock, opening })
+    const opening = defers ? new Opening(resource, held, isolation) : undefined
+    const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
+    const queue = new StatementQueue({ gid, resource, rules: statements.rules, clock, opening, hasServerEnded })
     const branch = postgresBranch({
       gid,
       queue,

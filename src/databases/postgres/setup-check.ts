@@ -44,16 +44,23 @@ export interface ServerProfile {
   readonly hasServerSessionId: boolean
   /** The role that the pool's sessions have outside of branches; `none` is the user that logged in. */
   readonly role: string
+  /** Whether the pool's sessions have `standard_conforming_strings` off. */
+  readonly hasBackslashEscapes: boolean
   /** See WITH_POSITION and WITH_START_TIME. */
   readonly withPosition: string
 }
 
-const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role`
+const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role,
+  current_setting('standard_conforming_strings') AS standard`
 
 export async function readServerProfile(resource: string, session: DriverSession<unknown>): Promise<ServerProfile> {
   const { run } = session
-  const { id, role } = (await run(SESSION)).rows[0] ?? {}
-  const known = { hasServerSessionId: hasServerSessionId(session, id), role: String(role) }
+  const { id, role, standard } = (await run(SESSION)).rows[0] ?? {}
+  const known = {
+    hasServerSessionId: hasServerSessionId(session, id),
+    role: String(role),
+    hasBackslashEscapes: standard === 'off',
+  }
   const warning = await unprivilegedCoordinators(run)
   if (warning !== undefined) {
     process.emitWarning(`database "${resource}": ${warning}`, 'ConcordatWarning')

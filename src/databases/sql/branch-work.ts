@@ -1,16 +1,22 @@
 import { toError } from '../../base/index.ts'
-import { BranchStatementRefusedError } from './errors.ts'
+import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
+import { type Syntax, splitStatements } from './split-statements.ts'
 import { BLANK, START } from './sql-text.ts'
+import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-state.ts'
 
 /** How to classify the statements of one kind of database. */
 export interface StatementRules {
+  /** Without it, only the first statement of a string is checked. */
+  readonly syntax?: Syntax
   /** Matches the beginning of statements that would end the transaction. */
   readonly refused: RegExp
   /** Matches statements that may affect other sessions without writing anything; see `affectsOthers`. */
   readonly binding?: RegExp | undefined
   /** Matches statements that change the session only in this database; see `changesSession`. */
   readonly changing?: RegExp | undefined
+  /** Whether the command tags show that a statement has ended the transaction, although its SQL was not refused. */
+  readonly showsEnd?: (commands: readonly string[], text: string | undefined) => boolean
   /** Called with each statement before it is sent. */
   readonly observe?: ((text: string | undefined) => void) | undefined
   /** Whether rolling back to a savepoint undoes all effects of this error. Default: true. */
@@ -51,19 +57,10 @@ const CHANGES = new RegExp(
   'i',
 )
 
-/**
- * Tracks what the application's statements did in a branch, as far as their SQL and results show.
- *
- * The first error poisons the branch: it can only abort. Rolling back to a savepoint that was set before the error
- * clears most errors, because it undoes the failed work, and its success proves that the transaction still exists.
- */
+/** Tracks what the application's statements did in a branch, as far as their SQL and results show. */
 export class BranchWork {
   readonly #rules: StatementRules
-  #poisonedBy: Error | undefined
-  /** The first error that no savepoint can clear. */
-  #unrecoverable: Error | undefined
-  /** Savepoints that were set after the first error. Rolling back to them does not clear it. */
-  #lateSavepoints: Set<string> | undefined
+  #state: WorkState = SOUND
   #mayHaveWritten = false
   #affectsOthers = false
   #changesSession = false
@@ -78,9 +75,13 @@ export class BranchWork {
     this.#rules = rules
   }
 
-  /** The first error, unless a savepoint cleared it. */
+  /** The first error, unless a savepoint cleared it or the work has escaped. */
   get poisonedBy(): Error | undefined {
-    return this.#poisonedBy
+    return this.#state.kind === 'sound' ? undefined : this.#state.cause
+  }
+
+  get escapedBy(): Error | undefined {
+    return this.#state.kind === 'escaped' ? this.#state.cause : undefined
   }
 
   /** False only when every statement was a SELECT or the like. */
@@ -105,17 +106,25 @@ export class BranchWork {
    * Classifies a statement before it is sent.
    *
    * @param text the SQL; undefined when it is unknown, so it may be anything
-   * @param isSetUp whether its changes to the session are meant to persist
    * @returns the keyword that forbids sending it, if any
    */
-  forbids(text: string | undefined, isSetUp = false): string | undefined {
+  forbids(text: string | undefined): string | undefined {
     this.#rules.observe?.(text)
-    const { refused, binding, changing } = this.#rules
+    const { binding, changing } = this.#rules
     if (binding !== undefined) this.#affectsOthers ||= text === undefined || binding.test(text)
     if (text === undefined) return undefined
-    if (!isSetUp) this.#changesSession ||= changesSession(text) || changing?.test(text) === true
-    const match = refused.exec(text)
-    return match === null ? undefined : (match[1]?.toUpperCase() ?? 'this statement')
+    this.#changesSession ||= changesSession(text) || changing?.test(text) === true
+    return this.endingIn(text)
+  }
+
+  /** The keyword of the first statement that would end the transaction. */
+  endingIn(text: string): string | undefined {
+    const { syntax, refused } = this.#rules
+    for (const statement of syntax === undefined ? [text] : splitStatements(text, syntax)) {
+      const match = refused.exec(statement)
+      if (match !== null) return match[1]?.toUpperCase() ?? 'this statement'
+    }
+    return undefined
   }
 
   /**
@@ -125,31 +134,34 @@ export class BranchWork {
   succeeded(commands: readonly string[], text: string | undefined): void {
     if (commands.length === 0 || !commands.every((tag) => READING_COMMANDS.has(tag))) this.#mayHaveWritten = true
     if (commands.includes('ROLLBACK')) this.rollbacks += 1
-    if (text !== undefined && commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) this.#passedSavepoint(text)
+    if (text !== undefined && commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) this.#apply(savepointEvent(text))
   }
 
   poison(thrown: unknown): void {
     this.errors += 1
-    sayRetryable(thrown, this.#poisonedBy)
-    const error = toError(thrown)
-    this.#poisonedBy ??= error
-    // An explicit COMMIT shows that the program ends its transaction itself, which no savepoint can correct.
-    if (error instanceof BranchStatementRefusedError || this.#rules.isRecoverable?.(error) === false)
-      this.#unrecoverable ??= error
+    sayRetryable(thrown, this.poisonedBy)
+    const cause = toError(thrown)
+    // A refusal shows a mistake in the program, which no savepoint can correct.
+    const isRefusal = cause instanceof BranchStatementRefusedError || cause instanceof UnsafeCallError
+    this.#apply({ kind: 'error', cause, isFatal: isRefusal || this.#rules.isRecoverable?.(cause) === false })
   }
 
-  /** A statement that set, released or rolled back to a savepoint has succeeded. */
-  #passedSavepoint(text: string): void {
-    if (this.#poisonedBy === undefined) return
-    const to = nameIn(ROLLBACK_TO, text)
-    const set = nameIn(SET, text)
-    this.#lateSavepoints ??= new Set()
-    if (to !== undefined && !this.#lateSavepoints.has(to)) {
-      this.#poisonedBy = this.#unrecoverable
-      this.#lateSavepoints.clear()
-    } else if (set !== undefined) this.#lateSavepoints.add(set)
-    else this.#lateSavepoints.delete(nameIn(RELEASE, text) ?? '')
+  /** Some of the work may be committed, whatever the outcome. */
+  escape(cause: BranchEscapedError): void {
+    this.#apply({ kind: 'escape', cause })
   }
+
+  #apply(event: WorkEvent): void {
+    this.#state = nextWorkState(this.#state, event)
+  }
+}
+
+function savepointEvent(text: string): WorkEvent {
+  const [to, set] = [nameIn(ROLLBACK_TO, text), nameIn(SET, text)]
+  // A string that sets a savepoint and rolls back to it undoes no earlier error.
+  if (to !== undefined && (to !== set || text.search(ROLLBACK_TO) < text.search(SET)))
+    return { kind: 'rollbackTo', name: to }
+  return set === undefined ? { kind: 'release', name: nameIn(RELEASE, text) ?? '' } : { kind: 'savepoint', name: set }
 }
 
 /** Whether SQL may change its session for the next user. A function that does so inside is not seen. */

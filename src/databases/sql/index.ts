@@ -6,6 +6,7 @@ export type { Lender } from './ambient/borrowed-connection.ts'
 export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './ambient/borrowed-connection.ts'
 export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from './ambient/callbacks.ts'
 export { Loan, lending } from './ambient/connection-loans.ts'
+export { ConnectionWatch, type WatchedConnections } from './ambient/connection-watch.ts'
 export {
   ambience,
   ambientTransaction,
@@ -20,7 +21,7 @@ export { type NestedTransaction, openNested } from './ambient/nested-transaction
 export { announceUse, PoolWatch, type RunStatement } from './ambient/pool-watch.ts'
 export type { Method, Own } from './ambient/proxies.ts'
 export { facade, view } from './ambient/proxies.ts'
-export { rawUse, watchRawPool } from './ambient/raw-pool.ts'
+export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './ambient/raw-pool.ts'
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
 export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/statement-gate.ts'
 export { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from './ambient/transaction-tracker.ts'
@@ -54,6 +55,7 @@ export {
   type Query,
   type TableNames,
 } from './decisions/sql-decision-tables.ts'
+export { mayUseInternals, versionOf } from './driver-internals.ts'
 export {
   BranchAbortedError,
   BranchEndedError,
@@ -122,6 +124,7 @@ export { isSequelize, overSequelize } from './sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
 export { beginInSession } from './session-request.ts'
+export { MYSQL_SYNTAX, POSTGRES_SYNTAX, type Syntax, splitStatements } from './split-statements.ts'
 export { BLANK, LEADING, START, statementHead } from './sql-text.ts'
 export type { DeferredOpening } from './statement-queue.ts'
 export { StatementQueue } from './statement-queue.ts'
@@ -134,4 +137,5 @@ export type { Frequent, Send, SqlResult, Value } from './tables/statement.ts'
 export { filled, frequent, numbered, textOf } from './tables/statement.ts'
 export { TableLocation } from './tables/table-location.ts'
 export { databaseOption, tableOptions } from './tables/table-options.ts'
+export { warnOfAbandonedWork, warnOnce } from './warn-once.ts'
 export { SessionUse, writeBatch } from './write-batch.ts'

@@ -1,7 +1,13 @@
-import { type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
+import { assert, type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
 import { BranchWork, type StatementRules } from './branch-work.ts'
 import { attachCallSite } from './call-sites.ts'
-import { BranchEndedError, BranchStatementRefusedError, NestedTransactionOpenError } from './errors.ts'
+import {
+  BranchEndedError,
+  BranchEscapedError,
+  BranchStatementRefusedError,
+  NestedTransactionOpenError,
+  UnsafeCallError,
+} from './errors.ts'
 
 /** How long a statement waits for another sender's nested transaction to end, in ms. */
 export const NESTED_WAIT_MS = 5_000
@@ -14,6 +20,10 @@ const SYNCHRONOUS = new Set(['release', 'destroy', 'close'])
 
 const ROLLBACK = /^(?:\w+\.)?(?:rollback|abort)\b/i
 
+/** A query without locks or functions, which a rollback does not affect. */
+const PLAIN_READ =
+  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|(?<!\b(?:count|sum|min|max|avg|in|where|and|or)\s*)\(|;\s*\S))/i
+
 /** A statement of the application. */
 export interface Statement<T> {
   /** Its SQL, where that is known. */
@@ -22,8 +32,6 @@ export interface Statement<T> {
   /** The command tags of its result; see `BranchWork.succeeded`. */
   readonly commandsOf: (result: T) => readonly string[]
   readonly nesting?: Nesting
-  /** Whether its changes to the session are meant to persist for later users. */
-  readonly isSetUp?: boolean
   /** Whether the driver sends it in PostgreSQL's extended protocol, so that other statements can share its Sync. */
   readonly isExtended?: boolean | undefined
 }
@@ -32,20 +40,25 @@ export interface Statement<T> {
 export interface DeferredOpening {
   /** Why they failed. Then the session may be outside of a transaction, and must get no statement. */
   readonly failure: Error | undefined
-  /** Whether a statement with this SQL must go through `send`. */
-  precedes(text: string | undefined): boolean
+  readonly isSent: boolean
   /** Sends them, and `next` so that it runs only if they succeed. */
-  send<T>(next: () => T | PromiseLike<T>, text?: string, isExtended?: boolean): T | PromiseLike<T>
+  send<T>(next: () => T | PromiseLike<T>, isExtended?: boolean): T | PromiseLike<T>
 }
 
 /** What a statement does to its sender's nested transaction. The sender owns the branch in between. */
 export type Nesting = 'begins' | 'ends'
 
 /**
- * Identifies the sender of a statement. Each borrowed connection is a separate sender. All statements of the branch's
- * own session have the sender `undefined`, and never wait for a nested transaction.
+ * Identifies the sender of a statement: a plain call, a borrowed connection, or the branch's own session. A `guest` may be running inside
+ * of another sender's nested transaction, so it can't wait for its end.
  */
-type Sender = object | undefined
+export type Sender = object | 'guest'
+
+/** An open nested transaction. */
+interface Nested {
+  readonly owner: Sender
+  hasGuestWork: boolean
+}
 
 interface Waiting {
   readonly sender: Sender
@@ -60,6 +73,8 @@ interface QueueParts {
   readonly rules: StatementRules
   readonly clock?: Clock
   readonly opening?: DeferredOpening | undefined
+  /** Whether the server has reported the end of the branch's transaction. */
+  readonly hasServerEnded?: () => boolean
 }
 
 /**
@@ -68,8 +83,9 @@ interface QueueParts {
  * 1. One statement is sent at a time, in the order of the calls. A stream's turn ends when its driver has it: the
  *    driver keeps later statements behind it.
  * 2. While a sender has an open nested transaction (a savepoint), it owns the branch, and other senders wait. Otherwise
- *    a rollback of that transaction would silently undo their statements, too.
- * 3. After `end` no statement is accepted.
+ *    a rollback of that transaction would silently undo their statements, too. If it undoes those of a guest, the branch
+ *    can only abort.
+ * 3. After `end` no statement is accepted, and after an escape none is sent.
  */
 export class StatementQueue {
   readonly gid: Gid
@@ -77,30 +93,29 @@ export class StatementQueue {
   /** The name of the database. */
   readonly resource: string
   readonly #clock: Clock
-  readonly #opening: DeferredOpening | undefined
+  readonly #parts: QueueParts
   readonly #waiting: Waiting[] = []
-  #owner: Sender
+  #nested: Nested | undefined
   #isSending = false
   /** Statements that run or wait. */
   #pending = 0
   #statements = 0
   #savepoints = 0
-  /** How many nested transactions have begun. */
-  #nestings = 0
   #ended = false
   #lost: Error | undefined
   #whenIdle: (() => void)[] = []
 
-  constructor({ gid, resource, rules, clock = systemClock, opening }: QueueParts) {
+  constructor(parts: QueueParts) {
+    const { gid, resource, rules, clock = systemClock } = parts
     this.gid = gid
     this.work = new BranchWork(rules)
     this.resource = resource
     this.#clock = clock
-    this.#opening = opening
+    this.#parts = parts
   }
 
   get hasFailedToOpen(): boolean {
-    return this.#opening?.failure !== undefined
+    return this.#parts.opening?.failure !== undefined
   }
 
   /** Whether a statement of the application is running, or waits for its turn. */
@@ -122,36 +137,56 @@ export class StatementQueue {
    * Sends a statement when its turn comes, so that its driver only has to send it.
    *
    * @throws what `send` throws, with the caller's stack; BranchEndedError, BranchStatementRefusedError or
-   * NestedTransactionOpenError with nothing sent
+   * NestedTransactionOpenError with nothing sent; BranchEscapedError
    */
-  async run<T>({ text, send, commandsOf, nesting, isSetUp, isExtended }: Statement<T>, sender?: Sender): Promise<T> {
+  async run<T>({ text, send, commandsOf, nesting, isExtended }: Statement<T>, sender: Sender = this): Promise<T> {
     if (this.#ended) throw new BranchEndedError(this.gid)
-    const forbidden = this.work.forbids(text, isSetUp)
+    const forbidden = this.work.forbids(text)
     if (forbidden !== undefined) throw this.refuse(forbidden)
     this.#started()
     const nests = nesting === 'begins'
     let leaves = nesting === 'ends'
     if (this.#isSending || !this.#mayPass(sender)) await this.#wait(sender, nests)
     else this.#take(sender, nests)
-    const opening = this.#opening
+    const { opening } = this.#parts
     try {
-      const lost = this.#lost ?? opening?.failure
-      if (lost !== undefined) throw lost
-      const result = await (opening?.precedes(text) ? opening.send(send, text, isExtended) : send())
-      this.work.succeeded(commandsOf(result), text)
+      const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
+      if (obstacle !== undefined) throw obstacle
+      const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
+      this.#succeeded(commandsOf(result), text, sender)
       return result
     } catch (thrown) {
       const error = opening?.failure ?? thrown
+      this.checkServer()
       this.work.poison(error)
       attachCallSite(error)
       leaves ||= nests
       throw error
     } finally {
-      if (leaves && this.#owner === sender) this.#owner = undefined
+      if (leaves && this.#nested?.owner === sender) this.#nested = undefined
       this.#finished()
       this.#isSending = false
       this.#callNext()
     }
+  }
+
+  /**
+   * Looks for an escape in the server's status, and in the command tags of a statement. Do not call it after Concordat has ended the
+   * transaction.
+   *
+   * @returns the error of a branch that has escaped
+   */
+  checkServer(commands?: readonly string[], text?: string): Error | undefined {
+    const { rules, hasServerEnded } = this.#parts
+    if (hasServerEnded?.() === true || (commands !== undefined && rules.showsEnd?.(commands, text) === true))
+      this.escape()
+    return this.work.escapedBy
+  }
+
+  /** Records that the transaction has ended without Concordat's command. */
+  escape(): Error {
+    this.work.escape(new BranchEscapedError(this.gid, { resource: this.resource }))
+    return this.work.escapedBy!
   }
 
   /** An unused savepoint name in this branch. */
@@ -210,15 +245,25 @@ export class StatementQueue {
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
   }
 
+  #succeeded(commands: readonly string[], text: string | undefined, sender: Sender): void {
+    this.work.succeeded(commands, text)
+    const escaped = this.checkServer(commands, text)
+    if (escaped !== undefined) throw escaped
+    const nested = this.#nested
+    if (nested === undefined) return
+    if (sender !== nested.owner) nested.hasGuestWork ||= !PLAIN_READ.test(text ?? '')
+    else if (nested.hasGuestWork && commands.includes('ROLLBACK')) this.work.poison(undoneGuestWork(this.resource))
+  }
+
   #mayPass(sender: Sender): boolean {
-    return this.#owner === undefined || sender === undefined || this.#owner === sender
+    return this.#nested === undefined || this.#nested.owner === sender || sender === 'guest'
   }
 
   #take(sender: Sender, nests: boolean): void {
+    assert(!this.#isSending, 'one statement is sent at a time')
+    assert(this.#mayPass(sender), 'only its owner and guests send in a nested transaction')
     this.#isSending = true
-    if (!nests) return
-    this.#owner = sender
-    this.#nestings += 1
+    if (nests) this.#nested = { owner: sender, hasGuestWork: false }
   }
 
   #callNext(): void {
@@ -243,10 +288,10 @@ export class StatementQueue {
         reject(error)
       }
       const checkTimeout = (mayRefuse: boolean, waitedMs: number): void => {
-        const nestings = this.#nestings
+        const nested = this.#nested
         // A long statement, many statements or many short nested transactions are no reason to refuse the next one.
         if (mayRefuse && !this.#mayPass(sender)) refuse(new NestedTransactionOpenError(this.resource, waitedMs))
-        else timer = this.#clock.after(NESTED_WAIT_MS, () => checkTimeout(this.#nestings === nestings, NESTED_WAIT_MS))
+        else timer = this.#clock.after(NESTED_WAIT_MS, () => checkTimeout(this.#nested === nested, NESTED_WAIT_MS))
       }
       const waiting: Waiting = { sender, go, refuse }
       const isLong = this.#waiting.push(waiting) > WAITING_MAX && !this.#mayPass(sender)
@@ -260,8 +305,16 @@ export class StatementQueue {
   }
 
   #finished(): void {
+    assert(this.#pending > 0, 'a statement ends once')
     this.#pending -= 1
     if (this.#pending > 0) return
     for (const resolve of this.#whenIdle.splice(0)) resolve()
   }
+}
+
+function undoneGuestWork(resource: string): Error {
+  return new UnsafeCallError(
+    `the rollback of a nested transaction in "${resource}" also undid a statement or a message that did not use its handle. ` +
+      'Inside a nested transaction, use its handle. Beside one, await its end first, or set strict: true so that such calls wait',
+  )
 }

@@ -1,18 +1,33 @@
-import { type Deferred, deferred, toError } from '../../../base/index.ts'
-import { type Lendable, SessionUse, type StatementQueue, writeBatch } from '../../sql/index.ts'
+import { type Deferred, deferred, systemClock, toError, withinTime } from '../../../base/index.ts'
+import {
+  CALL_MS_MAX,
+  ConnectionWatch,
+  type Lendable,
+  SessionUse,
+  type StatementQueue,
+  warnOfAbandonedWork,
+} from '../../sql/index.ts'
 import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
-import { isReadOnly, sqlStateOf } from '../errors.ts'
+import { isReadOnly, isSurvived, noteSurvived, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { OWN_TYPES } from '../result-values.ts'
-import { guardPgClient, mayLackSync } from './guarded-client.ts'
+import { guardPgClient, mayLackSync, PG_CLIENTS, passQuery } from './guarded-client.ts'
 import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
 
 /** These need no parsers, so they go as a string: `pg` copies a configuration property by property, which is slow. */
 const WITHOUT_ROWS = /^(?:BEGIN|COMMIT|ROLLBACK)\b/
 
+const watchedPools = new WeakSet<object>()
+
 /** Adapts a `pg` pool. */
 export function pgDriver<Client>(pool: PgPoolShape): PostgresDriver<Client> {
+  if (!watchedPools.has(pool)) {
+    watchedPools.add(pool)
+    // First, because the application's listeners may keep a client's `query`.
+    pool.prependListener?.('connect', (client) => ConnectionWatch.start(client, pool, PG_CLIENTS).tracker.end())
+    pool.prependListener?.('acquire', (client) => ConnectionWatch.start(client, pool, PG_CLIENTS))
+  }
   return { acquire: () => acquire(pool) }
 }
 
@@ -27,7 +42,7 @@ function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
   try {
     pool.connect((error, client) => {
       if (client === undefined) request?.reject(toError(error))
-      else request?.resolve(new PgSession<Client>(client, pool))
+      else if (request !== undefined) new PgSession<Client>(client, pool).whenClean(request)
       // A new connection keeps this callback for its whole life, and would keep its first branch with it.
       request = undefined
     })
@@ -44,6 +59,7 @@ function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
 class PgSession<Client> implements DriverSession<Client> {
   readonly #client: PgClientShape
   readonly #pool: PgPoolShape
+  readonly #watch: ConnectionWatch<PgClientShape>
   readonly #onError = (error: Error): void => {
     this.#lost ??= error
   }
@@ -54,8 +70,28 @@ class PgSession<Client> implements DriverSession<Client> {
   constructor(client: PgClientShape, pool: PgPoolShape) {
     this.#client = client
     this.#pool = pool
+    this.#watch = ConnectionWatch.start(client, pool, PG_CLIENTS)
     // A checked-out client has no other listener: without one, a lost connection would end the process.
     client.on('error', this.#onError)
+  }
+
+  /** Answers `request` when the session is in no transaction. P10: our COMMIT must not commit what an earlier user has abandoned. */
+  whenClean({ resolve, reject }: Deferred<PgSession<Client>>): void {
+    const { tracker, mayBeInTransaction } = this.#watch
+    if (!mayBeInTransaction) return resolve(this)
+    if (tracker.isOpen === true) warnOfAbandonedWork()
+    tracker.end()
+    withinTime(systemClock, CALL_MS_MAX, this.run('ROLLBACK'), () => new Error('the session did not answer')).then(
+      () => resolve(this),
+      (error: Error) => {
+        reject(error)
+        this.discard()
+      },
+    )
+  }
+
+  get isInTransaction(): boolean | undefined {
+    return PG_CLIENTS.isInTransaction(this.#client)
   }
 
   get id(): string | undefined {
@@ -75,7 +111,8 @@ class PgSession<Client> implements DriverSession<Client> {
   lend(queue: StatementQueue): Lendable {
     this.#queue = queue
     this.#use.begin()
-    return { client: this.#client, queue, settings: new PostgresSettings(this.run) }
+    this.#watch.branch = { client: this.#client, queue, settings: new PostgresSettings(this.run) }
+    return this.#watch.branch
   }
 
   guarded(lendable: Lendable): Client {
@@ -85,16 +122,12 @@ class PgSession<Client> implements DriverSession<Client> {
   readonly run: Run = (sql) => {
     return new Promise((resolve, reject) => {
       // The session is closed, as `pool.query` does after an error.
-      if (mayLackSync.delete(this.#client) && this.#client.readyForQuery === false)
+      if (mayLackSync.delete(this.#client) && PgPipeline.of(this.#client, this.#pool)?.isIdle !== true)
         this.#lost ??= new Error('the session is not ready after a failed query')
       if (this.#lost !== undefined) return reject(this.#lost)
       const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }
-      writeBatch.hold(this.#client.connection?.stream)
-      this.#client.query(query, (error: unknown, result: PgResultShape | PgResultShape[]) => {
-        if (error) {
-          if (sqlStateOf(error) === undefined) this.#lost ??= error as Error
-          return reject(error)
-        }
+      passQuery(this.#client, 'concordat', query, (error: Error | null, result: PgResultShape | PgResultShape[]) => {
+        if (error) return this.#failed(error, reject)
         const results = Array.isArray(result) ? result : [result]
         resolve({ command: results.at(-1)?.command ?? '', rows: results[0]?.rows ?? [] })
       })
@@ -104,6 +137,7 @@ class PgSession<Client> implements DriverSession<Client> {
   release(): void {
     if (isReadOnly(this.#queue?.work.poisonedBy) || this.#queue?.hasFailedToOpen === true) return this.discard()
     this.#use.end()
+    this.#watch.branch = undefined
     this.#client.release()
     // Only now has the pool attached its own listener again.
     this.#client.removeListener('error', this.#onError)
@@ -114,5 +148,12 @@ class PgSession<Client> implements DriverSession<Client> {
     PgPipeline.abandon(this.#client)
     // Our listener stays on: a late error of a closed connection must not end the process.
     this.#client.release(this.#lost ?? true)
+  }
+
+  /** A translated severity may mean PANIC. An empty query shows whether the session has survived. */
+  #failed(error: Error, reject: (error: Error) => void): void {
+    if (sqlStateOf(error) === undefined) this.#lost ??= error
+    if (this.#lost !== undefined || isSurvived(error)) return reject(error)
+    passQuery(this.#client, 'concordat', ';', (failure: unknown) => reject(failure ? error : noteSurvived(error)))
   }
 }

@@ -1,20 +1,23 @@
 import {
   type Call,
+  ConnectionWatch,
   callbackOf,
   keepContext,
   LENDABLE,
   type Lendable,
   type Method,
+  POSTGRES_SYNTAX,
   refuseCall,
   type StatementGate,
   sessionGate,
   snapshot,
   view,
+  type WatchedConnections,
   withCallback,
-  writeBatch,
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { withParameters } from '../local-settings.ts'
+import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 
 type PgResults = PgResultShape | PgResultShape[]
@@ -57,16 +60,52 @@ export function guardPgClient(lendable: Lendable<PgClientShape>): PgClientShape 
 
 /** The members of a client that are replaced in a branch. */
 export function clientMembers(gate: () => PgGate, release: Method): Record<PropertyKey, unknown> {
+  // `super.query()` in a subclass's method would add its query to the driver's own queue.
+  const queryQueue = {
+    length: 0,
+    indexOf: () => -1,
+    push: (made: PgSubmittableShape) => submit(gate(), made, undefined),
+  }
   return {
-    query: (config: unknown, ...rest: unknown[]): unknown => {
-      if (isSubmittable(config)) return submit(gate(), config, callbackOf(rest))
-      const callback = callbackOf(rest) ?? callbackOf([(config as Config | undefined)?.callback])
-      return withCallback(callback, () => gate().run(pgCall(config, rest[0])))
-    },
+    query: (...args: unknown[]): unknown => query(gate(), args),
+    queryQueue,
+    _queryQueue: queryQueue,
     release,
     end: (...args: unknown[]) => refuseCall(gate(), 'client', 'end', args),
     connect: (...args: unknown[]) => refuseCall(gate(), 'client', 'connect', args),
   }
+}
+
+/** How to watch the clients of a pool. */
+export const PG_CLIENTS: WatchedConnections<PgClientShape> = {
+  syntax: POSTGRES_SYNTAX,
+  methods: ['query'],
+  isInTransaction(client) {
+    const status = client.getTransactionStatus?.()
+    return status === 'T' || status === 'E' ? true : status === 'I' ? false : undefined
+  },
+  divert: (lendable, _method, args) => query(sessionGate(lendable, commandsOf, 'guest'), args),
+  refuse(client, error, [config, ...rest]) {
+    const callback = callbackIn(config, rest)
+    if (!isSubmittable(config)) return withCallback(callback, () => Promise.reject(error))
+    process.nextTick(() => (callback === undefined ? config.handleError(error, client.connection) : callback(error)))
+    return config
+  },
+}
+
+function query(gate: PgGate, [config, ...rest]: readonly unknown[]): unknown {
+  if (isSubmittable(config)) return submit(gate, config, callbackOf(rest))
+  return withCallback(callbackIn(config, rest), () => gate.run(pgCall(config, rest[0])))
+}
+
+function callbackIn(config: unknown, rest: readonly unknown[]): Method | undefined {
+  return callbackOf(rest) ?? callbackOf([(config as Config | undefined)?.callback])
+}
+
+/** The only call of the driver's `query`. */
+export function passQuery(client: PgClientShape, author: 'concordat' | 'application', ...args: unknown[]): void {
+  PgPipeline.holdWrites(client)
+  ConnectionWatch.of(client)!.pass(author, 'query', () => client.query(...args))
 }
 
 /** A call of `query`. @param second its values, or its callback */
@@ -100,8 +139,7 @@ export function pgQuery(client: PgClientShape, config: unknown, values?: unknown
       return error ? reject(error) : resolve(result)
     }
     const given = (config as Config | undefined)?.callback
-    writeBatch.hold(client.connection?.stream)
-    client.query(...(values === undefined ? [config, answer] : [config, values, answer]))
+    passQuery(client, 'application', ...(values === undefined ? [config, answer] : [config, values, answer]))
     // Older versions leave the callback in the configuration, where it would count as the application's at the next
     // use.
     if (!isSubmittable(config) && (config as Config).callback !== given) (config as Config).callback = given
@@ -130,8 +168,13 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
       queue.work.poison(error)
       handleError(error, connection)
     }
+    const complete = config.handleCommandComplete?.bind(config)
+    config.handleCommandComplete = (message, connection) => {
+      queue.checkServer([message.text ?? ''], textOf(cursor))
+      complete?.(message, connection)
+    }
     queue.work.hasStreamed = true
-    client.query(config)
+    passQuery(client, 'application', config)
     isSent = true
   }
   gate.run({ ...pgCall(cursor, undefined), send, isStream: true, isExtended: false }).then(

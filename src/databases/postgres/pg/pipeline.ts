@@ -1,10 +1,27 @@
 import { startTimeout, systemClock, type Timer } from '../../../base/index.ts'
-import { writeBatch } from '../../sql/index.ts'
+import { mayUseInternals, POSTGRES_SYNTAX, splitStatements, versionOf, writeBatch } from '../../sql/index.ts'
 import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
-import { sqlStateOf } from '../errors.ts'
+import { noteSurvived, sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
+import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
 import { encodeStatements } from './extended-messages.ts'
 import type { PgClientShape } from './shapes.ts'
+
+// This file has all use of the private members of `pg`. Without a pipeline, the adapter uses only what `pg` documents.
+
+const TESTED_VERSIONS = [8, 11, 23] as const
+
+/** The private members of a client. */
+interface ClientInternals extends PgClientShape {
+  readonly connectionParameters?: { readonly query_timeout?: unknown }
+  /** Whether no query is in flight. */
+  readonly readyForQuery?: unknown
+  /** The query in flight. Newer versions use the second name, and warn about the first. */
+  readonly activeQuery?: { readonly text?: unknown } | null
+  readonly _activeQuery?: { readonly text?: unknown } | null
+  /** Whether it sends a query before the last one is answered. */
+  readonly pipeline?: unknown
+}
 
 /** The parts of a `pg` connection: it emits each message of the server as an event. */
 interface Connection {
@@ -30,6 +47,7 @@ interface Batch {
   readonly rows: Row[]
   columns: readonly Column[]
   command: string | undefined
+  error?: Error
 }
 
 /** Statements that were written ahead of a query of the client. */
@@ -41,9 +59,6 @@ interface Prelude {
 /** The command tags after which the session may lack our prepared statements. */
 const DEALLOCATES = /^(?:DEALLOCATE|DISCARD ALL)/
 
-/** SQL without these words can't begin a transaction. */
-const MAY_BEGIN = /\b(?:begin|start|chain)\b/i
-
 /** The session has lost a prepared statement unnoticed, or has one that it should not have. */
 const NAME_ERRORS: ReadonlySet<string | undefined> = new Set(['26000', '42P05'])
 
@@ -53,7 +68,7 @@ const columnsByText = new Map<string, readonly Column[]>()
 /** The pools in which a session has reported one of `NAME_ERRORS`. The cause would hit their other sessions too, so none prepares any more. */
 const unreliablePools = new WeakSet<object>()
 
-const pipelines = new WeakMap<object, PgPipeline>()
+const pipelines = new WeakMap<object, PgPipeline | undefined>()
 
 /**
  * Writes Concordat's own statements directly to the socket of a `pg` client, and takes their answers before the client sees them. `pg`
@@ -64,7 +79,7 @@ const pipelines = new WeakMap<object, PgPipeline>()
  */
 export class PgPipeline implements Pipeline {
   ends = 0
-  readonly #client: PgClientShape
+  readonly #client: ClientInternals
   readonly #stream: Connection['stream']
   readonly #pool: object
   /** The texts of the session's prepared statements. */
@@ -80,16 +95,24 @@ export class PgPipeline implements Pipeline {
     connection.emit = (event, ...args) => this.#takes(event, args[0]) || emit.call(connection, event, ...args)
   }
 
-  /** Undefined for clients that work differently: pg-native, stand-ins for `pg`, and its own pipeline mode. */
-  static of(client: PgClientShape, pool: object): PgPipeline | undefined {
-    const known = pipelines.get(client)
-    if (known !== undefined) return known
+  /** Undefined for untested versions, and for clients that work differently: pg-native, stand-ins for `pg`, and its own pipeline mode. */
+  static of(client: ClientInternals, pool: object): PgPipeline | undefined {
+    if (!pipelines.has(client)) pipelines.set(client, PgPipeline.#attach(client, pool))
+    return pipelines.get(client)
+  }
+
+  /** Lets the client's next write join a batch; see `WriteBatch`. */
+  static holdWrites(client: PgClientShape): void {
+    const pipeline = pipelines.get(client)
+    if (pipeline !== undefined) writeBatch.hold(pipeline.#stream)
+  }
+
+  static #attach(client: ClientInternals, pool: object): PgPipeline | undefined {
+    if (!mayUseInternals(versionOf('pg', client), TESTED_VERSIONS)) return undefined
     const connection = client.connection as Partial<Connection> | undefined
     if (typeof connection?.emit !== 'function' || typeof connection.stream?.cork !== 'function') return undefined
     if (typeof client.readyForQuery !== 'boolean' || client.pipeline === true) return undefined
-    const made = new PgPipeline(client, connection as Connection, pool)
-    pipelines.set(client, made)
-    return made
+    return new PgPipeline(client, connection as Connection, pool)
   }
 
   /** Closes the socket if a batch waits for its answer. The client would say goodbye and wait, perhaps for a dead host. */
@@ -167,10 +190,13 @@ export class PgPipeline implements Pipeline {
     if (event !== 'commandComplete') return false
     const tag = (message as { text: string }).text
     if (tag !== 'ROLLBACK') return tag === 'COMMIT' || tag === 'PREPARE TRANSACTION'
-    // ROLLBACK TO SAVEPOINT has this tag too. If the query can't begin another transaction, its status will tell them apart.
+    // ROLLBACK TO SAVEPOINT has this tag too.
     const client = this.#client
     const text = ('_activeQuery' in client ? client._activeQuery : client.activeQuery)?.text
-    return typeof text !== 'string' || MAY_BEGIN.test(text)
+    return (
+      typeof text !== 'string' ||
+      splitStatements(text, POSTGRES_SYNTAX).some((each) => POSTGRES_STATEMENTS.refused.test(each))
+    )
   }
 
   #takesForPrelude(prelude: Prelude, event: string, message: unknown): boolean {
@@ -217,17 +243,18 @@ export class PgPipeline implements Pipeline {
         return true
       case 'errorMessage':
         this.#forgetPrepared(message)
-        batch.reject(message)
+        batch.error = message as Error
         return true
       case 'readyForQuery':
         this.#endBatch(batch)
-        batch.resolve({ command: batch.command?.split(' ', 1)[0] ?? '', rows: batch.rows })
+        if (batch.error !== undefined) batch.reject(noteSurvived(batch.error))
+        else batch.resolve({ command: batch.command?.split(' ', 1)[0] ?? '', rows: batch.rows })
         // An idle client only notes the status of the transaction. A busy one would take this for the end of its query.
         return this.#client.readyForQuery !== true
       case 'error':
       case 'end':
         this.#endBatch(batch)
-        batch.reject(errorOf(message))
+        batch.reject(batch.error ?? errorOf(message))
         return false
       default:
         return false

@@ -1,6 +1,7 @@
 /** The parts of a `pg` pool this adapter uses; any driver of this shape will do. */
 export interface PgPoolShape {
   connect(callback: (error: Error | undefined, client: PgClientShape | undefined) => void): void
+  prependListener?(event: 'connect' | 'acquire', listener: (client: PgClientShape) => void): unknown
   end(): Promise<void>
 }
 
@@ -14,14 +15,8 @@ export interface PgClientShape {
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   /** Passed to a submittable's `handleError`. */
   readonly connection?: { readonly stream?: unknown }
-  readonly connectionParameters?: { readonly query_timeout?: unknown }
-  /** Whether no query is in flight. */
-  readonly readyForQuery?: unknown
-  /** The query in flight. Newer versions use the second name, and warn about the first. */
-  readonly activeQuery?: { readonly text?: unknown } | null
-  readonly _activeQuery?: { readonly text?: unknown } | null
-  /** Whether it sends a query before the last one is answered. */
-  readonly pipeline?: unknown
+  /** `I`, `T` or `E`. Older versions lack it. */
+  getTransactionStatus?(): string | null
   /** The backend's pid. */
   readonly processID?: number | null
 }
@@ -35,5 +30,6 @@ export interface PgResultShape {
 export interface PgSubmittableShape {
   submit(connection: unknown): unknown
   handleError(error: unknown, connection: unknown): void
+  handleCommandComplete?(message: { readonly text?: string }, connection: unknown): void
   handleReadyForQuery?(connection: unknown): void
 }

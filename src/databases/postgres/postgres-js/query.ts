@@ -1,7 +1,6 @@
 import { Stream, Writable } from 'node:stream'
 import type { Call } from '../../sql/index.ts'
 import { attachCallSite, bindCallback, callSite, type Method, neededSite, usualSite } from '../../sql/index.ts'
-import { POSTGRES_STATEMENTS } from '../branch.ts'
 import { inlined, withParameters } from '../local-settings.ts'
 import { cursorCallback } from './cursor.ts'
 import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
@@ -112,7 +111,7 @@ export function intercept(query: JsQueryShape, ours: Answer): Answer {
 
 /** The text with its fragments, and without its values; undefined for a file that has not been read yet. */
 export function queryText({ strings, args, parts }: JsQueryShape): string | undefined {
-  if (parts !== undefined) return textOfBatch(parts)
+  if (parts !== undefined) return parts.map(queryText).join('\n;')
   let text = strings[0]
   for (let index = 1; index < strings.length; index++) {
     for (const fragment of fragmentsIn(args[index - 1])) text += ` ${queryText(fragment) ?? ''}`
@@ -132,12 +131,6 @@ function withValues({ strings, args, parts }: JsQueryShape): string {
     return value?.constructor?.name === 'Identifier' ? String(value.value) : inlined(value)
   }
   return strings.map((part, index) => (index === 0 ? part : valueAt(index - 1) + part)).join('')
-}
-
-/** A branch classifies SQL by its beginning, so a statement that it must refuse is repeated there. */
-function textOfBatch(parts: readonly JsQueryShape[]): string {
-  const statements = parts.map((part) => queryText(part) ?? '')
-  return [...statements.filter((text) => POSTGRES_STATEMENTS.refused.test(text)), ...statements].join(';\n')
 }
 
 /** Version 4 does not note that a query was sent as a part of another one. */

@@ -1,9 +1,10 @@
-import { callSite } from '../call-sites.ts'
+import { changesSession } from '../branch-work.ts'
 import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../sql-text.ts'
 import type { Nesting } from '../statement-queue.ts'
-import type { AmbientTransaction } from './ambient-transaction.ts'
+import { warnOnce } from '../warn-once.ts'
+import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
 import { LEVEL_OPTION, levelStatement } from './isolation-statements.ts'
 import { beginNested, type NestedTransaction } from './nested-transaction.ts'
 import {
@@ -55,8 +56,8 @@ const BEGIN_WITH_OPTIONS = new RegExp(`${LEADING}(?:begin|start\\s+transaction)\
 const MAY_SET_LEVEL = /\bisolation\b/i
 const MAY_BE_VERB = /\b(?:begin|start|commit|end|rollback|abort)\b/i
 
-/** Concordat checks these once for a pool, and overrides them for its own statements: see `overridesFor`. */
-const CHECKED = /autocommit|uncommitted/i
+const SET_UP_ADVICE =
+  "Set up connections in the pool's event (connect in pg, connection in mysql2), and use SET LOCAL in transactions."
 
 /**
  * The branch's session, lent to an ORM that takes a connection from an ambient pool inside a transaction. To the ORM it
@@ -71,7 +72,7 @@ const CHECKED = /autocommit|uncommitted/i
 export class BorrowedConnection<Client> implements StatementGate<Client> {
   readonly tx: AmbientTransaction
   readonly lendable: Lendable<Client>
-  /** Whether the borrower treats the connection as newly opened: see `isConnectionSetUp`. */
+  /** Whether the borrower treats the connection as newly opened, and may run a hook such as Kysely's `onCreateConnection`. */
   maySetUp = false
   readonly #branch: LendingBranch
   readonly #lender: Lender<Client>
@@ -212,10 +213,28 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     const nested = this.#savepoint?.settings
     const plain = (): unknown => nested?.before(call)?.then(() => call.send(client)) ?? call.send(client)
     const commandsOf = (result: unknown): readonly string[] => (isStream ? [] : this.#lender.commandsOf(result, text))
-    this.maySetUp &&= isConnectionSetUp(text)
-    if (!this.maySetUp && nested === undefined) settings?.note(call)
-    const send = this.maySetUp && settings !== undefined ? () => settings.preserve(plain) : plain
-    return queue.run({ text, send, commandsOf, isSetUp: this.maySetUp, isExtended }, this)
+    const overridden = this.maySetUp && nested === undefined ? this.#checkSetUp(call) : undefined
+    if (overridden === undefined && nested === undefined) settings?.note(call, this)
+    const send = overridden === undefined ? plain : () => settings?.preserve(overridden, plain)
+    return queue.run({ text, send, commandsOf, isExtended }, this)
+  }
+
+  /**
+   * A hook's statements look like any others, but it runs amid the transaction and could replace a role or a tenant that was set there.
+   *
+   * @returns the settings that the call would replace, if any
+   */
+  #checkSetUp(call: Call<Client>): readonly string[] | undefined {
+    if (call.text === undefined || !changesSession(call.text)) return undefined
+    const { queue, settings } = this.lendable
+    const names = settings?.overriddenBy(call, this) ?? []
+    const what = `A newly taken connection to "${queue.resource}" changes`
+    if (names.length === 0)
+      return void warnOnce(`${what} its session, so it is closed after the transaction. ${SET_UP_ADVICE}`)
+    const message = `${what} ${names.join(', ')}, which the transaction has set already.`
+    if (this.tx.isStrict === true) throw refuseUnsafe(this.tx, `${message} ${SET_UP_ADVICE}`)
+    warnOnce(`${message} Only a value from SET LOCAL stays in effect. ${SET_UP_ADVICE}`)
+    return names
   }
 
   #assertHeld(): void {
@@ -257,17 +276,4 @@ function verbOf(text: string | undefined): TransactionStatement | undefined {
   // Nearly every statement is none of these, which this quick test detects.
   if (text === undefined || !MAY_BE_VERB.test(text)) return undefined
   return VERBS.find(([, form]) => form.test(text))?.[0]
-}
-
-/**
- * Whether the current statement sets up a new connection for all its users, so that its effect on the session must
- * persist.
- *
- * The drivers' own hooks run before a branch begins. Kysely's hook runs on the borrowed connection, where its
- * statements look like any others: only the stack distinguishes them from a request's `SET ROLE`, which must not
- * persist. If the hook goes unrecognized, the connection is closed after the transaction, and the hook runs again on
- * the next one.
- */
-export function isConnectionSetUp(text: string | undefined): boolean {
-  return text !== undefined && !CHECKED.test(text) && /\bonCreateConnection\b/.test(callSite().stack ?? '')
 }

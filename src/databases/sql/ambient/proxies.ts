@@ -1,3 +1,5 @@
+import { EventEmitter } from 'node:events'
+
 // biome-ignore lint/suspicious/noExplicitAny: methods are handed through as they are
 export type Method = (...args: any[]) => any
 
@@ -13,31 +15,48 @@ const LISTENING: ReadonlyMap<PropertyKey, string> = new Map([
   ['prependOnceListener', 'prependListener'],
 ])
 
+/** The drivers' methods that change the state of their object, and send no statement. */
+const STATEFUL = /^(?:_|(?:end|pause|resume)$)/
+
+/** Private fields, also as compilers rewrite them. No proxy has those of its target. */
+const PRIVATE_FIELD = /\.#|__(?:classP|p)rivate|_class_private/
+
 /**
- * A stand-in for `target`, equal in every respect (`instanceof` too) except for the properties in `own`. It never
- * reveals `target`: where a method would return that, or a listener would have it as `this`, the view takes its place.
+ * A stand-in for `target`, equal in every respect (`instanceof` too) except for the properties in `own`. It never reveals `target`:
+ * methods and listeners have the view as `this`, and return it. A replacement of a property in `own` stays in the view.
  */
 export function view<T extends object>(target: T, own: Own): T {
-  const self: T = new Proxy(target, {
-    get: (_target, key) => (Object.hasOwn(own, key) ? own[key] : member(target, key, self)),
-  })
-  return self
+  return standIn(target, own, (key) => Object.hasOwn(own, key))
 }
 
-/** A view that stores the properties set on it, because ORMs tag the pools and connections that they use. */
+/** A view that stores all properties set on it, because ORMs tag the pools and connections that they use. */
 export function facade<T extends object>(target: T, own: Own): T {
-  const marks: Record<PropertyKey, unknown> = {}
+  // The fields of the application's subclass, which its methods update, remain those of the target.
+  const isField = (key: PropertyKey): boolean =>
+    Object.hasOwn(target, key) && !String(key).startsWith('__') && typeof Reflect.get(target, key) !== 'function'
+  return standIn(target, own, (key) => Object.hasOwn(own, key) || !isField(key))
+}
+
+function standIn<T extends object>(target: T, own: Own, keeps: (key: PropertyKey) => boolean): T {
+  const kept: Record<PropertyKey, unknown> = Object.create(null)
+  const holderOf = (key: PropertyKey): object => (key in kept || keeps(key) ? kept : target)
   const self: T = new Proxy(target, {
     get(_target, key) {
-      if (Object.hasOwn(marks, key)) return marks[key]
+      if (key in kept) return Reflect.get(kept, key, self)
       return Object.hasOwn(own, key) ? own[key] : member(target, key, self)
     },
-    set(_target, key, value) {
-      marks[key] = value
-      return true
+    // An object that inherits from the view gets a property of its own.
+    set: (_target, key, value, receiver) =>
+      receiver === self ? Reflect.set(holderOf(key), key, value) : Reflect.set({}, key, value, receiver),
+    defineProperty: (_target, key, property) =>
+      Reflect.defineProperty(holderOf(key), key, keeps(key) ? { configurable: true, ...property } : property),
+    getOwnPropertyDescriptor(_target, key) {
+      if (key in kept) return Reflect.getOwnPropertyDescriptor(kept, key)
+      if (Object.hasOwn(own, key)) return { value: own[key], writable: true, configurable: true }
+      return Reflect.getOwnPropertyDescriptor(target, key)
     },
-    has: (_target, key) => Object.hasOwn(marks, key) || Reflect.has(target, key),
-    deleteProperty: (_target, key) => delete marks[key],
+    deleteProperty: (_target, key) => Reflect.deleteProperty(holderOf(key), key),
+    has: (_target, key) => key in kept || key in target,
   })
   return self
 }
@@ -45,12 +64,18 @@ export function facade<T extends object>(target: T, own: Own): T {
 /** A property of `target`, as its view `self` has it. */
 function member(target: object, key: PropertyKey, self: object): unknown {
   const value = Reflect.get(target, key, target) as unknown
+  if (value === target) return self
   if (typeof value !== 'function' || key === 'constructor' || isClass(value)) return value
   if (LISTENING.has(key)) return (event: unknown, listener: Method) => listen(target, key, self, event, listener)
   return (...args: unknown[]) => {
-    const result: unknown = Reflect.apply(value, target, args)
+    const result: unknown = Reflect.apply(value, needsTarget(key, value) ? target : self, args)
     return result === target ? self : result
   }
+}
+
+/** If such a method sends a statement, `ConnectionWatch` or `watchRawPool` sees it. */
+function needsTarget(key: PropertyKey, method: object): boolean {
+  return key in EventEmitter.prototype || STATEFUL.test(String(key)) || PRIVATE_FIELD.test(String(method))
 }
 
 function listen(target: object, key: PropertyKey, self: object, event: unknown, listener: Method): object {

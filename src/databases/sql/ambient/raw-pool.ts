@@ -1,19 +1,27 @@
-import { callSite } from '../call-sites.ts'
-import { RawUse } from './ambient-transaction.ts'
-import { ambientTransaction, detached } from './context.ts'
+import type { Txid } from '../../../base/index.ts'
+import { atPlace, callSite } from '../call-sites.ts'
+import { warnOnce } from '../warn-once.ts'
+import { RawUse, refuseUnsafe } from './ambient-transaction.ts'
+import { callbackOf, withCallback } from './callbacks.ts'
+import { ambientTransaction, calledWithin, detached } from './context.ts'
 import type { Method } from './proxies.ts'
+import { type TransactionTracker, trackerOf } from './transaction-tracker.ts'
 
 /** A connection as its pool hands it out. */
 interface Taken {
   release: Method
 }
 
-const watched = new WeakSet<object>()
+const resources = new WeakMap<object, string>()
+
+/** The name under which the pool was first wrapped. */
+export function resourceOfPool(pool: object): string | undefined {
+  return resources.get(pool)
+}
 
 /**
- * Detects when the application uses its unwrapped pool inside a transaction: such work is not part of the transaction.
- * The pool behaves as before, except that its method for taking a connection reports the call. Concordat's own calls
- * come from outside of transactions.
+ * Detects when the application uses its unwrapped pool inside a transaction: such work is not part of the transaction. It is refused
+ * under `strict`, and otherwise reported. Concordat's own calls come from outside of transactions.
  *
  * @param method the method through which all others of the pool take a connection
  * @param sessionOf returns the server's id of a connection's session
@@ -24,31 +32,75 @@ export function watchRawPool<Connection extends Taken>(
   method: string,
   sessionOf: (connection: Connection) => string | undefined,
 ): void {
-  if (watched.has(pool)) return
-  watched.add(pool)
+  if (resources.has(pool)) return
+  resources.set(pool, resource)
   const take = Reflect.get(pool, method) as Method
   const watching = function (this: unknown, ...args: unknown[]): unknown {
+    const callback = callbackOf(args)
+    const refusal = refuseRawPool(resource)
+    if (refusal !== undefined) return withCallback(callback, () => Promise.reject(refusal))
+    const tx = ambientTransaction()
     const use = rawUse(resource)
-    if (use === undefined) return take.apply(this, args)
-    const callback = args.at(-1)
-    if (typeof callback !== 'function') {
-      const taking = take.apply(this, args) as Promise<Connection>
-      taking.then(
-        (connection) => follow(use, connection, sessionOf),
-        () => use.end(),
-      )
-      return taking
+    const taken = (connection?: Connection): void =>
+      use && (connection ? follow(use, connection, sessionOf, tx?.txid) : use.end())
+    // A pool calls back in the context of the code that freed the connection.
+    const answer = (error: unknown, connection: Connection | undefined, ...rest: unknown[]): void => {
+      taken(error ? undefined : connection)
+      const call = (): unknown => callback!(error, connection, ...rest.map((done) => connection?.release ?? done))
+      if (ambientTransaction() === tx) call()
+      else if (tx?.transaction === undefined) detached(call)
+      else calledWithin(tx, call)
     }
-    return take.apply(this, [
-      ...args.slice(0, -1),
-      (error: unknown, connection: Connection | undefined, done: unknown) => {
-        if (connection === undefined || error) use.end()
-        else follow(use, connection, sessionOf)
-        callback(error, connection, connection?.release ?? done)
-      },
-    ])
+    const request = (): unknown => take.apply(this, callback === undefined ? args : [...args.slice(0, -1), answer])
+    if (use === undefined) return request()
+    // A new connection would keep this transaction's context for all its users.
+    const taking = detached(request) as Promise<Connection>
+    if (callback === undefined) taking.then(taken, () => taken())
+    return taking
   }
   Object.defineProperty(pool, method, { value: watching, writable: true, configurable: true, enumerable: false })
+}
+
+/** The error for a call of the unwrapped pool, if it is made in a running transaction under `strict`. */
+export function refuseRawPool(resource: string): Error | undefined {
+  const tx = ambientTransaction()
+  if (tx?.transaction === undefined || tx.isStrict !== true) return undefined
+  return refuseUnsafe(
+    tx,
+    `the original pool of "${resource}" was used in a transaction${atPlace(callSite())}, so its work would commit by itself. ` +
+      'Call the database that postgres() or mysql() returned, or, if this is intended, call the pool in outside(() => …).',
+  )
+}
+
+/**
+ * Checks a statement on a connection that belongs to no branch. Call it before `tracker.note`.
+ *
+ * @param isInTransaction the server's last report, if it is known
+ * @returns why it must not be sent
+ */
+export function checkRawStatement(
+  resource: string,
+  tracker: TransactionTracker,
+  text: string | undefined,
+  isInTransaction?: boolean,
+): Error | undefined {
+  const tx = ambientTransaction()
+  if (tx?.transaction === undefined || tracker.usedIn === tx.txid || tracker.onlyEnds(text)) return undefined
+  const what = `a statement${atPlace(callSite())} uses a connection to "${resource}"`
+  if (tracker.isOpen === true || isInTransaction === true) {
+    return refuseUnsafe(
+      tx,
+      `${what} whose own transaction began outside of concordat.transaction(), so the two would not commit together. ` +
+        'Call concordat.transaction() first and begin the other transaction inside it, or send the statement in outside(() => …).',
+    )
+  }
+  const message =
+    `${what} that was taken outside of concordat.transaction(), so it is not part of the transaction. ` +
+    'Take the connection inside the callback, or send the statement in outside(() => …).'
+  if (tx.isStrict === true) return refuseUnsafe(tx, message)
+  tracker.usedIn = tx.txid
+  warnOnce(message)
+  return undefined
 }
 
 /**
@@ -69,7 +121,10 @@ function follow<Connection extends Taken>(
   use: RawUse,
   connection: Connection,
   sessionOf: (connection: Connection) => string | undefined,
+  txid: Txid | undefined,
 ): void {
+  const tracker = trackerOf(connection)
+  if (tracker !== undefined) tracker.usedIn = txid
   use.runsIn(() => ({ id: sessionOf(connection) }))
   const { release } = connection
   connection.release = (...args: unknown[]) => {

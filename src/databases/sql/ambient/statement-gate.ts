@@ -1,5 +1,6 @@
-import type { StatementQueue } from '../statement-queue.ts'
+import type { Sender, StatementQueue } from '../statement-queue.ts'
 import { callbackOf, withCallback } from './callbacks.ts'
+import { ambientTransaction } from './context.ts'
 
 /** The internals of a branch's session. */
 export interface Lendable<Client = unknown> {
@@ -19,9 +20,11 @@ export const LENDABLE = Symbol('lendable')
 /** The settings that the application makes in a branch. */
 export interface BranchSettings {
   /** Notes a call outside of nested transactions. */
-  note(call: Pick<Call<never>, 'text' | 'withValues'>): void
-  /** Sends a statement that must not override the noted settings before the branch ends. */
-  preserve(send: () => unknown): unknown
+  note(call: Pick<Call<never>, 'text' | 'withValues'>, sender: object): void
+  /** The settings of other senders that the call changes for the whole session. */
+  overriddenBy(call: Pick<Call<never>, 'text' | 'withValues'>, sender: object): readonly string[]
+  /** Sends a statement, and restores those of the settings that were made with SET LOCAL. */
+  preserve(names: readonly string[], send: () => unknown): Promise<unknown>
   /** Called at the start of a nested transaction. */
   nested(): LocalSettings
 }
@@ -62,18 +65,28 @@ export interface StatementGate<Client> {
   run(call: Call<Client>): Promise<unknown>
 }
 
-/** The gate of the session that `tx.enlist` returns. */
-export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: CommandsOf): StatementGate<Client> {
+/**
+ * The gate of the session that `tx.enlist` returns. Released programs use that session inside of an ORM's nested transaction, so it waits
+ * for one only under `strict`.
+ */
+export function sessionGate<Client>(
+  lendable: Lendable<Client>,
+  commandsOf: CommandsOf,
+  sender?: Sender,
+): StatementGate<Client> {
   const { client, queue, settings } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
     const { text, send, isStream, isExtended } = call
-    settings?.note(call)
-    return queue.run({
-      text,
-      isExtended,
-      send: () => send(client),
-      commandsOf: (result) => (isStream ? [] : commandsOf(result, text)),
-    })
+    settings?.note(call, lendable)
+    return queue.run(
+      {
+        text,
+        isExtended,
+        send: () => send(client),
+        commandsOf: (result) => (isStream ? [] : commandsOf(result, text)),
+      },
+      sender ?? (ambientTransaction()?.isStrict === true ? lendable : 'guest'),
+    )
   }
   return { lendable, run }
 }

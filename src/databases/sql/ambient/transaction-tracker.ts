@@ -1,12 +1,11 @@
-import { LEADING } from '../sql-text.ts'
+import type { Txid } from '../../../base/index.ts'
+import { POSTGRES_SYNTAX, type Syntax, splitStatements } from '../split-statements.ts'
 import type { Method } from './proxies.ts'
 
-const CONTROL = new RegExp(
-  `${LEADING}(?:(begin(?!\\s+not\\b)|start\\s+transaction)|commit|end|abort|prepare\\s+transaction|rollback(?!\\s+(?:(?:work|transaction)\\s+)?to\\b))\\b`,
-  'i',
-)
-/** Concordat's own transactions, and strings that also end the transaction that they begin. */
-const UNTRACKED = /concordat\.branch|;\s*(?:commit|end|rollback)\b/i
+const BEGINS = /^(?:begin(?!\s+not\b)|start\s+transaction|xa\s+(?:start|begin))\b/i
+const ENDS = /^(?:xa\s+)?(?:commit|end|abort|prepare\s+transaction|rollback(?!\s+(?:(?:work|transaction)\s+)?to\b))\b/i
+/** In MySQL, END closes a block. */
+const BLOCK_END = /^(?:xa\s+)?end\b/i
 const CHAIN = /\band\s+chain\b/i
 
 /** Follows the transactions that the application runs on one connection, by the statements that it sends. */
@@ -17,12 +16,29 @@ export class TransactionTracker {
   ended = 0
   /** The open transactions of the connection's pool, if that is watched. */
   pool: Set<TransactionTracker> | undefined
+  /** The transaction of Concordat that was warned about its use of this connection. */
+  usedIn: Txid | undefined
+  /** Whether the last COMMIT or ROLLBACK followed other statements in its string. If one of them failed, it was skipped. */
+  mayBeInterrupted = false
+  readonly #syntax: Syntax
+
+  constructor(syntax: Syntax = POSTGRES_SYNTAX) {
+    this.#syntax = syntax
+  }
 
   note(text: string | undefined): void {
-    const match = text === undefined ? null : CONTROL.exec(text)
-    if (text === undefined || match === null) return
-    if (match[1] === undefined) this.end()
-    if (match[1] === undefined ? CHAIN.test(text) : !UNTRACKED.test(text)) this.begin()
+    for (const [index, statement] of splitStatements(text ?? '', this.#syntax).entries()) {
+      if (BEGINS.test(statement)) this.begin()
+      if (!this.#ends(statement)) continue
+      this.end()
+      this.mayBeInterrupted = index > 0
+      if (CHAIN.test(statement)) this.begin()
+    }
+  }
+
+  /** Whether the SQL does nothing but end a transaction. */
+  onlyEnds(text: string | undefined): boolean {
+    return splitStatements(text ?? '', this.#syntax).every((statement) => this.#ends(statement))
   }
 
   begin(): void {
@@ -31,9 +47,13 @@ export class TransactionTracker {
   }
 
   end(): void {
-    this.isOpen = false
+    this.isOpen = this.mayBeInterrupted = false
     this.ended += 1
     this.pool?.delete(this)
+  }
+
+  #ends(statement: string): boolean {
+    return ENDS.test(statement) && !(this.#syntax.kind === 'mysql' && BLOCK_END.test(statement))
   }
 }
 
@@ -54,15 +74,27 @@ export function track(connection: object, method = 'query'): TransactionTracker 
   if (known !== undefined) return known
   const tracker = new TransactionTracker()
   trackers.set(connection, tracker)
+  intercept(connection, method, (args, send) => {
+    tracker.note(textOf(args[0]))
+    return send()
+  })
+  return tracker
+}
+
+/** Replaces a method of one connection. @returns the new method */
+export function intercept(
+  connection: object,
+  method: string,
+  called: (args: readonly unknown[], send: () => unknown) => unknown,
+): Method {
   // Tracing libraries replace the method in the prototype, perhaps later.
   const prototype = Object.getPrototypeOf(connection) as object
   const own = Object.getOwnPropertyDescriptor(connection, method)?.value as Method | undefined
-  const tracking = function (this: unknown, ...args: unknown[]): unknown {
-    tracker.note(textOf(args[0]))
-    return (own ?? (Reflect.get(prototype, method) as Method)).apply(this, args)
+  const value = function (this: unknown, ...args: unknown[]): unknown {
+    return called(args, () => (own ?? (Reflect.get(prototype, method) as Method)).apply(this, args))
   }
-  Object.defineProperty(connection, method, { value: tracking, writable: true, configurable: true })
-  return tracker
+  Object.defineProperty(connection, method, { value, writable: true, configurable: true })
+  return value
 }
 
 /** Runs the callback of postgres.js's `sql.begin` or `sql.savepoint`, and tracks the function that it gets. */
@@ -83,7 +115,7 @@ export async function inTrackedScope(
   }
 }
 
-function textOf(statement: unknown): string | undefined {
+export function textOf(statement: unknown): string | undefined {
   if (typeof statement === 'string') return statement
   const { text, sql } = (statement ?? {}) as { readonly text?: unknown; readonly sql?: unknown }
   const found = text ?? sql

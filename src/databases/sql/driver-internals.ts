@@ -1,0 +1,49 @@
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { InvalidOptionsError } from '../../base/index.ts'
+
+const VARIABLE = 'CONCORDAT_DRIVER_INTERNALS'
+
+/** Minor versions of one major version, both ends included. */
+export type TestedVersions = readonly [major: number, minorMin: number, minorMax: number]
+
+/**
+ * Whether to use the private members of a driver. Ask once for each pool. The variable `CONCORDAT_DRIVER_INTERNALS` overrides the answer.
+ *
+ * @param version undefined if it is unknown, as in a bundle
+ * @throws InvalidOptionsError
+ */
+export function mayUseInternals(version: string | undefined, ...tested: readonly TestedVersions[]): boolean {
+  const setting = process.env[VARIABLE]?.trim().toLowerCase() || undefined
+  if (setting === 'on' || setting === 'off') return setting === 'on'
+  if (setting !== undefined) throw new InvalidOptionsError(VARIABLE, '"on", "off" or unset', setting)
+  const [, major, minor] = /^(\d+)\.(\d+)\.\d+$/.exec(version ?? '') ?? []
+  return tested.some(([known, min, max]) => Number(major) === known && Number(minor) >= min && Number(minor) <= max)
+}
+
+const versions = new WeakMap<object, string | undefined>()
+
+/**
+ * The version of the CommonJS package that defines the class of `instance`, or a base class. An application may have several copies of a
+ * driver, so resolving its name could find another one.
+ */
+export function versionOf(name: string, instance: object): string | undefined {
+  const prototype = Object.getPrototypeOf(instance) as object
+  if (!versions.has(prototype)) versions.set(prototype, findVersion(name, instance))
+  return versions.get(prototype)
+}
+
+function findVersion(name: string, instance: object): string | undefined {
+  const inPackage = new RegExp(String.raw`^.*[\\/]node_modules[\\/]${name}[\\/]`)
+  try {
+    for (const [path, loaded] of Object.entries(createRequire(process.execPath).cache)) {
+      const folder = inPackage.exec(path)?.[0]
+      if (folder === undefined || typeof loaded?.exports !== 'function') continue
+      if (loaded.exports.prototype !== undefined && instance instanceof loaded.exports)
+        return (JSON.parse(readFileSync(`${folder}package.json`, 'utf8')) as { version?: string }).version
+    }
+  } catch {
+    // Test runners and other runtimes have their own loaders, and a deployment may omit the file.
+  }
+  return undefined
+}
