@@ -1,7 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
-import { sleep, systemClock } from '../../base/index.ts'
+import { type Gid, sleep, systemClock } from '../../base/index.ts'
+import { BranchEscapedError } from '../../databases/sql/index.ts'
 import { type CrashedSaga, everyCrash, Refused, type Saga, Sagas, sagas } from './index.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
@@ -40,6 +41,25 @@ test.each<[string, (saga: Saga) => unknown, string]>([
   await trips.start()
   // Until it has failed once, nothing is known.
   await expect.poll(() => saga.run('1', {}, { waitMs: 20 }).then(String, String)).toContain(words)
+})
+
+test.each(['step', 'compensation'])('P10: a %s that escaped runs again only at an operator’s command', async (kind) => {
+  let runs = 0
+  const escapeOnce = (): void => {
+    if (++runs === 1) throw new BranchEscapedError('x' as Gid, { resource: 'hotels' })
+  }
+  const trips = application.start()
+  const saga = trips.define(`escaped ${kind}`, async (each) => {
+    await (kind === 'step' ? each.step('a', escapeOnce) : each.step('a', () => 1, { compensate: escapeOnce }))
+    throw new Refused('no room')
+  })
+  await trips.start()
+  await expect(saga.run('1', {})).rejects.toMatchObject({
+    code: 'SAGA_STUCK',
+    message: expect.stringContaining('"hotels"'),
+  })
+  expect([runs, await saga.retry('1')]).toEqual([1, true])
+  await expect(saga.run('1', {})).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
 })
 
 test('options that are unknown, and decisions without an author, are refused at once', async () => {

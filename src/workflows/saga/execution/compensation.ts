@@ -1,4 +1,5 @@
 import { type Clock, toError } from '../../../base/index.ts'
+import { escapeIn } from '../../../databases/sql/index.ts'
 import { FINAL_GRACE_MS, holdsWithin } from '../code-changes/divergence-check.ts'
 import { NotWritten } from '../errors.ts'
 import type { StepRow } from '../journal/saga-rows.ts'
@@ -109,7 +110,7 @@ export class Compensator {
         if (thrown instanceof NotWritten) await saga.refresh()
         else await saga.resolveUnknown(thrown)
         if (saga.receipts.find(row.step)?.state === end) return undefined
-        const reason = refusalMessageOf(thrown)
+        const reason = escapeIn(thrown)?.message ?? refusalMessageOf(thrown)
         if (reason !== undefined) return reason
         const counts = !(await saga.isOutage(thrown))
         if (counts && followUps >= FAILURES_MAX) return toError(thrown).message

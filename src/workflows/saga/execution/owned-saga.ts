@@ -165,12 +165,14 @@ export class OwnedSaga {
   /**
    * Waits for the running attempts, then stops a saga whose code does not match its history. If it was cancelled, the
    * next run compensates it.
+   *
+   * @param rechecks false if only an operator may resume it
    */
-  async diverge(problem: string): Promise<never> {
+  async diverge(problem: string, rechecks = true): Promise<never> {
     const { journal } = this.#parts
     this.pacer.close()
     await this.pacer.idle()
-    if (await this.#access(() => journal.run((send) => journal.diverge(send, this.owned, problem))))
+    if (await this.#access(() => journal.run((send) => journal.diverge(send, this.owned, problem, rechecks))))
       this.#logStuck(problem)
     return this.#abandon()
   }

@@ -1,6 +1,6 @@
 import { toError } from '../../../base/index.ts'
 import type { Transaction } from '../../../client/index.ts'
-import { outside } from '../../../databases/sql/index.ts'
+import { escapeIn, outside } from '../../../databases/sql/index.ts'
 import { NotWritten, Refused } from '../errors.ts'
 import { KEYS_NOTE, type StepNote } from '../journal/notes.ts'
 import type { StepRow, StepState } from '../journal/saga-rows.ts'
@@ -183,6 +183,8 @@ export class StepRunner {
           if (saga.reason !== undefined) throw new Refused(saga.reason)
           continue
         }
+        const escaped = escapeIn(thrown)
+        if (escaped !== undefined) return this.#stopAfterEscape(step, escaped)
         const reason = refusalMessageOf(thrown)
         if (reason !== undefined) return refuse(reason, attempt === 1, thrown)
         const counts = !(Number.isFinite(limit) && (await attempts.isOutage?.(thrown)))
@@ -192,6 +194,13 @@ export class StepRunner {
         if (counts) attempt += 1
       }
     }
+  }
+
+  /** P10: part of the step may be committed without a receipt. A retry would repeat that part, and no compensation would cover it. */
+  #stopAfterEscape(step: string, err: Error): Promise<never> {
+    const { name, id } = this.#saga
+    this.#parts.logger.error({ saga: name, id, err }, `step ${step} escaped its transaction and is not retried`)
+    return this.#saga.diverge(truncated(`step ${step} failed with BRANCH_ESCAPED: ${err.message}`), false)
   }
 
   /** Runs `work`, which returns the receipts that it has written. Resolves when every participant has committed. */

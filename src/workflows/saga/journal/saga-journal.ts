@@ -223,11 +223,12 @@ export class SagaJournal extends ApplicationTables {
    * Stops a running saga whose code does not match its history. @returns false if it was cancelled or has another
    * runner
    */
-  async diverge(send: Send, { name, id, epoch }: Owned, problem: string): Promise<boolean> {
+  async diverge(send: Send, { name, id, epoch }: Owned, problem: string, rechecks = true): Promise<boolean> {
     const { saga, now } = this.#tables
     const text = `UPDATE ${saga} SET state = '${DIVERGED}', problem = ?, runner = NULL, changed_ms = ${now}
       WHERE name = ? AND id = ? AND epoch = ? AND state = 'running' AND problem IS NULL AND result IS NULL`
     if ((await send(text, storable(problem), name, id, epoch)).count !== 1) return false
+    if (!rechecks) return true
     const { begunMs, ageMs } = (await this.find(send, name, id))!
     await this.events.putNote(send, name, id, { note: WAKE, number: begunMs + ageMs + RECHECK_MS })
     return true

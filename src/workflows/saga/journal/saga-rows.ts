@@ -49,7 +49,7 @@ export const UNCONFIRMED = 'unconfirmed'
 
 /**
  * The stored state of a saga that is stuck because its code does not match its history. It resumes once matching code
- * is deployed.
+ * is deployed. A saga whose step escaped its transaction has this state too, but waits for an operator.
  */
 export const DIVERGED = 'diverged'
 
