@@ -11,7 +11,7 @@ import {
   toError,
 } from '../base/index.ts'
 import type { AnyResource } from '../databases/sql/index.ts'
-import { detached } from '../databases/sql/index.ts'
+import { detached, stopIntercepting } from '../databases/sql/index.ts'
 import type { CoordinatorClient } from '../protocol/index.ts'
 import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
@@ -118,6 +118,7 @@ export class Concordat {
     const deciding = coordinators instanceof DecisionClient ? coordinators : undefined
     const claims = deciding && { leadMs: deciding.needsClaims ? CLAIM_LEAD_MS : undefined }
     const { logger, decisionTimeoutMs, deadlockDetection } = settings
+    if (!settings.interceptRejections) stopIntercepting()
     const tracing = new Tracing(settings.tracer)
     const background = new Background({ clock, random, logger })
     const finisher = new Finisher({ coordinators, background, clock, logger })

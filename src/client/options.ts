@@ -20,6 +20,11 @@ export interface CommonOptions {
    * Without it they only cause a warning. Set it in every new application. Default false.
    */
   readonly strict?: boolean
+  /**
+   * Whether an unhandled rejection in a callback fails its transaction or saga, instead of the process. This wraps `process.emit`, so
+   * false applies to the whole process. Default true.
+   */
+  readonly interceptRejections?: boolean
   /** The default of a transaction's `timeoutMs`, 1 to 86,400,000. Default 30,000. */
   readonly timeoutMs?: number
   /**
@@ -69,6 +74,7 @@ const level = option.rule<IsolationLevel>(`one of ${ISOLATION_LEVELS.map((each) 
 
 export const COMMON_OPTIONS = {
   strict: option.withDefault(option.flag, false),
+  interceptRejections: option.withDefault(option.flag, true),
   timeoutMs: option.withDefault(timeout, DEFAULTS.timeoutMs),
   decisionTimeoutMs: option.withDefault(timeout, DEFAULTS.decisionTimeoutMs),
   closeTimeoutMs: option.withDefault(timeout, DEFAULTS.closeTimeoutMs),

@@ -27,6 +27,8 @@ export interface JoinedParts {
   readonly resource: (name: string) => JoinedResource | undefined
   /** How long after the transaction's deadline a coordinator may still send PREPARE, in ms. */
   readonly slackMs: number
+  /** The option `strict`. */
+  readonly isStrict?: boolean
 }
 
 /** How long, in ms, to keep a decided branch that its database can't end yet. */
@@ -75,7 +77,7 @@ export class JoinedTransaction {
       numbers: ticket.numbers,
     })
     this.tx = this.#tx
-    this.#ambient = new Ambient(this.#tx)
+    this.#ambient = new Ambient(this.#tx, parts.isStrict)
     this.#deadline = clock.after(timeoutMs + slackMs, () => this.expire())
   }
 

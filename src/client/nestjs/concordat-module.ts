@@ -6,6 +6,7 @@ import {
   type OnApplicationShutdown,
   type Provider,
 } from '@nestjs/common'
+import { InvalidOptionsError } from '../../base/index.ts'
 import { Concordat, type ConcordatOptions, type DecidingDatabaseOptions } from '../index.ts'
 import { ConcordatHealth } from './concordat-health.ts'
 
@@ -40,7 +41,7 @@ const OPTIONS = Symbol('concordat.options')
  * import { Module } from '@nestjs/common'
  * import { ConcordatModule } from 'concordat/nestjs'
  *
- * const options = { decideIn: flights, resources: [flights, hotels], participants: { flights, hotels } }
+ * const options = { decideIn: flights, resources: [flights, hotels], strict: true, participants: { flights, hotels } }
  *
  * \@Module({ imports: [ConcordatModule.forRoot(options)] })
  * export class AppModule {}
@@ -109,7 +110,10 @@ function participantToken(name: string): string {
 }
 
 function concordatOf({ participants: _participants, ...options }: ConcordatModuleOptions): Concordat {
-  return 'concordat' in options ? options.concordat : new Concordat(options)
+  if (!('concordat' in options)) return new Concordat(options)
+  if ('strict' in options && options.strict === true && !options.concordat.isStrict)
+    throw new InvalidOptionsError('strict', 'set where the given Concordat is created', options.strict)
+  return options.concordat
 }
 
 function participantOf({ participants = {} }: ConcordatModuleOptions, name: string): unknown {

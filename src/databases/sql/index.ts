@@ -25,6 +25,7 @@ export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './ambien
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
 export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/statement-gate.ts'
 export { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from './ambient/transaction-tracker.ts'
+export { stopIntercepting } from './ambient/unhandled-rejections.ts'
 export { BranchLifecycle, type BranchSteps, type PhaseTwoVerb } from './branch-lifecycle.ts'
 export type { StatementRules } from './branch-work.ts'
 export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'

@@ -10,10 +10,12 @@ import { JOINING_DEFAULTS } from './options.ts'
 export class JoinedCalls {
   readonly #work: JoinedWork
   readonly #resources: ReadonlyMap<string, JoinedResource>
+  readonly #isStrict: boolean
   readonly #calls = new Set<JoinedTransaction>()
   readonly #byBranch = new Map<string, JoinedTransaction>()
 
-  constructor(work: JoinedWork, resources: ReadonlyMap<string, JoinedResource>) {
+  constructor(work: JoinedWork, resources: ReadonlyMap<string, JoinedResource>, isStrict = false) {
+    this.#isStrict = isStrict
     this.#work = work
     this.#resources = resources
   }
@@ -41,6 +43,7 @@ export class JoinedCalls {
       ticket,
       work: this.#work,
       slackMs,
+      isStrict: this.#isStrict,
       resource: (name) => this.#resources.get(name),
     })
     this.#calls.add(joined)

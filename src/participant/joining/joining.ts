@@ -1,5 +1,6 @@
 import { awake, type Clock, parseClusterId, silentLogger, sleep, withPoints } from '../../base/index.ts'
 import { type JoinedResource, JoinedWork, LockWaitReporter, type Transaction } from '../../client/index.ts'
+import { stopIntercepting } from '../../databases/sql/index.ts'
 import { joinedName } from '../../protocol/index.ts'
 import { JOINED_ACK_POINTS } from '../crash-points.ts'
 import { ConnectedEndpoint } from '../endpoint/connected-endpoint.ts'
@@ -45,7 +46,8 @@ export class Joining {
   constructor(options: JoiningOptions, given: Partial<ParticipantSeams> = {}) {
     const seams = participantSeams(given)
     const { clock } = seams
-    const { timeoutMaxMs, openMax, closeTimeoutMs } = checkJoiningOptions(options)
+    const { timeoutMaxMs, openMax, closeTimeoutMs, strict, interceptRejections } = checkJoiningOptions(options)
+    if (!interceptRejections) stopIntercepting()
     const { resources, logger = silentLogger } = options
     const clusterId = parseClusterId(options.clusterId)
     this.#closeTimeoutMs = closeTimeoutMs
@@ -53,7 +55,7 @@ export class Joining {
     this.#work = new JoinedWork(clock, () => randomFraction(seams), logger)
     const instance = Buffer.from(randomIdBytes(seams)).toString('hex', 0, INSTANCE_BYTES)
     const joinedResources = new Map<string, JoinedResource>()
-    this.#calls = new JoinedCalls(this.#work, joinedResources)
+    this.#calls = new JoinedCalls(this.#work, joinedResources, strict)
     for (const resource of resources) {
       const name = joinedName(instance, resource.name)
       const endpoint = new ConnectedEndpoint({ ...options, name, logger }, seams)
@@ -161,7 +163,7 @@ const CLOSE_POLL_MS = 20
  * import { joining } from 'concordat/joining'
  * import express from 'express'
  *
- * const joins = await joining({ coordinators: ['10.0.0.1:7400'], clusterId: 'trips', resources: [flights] })
+ * const joins = await joining({ coordinators: ['10.0.0.1:7400'], clusterId: 'trips', resources: [flights], strict: true })
  * const app = express()
  * app.use(joins.express())
  * app.post('/seats/:id', async (request, response) => {

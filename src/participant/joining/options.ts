@@ -4,7 +4,7 @@ import type { Resource } from '../../databases/sql/index.ts'
 import { JOINED_RESOURCE_CHARACTERS_MAX } from '../../protocol/index.ts'
 
 /** Options of `joining`. */
-export interface JoiningOptions {
+export interface JoiningOptions extends Pick<ConcordatOptions, 'strict' | 'interceptRejections'> {
   /** `host:port` of some or all coordinators, as an array or a comma-separated string. The others are discovered. */
   readonly coordinators: ConcordatOptions['coordinators']
   /** The fleet's cluster id. Calls inside transactions of another fleet are refused. */
@@ -49,6 +49,8 @@ export const checkJoiningOptions = option.object({
   coordinators: option.passedOn(),
   clusterId: option.ownCluster,
   resources: checkResources,
+  strict: option.withDefault(option.flag, false),
+  interceptRejections: option.withDefault(option.flag, true),
   tls: option.passedOn(),
   token: option.passedOn(),
   timeoutMaxMs: option.withDefault(option.whole(1, DAY_MS), JOINING_DEFAULTS.timeoutMaxMs),

@@ -6,7 +6,15 @@ export type UnhandledListener = (reason: unknown) => (() => void) | undefined
 
 type Emit = (this: unknown, event: string | symbol, ...args: unknown[]) => boolean
 
-let isInstalled = false
+let state: 'unused' | 'installed' | 'off' = 'unused'
+
+/**
+ * The option `interceptRejections: false`. It applies to the whole process, as `process.emit` does. A wrapper that is installed
+ * already stays and passes everything on, because another package may have wrapped it in turn.
+ */
+export function stopIntercepting(): void {
+  state = 'off'
+}
 
 /**
  * Passes unhandled rejections to the transaction or the saga in which their promises were created: one forgotten
@@ -17,13 +25,13 @@ let isInstalled = false
  * @param listener runs in the context of the promise
  */
 export function interceptUnhandled(listener: UnhandledListener): void {
-  if (isInstalled) return
-  isInstalled = true
+  if (state !== 'unused') return
+  state = 'installed'
   const emit = process.emit as Emit
   const taken = new WeakMap<object, () => void>()
   const intercepting: Emit = function (this: unknown, event, ...args) {
     const [first, promise] = args
-    if (event === 'unhandledRejection') {
+    if (event === 'unhandledRejection' && state !== 'off') {
       const onHandled = listener(first)
       if (onHandled !== undefined) {
         taken.set(promise as object, onHandled)
