@@ -1,0 +1,110 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { freePorts } from '../../src/demo/local-databases/free-ports.ts'
+import type * as Core from '../../src/exports/concordat.ts'
+import type { Outbox } from '../../src/exports/messages.ts'
+import { FaultProxy } from './fault-proxy.ts'
+import { type Setup, SIDES, type Side } from './program.ts'
+import type { Untyped } from './stacks/client.ts'
+import { type Database, openDatabase } from './stacks/database.ts'
+
+/** Where an application runs. */
+export interface Environment {
+  /** The directory with the entry points of the build under test. */
+  readonly entry: string
+  readonly urls: Readonly<Record<Side, string>>
+  /** How long anything may take before it counts as a hang. */
+  readonly patienceMs: number
+}
+
+/** Two wrapped databases with their outboxes, and a Concordat. It uses only the package's public entry points. */
+export interface Application {
+  readonly setup: Setup
+  readonly concordat: Core.Concordat
+  readonly outside: typeof Core.outside
+  readonly databases: Readonly<Record<Side, Database>>
+  readonly outboxes: Readonly<Record<Side, Outbox>>
+  readonly proxies: Readonly<Record<Side, FaultProxy>>
+  close(): Promise<void>
+}
+
+const logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
+
+export async function bySide<T>(make: (side: Side) => T | Promise<T>): Promise<Record<Side, T>> {
+  return { a: await make('a'), b: await make('b') }
+}
+
+/** Sets an environment variable, so a process can have only one application at a time. */
+export async function openApplication(setup: Setup, environment: Environment): Promise<Application> {
+  const { cell, stacks, poolSize } = setup
+  const { urls, patienceMs } = environment
+  if (cell.internals === 'off') process.env.CONCORDAT_DRIVER_INTERNALS = 'off'
+  else delete process.env.CONCORDAT_DRIVER_INTERNALS
+  const proxies = await bySide((side) => new FaultProxy(urls[side]))
+  const databases = await bySide(async (name) => {
+    const kind = kindOf(setup, name)
+    const wrap = (await load(environment, kind))[kind]
+    const url = setup.hasProxy ? await proxies[name].listen() : urls[name]
+    return openDatabase(stacks[name], url, poolSize, (pool) => wrap(pool, { name }))
+  })
+
+  const { Concordat, outside }: typeof Core = await load(environment, 'concordat')
+  const dataDir = mkdtempSync(resolve('log-'))
+  const resources = SIDES.map((side) => databases[side].resource)
+  // Builds that predate `strict` refuse the option.
+  const options = { logger, timeoutMs: patienceMs, ...(setup.isStrict && { strict: true }) }
+  const fleet = cell.mode === 'fleet' ? await startFleet(setup, environment, dataDir) : undefined
+  const concordat = await {
+    deciding: () =>
+      new Concordat({ ...options, decideIn: databases[setup.decideIn].resource, resources, create: true }),
+    embedded: () => Concordat.embedded({ ...options, dataDir, resources }),
+    fleet: () => new Concordat({ ...options, coordinators: fleet!.address }),
+  }[cell.mode]()
+
+  const { outbox } = await load(environment, 'messages')
+  const outboxes = await bySide(async (side) => {
+    const made: Outbox = outbox(concordat, { database: databases[side].resource, name: 'programs', create: true })
+    await made.list()
+    return made
+  })
+  const close = async (): Promise<void> => {
+    await bySide((side) => outboxes[side].close())
+    await concordat.close()
+    await fleet?.server.stop()
+    await bySide((side) => databases[side].close())
+    await bySide((side) => proxies[side].close())
+    rmSync(dataDir, { recursive: true })
+  }
+  return { setup, concordat, outside, databases, outboxes, proxies, close }
+}
+
+/** One coordinator, reached over TCP. To a client, a larger fleet differs only in failovers, which other tests cover. */
+async function startFleet(
+  setup: Setup,
+  environment: Environment,
+  directory: string,
+): Promise<{ address: string; server: Untyped }> {
+  const { CoordinatorServer, loadConfig } = await load(environment, 'server')
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`
+  const file = join(directory, 'concordat.yaml')
+  const config = {
+    cluster: `p${directory.slice(-6)}`,
+    node: 1,
+    data: join(directory, 'data'),
+    members: [{ id: 1, address }],
+    resources: SIDES.map((name) => ({ name, kind: kindOf(setup, name), url: environment.urls[name] })),
+    raft: { segmentBytes: 4 * 2 ** 20 },
+    resolver: { scanMs: 500 },
+  }
+  writeFileSync(file, JSON.stringify(config))
+  return { address, server: await CoordinatorServer.start(loadConfig(file), logger) }
+}
+
+function kindOf({ stacks }: Setup, side: Side): 'postgres' | 'mysql' {
+  return stacks[side].server === 'postgres' ? 'postgres' : 'mysql'
+}
+
+function load({ entry }: Environment, name: string): Promise<Untyped> {
+  return import(pathToFileURL(join(entry, `${name}.js`)).href)
+}

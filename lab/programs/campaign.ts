@@ -1,0 +1,138 @@
+import { type Focus, generateRound } from './generate.ts'
+import type { Lane, Target } from './lane.ts'
+import { type Cell, cellName } from './matrix.ts'
+import type { Check, Outcome } from './oracle.ts'
+import { formatProgram, type Round } from './program.ts'
+import { type Failure, shrink } from './shrink.ts'
+
+export interface Plan extends Focus {
+  readonly target: Target
+  readonly cells: readonly Cell[]
+  /** The seed of each cell's first round. Further rounds take the following seeds. */
+  readonly seed: number
+  /** The number of programs, in all cells together. */
+  readonly count: number
+  /** The time for shrinking each finding. */
+  readonly shrinkMs: number
+  /** The campaign starts no round after this many findings. */
+  readonly findingsMax: number
+}
+
+/** The first violation of a check with one driver and the same hazards. */
+export interface Finding {
+  readonly check: Check
+  readonly what: string
+  readonly setup: string
+  readonly program: readonly string[]
+  /** The command that generates its round again. */
+  readonly command: string
+}
+
+export interface Report {
+  programs: number
+  writes: number
+  drops: number
+  violations: number
+  readonly outcomes: Record<Outcome, number>
+  readonly findings: Finding[]
+}
+
+const ROUND_PROGRAMS_MAX = 200
+const PROGRAMS_SHOWN_MAX = 4
+
+/** Spreads programs evenly over cells, runs them, and shrinks what fails. */
+export class Campaign {
+  readonly report: Report = {
+    programs: 0,
+    writes: 0,
+    drops: 0,
+    violations: 0,
+    outcomes: { committed: 0, aborted: 0, refused: 0, escaped: 0, unknown: 0, request: 0 },
+    findings: [],
+  }
+  readonly #plan: Plan
+  readonly #kinds = new Set<string>()
+  readonly #onFinding: (finding: Finding) => void
+
+  constructor(plan: Plan, onFinding: (finding: Finding) => void = () => {}) {
+    this.#plan = plan
+    this.#onFinding = onFinding
+  }
+
+  /** Refusing everything would satisfy P10. A small or focused campaign may commit less by chance or by design. */
+  get commitsEnough(): boolean {
+    const { programs, outcomes } = this.report
+    return this.#plan.only !== undefined || programs < 200 || outcomes.committed > (programs - outcomes.request) / 2
+  }
+
+  async run(lanes: readonly Lane[]): Promise<Report> {
+    const rounds = this.#rounds()
+    await Promise.all(
+      lanes.map(async (lane) => {
+        for (const round of rounds) await this.#runRound(lane, round)
+      }),
+    )
+    return this.report
+  }
+
+  *#rounds(): Generator<Round> {
+    const { cells, count, seed, findingsMax } = this.#plan
+    const total = cells.length * Math.ceil(count / cells.length / ROUND_PROGRAMS_MAX)
+    for (let index = 0; index < total && this.#kinds.size < findingsMax; index++) {
+      const size = Math.floor(((index + 1) * count) / total) - Math.floor((index * count) / total)
+      if (size > 0)
+        yield generateRound(cells[index % cells.length]!, seed + Math.floor(index / cells.length), size, this.#plan)
+    }
+  }
+
+  async #runRound(lane: Lane, round: Round): Promise<void> {
+    const { report } = this
+    const { target, shrinkMs, findingsMax } = this.#plan
+    const { outcomes, writes, drops, violations } = await lane.run(round, target)
+    report.programs += outcomes.length
+    report.writes += writes
+    report.drops += drops
+    report.violations += violations.length
+    for (const outcome of outcomes) report.outcomes[outcome] += 1
+    for (const violation of violations) {
+      const hazards = round.programs[violation.program ?? -1]?.hazards ?? []
+      const kinds = (hazards.length > 0 ? hazards : ['']).map(
+        (each) => `${violation.check} ${round.setup.cell.driver} ${each}`,
+      )
+      if (kinds.some((kind) => this.#kinds.has(kind)) || this.#kinds.size >= findingsMax) continue
+      this.#kinds.add(kinds[0]!)
+      const deadlineMs = performance.now() + shrinkMs
+      const shrunk = await shrink({ round, violation }, async (smaller) =>
+        performance.now() < deadlineMs ? (await lane.run(smaller, target)).violations : undefined,
+      )
+      const finding = describe(shrunk, this.#commandFor(round))
+      report.findings.push(finding)
+      this.#onFinding(finding)
+    }
+  }
+
+  #commandFor({ setup, seed, programs }: Round): string {
+    const flags = `--cell ${cellName(setup.cell)} --seed ${seed} --count ${programs.length} --strict ${setup.isStrict ? 'on' : 'off'}`
+    return `npm run programs -- ${flags}${this.#plan.only === undefined ? '' : ` --only ${this.#plan.only.join()}`}`
+  }
+}
+
+function describe(
+  { round: { setup, programs }, violation: { check, what, program } }: Failure,
+  command: string,
+): Finding {
+  const { stacks, poolSize, cell, decideIn, hasProxy } = setup
+  const shown = programs.filter((_, index) => programs.length <= PROGRAMS_SHOWN_MAX || index === program)
+  const facts = [
+    `b is ${stacks.b.driver}/${stacks.b.orm}`,
+    `pools of ${poolSize}`,
+    ...(cell.mode === 'deciding' ? [`${decideIn} decides`] : []),
+    ...(hasProxy ? ['with the proxy'] : []),
+    ...(shown.length < programs.length ? [`${programs.length - shown.length} programs not shown`] : []),
+  ]
+  return { check, what, setup: facts.join(', '), program: shown.flatMap(formatProgram), command }
+}
+
+export function formatFinding({ check, what, setup, program, command }: Finding): string {
+  return [`${check}: ${what}`, command, setup, ...program].join('\n  ')
+}

@@ -1,0 +1,81 @@
+import type { Application } from './application.ts'
+import { type Handle, type Interpreter, replied } from './interpreter.ts'
+import type { Frame, Program, Side } from './program.ts'
+import type { Connection } from './stacks/client.ts'
+import { type Attempt, isRefusal, PlannedError } from './trace.ts'
+
+/** Runs a program in its frame. The result is in the interpreter's trace. */
+export async function runProgram(app: Application, interpreter: Interpreter, program: Program): Promise<void> {
+  const { frame, attempts, fault, body } = program
+  const { trace } = interpreter
+  const finish = async (work: Promise<void>): Promise<void> => {
+    trace.end = await work.then(
+      () => ({ kind: 'returned' as const }),
+      (error: unknown) => ({ kind: 'threw' as const, error }),
+    )
+    await interpreter.drain()
+  }
+  const transact = (earlier?: Handle): Promise<void> =>
+    finish(
+      app.concordat.transaction({ attempts }, (tx) => {
+        const attempt: Attempt = { mayAbort: frame.kind === 'abandoned', mustAbort: undefined, lateEscapes: new Map() }
+        trace.attempts.push(attempt)
+        // An abort ends `transaction()` while the callback still runs.
+        return interpreter.track(interpreter.run(body, { tx, attempt, earlier }))
+      }),
+    )
+  if (fault !== undefined) app.proxies[fault.side].arm(interpreter.tag, fault)
+  if (frame.kind === 'request') await finish(interpreter.run(body, {}))
+  else if (frame.kind === 'around') await around(app, frame, transact)
+  else if (frame.kind === 'abandoned') await afterAbandoning(app, interpreter, frame, transact)
+  else await transact()
+  trace.isFinished = true
+}
+
+/** Takes every connection of a pool, which succeeds only if none has leaked. */
+export function borrowAll({ databases, setup }: Application, side: Side): Promise<Connection[]> {
+  return Promise.all(Array.from({ length: setup.poolSize }, databases[side].borrow))
+}
+
+async function around(
+  app: Application,
+  { side, end }: Extract<Frame, { kind: 'around' }>,
+  transact: (earlier: Handle) => Promise<void>,
+): Promise<void> {
+  try {
+    await replied((scope) =>
+      app.databases[side].orm.transaction!(async (client) => {
+        await transact({ client, scopes: [scope] })
+        if (end === 'throw') throw new PlannedError()
+      }),
+    )
+  } catch (error) {
+    // postgres.js fails a transaction with the error of any of its statements.
+    if (!(error instanceof PlannedError || isRefusal(error))) throw error
+  }
+}
+
+async function afterAbandoning(
+  app: Application,
+  interpreter: Interpreter,
+  { side, by, sessions, nextUser }: Extract<Frame, { kind: 'abandoned' }>,
+  transact: () => Promise<void>,
+): Promise<void> {
+  for (const client of sessions === 'all' ? await borrowAll(app, side) : [await app.databases[side].borrow()]) {
+    const neverCommitted: Handle = { client, scopes: [{ state: 'failed' }] }
+    await client.sql(by)
+    await interpreter.run([{ kind: 'write', side, via: 'borrowed', style: 'query' }], {
+      nested: { [side]: neverCommitted },
+    })
+    client.release()
+  }
+  if (nextUser === 'list') await app.outboxes[side].list().catch(() => {})
+  if (nextUser === 'send')
+    await app.outside(() => interpreter.run([{ kind: 'send', side, isLoose: false }], {})).catch(() => {})
+  await transact()
+  // Later programs must not inherit the sessions that Concordat did not happen to take.
+  for (const client of await borrowAll(app, side)) {
+    await client.sql(by === 'begin' ? 'rollback' : 'rollback; set autocommit = 1')
+    client.release()
+  }
+}

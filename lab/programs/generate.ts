@@ -1,0 +1,270 @@
+import { createHash } from 'node:crypto'
+import { Prng } from '../../src/base/prng.ts'
+import { type Cell, cellName, type Stack } from './matrix.ts'
+import type {
+  Body,
+  Effect,
+  Fault,
+  Frame,
+  Hazard,
+  Nested,
+  Operation,
+  Program,
+  Round,
+  Route,
+  Setup,
+  Side,
+  Via,
+} from './program.ts'
+import { CALL_STYLES, HAZARDS, HELPER_STYLES, SIDES, WRAPPED_STYLES } from './program.ts'
+import { drawSql } from './spellings.ts'
+
+/** Narrows what is generated. */
+export interface Focus {
+  /** Default: the seed decides. */
+  readonly isStrict?: boolean | undefined
+  /** Gives most programs one of these hazards. Default: a third of them have any. */
+  readonly only?: readonly Hazard[] | undefined
+}
+
+const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
+const VIAS: readonly Via[] = ['orm', 'orm', 'orm', 'pool', 'enlisted', 'borrowed']
+const DRIVER_VIAS: readonly Via[] = ['pool', 'enlisted', 'enlisted', 'borrowed', 'borrowed']
+const DEPTH_MAX = 3
+
+/** The same arguments give the same round, and a larger `count` only appends programs. */
+export function generateRound(cell: Cell, seed: number, count: number, { isStrict, only }: Focus = {}): Round {
+  const random = new Prng(
+    createHash('sha1')
+      .update(`${cellName(cell)} ${seed}`)
+      .digest()
+      .readUIntBE(0, 6),
+  )
+  const [drawnStrict, drawnProxy] = [random.chance(0.5), random.chance(0.25)]
+  const setup: Setup = {
+    cell,
+    stacks: { a: cell, b: random.pick([cell, PLAIN_PG]) },
+    isStrict: isStrict ?? drawnStrict,
+    decideIn: random.pick(SIDES),
+    poolSize: random.pick([3, 6]),
+    hasProxy: only?.includes('network') ?? drawnProxy,
+  }
+  const hazards = (only ?? HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
+  const programs = Array.from({ length: count }, () => {
+    const hasHazard = hazards.length > 0 && random.chance(only === undefined ? 0.33 : 0.9)
+    const drawn = hasHazard ? [random.pick(hazards), ...(random.chance(0.15) ? [random.pick(hazards)] : [])] : []
+    if (setup.hasProxy && random.chance(0.1)) drawn.push('network')
+    return new ProgramGenerator(random, setup, [...new Set(drawn)]).program()
+  })
+  return { seed, setup, programs }
+}
+
+function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side: Side): boolean {
+  const { server, driver, orm } = stacks[side]
+  switch (hazard) {
+    case 'network':
+      return hasProxy
+    case 'original':
+      return orm !== 'sequelize'
+    case 'cursor-callback':
+      return isStrict && driver.startsWith('postgres')
+    case 'non-transactional':
+      return server !== 'postgres'
+    // Only the server's reply reveals these two, and the proxy might drop it.
+    case 'opaque':
+      return server === 'postgres' && !hasProxy
+    case 'trigger':
+      return server !== 'postgres' && !hasProxy
+    // A dropped connection in the application's own transaction would test the driver, not Concordat.
+    case 'abandoned':
+    case 'around':
+      return !hasProxy
+    case 'loose-send':
+      return isStrict && !hasProxy
+    default:
+      return true
+  }
+}
+
+/** Where an operation stands. */
+interface Place {
+  readonly depth: number
+  /** The databases that it may use. Nothing waits for `a` while it occupies `b`, so no program deadlocks by itself. */
+  readonly sides: readonly Side[]
+  readonly isNested: boolean
+}
+
+const TOP: Place = { depth: 0, sides: SIDES, isNested: false }
+
+class ProgramGenerator {
+  readonly #random: Prng
+  readonly #setup: Setup
+  readonly #hazards: readonly Hazard[]
+
+  constructor(random: Prng, setup: Setup, hazards: readonly Hazard[]) {
+    this.#random = random
+    this.#setup = setup
+    // These determine the frame, so they exclude all others.
+    const framing = hazards.find((hazard) => ['abandoned', 'around', 'loose-send'].includes(hazard))
+    this.#hazards = framing === undefined ? hazards : [framing]
+  }
+
+  program(): Program {
+    const [random, hazards] = [this.#random, this.#hazards]
+    const frame = this.#frame()
+    if (frame.kind === 'request') return { hazards, frame, attempts: 1, fault: undefined, body: this.#request() }
+    const body = this.#some(1, 3, () => this.#ordinary(TOP))
+    for (const hazard of hazards) body.splice(random.between(0, body.length), 0, ...this.#hazardous(hazard, frame))
+    if (random.chance(hazards.length > 0 ? 0.3 : 0.05))
+      body.push({ kind: random.pick(['throw', 'throw', 'abort', 'retry']) })
+    const attempts = body.at(-1)?.kind === 'retry' || random.chance(0.3) ? 2 : 1
+    return { hazards, frame, attempts, fault: hazards.includes('network') ? this.#fault() : undefined, body }
+  }
+
+  #frame(): Frame {
+    const random = this.#random
+    const [hazard] = this.#hazards
+    const side = random.pick(SIDES)
+    if (hazard === 'around') return { kind: hazard, side, end: random.pick(['commit', 'throw']) }
+    if (hazard === 'abandoned') {
+      const by = this.#setup.stacks[side].server === 'postgres' ? 'begin' : random.pick(['begin', 'set autocommit = 0'])
+      const sessions = random.chance(0.25) ? 'all' : 'one'
+      return { kind: hazard, side, by, sessions, nextUser: random.pick(['transaction', 'list', 'send']) }
+    }
+    return { kind: hazard === 'loose-send' || (hazard === undefined && random.chance(0.1)) ? 'request' : 'transaction' }
+  }
+
+  #fault(): Fault {
+    const kind = this.#random.pick(['drop-request', 'drop-reply', 'delay-reply'] as const)
+    return { kind, side: this.#random.pick(SIDES), after: this.#random.below(7) }
+  }
+
+  #request(): Body {
+    const side = this.#random.pick(SIDES)
+    const isLoose = this.#hazards.includes('loose-send')
+    const write = this.#write({ side, via: 'orm' })
+    if (!isLoose && (this.#setup.hasProxy || this.#random.chance(0.5))) return [write]
+    return [this.#nested(side, [write, { kind: 'send', side, isLoose }])]
+  }
+
+  #ordinary(place: Place): Operation {
+    const random = this.#random
+    if (place.depth === DEPTH_MAX || random.chance(0.68)) return this.#statement(place)
+    const side = random.pick(place.sides)
+    const deeper: Place = { ...place, depth: place.depth + 1 }
+    const kind = random.pick([
+      'nested',
+      'nested',
+      'nested',
+      'parallel',
+      'parallel',
+      'cursor',
+      'outside',
+      'later',
+    ] as const)
+    switch (kind) {
+      case 'nested': {
+        const inside: Place = { ...deeper, sides: side === 'a' ? ['a', 'a', 'b'] : ['b'], isNested: true }
+        return this.#nested(
+          side,
+          this.#some(1, 2, () => this.#ordinary(inside)),
+        )
+      }
+      case 'parallel':
+        // Concurrent savepoints on one handle undo each other's work without Concordat, too.
+        return {
+          kind,
+          body: this.#some(2, 3, () => (place.isNested ? this.#statement(deeper) : this.#ordinary(deeper))),
+        }
+      case 'cursor': {
+        const body = side === 'a' ? [this.#statement({ ...deeper, sides: ['b'] })] : []
+        return { kind, side, via: random.pick(DRIVER_VIAS), hasCallback: random.chance(0.5), body }
+      }
+      case 'outside': {
+        // The write would become part of the abandoned transaction, as it would without Concordat.
+        if (this.#hazards.includes('abandoned')) return this.#statement(place)
+        return { kind, body: [this.#write({ side, via: random.pick(['orm', 'pool', 'original']) })] }
+      }
+      case 'later':
+        return { kind, body: [this.#ordinary(deeper)] }
+    }
+  }
+
+  #statement({ sides }: Place): Operation {
+    const route: Route = { side: this.#random.pick(sides), via: this.#random.pick(VIAS) }
+    if (this.#random.chance(0.1)) return { kind: 'send', side: route.side, isLoose: false }
+    return this.#random.chance(0.15) ? this.#sql(route, 'harmless') : this.#write(route)
+  }
+
+  #hazardous(hazard: Hazard, frame: Frame): Body {
+    const random = this.#random
+    const side = random.pick(SIDES.filter((each) => isPossible(hazard, this.#setup, each)))
+    const route: Route = { side, via: random.pick(VIAS) }
+    const direct: Route = { side, via: random.pick(DRIVER_VIAS) }
+    switch (hazard) {
+      case 'failure':
+        return this.#surround(side, { kind: 'duplicate', ...route })
+      case 'forgotten':
+        return [{ kind: 'forgotten', body: this.#some(1, 2, () => this.#ordinary(TOP)) }]
+      case 'beside': {
+        const send: Operation = { kind: 'send', side, isLoose: false }
+        const other = random.pick([send, this.#write({ side, via: 'enlisted' }), this.#ordinary(TOP)])
+        const inner = random.chance(0.25) ? this.#nested(side, [this.#write(route)]) : this.#write(route)
+        return [{ ...this.#nested(side, [inner]), beside: [other] }]
+      }
+      case 'hidden':
+      case 'non-transactional':
+      case 'trigger':
+        return this.#surround(side, this.#sql(route, hazard))
+      case 'opaque':
+        return this.#surround(side, this.#sql(direct, hazard))
+      case 'helper':
+        return this.#surround(side, { kind: 'write', ...direct, style: random.pick(HELPER_STYLES) })
+      case 'wrapped':
+        return this.#surround(side, { kind: 'write', ...direct, style: random.pick(WRAPPED_STYLES) })
+      case 'original':
+        return this.#surround(side, this.#write({ side, via: 'original' }))
+      case 'cursor-callback':
+        return [{ kind: hazard, side }]
+      case 'around': {
+        const write = this.#write({ side: 'side' in frame ? frame.side : side, via: 'earlier' })
+        return random.pick<Body>([
+          [write],
+          [{ kind: 'caught', body: [write] }],
+          [{ kind: 'outside', body: [write] }],
+          [],
+        ])
+      }
+      default:
+        return []
+    }
+  }
+
+  /** Sometimes catches the operation's error, nests it, or runs it concurrently with other work. */
+  #surround(side: Side, operation: Operation): Body {
+    const random = this.#random
+    const caught = (body: Body): Body => (random.chance(0.3) ? [{ kind: 'caught', body }] : body)
+    const body = caught([operation])
+    if (random.chance(0.15)) return caught([this.#nested(side, body)])
+    if (random.chance(0.15)) return [{ ...this.#nested(side, [this.#write({ side, via: 'orm' })]), beside: body }]
+    return random.chance(0.2) ? [{ kind: 'parallel', body: [...body, this.#ordinary(TOP)] }] : body
+  }
+
+  #nested(side: Side, body: Body): Nested {
+    const end = this.#random.pick(['commit', 'commit', 'throw', 'duplicate'] as const)
+    return { kind: 'nested', side, via: this.#random.pick(['orm', 'orm', 'pool']), end, body, beside: [] }
+  }
+
+  #write(route: Route): Operation {
+    return { kind: 'write', ...route, style: this.#random.pick(CALL_STYLES) }
+  }
+
+  #sql(route: Route, effect: Effect): Operation {
+    const sql = drawSql(this.#random, this.#setup.stacks[route.side].server, effect).replace('SIDE', route.side)
+    return { kind: 'sql', ...route, effect, sql }
+  }
+
+  #some(low: number, high: number, draw: () => Operation): Operation[] {
+    return Array.from({ length: this.#random.between(low, high) }, draw)
+  }
+}

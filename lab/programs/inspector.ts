@@ -1,0 +1,101 @@
+import type { Server } from './matrix.ts'
+import { SIDES } from './program.ts'
+import type { Untyped } from './stacks/client.ts'
+
+const COLUMNS = '(id int primary key, who varchar(40))'
+const OUTBOX = 'concordat_programs_outbox'
+
+/** The oracle's own connection to a database, which passes through neither Concordat nor the proxy. */
+export class Inspector {
+  static async open(server: Server, url: string): Promise<Inspector> {
+    if (server !== 'postgres')
+      return new Inspector(server, await (await import('mysql2/promise')).createConnection(url))
+    const client = new (await import('pg')).default.Client({ connectionString: url })
+    await client.connect()
+    return new Inspector(server, client)
+  }
+
+  /** Creates the databases `a` and `b` on a new server. */
+  static async createDatabases(server: Server, urlOf: (database?: string) => string): Promise<void> {
+    const run = async (url: string, statements: readonly string[]): Promise<void> => {
+      const inspector = await Inspector.open(server, url)
+      for (const statement of statements) await inspector.#query(statement)
+      await inspector.close()
+    }
+    await run(
+      urlOf(),
+      SIDES.map((side) => `create database ${side}`),
+    )
+    for (const side of SIDES) await run(urlOf(side), schemaOf(server))
+  }
+
+  readonly #isPostgres: boolean
+  readonly #connection: Untyped
+
+  private constructor(server: Server, connection: Untyped) {
+    this.#isPostgres = server === 'postgres'
+    this.#connection = connection.on('error', () => {})
+  }
+
+  /** The ids of all committed writes, from one snapshot. */
+  async ids(): Promise<Set<number>> {
+    const tables = this.#isPostgres ? ['bookings'] : ['bookings', 'myisam_rows', 'aria_rows']
+    const messages = `select cast(topic as decimal) as id from ${OUTBOX}`
+    const rows = await this.#query([messages, ...tables.map((table) => `select id from ${table}`)].join(' union all '))
+    return new Set(rows.map(({ id }) => Number(id)))
+  }
+
+  /** The names of the prepared transactions, as SQL. */
+  async prepared(): Promise<string[]> {
+    if (this.#isPostgres) {
+      const rows = await this.#query('select gid from pg_prepared_xacts where database = current_database()')
+      return rows.map(({ gid }) => `'${gid}'`)
+    }
+    return (await this.#query('xa recover')).map(
+      ({ data, gtrid_length: length, formatID }) => `'${data.slice(0, length)}', '${data.slice(length)}', ${formatID}`,
+    )
+  }
+
+  /** Ends what a failed round has left, whose locks would block the next one. */
+  async rollBackPrepared(): Promise<void> {
+    for (const name of await this.prepared()) {
+      await this.#query(`${this.#isPostgres ? 'rollback prepared' : 'xa rollback'} ${name}`).catch(() => {})
+    }
+  }
+
+  async deleteRows(): Promise<void> {
+    const others = this.#isPostgres ? [] : ['myisam_rows', 'aria_rows', 'myisam_source', 'aria_source']
+    for (const table of ['bookings where id > 0', OUTBOX, ...others]) await this.#query(`delete from ${table}`)
+  }
+
+  close(): Promise<void> {
+    return this.#connection.end()
+  }
+
+  async #query(sql: string): Promise<Untyped[]> {
+    const result = await this.#connection.query(sql)
+    return this.#isPostgres ? result.rows : result[0]
+  }
+}
+
+function schemaOf(server: Server): string[] {
+  const common = [
+    `create table bookings ${COLUMNS}`,
+    "insert into bookings values (-1, 'existing')",
+    'create table one as select 1 as n',
+  ]
+  if (server === 'postgres') {
+    return [...common, "create function book(int) returns void language sql as 'insert into bookings values ($1)'"]
+  }
+  // MySQL has no Aria.
+  const engines = Object.entries({ myisam: 'MyISAM', aria: server === 'mariadb' ? 'Aria' : 'MEMORY' })
+  return [
+    ...common,
+    'create procedure commits() commit',
+    ...engines.flatMap(([name, engine]) => [
+      `create table ${name}_rows ${COLUMNS} engine = ${engine}`,
+      `create table ${name}_source ${COLUMNS}`,
+      `create trigger ${name}_copy after insert on ${name}_source for each row insert into ${name}_rows values (new.id, new.who)`,
+    ]),
+  ]
+}

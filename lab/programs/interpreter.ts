@@ -1,0 +1,262 @@
+import type { Transaction } from '../../src/exports/concordat.ts'
+import type { Application } from './application.ts'
+import type { Body, Nested, Operation, Route, Side } from './program.ts'
+import { bracket, type Client, CURSOR_SQL, type Row, type Work } from './stacks/client.ts'
+import { type Attempt, describeError, isDuplicate, isRefusal, PlannedError, type Reply, type Trace } from './trace.ts'
+
+/** An open transaction of the ORM or the driver. */
+export interface Handle {
+  readonly client: Client
+  readonly scopes: readonly Reply[]
+}
+
+/** What surrounds an operation. */
+export interface Context {
+  readonly tx?: Transaction
+  readonly attempt?: Attempt | undefined
+  readonly nested?: { readonly [side in Side]?: Handle }
+  /** The transaction that is open around `transaction()`. */
+  readonly earlier?: Handle | undefined
+}
+
+type Of<Kind> = Extract<Operation, { kind: Kind }>
+
+/** Every database has this row from the start. */
+const EXISTING: Row = { id: -1, who: 'existing' }
+const WRITES_MAX = 10_000
+
+/** Runs the operations of one program, and records what they are told. */
+export class Interpreter {
+  readonly trace: Trace = { writes: [], attempts: [], errors: [], end: { kind: 'pending' }, isFinished: false }
+  /** Identifies the program in its rows, and so for the proxy. */
+  readonly tag: string
+  readonly #app: Application
+  readonly #firstId: number
+  readonly #background: Promise<unknown>[] = []
+  /** The running nested transactions that will roll back, and the running calls that wait for them only if `strict`. */
+  readonly #running = { a: { rollback: 0, impatient: 0 }, b: { rollback: 0, impatient: 0 } }
+
+  constructor(app: Application, index: number) {
+    this.#app = app
+    this.tag = `program${index}x`
+    this.#firstId = (index + 1) * WRITES_MAX
+  }
+
+  async run(body: Body, context: Context): Promise<void> {
+    for (const operation of body) {
+      try {
+        await this.#perform(operation, context)
+      } catch (error) {
+        this.trace.errors.push(error)
+        const isStatement = !('body' in operation) && 'side' in operation
+        const isFinal = isStatement && !context.nested?.[operation.side] && (isRefusal(error) || isDuplicate(error))
+        if (isFinal && context.attempt) context.attempt.mustAbort ??= describeError(error)
+        throw error
+      }
+    }
+  }
+
+  /** Waits for the calls that the program did not await. */
+  async drain(): Promise<void> {
+    for (const work of this.#background) await work
+  }
+
+  /** Records a write, and returns its row. */
+  newRow(side: Side, reply: Reply, { attempt, nested }: Context, isTriggered = false): Row {
+    const id = this.#firstId + this.trace.writes.length
+    this.trace.writes.push({ id, side, reply, attempt, scopes: nested?.[side]?.scopes ?? [], isTriggered })
+    return { id, who: this.tag }
+  }
+
+  #perform(operation: Operation, context: Context): unknown {
+    switch (operation.kind) {
+      case 'write':
+        return this.#write(operation, context)
+      case 'sql':
+        return this.#sql(operation, context)
+      case 'duplicate':
+        permitAbort(context)
+        return this.#through(operation, context, (client) => client.insert(EXISTING, 'query'))
+      case 'cursor':
+        return this.#cursor(operation, context)
+      case 'cursor-callback':
+        return this.#cursorCallback(operation.side, context)
+      case 'send':
+        return this.#send(operation, context)
+      case 'nested':
+        return this.#nested(operation, context)
+      case 'parallel':
+        return this.#parallel(operation.body, context)
+      case 'caught':
+        return this.run(operation.body, context).catch(() => {})
+      case 'outside':
+        return this.#app.outside(() => this.run(operation.body, { earlier: context.earlier }))
+      case 'forgotten':
+        permitAbort(context)
+        return void this.track(this.run(operation.body, context))
+      case 'later':
+        return new Promise((resolve) => setImmediate(() => resolve(this.run(operation.body, context))))
+      case 'abort':
+        permitAbort(context)
+        context.attempt!.mustAbort = 'tx.abort()'
+        return context.tx!.abort('the program changed its mind')
+      case 'throw':
+        throw new PlannedError()
+      case 'retry':
+        if (context.attempt === this.trace.attempts[0]) throw new PlannedError(true)
+        return undefined
+    }
+  }
+
+  #write(operation: Of<'write'>, context: Context): Promise<unknown> {
+    const { side, via, style } = operation
+    const { earlier, attempt, nested } = context
+    if (via === 'earlier' && earlier !== undefined) {
+      permitAbort(context)
+      // Unless it is sent through `outside()`, P10 applies to it, however the earlier transaction ends.
+      const owner: Context = attempt === undefined ? { nested: { [side]: earlier } } : { attempt }
+      return replied((reply) => earlier.client.insert(this.newRow(side, reply, owner), style))
+    }
+    const { isStrict, stacks } = this.#app.setup
+    // A closure holds the raw object. For a pool that is the original pool, which Sequelize does not have.
+    const isPoolClosure = via === 'pool' && style === 'closure' && stacks[side].orm !== 'sequelize'
+    const isOriginal = nested?.[side] === undefined && (via === 'original' || isPoolClosure)
+    if (isOriginal ? isStrict : style === 'closure' || style === 'super') permitAbort(context)
+    const owner: Context = isOriginal && !isStrict ? {} : context
+    return this.#through(operation, context, (client) =>
+      replied((reply) => client.insert(this.newRow(side, reply, owner), style)),
+    )
+  }
+
+  #sql(operation: Of<'sql'>, context: Context): Promise<unknown> {
+    const { side, effect, sql } = operation
+    if (effect !== 'harmless') permitAbort(context)
+    return this.#through(operation, context, (client) =>
+      replied((reply) => {
+        const values = (): string => `${this.newRow(side, reply, context, effect === 'trigger').id}, 'TAG'`
+        const text = sql.replaceAll('ROW', values).replaceAll('TAG', this.tag)
+        const opaque = effect === 'opaque' ? client.opaque : undefined
+        if (opaque || effect === 'trigger') context.attempt?.lateEscapes.set(side, opaque ? 'opaque' : 'trigger')
+        return (opaque ?? client.sql)(text)
+      }),
+    )
+  }
+
+  #cursor(operation: Of<'cursor'>, context: Context): Promise<unknown> {
+    let first: Promise<void> | undefined
+    const each = (): Promise<void> => (first ??= this.track(this.run(operation.body, context)))
+    return this.#through(
+      operation,
+      context,
+      (client) => client.cursor?.(each, operation.hasCallback) ?? client.sql(CURSOR_SQL).then(each),
+    )
+  }
+
+  #cursorCallback(side: Side, context: Context): Promise<unknown> {
+    permitAbort(context)
+    const { pool } = this.#app.databases[side]
+    const book = (reply: Reply): PromiseLike<unknown> =>
+      pool.sql(`select book(${this.newRow(side, reply, context).id})`)
+    return pool.cursor!(() => this.track(replied(book)), true)
+  }
+
+  #send({ side, isLoose }: Of<'send'>, context: Context): Promise<unknown> {
+    const transaction = isLoose ? undefined : context.nested?.[side]?.client.handle
+    const send = (reply: Reply): Promise<unknown> => {
+      const { id, who } = this.newRow(side, reply, context)
+      return this.#app.outboxes[side].send({ topic: String(id), value: who }, transaction && { transaction })
+    }
+    return transaction ? replied(send) : this.#overlapping(side, 'impatient', context, () => replied(send))
+  }
+
+  async #nested({ side, via, end, body, beside }: Nested, context: Context): Promise<void> {
+    const outer = context.nested?.[side]
+    const parent = outer?.client ?? this.#app.databases[side][via]
+    const name = `savepoint level${outer?.scopes.length}`
+    const begin =
+      parent.transaction ?? ((work: Work) => bracket(parent, work, name, `release ${name}`, `rollback to ${name}`))
+    let onOpen = (): void => {}
+    const other = this.track(new Promise<void>((resolve) => (onOpen = resolve)).then(() => this.run(beside, context)))
+    let isEnding = false
+    const work = async (client: Client, scope: Reply): Promise<void> => {
+      onOpen()
+      const handle: Handle = { client, scopes: [...(outer?.scopes ?? []), scope] }
+      await this.run(body, { ...context, nested: { ...context.nested, [side]: handle } })
+      isEnding = true
+      if (end === 'throw') throw new PlannedError()
+      if (end === 'duplicate') await client.insert(EXISTING, 'query')
+    }
+    const transact = (): Promise<void> => replied((scope) => begin((client) => this.track(work(client, scope))))
+    try {
+      await (end === 'commit' ? transact() : this.#overlapping(side, 'rollback', context, transact))
+    } catch (error) {
+      if (!isEnding || !(error instanceof PlannedError || isDuplicate(error))) throw error
+    } finally {
+      onOpen()
+    }
+    await other
+  }
+
+  async #parallel(body: Body, context: Context): Promise<void> {
+    const parts = body.map((operation) => this.track(this.run([operation], context)))
+    // A statement on the handle of a finished transaction is a bug without Concordat, too.
+    if (context.nested !== undefined) await Promise.allSettled(parts)
+    await Promise.all(parts)
+  }
+
+  async #through(
+    { side, via }: Route,
+    context: Context,
+    use: (client: Client) => PromiseLike<unknown>,
+  ): Promise<unknown> {
+    const database = this.#app.databases[side]
+    const handle = context.nested?.[side]
+    if (handle !== undefined) return use(handle.client)
+    if (via === 'enlisted') {
+      const enlist = (): Promise<unknown> => context.tx!.enlist(database.resource)
+      return this.#overlapping(side, 'impatient', context, async () => use(database.ofConnection(await enlist())))
+    }
+    if (via !== 'borrowed') return use(database[via === 'earlier' ? 'orm' : via])
+    const connection = await database.borrow()
+    try {
+      return await use(connection)
+    } finally {
+      connection.release()
+    }
+  }
+
+  /** Without `strict`, a transaction aborts if a rollback to a savepoint undoes another sender's statement. */
+  async #overlapping(
+    side: Side,
+    kind: 'rollback' | 'impatient',
+    context: Context,
+    work: () => Promise<unknown>,
+  ): Promise<void> {
+    const running = this.#running[side]
+    running[kind] += 1
+    if (!this.#app.setup.isStrict && running.rollback > 0 && running.impatient > 0) permitAbort(context)
+    await work().finally(() => (running[kind] -= 1))
+  }
+
+  /** Lets `drain` wait for `work`. */
+  track(work: Promise<void>): Promise<void> {
+    this.#background.push(work.catch(() => {}))
+    return work
+  }
+}
+
+function permitAbort({ attempt }: Context): void {
+  if (attempt !== undefined) attempt.mayAbort = true
+}
+
+/** Makes a call, and records in its `Reply` how it ends. */
+export async function replied(call: (reply: Reply) => PromiseLike<unknown>): Promise<void> {
+  const reply: Reply = { state: 'pending' }
+  try {
+    await call(reply)
+    reply.state = 'done'
+  } catch (error) {
+    reply.state = 'failed'
+    throw error
+  }
+}

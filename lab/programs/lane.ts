@@ -1,0 +1,126 @@
+import { type ChildProcess, fork } from 'node:child_process'
+import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { bySide, type Environment } from './application.ts'
+import { Inspector } from './inspector.ts'
+import type { Server } from './matrix.ts'
+import type { Round } from './program.ts'
+import type { RoundResult } from './round.ts'
+
+/** The build under test, and how long to wait for it. */
+export type Target = Omit<Environment, 'urls'>
+
+/** The entry points of this clone's build. */
+export const OWN_ENTRY = fileURLToPath(new URL('../../entry', import.meta.url))
+
+const LOADER = new URL('../../scripts/lib/typescript.mjs', import.meta.url).href
+const INNODB = { innodb_flush_log_at_trx_commit: '0', innodb_doublewrite: '0', sync_binlog: '0' }
+
+/** No server crashes here, so none has to be durable. */
+const START: Readonly<Record<Server, (servers: LocalServers) => Promise<LocalServer>>> = {
+  postgres: (servers) => servers.startPostgres({ settings: { fsync: 'off', full_page_writes: 'off' } }),
+  mariadb: (servers) => servers.startMariadb({ settings: INNODB }),
+  mysql: (servers) => servers.startMysql({ settings: INNODB }),
+}
+
+interface Worker {
+  readonly entry: string
+  readonly child: ChildProcess
+  /** Resolves to the end of its error output. */
+  readonly exited: Promise<string>
+}
+
+/**
+ * Runs one round at a time, in a worker process and on servers of its own, which it starts on demand. So whatever is
+ * left on a server or thrown in the process belongs to that round.
+ */
+export class Lane {
+  readonly #servers = new LocalServers()
+  readonly #started = new Map<Server, LocalServer>()
+  readonly #directory = mkdtempSync(join(fastFolder(), 'concordat-programs-'))
+  #worker: Worker | undefined
+  #isClosed = false
+
+  /** @throws Error if a server does not start, or the lane is closed */
+  async run(round: Round, target: Target): Promise<RoundResult> {
+    const urls = await bySide(async (side) => (await this.#server(round.setup.stacks[side].server)).url(side))
+    if (this.#worker?.entry !== target.entry) await this.#stopWorker()
+    this.#assertOpen()
+    this.#worker ??= this.#startWorker(target.entry)
+    const { child, exited } = this.#worker
+    // For an endless loop, which the worker cannot report itself.
+    const timer = setTimeout(() => child.kill('SIGKILL'), 60_000 + 5 * target.patienceMs)
+    child.send({ round, environment: { ...target, urls } }, () => {})
+    const result = await Promise.race([
+      new Promise<RoundResult>((resolve) => child.once('message', resolve)),
+      exited.then(crashed),
+    ])
+    clearTimeout(timer)
+    this.#assertOpen()
+    if (!result.isClosed) await this.#stopWorker()
+    return result
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await this.#stopWorker()
+    await Promise.all([...this.#started.values()].map((server) => server.kill()))
+    await this.#servers.close()
+    rmSync(this.#directory, { recursive: true, force: true })
+  }
+
+  async #server(kind: Server): Promise<LocalServer> {
+    this.#assertOpen()
+    if (!this.#started.has(kind)) {
+      const server = await START[kind](this.#servers)
+      await Inspector.createDatabases(kind, (database) => server.url(database))
+      this.#started.set(kind, server)
+    }
+    return this.#started.get(kind)!
+  }
+
+  #startWorker(entry: string): Worker {
+    // Detached, so that Ctrl-C does not look like a crash. It exits when this process does.
+    const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), {
+      cwd: this.#directory,
+      execArgv: ['--import', LOADER, '--no-warnings', '--min-semi-space-size=16'],
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      detached: true,
+    })
+    let output = ''
+    child.stderr!.on('data', (chunk) => (output = `${output}${chunk}`.slice(-2_000)))
+    const exited = new Promise<string>((resolve) =>
+      child.on('close', (code, signal) => resolve(`${code ?? signal}: ${output}`)),
+    )
+    return { entry, child, exited }
+  }
+
+  async #stopWorker(): Promise<void> {
+    this.#worker?.child.kill('SIGKILL')
+    await this.#worker?.exited
+    this.#worker = undefined
+  }
+
+  #assertOpen(): void {
+    if (this.#isClosed) throw new Error('the lane is closed')
+  }
+}
+
+function crashed(output: string): RoundResult {
+  return {
+    outcomes: [],
+    writes: 0,
+    drops: 0,
+    violations: [{ check: 'crash', what: `the worker exited with ${output}` }],
+    isClosed: false,
+  }
+}
+
+/** A coordinator always syncs its log, which costs nothing in memory. A container may have too little room there. */
+function fastFolder(): string {
+  const memory = existsSync('/dev/shm') ? statfsSync('/dev/shm') : undefined
+  return memory !== undefined && memory.bavail * memory.bsize > 2 ** 30 ? '/dev/shm' : tmpdir()
+}

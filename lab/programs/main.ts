@@ -1,0 +1,119 @@
+import { existsSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { meetNeeds, programOf } from '../../scripts/lib/needs.mjs'
+import { Campaign, formatFinding, type Plan, type Report } from './campaign.ts'
+import { Lane, OWN_ENTRY } from './lane.ts'
+import { cellName, cellsMatching } from './matrix.ts'
+import { HAZARDS, type Hazard } from './program.ts'
+
+const USAGE = `npm run programs -- [options]
+
+Generates application programs, runs them on real servers, and checks that each commits all of its writes or none.
+
+  --count N       the number of programs, spread evenly over the cells (10000)
+  --seed N        determines the programs, but not their timing (1)
+  --cell FILTER   only cells with these parts in their names, such as pg/knex,kysely/off
+  --list          print the names of the cells: server/driver/ORM/mode/internals
+  --strict WHEN   the option strict: on, off or mixed (on)
+  --only A,B      concentrate on some hazards: ${HAZARDS.slice(0, 7).join(', ')},
+                  ${HAZARDS.slice(7).join(', ')}
+  --build DIR     test the build of another clone, through its public entry points
+  --jobs N        the number of worker processes, each with its own servers (one more than the cores, at most 4)
+  --patience N    the seconds after which a call counts as a hang (30)
+  --shrink N      the seconds for shrinking each finding (20)
+  --findings N    stop after this many different findings (10)
+  --json          print the report as JSON; progress goes to stderr
+
+Exit code: 0 all checks passed, 1 a check failed or too few programs committed, 2 no verdict, 130 interrupted.`
+
+const OPTIONS = {
+  count: { type: 'string', default: '10000' },
+  seed: { type: 'string', default: '1' },
+  cell: { type: 'string', default: '' },
+  list: { type: 'boolean' },
+  strict: { type: 'string', default: 'on' },
+  only: { type: 'string' },
+  build: { type: 'string' },
+  jobs: { type: 'string', default: String(Math.min(availableParallelism() + 1, 4)) },
+  patience: { type: 'string', default: '30' },
+  shrink: { type: 'string', default: '20' },
+  findings: { type: 'string', default: '10' },
+  json: { type: 'boolean' },
+  help: { type: 'boolean' },
+} as const
+
+const PROGRESS_MS = 10_000
+
+type Flags = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>['values']
+
+function integer(flags: Flags, name: keyof Flags, min: number, max = 2 ** 32): number {
+  const value = Number(flags[name])
+  if (Number.isInteger(value) && value >= min && value <= max) return value
+  throw new Error(`--${name} must be an integer from ${min} to ${max}, but it is "${flags[name]}"`)
+}
+
+function planOf(flags: Flags): Plan {
+  const cells = cellsMatching(flags.cell)
+  if (cells.length === 0) throw new Error(`no cell matches "${flags.cell}"; --list prints their names`)
+  if (!['on', 'off', 'mixed'].includes(flags.strict)) throw new Error('--strict must be on, off or mixed')
+  const only = flags.only?.split(',') as Hazard[] | undefined
+  if (only?.some((hazard) => !HAZARDS.includes(hazard))) throw new Error(`--only takes ${HAZARDS.join(', ')}`)
+  const entry = flags.build === undefined ? OWN_ENTRY : resolve(process.env.INIT_CWD ?? '', flags.build, 'entry')
+  if (!existsSync(join(entry, '../dist/exports'))) throw new Error(`${join(entry, '..')} is not a built clone`)
+  return {
+    target: { entry, patienceMs: integer(flags, 'patience', 1, 600) * 1_000 },
+    cells,
+    seed: integer(flags, 'seed', 0),
+    count: integer(flags, 'count', 1),
+    isStrict: flags.strict === 'mixed' ? undefined : flags.strict === 'on',
+    only,
+    shrinkMs: integer(flags, 'shrink', 0) * 1_000,
+    findingsMax: integer(flags, 'findings', 1),
+  }
+}
+
+function installServers({ cells }: Plan): void {
+  const needs = ['mariadb', 'mysql'].filter((need) => cells.some(({ server }) => server === need))
+  if (meetNeeds(needs).length > 0) throw new Error('a server is missing; install it, or choose others with --cell')
+  if (needs.includes('mysql')) process.env.CONCORDAT_MYSQLD = programOf('mysql')
+}
+
+function summary({ programs, outcomes, writes, drops, violations }: Report): string {
+  const ends = Object.entries(outcomes).map(([outcome, count]) => `${count} ${outcome}`)
+  const totals = `${writes} writes, ${drops} dropped connections, ${violations} violations`
+  return `${Math.round(process.uptime())} s: ${programs} programs (${ends.join(', ')}), ${totals}`
+}
+
+async function main(): Promise<number> {
+  const flags = parseArgs({ options: OPTIONS }).values
+  if (flags.help || flags.list) {
+    console.log(flags.help ? USAGE : cellsMatching(flags.cell).map(cellName).join('\n'))
+    return 0
+  }
+  const plan = planOf(flags)
+  installServers(plan)
+  const lanes = Array.from({ length: integer(flags, 'jobs', 1, 64) }, () => new Lane())
+  const campaign = new Campaign(plan, (finding) => console[flags.json ? 'error' : 'log'](formatFinding(finding)))
+  const interrupted = new Promise<'interrupted'>((done) => {
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => done('interrupted'))
+  })
+  console.error(`${plan.count} programs in ${plan.cells.length} cells, seed ${plan.seed}, strict ${flags.strict}`)
+  setInterval(() => console.error(summary(campaign.report)), PROGRESS_MS).unref()
+  const end = await Promise.race([campaign.run(lanes), interrupted]).finally(() =>
+    Promise.all(lanes.map((lane) => lane.close())),
+  )
+
+  const { report, commitsEnough } = campaign
+  if (!commitsEnough) console.error('at most half of the transactions committed')
+  const verdict = end === 'interrupted' ? end : report.violations === 0 && commitsEnough ? 'passed' : 'failed'
+  const run = { verdict, seed: plan.seed, cells: plan.cells.length, seconds: Math.round(process.uptime()) }
+  console.log(flags.json ? JSON.stringify({ ...run, ...report }, undefined, 2) : `${verdict} after ${summary(report)}`)
+  return { passed: 0, failed: 1, interrupted: 130 }[verdict]
+}
+
+process.exitCode = await main().catch((error: Error) => {
+  console.error(`programs: ${error.message}`)
+  return 2
+})

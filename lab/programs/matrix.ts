@@ -1,0 +1,47 @@
+export type Server = 'postgres' | 'mariadb' | 'mysql'
+export type DriverName = 'pg' | 'postgres3' | 'postgres4' | 'mysql2-promise' | 'mysql2-callback'
+export type OrmName = 'no-orm' | 'drizzle' | 'kysely' | 'knex' | 'typeorm' | 'mikro-orm' | 'sequelize' | 'prisma'
+
+const MODES = ['deciding', 'embedded', 'fleet'] as const
+
+/** Everything between a program and its rows, except for Concordat. */
+export interface Stack {
+  readonly server: Server
+  readonly driver: DriverName
+  readonly orm: OrmName
+}
+
+/** One combination of the matrix. */
+export interface Cell extends Stack {
+  readonly mode: (typeof MODES)[number]
+  readonly internals: 'on' | 'off'
+}
+
+function stacks(servers: readonly Server[], driver: DriverName, orms: readonly OrmName[]): Stack[] {
+  return servers.flatMap((server) => ['no-orm' as const, ...orms].map((orm) => ({ server, driver, orm })))
+}
+
+export const STACKS: readonly Stack[] = [
+  ...stacks(['postgres'], 'pg', ['drizzle', 'kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize', 'prisma']),
+  ...stacks(['postgres'], 'postgres3', ['drizzle']),
+  ...stacks(['postgres'], 'postgres4', ['drizzle']),
+  ...stacks(['mariadb', 'mysql'], 'mysql2-promise', ['drizzle']),
+  ...stacks(['mariadb', 'mysql'], 'mysql2-callback', ['kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize']),
+]
+
+export function cellsOf(stack: Stack): Cell[] {
+  return MODES.flatMap((mode) => (['on', 'off'] as const).map((internals) => ({ ...stack, mode, internals })))
+}
+
+export function cellName({ server, driver, orm, mode, internals }: Cell): string {
+  return [server, driver, orm, mode, internals].join('/')
+}
+
+/** The cells whose names have all parts of `filter`, such as `pg/knex,kysely/off`. A comma separates alternatives. */
+export function cellsMatching(filter: string): Cell[] {
+  const parts = filter.split('/').filter((part) => part !== '')
+  return STACKS.flatMap(cellsOf).filter((cell) => {
+    const words = cellName(cell).split('/')
+    return parts.every((part) => part.split(',').some((word) => words.includes(word)))
+  })
+}

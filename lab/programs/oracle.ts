@@ -1,0 +1,121 @@
+import type { Program, Side } from './program.ts'
+import { causesOf, describeError, isRefusal, PlannedError, type Trace, type Write } from './trace.ts'
+
+export type Check =
+  /** P10: a write is missing although it was reported as committed, or exists although it was not. */
+  | 'lost-write'
+  | 'surviving-write'
+  /** A commit after a failed or refused statement. */
+  | 'ignored-failure'
+  /** An error for a program that did nothing wrong. */
+  | 'needless-abort'
+  /** BRANCH_ESCAPED for something that could have been refused, or for the wrong database. */
+  | 'needless-escape'
+  | 'left-prepared'
+  | 'left-in-transaction'
+  | 'leaked-connection'
+  | 'hang'
+  /** A programming error, such as a TypeError, or an error that nothing catches. */
+  | 'crash'
+
+export interface Violation {
+  readonly check: Check
+  readonly what: string
+  /** The index of the program in its round, if one program is responsible. */
+  readonly program?: number
+}
+
+/** What is known after a round. */
+export interface Evidence {
+  readonly ids: Readonly<Record<Side, ReadonlySet<number>>>
+  /** Whether the proxy has dropped a connection. Then any call may have failed, with or without effect. */
+  readonly hadDrops: boolean
+}
+
+export type Outcome = 'committed' | 'aborted' | 'refused' | 'escaped' | 'unknown' | 'request'
+
+export function outcomeOf({ frame }: Program, { end }: Trace): Outcome {
+  if (frame.kind === 'request') return 'request'
+  if (end.kind !== 'threw') return end.kind === 'returned' ? 'committed' : 'unknown'
+  const code = causesOf(end.error)[0]?.code
+  if (code === 'TXN_OUTCOME_UNKNOWN') return 'unknown'
+  if (code === 'BRANCH_ESCAPED') return 'escaped'
+  return isRefusal(end.error) ? 'refused' : 'aborted'
+}
+
+/** Compares what a program was told with what the databases contain. */
+export function judge(program: Program, trace: Trace, evidence: Evidence): Violation | undefined {
+  const { end } = trace
+  const found =
+    checkErrors(trace) ??
+    checkWrites(outcomeOf(program, trace), trace, evidence) ??
+    checkOutcome(program, trace, evidence)
+  const told = end.kind === 'threw' ? `threw ${describeError(end.error)}` : end.kind
+  return found && { check: found.check, what: `${found.what}; the call: ${told}` }
+}
+
+function checkErrors({ end, errors, isFinished }: Trace): Violation | undefined {
+  if (!isFinished) return { check: 'hang', what: 'a call has not ended' }
+  for (const error of [...errors, end.kind === 'threw' ? end.error : undefined].flatMap(causesOf)) {
+    if (error.reason === 'deadline') return { check: 'hang', what: 'the transaction reached its deadline' }
+    const isBug = /^(Type|Range|Reference)Error$/.test(error.name)
+      ? error.code === undefined
+      : /Assert|Invariant/.test(error.name)
+    if (isBug) return { check: 'crash', what: String(error.stack).split('\n', 4).join('') }
+  }
+  return undefined
+}
+
+function checkWrites(outcome: Outcome, trace: Trace, { ids, hadDrops }: Evidence): Violation | undefined {
+  const last = trace.attempts.at(-1)
+  const exists = ({ side, id }: Write): boolean => ids[side].has(id)
+  // An unknown outcome may be either, but it is the same for all writes.
+  const isCommitted =
+    outcome === 'unknown'
+      ? trace.writes.some((write) => write.attempt === last && exists(write))
+      : outcome === 'committed'
+  const escaped = outcome === 'escaped' ? escapedSide(trace) : undefined
+
+  /** Undefined if both are correct. */
+  const mustExist = ({ side, reply, scopes, attempt, isTriggered }: Write): boolean | undefined => {
+    const isKept = [reply, ...scopes].every(({ state }) => state === 'done')
+    if (attempt === undefined) return !isKept && hadDrops ? undefined : isKept
+    // So an escape in an attempt that was retried is a violation.
+    if (attempt !== last) return false
+    if (side === escaped && (isTriggered || attempt.lateEscapes.get(side) !== 'trigger')) return undefined
+    return isCommitted && isKept
+  }
+  const index = trace.writes.findIndex((write) => mustExist(write) === !exists(write))
+  const wrong = trace.writes[index]
+  if (wrong === undefined) return undefined
+  const what = `write ${index + 1} of ${trace.writes.length} (${wrong.reply.state})`
+  return exists(wrong)
+    ? { check: 'surviving-write', what: `${what} exists in ${wrong.side}` }
+    : { check: 'lost-write', what: `${what} is missing in ${wrong.side}` }
+}
+
+function checkOutcome(program: Program, trace: Trace, { hadDrops }: Evidence): Violation | undefined {
+  const { end } = trace
+  const last = trace.attempts.at(-1)
+  const outcome = outcomeOf(program, trace)
+  if (end.kind !== 'threw') {
+    return last?.mustAbort === undefined
+      ? undefined
+      : { check: 'ignored-failure', what: `it committed after ${last.mustAbort}` }
+  }
+  if (outcome === 'escaped') {
+    const side = escapedSide(trace)
+    return side && last?.lateEscapes.has(side)
+      ? undefined
+      : { check: 'needless-escape', what: `nothing had to escape in ${side}` }
+  }
+  const isExpected =
+    (end.error instanceof PlannedError && !end.error.retryable) ||
+    (last?.mayAbort === true && outcome !== 'unknown') ||
+    (isRefusal(end.error) ? program.hazards.includes('loose-send') : hadDrops)
+  return isExpected ? undefined : { check: 'needless-abort', what: 'the program should have succeeded' }
+}
+
+function escapedSide({ end }: Trace): Side | undefined {
+  return end.kind === 'threw' ? (end.error as { resource?: Side }).resource : undefined
+}

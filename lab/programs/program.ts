@@ -1,0 +1,157 @@
+import type { Cell, Stack } from './matrix.ts'
+
+/** The name of one of a program's two databases. */
+export type Side = 'a' | 'b'
+export const SIDES: readonly Side[] = ['a', 'b']
+
+/** What a program may do besides ordinary work. Concordat must refuse it, or keep P10 in spite of it. */
+export const HAZARDS = [
+  'failure',
+  'forgotten',
+  'beside',
+  'hidden',
+  'opaque',
+  'helper',
+  'wrapped',
+  'original',
+  'cursor-callback',
+  'non-transactional',
+  'trigger',
+  'abandoned',
+  'around',
+  'loose-send',
+  'network',
+] as const
+export type Hazard = (typeof HAZARDS)[number]
+
+/** The ways to call a driver. A client that lacks one uses `query`. */
+export const CALL_STYLES = ['query', 'text', 'callback', 'prepared', 'events'] as const
+export const HELPER_STYLES = ['method', 'inherited', 'super', 'async', 'getter', 'closure', 'assigned'] as const
+export const WRAPPED_STYLES = ['wrapped', 'wrapped-execute', 'redefined'] as const
+export type Style = (typeof CALL_STYLES | typeof HELPER_STYLES | typeof WRAPPED_STYLES)[number]
+
+/**
+ * The sender of a statement: the ORM (or the wrapped pool without one), the wrapped pool, the enlisted client, a
+ * borrowed connection, the original pool, or the transaction that is open around `transaction()`. Inside a nested
+ * transaction of the same database, the sender is always that transaction's handle.
+ */
+export type Via = 'orm' | 'pool' | 'enlisted' | 'borrowed' | 'original' | 'earlier'
+
+export interface Route {
+  readonly side: Side
+  readonly via: Via
+}
+
+/** What a string of SQL does besides its inserts. `opaque` is like `hidden`, but Concordat gets no text to scan. */
+export type Effect = 'harmless' | 'hidden' | 'opaque' | 'non-transactional' | 'trigger'
+
+/** Operations run in order, except in `parallel`. A program stays valid if any of them is removed. */
+export type Operation =
+  | (Route & { readonly kind: 'write'; readonly style: Style })
+  /** Each `ROW` in `sql` stands for the values of a new row. */
+  | (Route & { readonly kind: 'sql'; readonly effect: Effect; readonly sql: string })
+  /** Violates a primary key. */
+  | (Route & { readonly kind: 'duplicate' })
+  /** Runs `body` while a cursor is open. */
+  | (Route & { readonly kind: 'cursor'; readonly hasCallback: boolean; readonly body: Body })
+  /** Calls a function that writes, from the callback of a cursor in the same database. */
+  | { readonly kind: 'cursor-callback'; readonly side: Side }
+  /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */
+  | { readonly kind: 'send'; readonly side: Side; readonly isLoose: boolean }
+  | Nested
+  | { readonly kind: 'parallel' | 'caught' | 'outside' | 'forgotten'; readonly body: Body }
+  /** Runs `body` from a callback of the event loop. */
+  | { readonly kind: 'later'; readonly body: Body }
+  /** `retry` throws a retryable error in the first attempt only. */
+  | { readonly kind: 'throw' | 'abort' | 'retry' }
+
+export type Body = readonly Operation[]
+
+/** A transaction of the ORM or the driver. The program catches the error with which it rolls back. */
+export interface Nested {
+  readonly kind: 'nested'
+  readonly side: Side
+  readonly via: 'orm' | 'pool'
+  readonly end: 'commit' | 'throw' | 'duplicate'
+  readonly body: Body
+  /** Unrelated work, which starts as soon as the transaction is open. */
+  readonly beside: Body
+}
+
+/** The circumstances in which a program's body runs. */
+export type Frame =
+  | { readonly kind: 'transaction' }
+  /** Without `transaction()`. */
+  | { readonly kind: 'request' }
+  /** In `transaction()`, inside a transaction of the ORM or the driver. */
+  | { readonly kind: 'around'; readonly side: Side; readonly end: 'commit' | 'throw' }
+  /** In `transaction()`, after a request has released sessions with uncommitted writes. */
+  | {
+      readonly kind: 'abandoned'
+      readonly side: Side
+      readonly by: string
+      readonly sessions: 'one' | 'all'
+      readonly nextUser: 'transaction' | 'list' | 'send'
+    }
+
+/** What the proxy does to the connection that carries the program's first write to `side`, `after` messages later. */
+export interface Fault {
+  readonly kind: 'drop-request' | 'drop-reply' | 'delay-reply'
+  readonly side: Side
+  readonly after: number
+}
+
+export interface Program {
+  readonly hazards: readonly Hazard[]
+  readonly frame: Frame
+  readonly attempts: number
+  readonly fault: Fault | undefined
+  readonly body: Body
+}
+
+/** The configuration of an application. */
+export interface Setup {
+  readonly cell: Cell
+  readonly stacks: Readonly<Record<Side, Stack>>
+  readonly isStrict: boolean
+  readonly decideIn: Side
+  readonly poolSize: number
+  readonly hasProxy: boolean
+}
+
+/** Programs that share an application. The oracle reads the databases once, after the last of them. */
+export interface Round {
+  readonly seed: number
+  readonly setup: Setup
+  readonly programs: readonly Program[]
+}
+
+/** The operations of `body` at any depth. */
+export function flatten(body: Body): Operation[] {
+  return body.flatMap((each) => [
+    each,
+    ...('body' in each ? flatten(each.body) : []),
+    ...('beside' in each ? flatten(each.beside) : []),
+  ])
+}
+
+/** One line for each operation. */
+export function formatProgram({ frame, attempts, fault, body }: Program): string[] {
+  const head = formatFields({ ...frame, attempts })
+  return [fault === undefined ? head : `${head}, ${formatFields(fault)}`, ...formatBody(body)]
+}
+
+function formatBody(body: Body): string[] {
+  const lines = body.flatMap((each) => [
+    formatFields(each),
+    ...('body' in each ? formatBody(each.body) : []),
+    ...('beside' in each && each.beside.length > 0 ? ['beside it', ...formatBody(each.beside)] : []),
+  ])
+  return lines.map((line) => `  ${line}`)
+}
+
+function formatFields<Fields extends { readonly kind: string }>({ kind, ...fields }: Fields): string {
+  const shown = Object.entries(fields).filter(([, value]) => value !== false && !Array.isArray(value))
+  const format = (value: unknown): unknown => (/\s/.test(String(value)) ? JSON.stringify(value) : value)
+  return [kind, ...shown.map(([key, value]) => `${key}=${format(value)}`)].join(' ')
+}

@@ -1,0 +1,93 @@
+// Strings of SQL. The interpreter replaces each ROW with the values of a new row, and TAG with the program's tag.
+import type { Prng } from '../../src/base/prng.ts'
+import type { Server } from './matrix.ts'
+import type { Effect } from './program.ts'
+
+const INSERT = 'insert into bookings values (ROW)'
+
+interface Dialect {
+  /** Statements that end a transaction. */
+  readonly endings: readonly string[]
+  /** What may stand between two words. */
+  readonly gaps: readonly string[]
+  /** String expressions that a scanner may misread: it sees a statement inside them, or misses the one after them. */
+  readonly literals: readonly string[]
+}
+
+const ENDINGS = ['commit', 'rollback', 'commit work', 'commit and chain', 'rollback and chain', 'commit; begin']
+const GAPS = [' ', ' ', '\n', '\t', '\r\n', '/**/', " /* it's; commit */ ", " -- it's; rollback\n"]
+const LITERALS = ["'; commit; '", "'it''s; rollback'", "'--'", "'/*'", `'"'`, "case when true then 'end' end"]
+
+const POSTGRES: Dialect = {
+  endings: [...ENDINGS, 'end', 'abort', 'end transaction', 'rollback; begin', "prepare transaction 'TAG'"],
+  gaps: [...GAPS, '\f', ' /* /* nested */ ; commit */ ', ' --\r'],
+  literals: [
+    ...LITERALS,
+    "'\\'",
+    "E'\\'; commit; '",
+    "$$'; commit; $$",
+    '$q$ $$; rollback; $q$',
+    `(select 'x' as "'; commit")`,
+    "(select 'x' as a$b$)",
+    '(1 # 2)::text',
+  ],
+}
+
+const MYSQL: Dialect = {
+  endings: [
+    ...ENDINGS,
+    'start transaction',
+    "xa end 'TAG'",
+    '/*!50000commit*/',
+    'call commits()',
+    'drop table if exists missing',
+  ],
+  gaps: [...GAPS, " # it's; commit\n", ' /* /* */ '],
+  literals: [
+    ...LITERALS,
+    "'\\'; commit; '",
+    '"; commit; "',
+    "(select 'x' as `'; commit`)",
+    'concat(1--1)',
+    "'insert into myisam_rows values (1)'",
+    '(select concat(count(*)) from myisam_rows where id < 0)',
+  ],
+}
+
+const NON_TRANSACTIONAL_WRITES = [
+  'insert into TABLE values (ROW)',
+  'insert TABLE values (ROW)',
+  'INSERT IGNORE INTO `TABLE`(id, who) VALUES (ROW)',
+  'replace into TABLE values (ROW)',
+  'insert low_priority into SIDE.TABLE select ROW',
+  'insert into `SIDE` . `TABLE` values (ROW)',
+  'do 1; insert into TABLE values (ROW)',
+]
+
+export function drawSql(random: Prng, server: Server, effect: Effect): string {
+  const { endings, gaps, literals } = server === 'postgres' ? POSTGRES : MYSQL
+  const spread = (sql: string): string => ` ${sql}`.replaceAll(' ', () => random.pick(gaps))
+  const decoy = `${spread('insert into bookings')} select ROW from one where ${random.pick(literals)} is not null`
+  switch (effect) {
+    case 'harmless':
+      return random.pick([decoy, decoy, `${decoy};`, `${INSERT};${decoy}`, `${decoy}; ${INSERT}`])
+    case 'hidden': {
+      const words = random.pick(endings)
+      const ending = spread(random.chance(0.3) ? words.toUpperCase() : words)
+      // Alone, a plain COMMIT or ROLLBACK would be the proper end of a nested transaction.
+      if (/chain|prepare|call|drop/.test(words) && random.chance(0.3)) return ending
+      return random.pick([
+        `${decoy};${ending}`,
+        `select 1;${ending};`,
+        `${ending}; ${INSERT}`,
+        `${decoy};${ending};${decoy}`,
+      ])
+    }
+    case 'opaque':
+      return `${INSERT}; ${random.pick(ENDINGS)}`
+    case 'non-transactional':
+      return spread(random.pick(NON_TRANSACTIONAL_WRITES)).replace('TABLE', random.pick(['myisam_rows', 'aria_rows']))
+    case 'trigger':
+      return `insert into ${random.pick(['myisam', 'aria'])}_source values (ROW)`
+  }
+}

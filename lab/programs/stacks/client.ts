@@ -1,0 +1,69 @@
+import type { Style } from '../program.ts'
+
+/** Drivers and ORMs are used here as JavaScript programs use them: patched, extended, and across versions. */
+// biome-ignore lint/suspicious/noExplicitAny: see above
+export type Untyped = any
+
+/** A row of `bookings`. `who` is the tag of the program that writes it. */
+export interface Row {
+  readonly id: number
+  readonly who: string
+}
+
+export type Work = (client: Client) => Promise<void>
+
+/** Anything that sends statements: a pool, a connection, an ORM, or the handle of a transaction. */
+export interface Client {
+  /** The library's own object. */
+  readonly handle: Untyped
+  insert(row: Row, style: Style): PromiseLike<unknown>
+  sql(text: string): PromiseLike<unknown>
+  /** Sends SQL without passing it to the driver as a string. */
+  opaque?: ((text: string) => PromiseLike<unknown>) | undefined
+  /** Reads `CURSOR_SQL`, and awaits `each` for every row. */
+  cursor?: ((each: () => Promise<void>, hasCallback: boolean) => Promise<unknown>) | undefined
+  /** The library's own API for a transaction or, on the handle of one, for a savepoint. */
+  transaction?: ((work: Work) => PromiseLike<unknown>) | undefined
+}
+
+export interface Connection extends Client {
+  release(): void
+}
+
+/** Translates between a driver and `Client`. */
+export interface Driver {
+  createPool(url: string, size: number): Untyped
+  endPool(pool: Untyped): Promise<unknown>
+  ofPool(pool: Untyped): Client
+  ofConnection(connection: Untyped): Client
+  connect(pool: Untyped): Promise<Untyped>
+}
+
+export const CURSOR_SQL = 'select 1 as n union all select 2'
+
+export function insertSql({ id, who }: Row): string {
+  return `insert into bookings values (${id}, '${who}')`
+}
+
+/** Calls a function that takes a Node.js callback. */
+export function fromCallback(call: (callback: (error: unknown, result?: unknown) => void) => void): Promise<Untyped> {
+  return new Promise((resolve, reject) => call((error, result) => (error ? reject(error) : resolve(result))))
+}
+
+/** A transaction or a savepoint, written by hand. */
+export async function bracket(
+  client: Client,
+  work: Work,
+  begin: string,
+  commit: string,
+  rollback: string,
+): Promise<void> {
+  await client.sql(begin)
+  try {
+    await work(client)
+  } catch (error) {
+    await client.sql(rollback)
+    throw error
+  }
+  await client.sql(commit)
+}

@@ -1,0 +1,61 @@
+import type { DriverName, Stack } from '../matrix.ts'
+import { bracket, type Client, type Connection, type Driver, type Untyped, type Work } from './client.ts'
+import { ORMS } from './orms.ts'
+import { postgresJs } from './postgres-js.ts'
+
+/** One database of an application, with every way to reach it. */
+export interface Database {
+  /** What `postgres()` or `mysql()` returned. */
+  readonly resource: Untyped
+  readonly orm: Client
+  readonly pool: Client
+  readonly original: Client
+  ofConnection(connection: unknown): Client
+  borrow(): Promise<Connection>
+  close(): Promise<unknown>
+}
+
+const DRIVERS: Readonly<Record<DriverName, () => Promise<Driver>>> = {
+  pg: async () => (await import('./pg.ts')).PG,
+  postgres3: async () => postgresJs((await import('postgres')).default),
+  postgres4: async () => postgresJs((await import('postgres-4')).default),
+  'mysql2-promise': async () => (await import('./mysql2.ts')).mysqlDriver(true),
+  'mysql2-callback': async () => (await import('./mysql2.ts')).mysqlDriver(false),
+}
+
+/** @param wrap calls `postgres()` or `mysql()` */
+export async function openDatabase(
+  stack: Stack,
+  url: string,
+  size: number,
+  wrap: (pool: Untyped) => Untyped,
+): Promise<Database> {
+  const driver = await DRIVERS[stack.driver]()
+  const sequelize = stack.orm === 'sequelize' ? await openSequelize(url, size) : undefined
+  const original = sequelize ?? driver.createPool(url, size)
+  const resource = wrap(original)
+  const borrow = async (): Promise<Connection> => {
+    const connection = await driver.connect(resource.pool)
+    return { ...driver.ofConnection(connection), release: () => connection.release() }
+  }
+  const transaction = async (work: Work): Promise<void> => {
+    const connection = await borrow()
+    await bracket(connection, work, 'begin', 'commit', 'rollback').finally(connection.release)
+  }
+  const pool: Client = { transaction, ...driver.ofPool(resource.pool) }
+  return {
+    resource,
+    orm: stack.orm === 'no-orm' ? pool : await ORMS[stack.orm](sequelize ?? resource.pool, stack),
+    pool,
+    original: sequelize === undefined ? driver.ofPool(original) : pool,
+    ofConnection: driver.ofConnection,
+    borrow,
+    close: () => sequelize?.close() ?? driver.endPool(original),
+  }
+}
+
+async function openSequelize(url: string, max: number): Promise<Untyped> {
+  const { Sequelize } = await import('sequelize')
+  const options = { logging: false, pool: { max }, dialectOptions: { multipleStatements: true } }
+  return new Sequelize(url.replace(/^mariadb/, 'mysql'), options)
+}

@@ -1,0 +1,134 @@
+// The set-ups of examples/orm, over any build of Concordat. Each library is loaded when a cell first needs it.
+import type { OrmName, Stack } from '../matrix.ts'
+import { type Client, fromCallback, type Untyped } from './client.ts'
+
+/** @param pool the wrapped pool, or the instance of Sequelize */
+type OpenOrm = (pool: Untyped, stack: Stack) => Promise<Client>
+
+const load = (name: string): Promise<Untyped> => import(name)
+
+const drizzle: OpenOrm = async (pool, { server, driver }) => {
+  const isPostgres = server === 'postgres'
+  const { sql } = await load('drizzle-orm')
+  const core = await load(isPostgres ? 'drizzle-orm/pg-core' : 'drizzle-orm/mysql-core')
+  const adapter = await load(`drizzle-orm/${driver === 'pg' ? 'node-postgres' : isPostgres ? 'postgres-js' : 'mysql2'}`)
+  const table = (core.pgTable ?? core.mysqlTable)('bookings', { id: (core.integer ?? core.int)(), who: core.text() })
+  const clientOf = (db: Untyped): Client => ({
+    handle: db,
+    insert: (row) => db.insert(table).values(row),
+    sql: (text) => db.execute(sql.raw(text)),
+    transaction: (work) => db.transaction((trx: Untyped) => work(clientOf(trx))),
+  })
+  return clientOf(adapter.drizzle(pool))
+}
+
+const kysely: OpenOrm = async (pool, { server }) => {
+  const { Kysely, MysqlDialect, PostgresDialect, sql } = await load('kysely')
+  const clientOf = (db: Untyped): Client => ({
+    handle: db,
+    insert: (row) => db.insertInto('bookings').values(row).execute(),
+    sql: (text) => sql.raw(text).execute(db),
+    transaction: db.isTransaction
+      ? undefined
+      : (work) => db.transaction().execute((trx: Untyped) => work(clientOf(trx))),
+  })
+  return clientOf(new Kysely({ dialect: new (server === 'postgres' ? PostgresDialect : MysqlDialect)({ pool }) }))
+}
+
+const knex: OpenOrm = async (pool, { server }) => {
+  const clientOf = (db: Untyped): Client => ({
+    handle: db,
+    insert: (row) => db('bookings').insert(row),
+    sql: (text) => db.raw(text),
+    transaction: (work) => db.transaction((trx: Untyped) => work(clientOf(trx))),
+  })
+  return clientOf(
+    (await load('knex')).default({ client: server === 'postgres' ? 'pg' : 'mysql2', connectionPool: pool }),
+  )
+}
+
+const typeorm: OpenOrm = async (pool, { server }) => {
+  const { DataSource, EntitySchema } = await load('typeorm')
+  const columns = { id: { type: Number, primary: true }, who: { type: String } }
+  const Booking = new EntitySchema({ name: 'Booking', tableName: 'bookings', columns })
+  function Pool(): unknown {
+    return pool
+  }
+  const driver = { Pool, createPool: Pool }
+  const source = new DataSource({ type: server, driver, entities: [Booking], installExtensions: false })
+  const clientOf = (manager: Untyped): Client => ({
+    handle: manager,
+    insert: (row, style) => manager[style === 'prepared' ? 'save' : 'insert'](Booking, { ...row }),
+    sql: (text) => manager.query(text),
+    transaction: (work) => manager.transaction((inner: Untyped) => work(clientOf(inner))),
+  })
+  return clientOf((await source.initialize()).manager)
+}
+
+const mikroOrm: OpenOrm = async (pool, { server }) => {
+  const isPostgres = server === 'postgres'
+  const library = await load(isPostgres ? '@mikro-orm/postgresql' : '@mikro-orm/mysql')
+  class Dialect extends (isPostgres ? library.PostgreSqlKnexDialect : library.MySqlKnexDialect) {
+    acquireConnection(): Promise<unknown> {
+      return isPostgres ? pool.connect() : fromCallback((done) => pool.getConnection(done))
+    }
+    async releaseConnection(connection: Untyped): Promise<void> {
+      connection.release()
+    }
+  }
+  const properties = { id: { type: 'integer', primary: true, autoincrement: false }, who: { type: 'string' } }
+  const Booking = new library.EntitySchema({ name: 'Booking', tableName: 'bookings', properties })
+  const options = { entities: [Booking], dbName: 'programs', ensureDatabase: false, driverOptions: { client: Dialect } }
+  // Without a name of its own, an instance would take the other database's transaction from the async context.
+  const orm = await library.MikroORM.init({ ...options, contextName: crypto.randomUUID() })
+  const fork = (): Untyped => orm.em.fork({ disableContextResolution: true })
+  const clientOf = (em?: Untyped): Client => ({
+    handle: em,
+    insert(row, style) {
+      if (em !== undefined || style !== 'prepared') return (em ?? fork()).insert(Booking, { ...row })
+      const unitOfWork = fork()
+      unitOfWork.create(Booking, row)
+      return unitOfWork.flush()
+    },
+    sql: (text) => (em ?? fork()).execute(text),
+    transaction: (work) => (em ?? fork()).transactional((inner: Untyped) => work(clientOf(inner))),
+  })
+  return clientOf()
+}
+
+const sequelize: OpenOrm = async (instance) => {
+  const columns = { id: { type: 'INTEGER', primaryKey: true }, who: { type: 'TEXT' } }
+  const Booking = instance.define('Booking', columns, { tableName: 'bookings', timestamps: false })
+  const clientOf = (transaction?: Untyped): Client => ({
+    handle: transaction,
+    insert: (row) => Booking.create(row, { transaction }),
+    sql: (text) => instance.query(text, { transaction }),
+    transaction: (work) => instance.transaction({ transaction }, (inner: Untyped) => work(clientOf(inner))),
+  })
+  return clientOf()
+}
+
+const prisma: OpenOrm = async (pool) => {
+  const { PrismaPg } = await load('@prisma/adapter-pg')
+  const { PrismaClient } = await load('../../../examples/orm/prisma/generated/client.ts')
+  const transactionOptions = { maxWait: 600_000, timeout: 600_000 }
+  const root = new PrismaClient({ adapter: new PrismaPg(pool), transactionOptions })
+  const clientOf = (db: Untyped): Client => ({
+    handle: db,
+    insert: (data) => db.booking.create({ data }),
+    sql: (text) => db.$executeRawUnsafe(text),
+    transaction: db === root ? (work) => db.$transaction((trx: Untyped) => work(clientOf(trx))) : undefined,
+  })
+  await root.$connect()
+  return clientOf(root)
+}
+
+export const ORMS: Readonly<Record<Exclude<OrmName, 'no-orm'>, OpenOrm>> = {
+  drizzle,
+  kysely,
+  knex,
+  typeorm,
+  'mikro-orm': mikroOrm,
+  sequelize,
+  prisma,
+}

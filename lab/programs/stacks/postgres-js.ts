@@ -1,0 +1,60 @@
+import { randomUUID } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import type { Style } from '../program.ts'
+import { type Client, CURSOR_SQL, type Driver, insertSql, type Row, type Untyped } from './client.ts'
+import { addHelpers, insertByHelper, whileWrapped } from './patches.ts'
+
+/** @param postgres the default export of version 3 or 4 */
+export function postgresJs(postgres: Untyped): Driver {
+  return {
+    createPool: (url, size) => addHelpers(postgres(url, { max: size, backoff: () => 0, onnotice() {} }), insertPlainly),
+    endPool: (sql) => sql.end({ timeout: 0 }),
+    connect: (sql) => sql.reserve(),
+    ofPool: (sql) => clientOf(sql, 'begin'),
+    ofConnection: (sql) => clientOf(sql, undefined),
+  }
+}
+
+function clientOf(sql: Untyped, nest: 'begin' | 'savepoint' | undefined): Client {
+  return {
+    handle: sql,
+    insert: (row, style) => insert(sql, row, style),
+    sql: (text) => sql.unsafe(text),
+    opaque(text) {
+      // A worker runs in a temporary directory.
+      const path = resolve(`${randomUUID()}.sql`)
+      writeFileSync(path, text)
+      return sql.file(path)
+    },
+    async cursor(each, hasCallback) {
+      if (hasCallback) return sql.unsafe(CURSOR_SQL).cursor(each)
+      for await (const _ of sql.unsafe(CURSOR_SQL).cursor()) await each()
+    },
+    transaction: nest && ((work) => sql[nest]((inner: Untyped) => work(clientOf(inner, 'savepoint')))),
+  }
+}
+
+function insertPlainly(sql: Untyped, { id, who }: Row): Untyped {
+  return sql`insert into bookings values (${id}, ${who})`
+}
+
+function insert(sql: Untyped, row: Row, style: Style): PromiseLike<unknown> {
+  const text = insertSql(row)
+  switch (style) {
+    case 'text':
+      return sql.unsafe(text)
+    case 'callback':
+      return insertPlainly(sql, row).forEach(() => {})
+    case 'prepared':
+      return sql`insert into ${sql('bookings')} ${sql(row)} ${sql`returning id`}`
+    case 'events':
+      return insertPlainly(sql, row).execute()
+    case 'wrapped':
+    case 'wrapped-execute':
+    case 'redefined':
+      return whileWrapped(sql, 'unsafe', style, text, () => sql.unsafe(text))
+    default:
+      return insertByHelper(sql, row, style, insertPlainly)
+  }
+}
