@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { type ClientSession, MongoClient } from 'mongodb'
+import mongoose from 'mongoose'
 import pg from 'pg'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { openShop } from '../../examples/orm/mongoose.ts'
@@ -171,6 +172,44 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     // Version 6.0 of the driver uses callbacks, so the caller is not on the stack.
     const place = packageVersion('mongodb').startsWith('6.0.') ? /session: / : /session \(.*transactions\.test\.ts:\d+/
     expect(warnings[0]).toMatch(place)
+  })
+
+  test('strict refuses a write without the session before it is sent, and aborts even if the error is caught', async () => {
+    const { book, state, collection, client } = await shops.open({ strict: true })
+    if (packageVersion('mongodb').startsWith('6.0.')) return expect(book(1)).rejects.toThrow('needs version 6.4')
+    await book(1, () => collection.findOne())
+    const writes: readonly (() => Promise<unknown>)[] = [
+      () => collection.insertOne({ _id: 7 }, { writeConcern: { w: 0 } }),
+      () => collection.insertMany([{ _id: 7 }, { _id: 8 }], { ordered: false }),
+      () => collection.updateOne({ _id: 7 }, { $set: { paid: true } }, { upsert: true }),
+      () => collection.findOneAndDelete({ _id: 1 }),
+      () => collection.aggregate([{ $set: { _id: 7 } }, { $merge: 'bookings' }]).toArray(),
+      () => collection.drop(),
+      () =>
+        client.withSession((session) => session.withTransaction(() => collection.deleteOne({ _id: 1 }, { session }))),
+    ]
+    for (const write of writes)
+      await expect(book(2, () => write().catch(() => {}))).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    expect(await state()).toEqual(both(1))
+    await Promise.all([
+      book(2, () => outside(() => collection.insertOne({ _id: 7 }))),
+      collection.insertOne({ _id: 8 }),
+    ])
+    expect((await state()).orders).toEqual([1, 2, 7, 8])
+  })
+
+  test('strict refuses a write of Mongoose without the session, also before the database is enlisted', async () => {
+    const { ordersUrl } = await shops.open({ resources: [] })
+    const connection = await mongoose.createConnection(ordersUrl, { monitorCommands: true }).asPromise()
+    onTestFinished(() => connection.close())
+    const Order = connection.model('Order', new mongoose.Schema({ guest: String }))
+    await using concordat = new Concordat({
+      decideIn: mongodb(connection.getClient(), { name: 'orders' }),
+      strict: true,
+    })
+    for (const write of [() => Order.create({}), () => Order.insertMany([{}]), () => Order.bulkSave([new Order()])])
+      await expect(concordat.transaction<unknown>(write)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    expect(await Order.countDocuments()).toBe(0)
   })
 
   test('examples/orm/mongoose.ts commits and rolls back an order with its charge', async () => {

@@ -18,6 +18,7 @@ import {
   CODES,
   codeOf,
   commandsOf,
+  forDriver,
   hasLabel,
   type MongoClientShape,
   type MongoSessionShape,
@@ -161,7 +162,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
   #admit(): void {
     if (this.#sealed === undefined) return
     this.#poison(new Error('an operation was about to be sent when the callback returned; await every operation'))
-    throw new BranchEndedError(this.gid)
+    throw forDriver(new BranchEndedError(this.gid))
   }
 
   #poison(error: Error): void {

@@ -1,5 +1,5 @@
-import { ambientTransaction, atPlace, callSite } from '../sql/index.ts'
-import { type Document, type MongoClientShape, type MongoSessionShape, writeErrorOf } from './driver.ts'
+import { ambientTransaction, atPlace, callSite, refuseUnsafe } from '../sql/index.ts'
+import { type Document, forDriver, type MongoClientShape, type MongoSessionShape, writeErrorOf } from './driver.ts'
 
 /** The fields of the driver's three command events that this file uses. */
 interface CommandEvent {
@@ -14,17 +14,22 @@ interface CommandEvent {
 /** Called when a command of a session is sent. @returns what to call when it has ended */
 export type CommandListener = () => (failure: Error | undefined) => void
 
-/** The commands that read or write documents. Others, such as `createIndexes`, rarely belong in a transaction. */
-const OPERATIONS = new Set('insert update delete findAndModify bulkWrite find aggregate count distinct'.split(' '))
+/** The commands that change or read documents. Mongoose sends others, such as `createIndexes`, at a model's first use. */
+const WRITES = /^(?:insert|update|delete|findAndModify|bulkWrite|drop|dropDatabase|renameCollection|applyOps)$/i
+const READS = /^(?:find|aggregate|count|distinct|mapReduce)$/i
+
+const ADVICE =
+  'Pass the session that tx.enlist() or sessionOptions() returns, or, if this is intended, run the operation in outside(() => …).'
 
 /** Maximum number of code lines to warn about. */
 const WARNED_MAX = 1_000
 
-/** Tells each branch about the commands of its session, and warns about operations in a transaction that lack the session. */
+/** Tells each branch about the commands of its session, and detects operations in a transaction that lack the session. */
 export class CommandMonitor {
   static readonly #monitors = new WeakMap<MongoClientShape, CommandMonitor>()
 
   readonly #resource: string
+  readonly #losesContext: boolean
   /** By session id. */
   readonly #listeners = new Map<string, CommandListener>()
   /** By request id. */
@@ -33,6 +38,7 @@ export class CommandMonitor {
 
   private constructor(client: MongoClientShape, resource: string) {
     this.#resource = resource
+    this.#losesContext = losesContext(client)
     client.on('commandStarted', (event: CommandEvent) => this.#started(event))
     client.on('commandSucceeded', ({ requestId, reply }: CommandEvent) => this.#take(requestId)?.(writeErrorOf(reply)))
     client.on('commandFailed', ({ requestId, failure }: CommandEvent) => this.#take(requestId)?.(failure))
@@ -53,9 +59,12 @@ export class CommandMonitor {
   }
 
   #started(event: CommandEvent): void {
+    const tx = this.#losesContext && isWrite(event) ? ambientTransaction() : undefined
+    if (tx?.isStrict)
+      throw forDriver(refuseUnsafe(tx, 'the option strict needs version 6.4 or later of the mongodb driver'))
     const listener = this.#listeners.size === 0 ? undefined : this.#listeners.get(idOf(event.command.lsid))
     if (listener !== undefined) this.#running.set(event.requestId, listener())
-    else if (OPERATIONS.has(event.commandName)) this.#warnInTransaction(event)
+    else this.#checkWithoutSession(event)
   }
 
   #take(requestId: number): ReturnType<CommandListener> | undefined {
@@ -64,22 +73,47 @@ export class CommandMonitor {
     return ended
   }
 
-  /** The driver emits the event in the async context of the operation. */
-  #warnInTransaction({ databaseName, commandName, command }: CommandEvent): void {
+  /**
+   * The driver emits the event in the async context of the operation, before it writes to the socket. An error that is
+   * thrown here rejects the operation.
+   */
+  #checkWithoutSession(event: CommandEvent): void {
+    const { databaseName, commandName, command } = event
     const tx = ambientTransaction()
-    if (tx === undefined || this.#warned.size >= WARNED_MAX) return
+    if (tx === undefined || !(WRITES.test(commandName) || READS.test(commandName))) return
     const collection = command[commandName]
     const target = typeof collection === 'string' ? `${databaseName}.${collection}` : databaseName
+    const what = `${commandName} on ${target} in "${this.#resource}"`
+    if (tx.isStrict && isWrite(event))
+      throw forDriver(
+        refuseUnsafe(
+          tx,
+          `${what} lacks the session of transaction ${tx.txid}, so it would commit on its own. ${ADVICE}`,
+        ),
+      )
+    if (this.#warned.size >= WARNED_MAX) return
     const place = atPlace(callSite())
     if (this.#warned.has(`${target}${place}`)) return
     this.#warned.add(`${target}${place}`)
     process.emitWarning(
-      `${commandName} on ${target} in "${this.#resource}" ran in transaction ${tx.txid} without its session${place}: that work is not ` +
-        'part of the transaction, stays when it is rolled back, and may wait for its locks. Pass the session that tx.enlist() or ' +
-        'sessionOptions() returns, or, if this is intended, run the operation in outside(() => …).',
+      `${what} ran in transaction ${tx.txid} without its session${place}: that work is not part of the transaction, ` +
+        `stays when it is rolled back, and may wait for its locks. ${ADVICE}`,
       { type: 'ConcordatWarning' },
     )
   }
+}
+
+/** An aggregation writes in its last stage, and `mapReduce` unless its output is inline. */
+function isWrite({ commandName, command }: CommandEvent): boolean {
+  const { pipeline, out } = command as { readonly pipeline?: readonly Document[]; readonly out?: Document }
+  const last = Array.isArray(pipeline) ? pipeline.at(-1) : undefined
+  return WRITES.test(commandName) || Boolean(last?.$out ?? last?.$merge ?? (out && !out.inline))
+}
+
+/** Before version 6.4, the pool may send a command in the async context of another caller. */
+function losesContext({ options }: MongoClientShape): boolean {
+  const { metadata } = options as { readonly metadata?: { readonly driver?: { readonly version?: string } } }
+  return /^6\.[0-3]\./.test(metadata?.driver?.version ?? '')
 }
 
 function idOf(lsid: unknown): string {

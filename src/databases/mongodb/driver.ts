@@ -67,6 +67,11 @@ export function writeErrorOf(reply: Document): Error | undefined {
   return Number(reply.nErrors) > 0 ? new Error('a write of bulkWrite failed') : undefined
 }
 
+/** Prepares an error that is thrown inside the driver. A bulk write copies its fields to an error whose `name` is read-only. */
+export function forDriver(error: Error): Error {
+  return Object.defineProperty(error, 'name', { value: error.name, enumerable: false })
+}
+
 export function codeOf(error: unknown): number {
   return Number((error as { code?: unknown } | undefined)?.code)
 }

@@ -56,7 +56,7 @@ const checkOptions = option.object({ name: option.participantName } satisfies op
  *
  * const client = new MongoClient(process.env.ORDERS_URL!, { monitorCommands: true })
  * const orders = mongodb(client, { name: 'orders' })
- * const concordat = new Concordat({ decideIn: orders, resources: [flights], create: true })
+ * const concordat = new Concordat({ decideIn: orders, resources: [flights], create: true, strict: true })
  * await concordat.transaction(async (tx) => {
  *   await client.db().collection('orders').insertOne({ guest: 'Ann' }, { session: await tx.enlist(orders) })
  *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
