@@ -59,6 +59,7 @@ export const HOSTILE_SETTINGS: readonly HostileSetting[] = [
   session("sql_mode = 'TRADITIONAL,NO_AUTO_VALUE_ON_ZERO,NO_UNSIGNED_SUBTRACTION'"),
   session("sql_mode = ''"),
   session("sql_mode = 'EMPTY_STRING_IS_NULL,SIMULTANEOUS_ASSIGNMENT'", ['MariaDB']),
+  session("sql_mode = 'ORACLE'", ['MariaDB']),
   session('sql_safe_updates = 1'),
   session('sql_select_limit = 1'),
   session('autocommit = 0'),

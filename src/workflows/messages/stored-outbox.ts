@@ -63,7 +63,7 @@ export class StoredOutbox {
 
   async #blockedBy(row: WaitingRow): Promise<OutboxStatus['blocking']> {
     if (row.key === undefined) return { message: toStored(row), behind: 0 }
-    const text = `SELECT count(*) FROM ${this.#name} WHERE number > ${row.number} AND message_key = ?`
+    const text = `SELECT count(*) FROM ${this.#name} later WHERE later.number > ${row.number} AND message_key = ?`
     const { rows } = await this.#database.send(text, row.key)
     return { message: toStored(row), behind: Number(rows[0]![0]) }
   }

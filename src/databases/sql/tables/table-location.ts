@@ -32,7 +32,7 @@ export class TableLocation {
     const usual = schemas === undefined ? facts.schemas[0] : schemas.get(name)
     if (usual === undefined) return undefined
     const quoted = (schema: string): string => `${mark}${schema.replaceAll(mark, mark + mark)}${mark}`
-    const names = new RegExp(`(?<!\\.)${mark}(${prefix}\\w*)${mark}`, 'g')
+    const names = new RegExp(`(?<!\\.)${mark}(${prefix}(?:_\\w+)?)${mark}`, 'g')
     return new TableLocation(names, (table) => quoted(schemas?.get(table) ?? usual))
   }
 

@@ -38,6 +38,7 @@ export class OutboxTable extends ApplicationTables {
   readonly #keys: KeyLocks
   readonly #kind: SqlKind
   readonly #table: string
+  readonly #number: string
   /** INSERT statements for 1 to `ROWS_MAX` rows. */
   readonly #inserts: readonly Frequent[]
 
@@ -53,10 +54,11 @@ export class OutboxTable extends ApplicationTables {
     })
     this.#kind = kind
     this.#table = table
+    this.#number = reserved(kind, 'number')
     this.#keys = new KeyLocks(kind, keys)
     this.marks = new MessageMarks(kind, keys)
     this.meta = new OutboxMeta(kind, meta, (session) => this.hasEnded(session))
-    const insert = `INSERT INTO ${table} (id, topic, message_key, body, headers) VALUES (?, ?, ?, ?, ?)`
+    const insert = `INSERT INTO ${table} (id, topic, message_key, ${reserved(kind, 'body')}, headers) VALUES (?, ?, ?, ?, ?)`
     this.#inserts = Array.from({ length: ROWS_MAX }, (_, more) => frequent(insert + ', (?, ?, ?, ?, ?)'.repeat(more)))
   }
 
@@ -80,12 +82,12 @@ export class OutboxTable extends ApplicationTables {
 
   async heads(send: Send, selection: Selection): Promise<readonly RowHead[]> {
     const { text, values } = this.#from(selection)
-    return (await send(`SELECT number, topic, message_key, id ${text}`, ...values)).rows.map(toHead)
+    return (await send(`SELECT ${this.#number}, topic, message_key, id ${text}`, ...values)).rows.map(toHead)
   }
 
   async waiting(send: Send, selection: Selection): Promise<readonly WaitingRow[]> {
     const [from, { anyTxid }] = [this.#from(selection), this.marks]
-    const columns = `number, topic, message_key, id, body, headers, ${anyTxid.text}`
+    const columns = `${this.#number}, topic, message_key, id, ${reserved(this.#kind, 'body')}, headers, ${anyTxid.text}`
     const { rows } = await send(`SELECT ${columns} ${from.text}`, ...anyTxid.values, ...from.values)
     const ids = rows.map((row) => String(row[3]))
     const txids = rows.length > 0 && rows[0]![6] !== null ? await this.marks.txids(send, ids) : undefined
@@ -99,7 +101,7 @@ export class OutboxTable extends ApplicationTables {
 
   /** The number of the message with this id, if it is pending or set aside. */
   async numberOf(send: Send, id: string): Promise<number | undefined> {
-    const { rows } = await send(`SELECT number FROM ${this.#table} WHERE id = ?`, id)
+    const { rows } = await send(`SELECT ${this.#number} FROM ${this.#table} WHERE id = ?`, id)
     return rows[0] && Number(rows[0][0])
   }
 
@@ -107,7 +109,7 @@ export class OutboxTable extends ApplicationTables {
   async remove(send: Send, rows: readonly Pick<RowHead, 'number' | 'id'>[]): Promise<number> {
     const keys = rows.map(({ number, id }) => [number, id] as const)
     if (this.#kind === 'mysql')
-      return deleteByKey(send, 'mysql', { table: this.#table, columns: ['number', 'id'], keys })
+      return deleteByKey(send, 'mysql', { table: this.#table, columns: [this.#number, 'id'], keys })
     const [numbers, ids] = [rows.map(({ number }) => number), rows.map(({ id }) => id)]
     // PostgreSQL locks only the rows that it deletes, and plans this much faster than a join.
     const where = `number IN (${numbers.join(', ')}) AND id IN (${placeholders(ids)})`
@@ -145,14 +147,19 @@ export class OutboxTable extends ApplicationTables {
     const keyless = except.flatMap(({ number, key }) => (key === undefined ? number : []))
     const aside = this.marks.isSetAside
     const conditions = [
-      numbers !== undefined && `number IN (${numbers.join(', ')})`,
-      keyless.length > 0 && `number NOT IN (${keyless.join(', ')})`,
+      numbers !== undefined && `${this.#number} IN (${numbers.join(', ')})`,
+      keyless.length > 0 && `${this.#number} NOT IN (${keyless.join(', ')})`,
       keys.length > 0 && `(message_key IS NULL OR message_key NOT IN (${placeholders(keys)}))`,
       isSetAside ? aside.text : `NOT ${aside.text}`,
     ]
-    const text = `FROM ${this.#table} WHERE ${conditions.filter(Boolean).join(' AND ')} ORDER BY number LIMIT ${limit}`
+    const text = `FROM ${this.#table} WHERE ${conditions.filter(Boolean).join(' AND ')} ORDER BY ${this.#number} LIMIT ${limit}`
     return { text, values: [...keys, ...aside.values] }
   }
+}
+
+/** Quotes a column whose name is reserved in MariaDB with `sql_mode = ORACLE`. */
+function reserved(kind: SqlKind, column: string): string {
+  return kind === 'mysql' ? quoted(kind, column) : column
 }
 
 function toHead([number, topic, key, id]: readonly unknown[]): RowHead {
@@ -163,11 +170,11 @@ function schemaOf(kind: SqlKind, table: string, keys: string, meta: string): rea
   const { short, id, long, serial, end } = columnsOf(kind)
   return [
     `CREATE TABLE IF NOT EXISTS ${table} (
-  number ${serial} PRIMARY KEY,
+  ${reserved(kind, 'number')} ${serial} PRIMARY KEY,
   id ${short} NOT NULL,
   topic ${short} NOT NULL,
   message_key ${id},
-  body ${long} NOT NULL,
+  ${reserved(kind, 'body')} ${long} NOT NULL,
   headers ${long} NOT NULL
 ${end}`,
     `CREATE TABLE IF NOT EXISTS ${keys} (
