@@ -333,12 +333,21 @@ export class Concordat {
   }
 
   /** @internal See `uncommitted` in commit-order.ts. */
-  async uncommitted(txid: Txid, databases: readonly AnyResource<unknown>[]): Promise<readonly string[]> {
+  async uncommitted(
+    txid: Txid,
+    databases: readonly AnyResource<unknown>[],
+    onSearch?: () => void,
+  ): Promise<readonly string[]> {
     if (this.#closing !== undefined) throw new ConcordatClosedError()
     const timeoutMs = DEFAULTS.outcomeTimeoutMs
     const clusterId = this.#clusterId ?? (await this.#askClusterId(timeoutMs, new AbortController().signal))
     const reply = await this.#coordinators.inquire({ clusterId, txid, settle: false }, timeoutMs)
-    return uncommittedBy(reply, txid, [...(this.#coordinators.databases ?? []), ...databases])
+    return uncommittedBy(
+      reply,
+      txid,
+      [...(this.#coordinators.databases ?? []), ...databases],
+      this.#deciding ? undefined : onSearch,
+    )
   }
 
   /** @internal See `clusterOf` in commit-order.ts. */

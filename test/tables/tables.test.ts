@@ -4,6 +4,7 @@ import { testFirstUse } from './first-use.contract.ts'
 import { testHostileSessions } from './hostile-sessions.contract.ts'
 import { testInbox } from './inbox.contract.ts'
 import { DRIVERS, TableServers } from './servers.support.ts'
+import { testStrict } from './strict.contract.ts'
 
 // One file, so that all suites share the servers.
 const servers = new TableServers()
@@ -17,3 +18,5 @@ describeEach(DRIVERS, (driver) => tagsOf(driver, driver !== 'MySQL'))('%s', (dri
   })
   testHostileSessions(servers, driver)
 })
+
+testStrict(servers)

@@ -44,14 +44,16 @@ export function hasCommittedEverywhere(tx: Transaction): boolean {
  * The participants in which a committed transaction has not been committed yet.
  *
  * @param databases searched for prepared branches, with those of an embedded coordinator, if the coordinators can't tell
+ * @param onSearch called before that search, except with a deciding database, whose `resources` are complete
  * @throws CoordinatorUnavailableError, ResourceUnavailableError
  */
 export async function uncommitted(
   concordat: Concordat,
   txid: string,
   databases: readonly Resource<unknown>[] = [],
+  onSearch?: () => void,
 ): Promise<readonly string[]> {
-  return concordat.uncommitted(parseTxid(txid), databases)
+  return concordat.uncommitted(parseTxid(txid), databases, onSearch)
 }
 
 /** The id of the cluster that decides the transactions of `concordat`. @throws CoordinatorUnavailableError */

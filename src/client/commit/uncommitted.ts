@@ -11,6 +11,7 @@ export async function uncommittedBy(
   reply: Reply,
   txid: Txid,
   databases: readonly AnyResource<unknown>[],
+  onSearch?: () => void,
 ): Promise<readonly string[]> {
   if (reply.kind === 'outcome' && reply.uncommitted !== undefined) return reply.uncommitted
   if (reply.kind === 'outcome' && reply.outcome.kind === 'forgotten') return []
@@ -19,6 +20,7 @@ export async function uncommittedBy(
     const message = `no coordinator could tell whether ${txid} is committed everywhere (${reply.message})`
     throw new CoordinatorUnavailableError(message, { cause: new RequestRefusedError(reply) })
   }
+  onSearch?.()
   const found = [...new Set(databases)].map(async ({ name, inDoubt }) =>
     (await inDoubt.list()).some((branch) => branch.txid === txid) ? [name] : [],
   )

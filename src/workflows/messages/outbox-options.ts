@@ -1,6 +1,6 @@
 import { consoleLogger, type Logger, option } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
+import { databaseOption, tableOptions, UnsafeCallError } from '../../databases/sql/index.ts'
 import type { Publish } from './publishing/delivery.ts'
 
 export interface OutboxOptions {
@@ -11,13 +11,13 @@ export interface OutboxOptions {
   readonly publish?: Publish
   /**
    * The application that owns the outbox. Set it if applications share a database: each name has its own tables,
-   * `concordat_<name>_outbox`. Up to 30 lowercase letters, digits, `_` and `-`.
+   * `concordat_<name>_outbox`. Up to 30 lowercase letters, digits, `_` and `-`. Required with `strict`.
    */
   readonly name?: string
   /**
    * The other databases of your transactions. Needed only where the coordinators can't determine whether these have
    * committed: for messages stored by 0.3.0, with coordinators of 0.3.0, and if processes with separate logs share the
-   * outbox.
+   * outbox. With `strict`, such messages are held back until this is set, if only to an empty list.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
   readonly waitFor?: readonly Resource<any>[]
@@ -40,12 +40,11 @@ const checks = {
   name: option.optional(
     option.text('at most 30 lowercase letters, digits, _ and -', (name) => /^[a-z0-9_-]{1,30}$/.test(name)),
   ),
-  waitFor: option.withDefault(
+  waitFor: option.optional(
     option.rule<readonly Resource<unknown>[]>(
       'a list of databases, as postgres() or mysql() returns them',
       (list) => Array.isArray(list) && list.every((each) => each?.inDoubt !== undefined),
     ),
-    [],
   ),
   ...tableOptions(DEFAULT_OUTBOX_TABLE),
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
@@ -56,10 +55,16 @@ export type OutboxSettings = option.Checked<typeof checks> & {
   readonly isTableNamed: boolean
 }
 
-/** @throws InvalidOptionsError */
-export function checkOutboxOptions(options: OutboxOptions): OutboxSettings {
+/** @throws InvalidOptionsError, UnsafeCallError */
+export function checkOutboxOptions(options: OutboxOptions, isStrict = false): OutboxSettings {
   const checked = option.object(checks)(options)
   const { name } = checked
+  if (isStrict && name === undefined) {
+    throw new UnsafeCallError(
+      "an outbox without the option name would also publish another application's messages in the same database. " +
+        `Give it a name. If it is already in use, keep its tables: { name: 'shop', table: '${checked.table}' }`,
+    )
+  }
   if (name === undefined || options.table !== undefined) return { ...checked, isTableNamed: false }
   return { ...checked, table: `concordat_${name.replaceAll('-', '_')}_outbox`, isTableNamed: true }
 }

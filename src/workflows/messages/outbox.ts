@@ -1,7 +1,7 @@
 import { awake, type Clock, InvalidOptionsError, option, systemClock } from '../../base/index.ts'
 import type { Concordat } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
-import { checkConcordat, type JoinOptions, listLimit } from '../sql-tables/index.ts'
+import { callApplication, checkConcordat, type JoinOptions, listLimit } from '../sql-tables/index.ts'
 import { MessageValueError } from './errors.ts'
 import { newMessageId, newPublisherId } from './ids.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
@@ -23,12 +23,12 @@ export interface ListMessagesOptions {
 /**
  * A transactional outbox: a message is published if and only if its transaction commits. See docs/guides/messages.md.
  *
- * @throws InvalidOptionsError
+ * @throws InvalidOptionsError, UnsafeCallError
  * @example
  * import { outbox } from 'concordat/messages'
  * import { sendToBroker } from './broker.js'
  *
- * const events = outbox(concordat, { database: flights, create: true, publish: (messages) => sendToBroker(messages) })
+ * const events = outbox(concordat, { database: flights, name: 'trips', create: true, publish: (messages) => sendToBroker(messages) })
  * await events.start()
  * await concordat.transaction(async () => {
  *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
@@ -62,7 +62,7 @@ export class Outbox {
 
   constructor(concordat: Concordat, options: OutboxOptions, seams: OutboxSeams = {}) {
     const { clock = systemClock, Table = OutboxTable, newId = newMessageId } = seams
-    const settings = checkOutboxOptions(options)
+    const settings = checkOutboxOptions(options, concordat.isStrict)
     const { database, create, name, publish, waitFor, logger, isTableNamed } = settings
     const table = new Table(concordat, database, settings.table)
     table.allowCreate(create)
@@ -88,8 +88,15 @@ export class Outbox {
       },
     })
     if (publish === undefined) return
-    const branches = otherBranches(concordat, waitFor)
-    this.#publisher = new Publisher({ table, publish, branches, clock, logger, id: (seams.newId ?? newPublisherId)() })
+    const branches = otherBranches(concordat, waitFor, logger)
+    this.#publisher = new Publisher({
+      table,
+      publish: (messages) => callApplication(concordat, () => publish(messages)),
+      branches,
+      clock,
+      logger,
+      id: (seams.newId ?? newPublisherId)(),
+    })
   }
 
   /** Statements that create the tables, for a migration. */
@@ -100,10 +107,10 @@ export class Outbox {
   /**
    * Stores a message in the current transaction, or in the ORM transaction given as `options.transaction`. The message
    * is published only after all branches of that transaction have committed. Outside a transaction it is committed
-   * immediately.
+   * immediately, which `strict` allows only in `outside()`.
    *
    * @returns the message's id, which consumers can use to detect duplicates
-   * @throws MessageValueError, MessageTablesError
+   * @throws MessageValueError, MessageTablesError, UnsafeCallError
    */
   async send(message: Message, options?: JoinOptions): Promise<string> {
     const row = toWaiting(this.#newId(), message)
@@ -115,7 +122,7 @@ export class Outbox {
    * Like calling `send` for each message in order, but with batched statements. Stores all of the messages or none.
    *
    * @returns their ids
-   * @throws MessageValueError, MessageTablesError
+   * @throws MessageValueError, MessageTablesError, UnsafeCallError
    */
   async sendAll(messages: readonly Message[], options?: JoinOptions): Promise<string[]> {
     if (!Array.isArray(messages))

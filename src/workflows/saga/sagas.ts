@@ -14,13 +14,14 @@ import { checkConcordat, listLimit, type Retention, retentionOption } from '../s
 import { checkSagaOptions } from './argument-checks.ts'
 import { assertNotInCheckMode, checkMode } from './code-changes/check-mode.ts'
 import { checkSagas, type SagaCheck } from './code-changes/saga-check.ts'
-import { Refused, SagaDefinedError } from './errors.ts'
+import { SagaDefinedError } from './errors.ts'
 import { sagaRetention } from './journal/clean-up.ts'
 import type { SagaCount } from './journal/operations.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
 import { DEFAULT_SAGA_TABLE } from './journal/tables.ts'
 import { checkName } from './json-values.ts'
+import { ClassNameCheck } from './replay/class-names.ts'
 import { RUNNER_MARK } from './runner/heartbeat.ts'
 import type { SagaPoint } from './runner/runner-parts.ts'
 import { SagaRunner } from './runner/saga-runner.ts'
@@ -87,16 +88,6 @@ export function sagas(concordat: Concordat, options: SagasOptions): Sagas {
   return new Sagas(concordat, options)
 }
 
-/** The journal stores errors with the names of their classes, and a minifier chooses different names in each build. */
-function warnIfMinified(logger: Logger): void {
-  if (Refused.name.includes('Refused')) return
-  logger.warn(
-    {},
-    'a minifier has renamed the classes of this program, so `instanceof` in a saga can be wrong for a stored error. ' +
-      'Keep class names, as described in docs/operating/install.md',
-  )
-}
-
 /** @internal Dependencies that tests replace. */
 export interface SagaSeams {
   readonly journal?: SagaJournal
@@ -121,13 +112,15 @@ export class Sagas {
   readonly #journal: SagaJournal
   readonly #options: SagasOptions
   readonly #codes = new Map<string, SagaCode>()
+  readonly #classNames: ClassNameCheck
   readonly #runner: SagaRunner
   readonly #retention: Retention | undefined
 
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
     const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
     const { journal, table, concurrency, retentionMs, logger } = checkOptions(options)
-    warnIfMinified(logger)
+    this.#classNames = new ClassNameCheck(concordat.isStrict, logger)
+    this.#classNames.checkBundle()
     checkMode()?.made.push(this)
     this.#concordat = concordat
     this.#options = options
@@ -145,6 +138,7 @@ export class Sagas {
       logger,
       runner: randomRunnerName(random),
       concurrency,
+      classNames: this.#classNames,
       codeOf: (name) => this.#codes.get(name),
       names: () => [...this.#codes.keys()].filter((name) => !this.underTest.has(name)),
       reserveSession: () => journal.reserveSession?.(),
@@ -161,7 +155,7 @@ export class Sagas {
   /**
    * Registers a saga's code. Every process that runs the saga must use the same name.
    *
-   * @throws SagaValueError, InvalidOptionsError
+   * @throws SagaValueError, InvalidOptionsError, UnsafeCallError
    */
   define<Input, Result>(
     name: string,
@@ -171,6 +165,7 @@ export class Sagas {
     checkName('saga', name)
     if (typeof code !== 'function') throw new InvalidOptionsError('code', 'a function of the saga and its input', code)
     checkSagaOptions(options)
+    for (const errorClass of options.errors ?? []) this.#classNames.checkClass(errorClass)
     if (this.#codes.has(name) && options.replace !== true) throw new SagaDefinedError(name)
     this.#codes.set(name, { run: code as SagaFunction<unknown, unknown>, options })
     return this.definition(name)

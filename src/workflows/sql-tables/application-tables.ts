@@ -19,9 +19,11 @@ const ATTEMPTS = 10
 /** The timeout of a plain statement. After it, the statement is retried in a transaction, which has its own limits. */
 const ANSWER_MS_MAX = 30_000
 
+type TablesClient = Pick<Concordat, 'transaction'> & { readonly isStrict?: boolean }
+
 /** The base class for a group of Concordat's tables in an application's database. */
 export class ApplicationTables {
-  readonly #concordat: Pick<Concordat, 'transaction'>
+  readonly #concordat: TablesClient
   readonly #resource: Resource<unknown>
   readonly #sessions: TableSessions
   readonly #setup: TableSetup
@@ -29,7 +31,7 @@ export class ApplicationTables {
   /** Transactions that run no application code. Needed only until the tables are located. */
   readonly #own = new WeakSet<Transaction>()
 
-  constructor(concordat: Pick<Concordat, 'transaction'>, resource: Resource<unknown>, plan: TablesPlan) {
+  constructor(concordat: TablesClient, resource: Resource<unknown>, plan: TablesPlan) {
     const sessions = new TableSessions(resource, plan.meta)
     this.#concordat = concordat
     this.#resource = resource
@@ -44,6 +46,7 @@ export class ApplicationTables {
     this.#joiner = new TransactionJoiner({
       resource,
       sessions,
+      isStrict: concordat.isStrict === true,
       table: plan.meta,
       open: (caller) => this.open(this.#setup.mayCreate, caller),
       sendIn: (tx) => this.sendIn(tx),
@@ -67,12 +70,12 @@ export class ApplicationTables {
    * 1. the ORM's or driver's own transaction whose handle is in the option `transaction`;
    * 2. the running Concordat transaction, or the ORM's transaction that is nested in it. It aborts if the call is not
    *    awaited;
-   * 3. none: `call.alone` runs.
+   * 3. none: `call.alone` runs. With `strict`, the call must be in `outside()`.
    *
    * Call it before the first `await`, so that the transaction counts the call from its start.
    *
    * @throws TransactionEndedError in code that outlives its transaction; InvalidOptionsError for a handle that does not
-   * belong to an open transaction; any error of `open`
+   * belong to an open transaction; UnsafeCallError; any error of `open`
    */
   join<T>(call: JoinedCall<T>): Promise<T> {
     return this.#joiner.join(call)

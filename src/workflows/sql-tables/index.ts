@@ -11,4 +11,4 @@ export {
 export { openDatabaseUrl, type UrlDatabase } from './database-url.ts'
 export { deleteByKey } from './delete-by-key.ts'
 export { Retention, retentionOption } from './retention.ts'
-export type { JoinOptions } from './transaction-joiner.ts'
+export { callApplication, type JoinOptions } from './transaction-joiner.ts'

@@ -5,9 +5,11 @@ import {
   type AmbientTransaction,
   ambience,
   ambientTransaction,
+  detached,
   type NestedTransaction,
   openNested,
   type Resource,
+  UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { HandleTransaction } from './handle-transaction.ts'
 import { ENDED, refusedHandle } from './orm-handles.ts'
@@ -18,7 +20,8 @@ import type { TableSessions } from './table-sessions.ts'
 export interface JoinOptions {
   /**
    * The handle of an ORM's or a driver's own transaction in the same database: the call commits or rolls back with that
-   * transaction. Default: the running `concordat.transaction()` or saga step, if there is one.
+   * transaction. Default: the running `concordat.transaction()` or saga step, if there is one. With `strict`, a call
+   * that has neither must be in `outside()`.
    */
   readonly transaction?: object | undefined
 }
@@ -42,11 +45,15 @@ export interface JoinedCall<T> {
   readonly runsApplicationCode?: boolean
 }
 
+const PASS_HANDLE =
+  'To make the call a part of that transaction, pass its handle in the last argument: { transaction: trx }.'
+
 const checkOptions = option.object({ transaction: option.passedOn<unknown>() })
 
 export interface TransactionJoinerParts {
   readonly resource: Resource<unknown>
   readonly sessions: TableSessions
+  readonly isStrict: boolean
   /** The quoted name of one of the tables. */
   readonly table: string
   /** Checks the tables. @param caller sends in the caller's transaction, if there is one */
@@ -77,7 +84,7 @@ export class TransactionJoiner {
     try {
       if (handle !== undefined && handle !== tx) return await this.#inHandle(call, handle, tx, nested)
       if (ambient !== undefined && tx !== undefined) return await this.#inBranch(call, ambient, tx, nested)
-      if (ambience() !== 'outside') this.#warnOfOpenTransaction(call.name)
+      if (ambience() !== 'outside') this.#checkAlone(call.name)
       await this.#parts.open()
       return await call.alone()
     } finally {
@@ -126,18 +133,30 @@ export class TransactionJoiner {
     return inSavepoint(send, { handle, resource, connection: identity }, () => call.joined(send, inBranchOf))
   }
 
-  /** The open transaction may belong to the caller or to another request, so this is only a warning. */
-  #warnOfOpenTransaction(name: string): void {
-    const { resource, sessions } = this.#parts
+  /**
+   * An ORM's transaction leaves no trace in the async context. One that is open on the pool may be another request's,
+   * and the caller's may be on another pool. So `strict` refuses the call whether or not one is open.
+   */
+  #checkAlone(name: string): void {
+    const { resource, sessions, isStrict } = this.#parts
+    const advice = `${PASS_HANDLE} If the call is meant to commit on its own, wrap it in outside().`
+    if (isStrict) {
+      throw new UnsafeCallError(
+        `${name}() was called outside of concordat.transaction(), so it would commit even if an ORM's transaction around it rolls back. ${advice}`,
+      )
+    }
     if (!sessions.watch?.open.size || this.#warned.has(name)) return
     this.#warned.add(name)
     process.emitWarning(
-      `${name}() commits on its own, but an ORM or a driver has a transaction open in database "${resource.name}". ` +
-        `To make the call a part of that transaction, pass its handle in the last argument: { transaction: trx }. ` +
-        `If the call is meant to commit on its own, wrap it in outside().`,
+      `${name}() commits on its own, but an ORM or a driver has a transaction open in database "${resource.name}". ${advice}`,
       { type: 'ConcordatWarning' },
     )
   }
+}
+
+/** Calls application code from background work. With `strict`, only the application's own `outside()` permits anything. */
+export function callApplication<T>({ isStrict }: { readonly isStrict: boolean }, code: () => T): T | Promise<T> {
+  return isStrict ? detached(async () => code()) : code()
 }
 
 function isNotFresh(): boolean {

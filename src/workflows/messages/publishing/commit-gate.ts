@@ -1,5 +1,6 @@
 import type { Logger } from '../../../base/index.ts'
 import { type Clock, type Deferred, deferred, sleep, toError, waitAtMost } from '../../../base/index.ts'
+import { UnsafeCallError } from '../../../databases/sql/index.ts'
 import { headOf, type RowHead, type WaitingRow } from '../storage/rows.ts'
 import type { OtherBranches, Uncommitted } from './other-branches.ts'
 
@@ -141,7 +142,8 @@ export class CommitGate {
       if (answer === undefined) return
       if (!(answer instanceof Error) && answer.length === 0)
         return wait.txid === undefined ? this.#end(wait) : this.complete(wait.txid)
-      if (isWanted() && clock.monotonicMs() - startMs > WARN_AFTER_MS) this.#warn(wait, answer)
+      const needsAttention = answer instanceof UnsafeCallError || clock.monotonicMs() - startMs > WARN_AFTER_MS
+      if (isWanted() && needsAttention) this.#warn(wait, answer)
       await sleep(clock, pauseMs)
     }
   }

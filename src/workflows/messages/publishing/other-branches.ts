@@ -1,5 +1,6 @@
+import type { Logger } from '../../../base/index.ts'
 import { type Concordat, clusterOf, uncommitted } from '../../../client/index.ts'
-import type { Resource } from '../../../databases/sql/index.ts'
+import { type Resource, UnsafeCallError } from '../../../databases/sql/index.ts'
 
 /** Returns the names of the participants that have not committed yet. Polled until there are none. */
 export type Uncommitted = () => Promise<readonly string[]>
@@ -11,11 +12,30 @@ export interface OtherBranches {
   ofLegacy(): Uncommitted | undefined
 }
 
+const NEEDS_WAIT_FOR =
+  "the coordinators can't tell whether a message's transaction has committed everywhere, because another log decided it " +
+  "or release 0.3.0 took part. List the other databases of your transactions in the outbox's option waitFor, or set it to [] if there are none"
+
 /** @param waitFor see `OutboxOptions.waitFor` */
-export function otherBranches(concordat: Concordat, waitFor: readonly Resource<unknown>[]): OtherBranches {
+export function otherBranches(
+  concordat: Concordat,
+  waitFor: readonly Resource<unknown>[] | undefined,
+  logger: Logger,
+): OtherBranches {
+  let hasWarned = false
+  const needsWaitFor = (): void => {
+    if (waitFor !== undefined || hasWarned) return
+    if (concordat.isStrict) throw new UnsafeCallError(NEEDS_WAIT_FOR)
+    hasWarned = true
+    logger.warn({}, NEEDS_WAIT_FOR)
+  }
+  const unlisted: Uncommitted = async () => {
+    needsWaitFor()
+    return []
+  }
   return {
-    of: (txid) => () => uncommitted(concordat, txid, waitFor),
-    ofLegacy: () => (waitFor.length === 0 ? undefined : preparedNow(concordat, waitFor)),
+    of: (txid) => () => uncommitted(concordat, txid, waitFor, needsWaitFor),
+    ofLegacy: () => (waitFor?.length ? preparedNow(concordat, waitFor) : unlisted),
   }
 }
 

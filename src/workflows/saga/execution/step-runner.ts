@@ -1,6 +1,7 @@
 import { toError } from '../../../base/index.ts'
 import type { Transaction } from '../../../client/index.ts'
 import { escapeIn, outside } from '../../../databases/sql/index.ts'
+import { callApplication } from '../../sql-tables/index.ts'
 import { NotWritten, Refused } from '../errors.ts'
 import { KEYS_NOTE, type StepNote } from '../journal/notes.ts'
 import type { StepRow, StepState } from '../journal/saga-rows.ts'
@@ -173,7 +174,12 @@ export class StepRunner {
         return await saga.pacer.attempt(async () => {
           // The saga may have begun to compensate during the pause, or the wait for a slot.
           if (saga.reason !== undefined) throw new NotWritten()
-          await attempts.run(attempt)
+          try {
+            await attempts.run(attempt)
+          } catch (thrown) {
+            this.#parts.classNames.checkThrown(thrown)
+            throw thrown
+          }
         })
       } catch (thrown) {
         if (thrown instanceof NotWritten) await saga.refresh()
@@ -250,7 +256,7 @@ export class StepRunner {
     work: (signal: AbortSignal) => Promise<T> | T,
   ): Promise<T> {
     await this.#saga.pacer.unlessHalted()
-    const { clock } = this.#parts
+    const { clock, concordat } = this.#parts
     const controller = new AbortController()
     const { signal } = controller
     const late = new Promise<never>((_, reject) => {
@@ -261,7 +267,7 @@ export class StepRunner {
       controller.abort(new DOMException(`${step} took longer than ${timeoutMs} ms`, 'TimeoutError')),
     )
     try {
-      return await Promise.race([outside(async () => work(signal)), late])
+      return await Promise.race([outside(async () => callApplication(concordat, () => work(signal))), late])
     } finally {
       clock.cancel(timer)
     }

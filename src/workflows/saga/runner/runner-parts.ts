@@ -1,6 +1,7 @@
 import type { Clock, Logger } from '../../../base/index.ts'
 import type { Concordat } from '../../../client/index.ts'
 import type { SagaJournal } from '../journal/saga-journal.ts'
+import type { ClassNameCheck } from '../replay/class-names.ts'
 import type { ConcurrencySlots } from './concurrency-slots.ts'
 
 /** A point at which `everyCrash` can crash a runner. */
@@ -15,6 +16,7 @@ export interface SagaPoint {
 
 export interface RunnerBase {
   readonly concordat: Concordat
+  readonly classNames: ClassNameCheck
   readonly journal: SagaJournal
   readonly clock: Clock
   /** A fraction from 0 to 1. */

@@ -1,0 +1,98 @@
+import type { Pool } from 'pg'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { silentLogger } from '../../src/base/index.ts'
+import { Concordat } from '../../src/client/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
+import { inbox, type OutboxOptions, outbox } from '../../src/workflows/messages/index.ts'
+import { Refused, sagas } from '../../src/workflows/saga/index.ts'
+import { testFolder } from '../support/fixtures.support.ts'
+import type { TableServers } from './servers.support.ts'
+
+const UNSAFE = { code: 'UNSAFE_CALL' }
+const MESSAGE = { topic: 'orders', value: 1 }
+
+/** The refusals of `strict` that are the same for every driver. */
+export function testStrict(servers: TableServers): void {
+  const open = async () => {
+    const pool = (await servers.schema('pg')).pool()
+    const { database } = pool
+    const concordat = closing(await Concordat.embedded({ dataDir: testFolder(), resources: [database], strict: true }))
+    const trips = closing(sagas(concordat, { journal: database, create: true, logger: silentLogger }))
+    const outboxWith = (options: Partial<OutboxOptions> = {}, client = concordat) =>
+      closing(outbox(client, { database, name: 'shop', create: true, ...options }))
+    return { pool, database, concordat, trips, outboxWith }
+  }
+
+  describe('strict', () => {
+    test('refuses a call without a transaction, a handle or outside(), whatever else is open', async () => {
+      const { pool, database, concordat, trips, outboxWith } = await open()
+      const [events, trip] = [outboxWith(), trips.define('trip', (_saga, _input: number) => {})]
+      const billing = inbox(concordat, { database, name: 'billing', create: true })
+      const calls: readonly (() => Promise<unknown>)[] = [
+        () => events.send(MESSAGE),
+        () => billing.once('1', () => {}),
+        () => trip.begin('1', 1),
+        () => trip.tell('1', 'paid'),
+      ]
+      for (const call of calls) {
+        await expect(pool.transaction(call)).rejects.toMatchObject(UNSAFE)
+        await expect(call()).rejects.toMatchObject(UNSAFE)
+        await pool.transaction(async () => expect(await outside(call)).toBeTruthy())
+      }
+      await pool.transaction((transaction) => events.send(MESSAGE, { transaction }))
+      expect(await events.list()).toHaveLength(2)
+    })
+
+    test("does not count a saga's call as outside()", async () => {
+      const { pool, trips, outboxWith } = await open()
+      const events = outboxWith()
+      const send = () => pool.transaction(() => events.send(MESSAGE)).catch(({ code }) => ({ code }))
+      const trip = trips.define('trip', (saga, _input: number) => saga.call('send', send))
+      await trips.start()
+      expect(await trip.run('1', 1)).toEqual(UNSAFE)
+    })
+
+    test('refuses a minified error class, whether it is listed or only thrown', async () => {
+      const { trips } = await open()
+      class E extends Refused {}
+      expect(() => trips.define('listed', () => {}, { errors: [E] })).toThrow('a minifier')
+      const trip = trips.define('thrown', (saga, _input: number) =>
+        saga.step('seat', () => Promise.reject(new E('no'))),
+      )
+      await trips.start()
+      await expect.poll(() => trip.run('1', 1, { waitMs: 20 }).then(String, String)).toContain('a minifier')
+    })
+
+    test('refuses an outbox without a name', async () => {
+      const { concordat, database } = await open()
+      expect(() => outbox(concordat, { database })).toThrow(expect.objectContaining(UNSAFE))
+    })
+
+    test('holds back messages of another log and of release 0.3.0 until waitFor is set', async () => {
+      const { pool, concordat, outboxWith } = await open()
+      const hotels = postgres((await servers.schema('pg')).pool().raw as Pool, { name: 'hotels' })
+      const sendWith = (client: Concordat, topic: string): Promise<unknown> => {
+        const events = outboxWith({}, client)
+        return client.transaction(() => hotels.query('SELECT 1').then(() => events.send({ topic, value: 1 })))
+      }
+      await sendWith(servers.concordat, 'foreign')
+      await pool.query("INSERT INTO concordat_shop_outbox (id, topic, body, headers) VALUES ('1', 'legacy', '1', '{}')")
+      await sendWith(concordat, 'own')
+
+      const [published, warnings]: [string[], object[]] = [[], []]
+      const publish: OutboxOptions['publish'] = async (batch) => void published.push(...batch.map(({ topic }) => topic))
+      const lacking = outboxWith({ publish, logger: { ...silentLogger, warn: (fields) => void warnings.push(fields) } })
+      await lacking.start()
+      await expect.poll(() => [published, warnings]).toMatchObject([['own'], [{ err: UNSAFE }]])
+      await lacking.close()
+      await outboxWith({ publish, waitFor: [hotels] }).start()
+      await expect.poll(() => published.toSorted()).toEqual(['foreign', 'legacy', 'own'])
+    })
+  })
+}
+
+function closing<T extends { close(): Promise<unknown> }>(opened: T): T {
+  onTestFinished(async () => void (await opened.close()))
+  return opened
+}
