@@ -11,9 +11,10 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres:/
 const shop = postgres(pool, { name: 'shop' })
 await shop.query('create table if not exists orders (id int primary key)')
 
-const concordat = new Concordat({ decideIn: shop })
+const concordat = new Concordat({ decideIn: shop, strict: true })
 const events = outbox(concordat, {
   database: shop,
+  name: 'shop',
   create: true,
   publish: async (messages) => {
     console.log(`publishing ${messages.map(({ topic, body }) => `${topic} ${body}`).join(', ')}`)

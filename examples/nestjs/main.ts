@@ -16,6 +16,7 @@ const hotels = postgres(new pg.Pool({ connectionString: process.env.HOTELS_URL }
       decideIn: flights,
       resources: [flights, hotels],
       create: true,
+      strict: true,
       participants: { flights, hotels },
     }),
   ],

@@ -11,7 +11,7 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres:/
 const flights = postgres(pool, { name: 'flights' })
 await flights.query('create table if not exists seats (id int primary key, guest text not null)')
 
-const concordat = new Concordat({ decideIn: flights })
+const concordat = new Concordat({ decideIn: flights, strict: true })
 const trips = sagas(concordat, { journal: flights, create: true })
 
 const bookTrip = trips.define('book-trip', async (saga, trip) => {

@@ -9,7 +9,7 @@ import pg from 'pg'
 const [what = 'ask', expense = 'lunch', person = 'Ann'] = process.argv.slice(2)
 const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres://postgres@localhost:5432/postgres' })
 const books = postgres(pool, { name: 'books' })
-const concordat = new Concordat({ decideIn: books })
+const concordat = new Concordat({ decideIn: books, strict: true })
 const expenses = sagas(concordat, { journal: books, create: true })
 
 const pay = expenses.define('expense', async (saga) => {
@@ -21,9 +21,9 @@ await expenses.start()
 // tell() also keeps an answer for a saga that has not begun, and run() would then begin it.
 const isAsked = (await expenses.list({ limit: 1000 })).some(({ id }) => id === expense)
 if (what === 'ask') {
-  await pay.begin(expense, {})
+  await concordat.transaction(() => pay.begin(expense, {}))
   console.log(`${expense} waits for an approval`)
-} else if (isAsked && (await pay.tell(expense, 'approved', { by: person }))) {
+} else if (isAsked && (await concordat.transaction(() => pay.tell(expense, 'approved', { by: person })))) {
   console.log(await pay.run(expense, {}))
 } else {
   console.log(`${expense} does not wait for an answer, or has one`)

@@ -33,7 +33,7 @@ class Application {
     this.#outcomesFile = openSync(config.outcomesFile, 'a')
     const { name, endpoints, concurrency } = config
     if ('coordinators' in endpoints) {
-      this.#concordat = new Concordat({ coordinators: endpoints.coordinators, name })
+      this.#concordat = new Concordat({ coordinators: endpoints.coordinators, name, strict: true })
       this.#book = bookings(this.#concordat, openCompanies(endpoints, concurrency + 2))
     } else {
       // Recovery keeps one more session of each pool free.

@@ -15,8 +15,14 @@ export async function startSupportDesk(url: string): Promise<() => Promise<void>
   const pool = openPostgres(url, 4)
   const support = postgres(pool, { name: 'support' })
   const logger = silentLogger
-  const concordat = new Concordat({ decideIn: support, logger })
-  const mails = outbox(concordat, { database: support, create: true, logger, publish: async () => {} })
+  const concordat = new Concordat({ decideIn: support, logger, strict: true })
+  const mails = outbox(concordat, {
+    database: support,
+    name: 'support',
+    create: true,
+    logger,
+    publish: async () => {},
+  })
   const desk = sagas(concordat, { journal: support, create: true, logger })
   const mail = (guest: string, text: string) => mails.send({ topic: 'mails', key: guest, value: { text } })
 
@@ -42,8 +48,10 @@ export async function startSupportDesk(url: string): Promise<() => Promise<void>
 
   await mails.start()
   await desk.start()
-  await changeTrip.begin('trip-4711', { guest: 'guest-17', fee: 45 })
-  await refund.begin('refund-208', { guest: 'guest-52', amount: 180 })
+  await concordat.transaction(async () => {
+    await changeTrip.begin('trip-4711', { guest: 'guest-17', fee: 45 })
+    await refund.begin('refund-208', { guest: 'guest-52', amount: 180 })
+  })
   return async () => {
     await Promise.allSettled([desk.close(), mails.close()])
     await concordat.close()
