@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
-import type { Concordat } from '../../src/client/index.ts'
+import { Concordat } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { type Inbox, inbox, type Outbox, outbox } from '../../src/workflows/messages/index.ts'
@@ -122,9 +122,20 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
         await transaction((trx) => callAll(ids[0], { transaction: trx }))
         await transaction(() => callAll(ids[1]))
         await rolledBack((trx) => callAll(ids[2], { transaction: trx }))
-        await rolledBack(() => callAll(ids[3]))
       })
+      // Without the handle, the calls may belong to other code, which relies on them.
+      await expect(concordat.transaction(() => rolledBack(() => callAll(ids[3])))).rejects.toThrow('nested transaction')
       expect(await Promise.all(ids.map(stored))).toEqual([EVERYTHING, EVERYTHING, NOTHING, NOTHING])
+    })
+
+    test('take part in a nested transaction under strict, with its handle', async () => {
+      const [kept, undone] = [newId(), newId()]
+      await using strict = new Concordat({ decideIn: setting().database, strict: true })
+      await strict.transaction(async () => {
+        await transaction((trx) => callAll(kept, { transaction: trx }))
+        await rolledBack((trx) => callAll(undone, { transaction: trx }))
+      })
+      expect([await stored(kept), await stored(undone)]).toEqual([EVERYTHING, NOTHING])
     })
 
     test('refuse the handle of a transaction that has ended', async () => {
@@ -159,12 +170,15 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
     test('the work of once inherits the handle, and failed work is undone although the transaction commits', async () => {
       const [failed, kept] = [newId(), newId()]
       const send = (topic: string): Promise<unknown> => events.send({ topic, value: VALUE })
-      await transaction((trx) =>
-        Promise.allSettled([
-          billing.once(failed, () => send(failed).then(() => Promise.reject(BREAK)), { transaction: trx }),
-          billing.once(kept, () => send(kept), { transaction: trx }),
-        ]),
-      )
+      const both = () =>
+        transaction((trx) =>
+          Promise.allSettled([
+            billing.once(failed, () => send(failed).then(() => Promise.reject(BREAK)), { transaction: trx }),
+            billing.once(kept, () => send(kept), { transaction: trx }),
+          ]),
+        )
+      await both()
+      await concordat.transaction(both)
       expect(await stored(failed)).toEqual(NOTHING)
       expect(await stored(kept)).toMatchObject({ messages: [VALUE], isProcessed: true })
     })

@@ -3,6 +3,7 @@ import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
 import { testFirstUse } from './first-use.contract.ts'
 import { testHostileSessions } from './hostile-sessions.contract.ts'
 import { testInbox } from './inbox.contract.ts'
+import { testNested } from './nested.contract.ts'
 import { DRIVERS, TableServers } from './servers.support.ts'
 import { testStrict } from './strict.contract.ts'
 
@@ -16,6 +17,7 @@ describeEach(DRIVERS, (driver) => tagsOf(driver, driver !== 'MySQL'))('%s', (dri
     testFirstUse(servers, driver)
     testInbox(servers, driver)
   })
+  describe('in nested transactions', { tags: tagsOf(driver, driver === 'pg') }, () => testNested(servers, driver))
   testHostileSessions(servers, driver)
 })
 

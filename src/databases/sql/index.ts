@@ -66,6 +66,7 @@ export {
   BranchStatementRefusedError,
   DriverMissingError,
   escapeIn,
+  NestedTransactionOpenError,
   ResourceExhaustedError,
   ResourceMisconfiguredError,
   ResourceUnavailableError,
@@ -128,7 +129,7 @@ export { beginInSession } from './session-request.ts'
 export { MYSQL_SYNTAX, POSTGRES_SYNTAX, type Syntax, splitStatements } from './split-statements.ts'
 export { BLANK, LEADING, START, statementHead } from './sql-text.ts'
 export type { DeferredOpening } from './statement-queue.ts'
-export { StatementQueue } from './statement-queue.ts'
+export { NESTED_WAIT_MS, StatementQueue } from './statement-queue.ts'
 export { assertPool, unsupportedPool } from './supported-pools.ts'
 export type { Ask, SessionFacts } from './tables/catalog.ts'
 export { askThrough, readFacts } from './tables/catalog.ts'

@@ -96,6 +96,7 @@ export class StatementQueue {
   readonly #parts: QueueParts
   readonly #waiting: Waiting[] = []
   #nested: Nested | undefined
+  #observers: Set<(text: string | undefined) => void> | undefined
   #isSending = false
   /** Statements that run or wait. */
   #pending = 0
@@ -152,6 +153,7 @@ export class StatementQueue {
     try {
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
       if (obstacle !== undefined) throw obstacle
+      if (this.#observers !== undefined) for (const observer of this.#observers) observer(text)
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
       this.#succeeded(commandsOf(result), text, sender)
       return result
@@ -187,6 +189,12 @@ export class StatementQueue {
   escape(): Error {
     this.work.escape(new BranchEscapedError(this.gid, { resource: this.resource }))
     return this.work.escapedBy!
+  }
+
+  /** Reports each statement as it is sent, in the async context of its caller, until the returned function is called. */
+  observe(observer: (text: string | undefined) => void): () => void {
+    this.#observers = (this.#observers ?? new Set()).add(observer)
+    return () => void this.#observers?.delete(observer)
   }
 
   /** An unused savepoint name in this branch. */

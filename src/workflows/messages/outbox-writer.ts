@@ -37,7 +37,7 @@ export class OutboxWriter {
       options,
       joined: async (send, tx) => {
         // Before the insert: even if the application catches an error, no message may be stored without its txid.
-        if (tx !== undefined) await this.#follow(tx, messages)
+        if (tx !== undefined) await this.#follow(tx, send, messages)
         await this.#insert(send, messages)
       },
       alone: async () => {
@@ -56,9 +56,9 @@ export class OutboxWriter {
   }
 
   /** Records the txid if the transaction turns out to have other branches, and reports its commit. */
-  async #follow(tx: Transaction, messages: readonly WaitingMessage[]): Promise<void> {
+  async #follow(tx: Transaction, caller: Send, messages: readonly WaitingMessage[]): Promise<void> {
     const { table, database, onCommitted } = this.#parts
-    const send = await table.sendIn(tx)
+    const send = await table.sendForHook(tx, caller)
     const ids = this.#unmarked.get(tx) ?? []
     const isFirst = ids.length === 0
     this.#unmarked.set(tx, ids)

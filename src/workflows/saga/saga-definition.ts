@@ -171,7 +171,8 @@ export class SagaDefinition<Input, Result> {
     const joined = async (send: Send, tx: Transaction | undefined): Promise<boolean> => {
       const isWritten = await write(send)
       if (tx === undefined || !isWritten) return isWritten
-      await journal.noteCommit(tx, await journal.sendLastIn(tx, () => runner.look()), { name: this.name, id })
+      journal.commitLast(tx, () => runner.look())
+      await journal.noteCommit(tx, await journal.sendForHook(tx, send), { name: this.name, id })
       return true
     }
     return journal.join({ name, options, joined, alone: () => alone().finally(() => runner.look()) })

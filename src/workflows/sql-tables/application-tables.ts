@@ -1,5 +1,5 @@
 import { type Clock, InvalidOptionsError, systemClock, toError, withinTime } from '../../base/index.ts'
-import { type Concordat, commitLast, type Transaction } from '../../client/index.ts'
+import { type Concordat, commitLast, isJoined, type Transaction } from '../../client/index.ts'
 import type { IsolationLevel, Resource, Send } from '../../databases/sql/index.ts'
 import { findSession, outside } from '../../databases/sql/index.ts'
 import { TableSessions } from './table-sessions.ts'
@@ -68,8 +68,7 @@ export class ApplicationTables {
    * the first of:
    *
    * 1. the ORM's or driver's own transaction whose handle is in the option `transaction`;
-   * 2. the running Concordat transaction, or the ORM's transaction that is nested in it. It aborts if the call is not
-   *    awaited;
+   * 2. the running Concordat transaction. It aborts if the call is not awaited;
    * 3. none: `call.alone` runs. With `strict`, the call must be in `outside()`.
    *
    * Call it before the first `await`, so that the transaction counts the call from its start.
@@ -98,13 +97,16 @@ export class ApplicationTables {
   }
 
   /**
-   * Like `sendIn`, for work that other processes pick up: this branch commits after those in other databases, and then
-   * `onCommitted` is called.
+   * Returns the `Send` for a `beforePrepare` hook of a joined call. The hook normally runs when the call's nested
+   * transaction has ended, but in a service that joined `tx` it runs at once.
    */
-  async sendLastIn(tx: Transaction, onCommitted: () => void): Promise<Send> {
-    const send = await this.sendIn(tx)
+  async sendForHook(tx: Transaction, caller: Send): Promise<Send> {
+    return isJoined(tx) ? caller : this.sendIn(tx)
+  }
+
+  /** For work that other processes pick up: this branch commits after those in other databases. */
+  commitLast(tx: Transaction, onCommitted: () => void): void {
     commitLast(tx, this.#resource, onCommitted)
-    return send
   }
 
   /**

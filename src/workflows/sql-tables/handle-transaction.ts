@@ -34,7 +34,7 @@ export class HandleTransaction {
     this.#endedBefore = endedBefore
   }
 
-  /** @throws InvalidOptionsError unless the handle is connected to the resource's database */
+  /** @throws InvalidOptionsError */
   static async of(handle: unknown, resource: Resource<unknown>, sessions: TableSessions): Promise<HandleTransaction> {
     const connection = await connectionOf(handle, resource.kind, (client) => sessions.over(client, true))
     const { tracker, isSingleUse } = connection
@@ -42,9 +42,7 @@ export class HandleTransaction {
       if (tracker.isOpen === false) throw refusedHandle(ENDED)
       if (!firstSeen.has(handle as object)) firstSeen.set(handle as object, tracker.ended)
     }
-    const transaction = new HandleTransaction(connection, resource, firstSeen.get(handle as object) ?? tracker?.ended)
-    if (!(await transaction.#leadsToDatabase(sessions))) throw refusedHandle(OTHER_DATABASE)
-    return transaction
+    return new HandleTransaction(connection, resource, firstSeen.get(handle as object) ?? tracker?.ended)
   }
 
   /**
@@ -72,7 +70,12 @@ export class HandleTransaction {
     else await Promise.all([send('SAVEPOINT concordat_probe'), send('RELEASE SAVEPOINT concordat_probe')])
   }
 
-  async #leadsToDatabase(sessions: TableSessions): Promise<boolean> {
+  /** @throws InvalidOptionsError unless the handle is connected to the resource's database */
+  async assertDatabase(send: Send, sessions: TableSessions): Promise<void> {
+    if (!(await this.#leadsToDatabase(send, sessions))) throw refusedHandle(OTHER_DATABASE)
+  }
+
+  async #leadsToDatabase(send: Send, sessions: TableSessions): Promise<boolean> {
     const { identity, tracker, branchOf } = this.connection
     if (branchOf !== undefined) return branchOf === this.#resource.name
     if (tracker?.pool !== undefined && tracker.pool === sessions.watch?.open) return true
@@ -80,7 +83,7 @@ export class HandleTransaction {
     verified.set(this.#resource, known)
     if (known.has(identity)) return true
     const isSame = await sessions
-      .isSameDatabase(askThrough(this.send))
+      .isSameDatabase(askThrough(send))
       .catch((error: unknown) => (hasCode(error, OTHER_DIALECT) ? false : Promise.reject(error)))
     if (isSame) known.add(identity)
     return isSame

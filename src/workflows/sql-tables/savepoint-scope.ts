@@ -1,59 +1,118 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Send } from '../../databases/sql/index.ts'
-import { ambience } from '../../databases/sql/index.ts'
+import { type Deferred, deferred, systemClock, withinTime } from '../../base/index.ts'
+import type { Send, StatementQueue } from '../../databases/sql/index.ts'
+import { ambience, NESTED_WAIT_MS, NestedTransactionOpenError } from '../../databases/sql/index.ts'
+import { ENDED, refusedHandle } from './orm-handles.ts'
 
-/**
- * The context of application code, such as the `work` of `once`, that runs in an ORM's or a driver's own transaction.
- */
-interface Scope {
+/** A transaction that was passed as a handle. */
+export interface SavepointPlace {
   readonly handle: unknown
-  readonly resource: object
+  readonly resource: { readonly name: string }
   readonly connection: object
+  /** Set inside a branch. `onLostWork` is called if a rollback undoes the statement of a concurrent caller. */
+  readonly branch?: { readonly queue: StatementQueue; readonly onLostWork: () => void } | undefined
+}
+
+/** The context of application code, such as the `work` of `once`, that runs in a savepoint. */
+interface Scope extends SavepointPlace {
+  readonly outer: Scope | undefined
   /** `outside()` and `transaction()` change this value, and thereby leave the scope. */
   readonly ambience: unknown
-  readonly depth: number
+  readonly ended: Deferred<void>
+  state: 'open' | 'released' | 'rolledBack'
 }
 
 const scopes = new AsyncLocalStorage<Scope>()
-/** The completion of the most recently queued savepoint, keyed by its connection or by the enclosing scope. */
+/** The open scope of a connection, or the one that is open directly inside another scope. */
+const occupants = new WeakMap<object, Scope>()
+/** The completion of the most recently queued scope, with the same keys. */
 const turns = new WeakMap<object, Promise<unknown>>()
 
 /** The handle that an enclosing call received for this database. Nested calls need not pass it again. */
 export function inheritedHandle(resource: object): unknown {
-  const scope = scopes.getStore()
-  return scope?.resource === resource && scope.ambience === ambience() ? scope.handle : undefined
+  return enclosing().find((scope) => scope.resource === resource && scope.ambience === ambience())?.handle
+}
+
+/**
+ * Keeps statements out of the savepoints of concurrent calls, whose rollback would undo them. Refuses those of work
+ * whose own savepoint was rolled back.
+ */
+export function besideSavepoints(send: Send, place: SavepointPlace): Send {
+  const late = (): Error => new NestedTransactionOpenError(place.resource.name, NESTED_WAIT_MS)
+  return async (...statement) => {
+    for (;;) {
+      const other = occupants.get(levelOn(place))
+      if (other === undefined) return send(...statement)
+      await withinTime(systemClock, NESTED_WAIT_MS, other.ended.promise, late)
+    }
+  }
 }
 
 /**
  * Runs `work` in a savepoint, and rolls back to it if `work` fails. Concordat can't abort a transaction that is not its
- * own, and the caller may catch the error and commit. Concurrent calls on one connection take turns, because a rollback
- * would undo the others' work.
+ * own, and the caller may catch the error and commit. Concurrent calls on one connection take turns.
+ *
+ * @param send must not wait for other savepoints
+ * @param check runs first in the call's turn
  */
 export function inSavepoint<T>(
   send: Send,
-  where: Pick<Scope, 'handle' | 'resource' | 'connection'>,
+  place: SavepointPlace,
+  check: () => Promise<void>,
   work: () => Promise<T>,
 ): Promise<T> {
-  const outer = scopes.getStore()
-  const scope: Scope = { ...where, ambience: ambience(), depth: (outer?.depth ?? 0) + 1 }
-  const name = `concordat_work_${scope.depth}`
+  const level = levelOn(place)
+  const scope: Scope = { ...place, outer: scopes.getStore(), ambience: ambience(), ended: deferred(), state: 'open' }
+  const name = `concordat_work_${enclosing().length + 1}`
   const run = async (): Promise<T> => {
-    await send(`SAVEPOINT ${name}`)
-    let result: T
+    occupants.set(level, scope)
+    const unwatch = watchOtherCallers(scope, name)
     try {
-      result = await scopes.run(scope, work)
-    } catch (error) {
-      // This fails only if the whole transaction is lost.
-      await send(`ROLLBACK TO SAVEPOINT ${name}`)
-        .then(() => send(`RELEASE SAVEPOINT ${name}`))
-        .catch(() => {})
-      throw error
+      await check()
+      await send(`SAVEPOINT ${name}`)
+      const result = await work().catch((error: unknown) => rollBack().then(() => Promise.reject(error)))
+      await send(`RELEASE SAVEPOINT ${name}`)
+      scope.state = 'released'
+      return result
+    } finally {
+      unwatch?.()
+      occupants.delete(level)
+      scope.ended.resolve()
     }
-    await send(`RELEASE SAVEPOINT ${name}`)
-    return result
   }
-  const queue = outer?.connection === where.connection ? outer : where.connection
-  const running = (turns.get(queue) ?? Promise.resolve()).then(run, run)
-  turns.set(queue, running)
+  const rollBack = async (): Promise<void> => {
+    scope.state = 'rolledBack'
+    // This fails only if the whole transaction is lost.
+    await send(`ROLLBACK TO SAVEPOINT ${name}`)
+      .then(() => send(`RELEASE SAVEPOINT ${name}`))
+      .catch(() => {})
+  }
+  const enter = (): Promise<T> => scopes.run(scope, run)
+  const running = (turns.get(level) ?? Promise.resolve()).then(enter, enter)
+  turns.set(level, running)
   return running
+}
+
+/** P10: the application's concurrent statements on the handle do not wait for the savepoint. */
+function watchOtherCallers(scope: Scope, name: string): (() => void) | undefined {
+  const { branch } = scope
+  let hasOtherWork = false
+  return branch?.queue.observe((text) => {
+    if (text === `SAVEPOINT ${name}`) hasOtherWork = false
+    else if (text !== `ROLLBACK TO SAVEPOINT ${name}`) hasOtherWork ||= !enclosing().includes(scope)
+    else if (hasOtherWork) branch.onLostWork()
+  })
+}
+
+/** The caller's innermost open scope on this connection, or else the connection. @throws InvalidOptionsError */
+function levelOn({ connection, handle }: SavepointPlace): object {
+  const own = enclosing().filter((scope) => scope.connection === connection)
+  if (own.some((scope) => scope.state === 'rolledBack' && scope.handle === handle)) throw refusedHandle(ENDED)
+  return own.find(({ state }) => state === 'open') ?? connection
+}
+
+/** The caller's scopes, innermost first. */
+function enclosing(scope = scopes.getStore()): readonly Scope[] {
+  if (scope === undefined) return []
+  return scope.outer === undefined ? [scope] : [scope, ...enclosing(scope.outer)]
 }

@@ -5,6 +5,7 @@ import {
   askThrough,
   insertNew,
   isRetryable,
+  NestedTransactionOpenError,
   outside,
   type RunStatement,
   type SqlKind,
@@ -86,6 +87,7 @@ export class TableSetup {
       await this.#check(ask, false, wasUsable)
       this.#isOpen = true
     } catch (error) {
+      if (error instanceof NestedTransactionOpenError) throw error
       // The tables were dropped, or their schema is new. Handling that requires a fresh session.
       const opening = this.open(create).then(() => true)
       const isOpen = await (create ? opening : waitAtMost(systemClock, SECOND_SESSION_MS, opening))

@@ -1,19 +1,23 @@
 import { option } from '../../base/index.ts'
-import { isJoined, type Transaction, TransactionEndedError } from '../../client/index.ts'
+import { isJoined, type Transaction } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import {
   type AmbientTransaction,
   ambience,
   ambientTransaction,
   detached,
+  LENDABLE,
+  type Lendable,
   type NestedTransaction,
+  NestedTransactionOpenError,
   openNested,
   type Resource,
+  refuseUnsafe,
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { HandleTransaction } from './handle-transaction.ts'
 import { ENDED, refusedHandle } from './orm-handles.ts'
-import { inheritedHandle, inSavepoint } from './savepoint-scope.ts'
+import { besideSavepoints, inheritedHandle, inSavepoint, type SavepointPlace } from './savepoint-scope.ts'
 import type { TableSessions } from './table-sessions.ts'
 
 /** The last argument of `send`, `once`, `begin` and `tell`. */
@@ -43,6 +47,14 @@ export interface JoinedCall<T> {
   readonly alone: () => Promise<T>
   /** Whether `joined` runs application code. If that code fails, none of the writes of `joined` may commit. */
   readonly runsApplicationCode?: boolean
+}
+
+/** The Concordat transaction in which a call starts. */
+interface Caller {
+  readonly ambient: AmbientTransaction
+  readonly tx: Transaction
+  /** The nested transaction that was open at the start. A later one can't be the caller's. */
+  readonly nested: NestedTransaction | undefined
 }
 
 const PASS_HANDLE =
@@ -79,11 +91,10 @@ export class TransactionJoiner {
     // A service that joined the transaction may respond from within the application's code. The call would then count
     // as not awaited.
     if (call.runsApplicationCode && tx !== undefined && isJoined(tx)) done?.()
-    // A nested transaction that is not open yet can't be the caller's.
-    const nested = ambient && openNested(ambient, resource.name)
+    const caller = ambient && tx && { ambient, tx, nested: openNested(ambient, resource.name) }
     try {
-      if (handle !== undefined && handle !== tx) return await this.#inHandle(call, handle, tx, nested)
-      if (ambient !== undefined && tx !== undefined) return await this.#inBranch(call, ambient, tx, nested)
+      if (handle !== undefined && handle !== tx) return await this.#inHandle(call, handle, caller)
+      if (caller !== undefined) return await this.#inBranch(call, caller)
       if (ambience() !== 'outside') this.#checkAlone(call.name)
       await this.#parts.open()
       return await call.alone()
@@ -92,45 +103,65 @@ export class TransactionJoiner {
     }
   }
 
-  async #inBranch<T>(
-    call: JoinedCall<T>,
-    { txid }: AmbientTransaction,
-    tx: Transaction,
-    nested: NestedTransaction | undefined,
-  ): Promise<T> {
+  /**
+   * Statements go through the pool, and so wait for nested transactions. Without `strict`, the caller may be inside the
+   * one that was open at the start, so they use the branch's session until that ends: see `StatementQueue`.
+   */
+  async #inBranch<T>(call: JoinedCall<T>, { ambient, tx, nested }: Caller): Promise<T> {
     const { sessions, open, sendIn } = this.#parts
-    if (!sessions.hasPool) {
-      await open()
-      return abortOnFailure(call, tx, await sendIn(tx))
+    const around = ambient.isStrict ? undefined : nested
+    const send: Send = (...statement) => {
+      if (around?.state === 'rolledBack') return Promise.reject(refuseInNested(call, ambient))
+      return (around?.state === 'open' ? sessions.over(around.session) : sessions.overPool)(...statement)
     }
-    const inside = nested && sessions.over(nested.session)
-    const send: Send = (text, ...values) => {
-      if (nested?.state === 'rolledBack') return Promise.reject(new TransactionEndedError(txid))
-      return (inside !== undefined && nested?.state === 'open' ? inside : sessions.overPool)(text, ...values)
+    let hasBegun = false
+    try {
+      await open(sessions.hasPool ? send : undefined)
+      hasBegun = true
+      return await call.joined(sessions.hasPool ? sessions.qualified(send, isNotFresh) : await sendIn(tx), tx)
+    } catch (error) {
+      // Both abort the transaction. Otherwise the caller could catch the error, and commit a part of the call.
+      if (error instanceof NestedTransactionOpenError) throw refuseInNested(call, ambient)
+      if (hasBegun && call.runsApplicationCode) abort(tx, error)
+      throw error
     }
-    await open(send)
-    return abortOnFailure(call, tx, sessions.qualified(send, isNotFresh))
   }
 
-  async #inHandle<T>(
-    call: JoinedCall<T>,
-    handle: unknown,
-    tx: Transaction | undefined,
-    nested: NestedTransaction | undefined,
-  ): Promise<T> {
+  async #inHandle<T>(call: JoinedCall<T>, handle: unknown, caller: Caller | undefined): Promise<T> {
     const { resource, sessions, open, table } = this.#parts
     const own = await HandleTransaction.of(handle, resource, sessions)
     const { identity, tracker, branchOf } = own.connection
     // A connection that the pool's watch tracks was taken outside of any branch.
-    const around = tracker?.pool === undefined ? nested : undefined
-    const unqualified: Send = (text, ...values) =>
-      around === undefined || around.state === 'open' ? own.send(text, ...values) : Promise.reject(refusedHandle(ENDED))
-    await open(unqualified)
+    const isNested = tracker?.pool === undefined && handle !== caller?.nested?.session
+    const around = isNested ? caller?.nested : undefined
+    const inBranch = branchOf === resource.name || around !== undefined ? caller : undefined
+    const place = { handle, resource, connection: identity }
+    const direct: Send = (...statement) =>
+      around === undefined || around.state === 'open' ? own.send(...statement) : Promise.reject(refusedHandle(ENDED))
+    const unqualified = besideSavepoints(direct, place)
     const send = sessions.qualified(unqualified, isNotFresh)
-    if (branchOf === undefined) await own.assertOpen(send, table)
-    const inBranchOf = branchOf !== undefined || around !== undefined ? tx : undefined
-    if (!call.runsApplicationCode) return call.joined(send, inBranchOf)
-    return inSavepoint(send, { handle, resource, connection: identity }, () => call.joined(send, inBranchOf))
+    const check = async (): Promise<void> => {
+      await own.assertDatabase(unqualified, sessions)
+      await open(unqualified)
+      if (branchOf === undefined) await own.assertOpen(send, table)
+    }
+    const work = (): Promise<T> => call.joined(send, inBranch?.tx)
+    try {
+      if (!call.runsApplicationCode) return await check().then(work)
+      const branch = inBranch && (await this.#branchOf(call, inBranch))
+      return await inSavepoint(direct, { ...place, branch }, check, work)
+    } catch (error) {
+      // The call's earlier statements have not been rolled back.
+      const isPartial = around?.state === 'committed' || error instanceof NestedTransactionOpenError
+      if (inBranch !== undefined && isPartial) abort(inBranch.tx, error)
+      throw error
+    }
+  }
+
+  async #branchOf({ name }: JoinedCall<unknown>, { ambient, tx }: Caller): Promise<SavepointPlace['branch']> {
+    const { queue } = ((await tx.enlist(this.#parts.resource)) as { readonly [LENDABLE]: Lendable })[LENDABLE]
+    const message = `the work of ${name}() failed, and its rollback also undid a concurrent statement. Await ${name}() before you send other statements`
+    return { queue, onLostWork: () => refuseUnsafe(ambient, message) }
   }
 
   /**
@@ -163,20 +194,15 @@ function isNotFresh(): boolean {
   return false
 }
 
-/**
- * Aborts `tx` if application code fails. Otherwise the caller could catch the error and commit, and partial work would
- * be recorded as done.
- */
-async function abortOnFailure<T>(call: JoinedCall<T>, tx: Transaction, send: Send): Promise<T> {
+function refuseInNested({ name }: JoinedCall<unknown>, ambient: AmbientTransaction): Error {
+  return refuseUnsafe(ambient, `${name}() ran while an ORM's or a driver's transaction was open. ${PASS_HANDLE}`)
+}
+
+function abort(tx: Transaction, cause: unknown): void {
   try {
-    return await call.joined(send, tx)
-  } catch (error) {
-    try {
-      if (call.runsApplicationCode) tx.abort(error)
-    } catch {
-      // Rethrow the original error instead.
-    }
-    throw error
+    tx.abort(cause)
+  } catch {
+    // The caller throws the original error instead.
   }
 }
 

@@ -2,7 +2,7 @@ import type { AmbientTransaction } from './ambient-transaction.ts'
 
 /** An ORM's or a driver's own transaction inside a branch, where it is a savepoint. */
 export interface NestedTransaction {
-  /** The session of its branch. Its statements run inside the savepoint, while those of the pool wait for its end. */
+  /** The session of its branch. Without `strict`, its statements run inside the savepoint. */
   readonly session: object
   /** Changes when its end is requested, not when the database has answered. */
   state: 'open' | 'committed' | 'rolledBack'
