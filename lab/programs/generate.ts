@@ -178,7 +178,9 @@ class ProgramGenerator {
         }
       case 'cursor': {
         const body = side === 'a' ? [this.#statement({ ...deeper, sides: ['b'] })] : []
-        return { kind, side, via: random.pick(DRIVER_VIAS), hasCallback: random.chance(0.5), body }
+        // pg-query-stream never ends if its connection is lost: it waits for the server to close the cursor.
+        const hasCallback = random.chance(0.5) || (this.#setup.hasProxy && this.#setup.stacks[side].driver === 'pg')
+        return { kind, side, via: random.pick(DRIVER_VIAS), hasCallback, body }
       }
       case 'outside': {
         // The write would become part of the abandoned transaction, as it would without Concordat.
