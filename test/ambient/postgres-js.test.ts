@@ -1,28 +1,40 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout } from 'node:timers/promises'
+import { drizzle } from 'drizzle-orm/postgres-js'
 import postgresJs3 from 'postgres'
 import postgresJs4 from 'postgres-4'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
+import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
+import { versionOfSql } from '../../src/databases/postgres/postgres-js/version.ts'
+import { ambientTransaction, outside, PoolWatch } from '../../src/databases/sql/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
+let strict: Concordat
 beforeAll(async () => {
   world = await AmbientWorld.start()
+  const dataDir = mkdtempSync(join(tmpdir(), 'concordat-strict-'))
+  strict = await Concordat.embedded({ dataDir, clusterId: 'strict', strict: true })
+  return () => strict.close().finally(() => rmSync(dataDir, { recursive: true, force: true }))
 })
 afterEach(() => world.clear())
 afterAll(() => world?.close())
 
 const REFUSED = { code: 'BRANCH_STATEMENT_REFUSED' }
+const UNSAFE = { code: 'UNSAFE_CALL' }
 const transaction = <T>(work: () => Promise<T>): Promise<T> => world.concordat.transaction(work)
 
 function open(driver: unknown, options: object = {}) {
   const pool = (driver as typeof postgresJs4)(world.secondUrl, { max: 1, onnotice: () => {}, ...options })
   onTestFinished(() => pool.end({ timeout: 1 }))
   const database = postgres(pool, { name: 'payments' })
-  return { database, sql: database.sql }
+  return { database, pool, sql: database.sql }
 }
 
 /** Runs `work` beside a write in another database: first in a transaction that aborts, then in one that commits. */
@@ -117,29 +129,198 @@ describe.each([
     await expect(reading).rejects.toThrow('no such seat')
   })
 
-  test("a cursor's callback may read its own database beside the branch, and is refused a write", async () => {
-    const { sql } = open(driver, { max: 2 })
+  test("P10: a cursor's callback and its loop work in the cursor's own branch", async () => {
+    const { sql } = open(driver)
     const notes = await notesOf(async () => {
-      const later: PromiseLike<unknown>[] = []
-      await sql`SELECT 1`.cursor(async () => {
-        const [row] = await sql`SELECT 'a' AS note, 'delete from' AS words`
-        later.push(sql`INSERT INTO notes VALUES (${row!.note})`)
-        const refused = [
-          sql`INSERT INTO notes VALUES ('b')`,
-          sql`WITH gone AS (DELETE FROM notes) SELECT 1`,
-          sql`WITH changed AS (UPDATE ${sql('notes')} SET note = 'b') SELECT 1`,
-          sql`SELECT 1 INTO copies`,
-          sql.begin(() => {}),
-          sql.reserve(),
-        ]
-        await Promise.all(refused.map((each) => expect(each).rejects.toMatchObject(REFUSED)))
+      await sql`SELECT generate_series(1, ${9}::int) AS n;`.cursor(async ([row]) => {
+        for await (const [values] of sql.unsafe("SELECT 'into ' || $1::int", [row!.n]).values().cursor())
+          await sql.begin((inner) => inner`INSERT INTO notes VALUES (${values![0]})`)
+        return row!.n === 2 ? sql.CLOSE : undefined
       })
-      await Promise.all(later)
+      for await (const rows of sql`INSERT INTO notes VALUES ('a'), ('b'), ('c') RETURNING what`.cursor(2))
+        await sql`DELETE FROM notes WHERE what = ${rows[0]!.what}`
+      await sql.begin((inner) => inner`SELECT 1`.cursor(async () => expect(await sql`TABLE notes`).toHaveLength(3)))
+      expect(await sql`SELECT FROM pg_cursors WHERE name <> ''`).toHaveLength(0)
     })
-    expect(notes).toEqual(['a'])
+    expect(notes).toEqual(['b', 'into 1', 'into 2'])
   })
 
-  test('P7: an abort frees the session of a loop that waits for a statement behind its own cursor', async () => {
+  test('a cursor that is not read to its end aborts the transaction', async () => {
+    const { sql } = open(driver)
+    const leaving = transaction(() => sql`SELECT generate_series(1, 9)`.cursor()[Symbol.asyncIterator]().next())
+    await expect(leaving).rejects.toMatchObject({ reason: 'notAwaited' })
+  })
+
+  test('P10: the listeners and callbacks of a COPY stream work in the transaction', async () => {
+    const { sql } = open(driver)
+    const { database: flights } = world.pg()
+    const notes = await notesOf(async () => {
+      const noted = (what: string, listen: (listener: () => void) => void) =>
+        new Promise((resolve) => listen(() => resolve(flights.query('INSERT INTO notes VALUES ($1)', [what]))))
+      const input = await sql`COPY notes FROM STDIN`.writable()
+      await Promise.all([
+        noted('finish', (note) => input.on('finish', note)),
+        noted('ended', (note) => input.end(note)),
+      ])
+      const output = await sql`COPY (SELECT generate_series(1, 30000)) TO STDOUT`.readable()
+      await noted('read', (note) => output.on('end', note).resume())
+    })
+    expect(notes).toEqual(['ended', 'finish', 'read'])
+  })
+
+  test('P10: a COMMIT is refused however the query was built', async () => {
+    const { sql, pool } = open(driver)
+    const write = "INSERT INTO notes VALUES ('a')"
+    for (const ending of [
+      () => sql.unsafe(`${write}; COMMIT`),
+      () => sql.file(world.file(`${write}; COMMIT`)),
+      () => sql`${sql.unsafe(write)}; COM${sql`MIT`}`.simple(),
+      () => sql`${[pool.unsafe(write), pool`; COMMIT`]}`.simple(),
+      () => sql`INSERT INTO notes ${sql({ what: sql`'a'); COMMIT; SELECT (1` } as never)}`.simple(),
+    ])
+      await expect(transaction(async () => ending())).rejects.toMatchObject(REFUSED)
+    expect(await world.notes('')).toEqual([])
+  })
+
+  test.each(['COMMIT; BEGIN', 'ROLLBACK AND CHAIN', 'COMMIT; SELECT 1 / 0'])(
+    'P10: nothing is sent after a %s that the scan could not see',
+    async (ending) => {
+      const { sql } = open(driver)
+      const escaping = transaction(async () => {
+        await sql`SET LOCAL standard_conforming_strings = off`
+        await sql.unsafe(`SELECT '\\''; ${ending}; SET LOCAL a.b = 1 --'`).catch(() => {})
+        await sql`INSERT INTO notes VALUES ('a')`
+      })
+      await expect(escaping).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
+      expect(await world.notes('')).toEqual([])
+    },
+  )
+
+  test('a string with several statements may roll back to a savepoint', async () => {
+    const { sql } = open(driver, { transform: driver.camel })
+    const text = "SAVEPOINT s; INSERT INTO notes VALUES ('a'); ROLLBACK TO s; INSERT INTO notes VALUES ('end')"
+    expect(await notesOf(() => sql.unsafe(text))).toEqual(['end'])
+  })
+
+  test('P10: replaced members and helper methods stay in the transaction, and in their function', async () => {
+    const { database, sql } = open(driver)
+    const use = async (given: object, what: string) => {
+      const { unsafe } = given as typeof sql
+      const extended = Object.assign(given as typeof sql, {
+        unsafe: async (text: string) => unsafe(text.replace('?', what)),
+        note(this: typeof sql) {
+          return this.unsafe("INSERT INTO notes VALUES ('?')")
+        },
+      })
+      await extended.note()
+      await Object.assign(() => {}, extended, { unsafe }).unsafe(`UPDATE notes SET what = upper(what)`)
+      Object.assign(given, { unsafe })
+    }
+    const notes = await notesOf(async () => {
+      await use(await ambientTransaction()!.enlist(database), 'enlisted')
+      await use(await sql.reserve(), 'reserved')
+      await sql.begin((inner) => use(inner, 'nested'))
+      await use(sql, 'wrapped')
+    })
+    expect(notes).toEqual(['ENLISTED', 'NESTED', 'RESERVED', 'WRAPPED'])
+  })
+
+  test('P10: a wrapper of the original function may change a query and await it', async () => {
+    const { sql, pool } = open(driver)
+    const { unsafe } = pool
+    const counts: number[] = []
+    const logging = (text: string) => {
+      const query = unsafe(text.replace('?', 'changed'))
+      void query.then(({ count }) => counts.push(count))
+      return query
+    }
+    Object.assign(pool, { unsafe: logging })
+    expect(await notesOf(() => sql.unsafe("INSERT INTO notes VALUES ('?')"))).toEqual(['changed'])
+    expect(counts).toEqual([1, 1])
+  })
+
+  test.each(['', '; SELECT 1 / 0'])('P10: work that a reserved session abandoned is rolled back%s', async (rest) => {
+    const { database, sql, pool } = open(driver)
+    const abandon = async () => {
+      const session = await pool.reserve()
+      await session.unsafe(`BEGIN; INSERT INTO notes VALUES ('abandoned')${rest}`).catch(() => {})
+      session.release()
+    }
+    await abandon()
+    await PoolWatch.of(database)!.inSession((run) => run("INSERT INTO notes VALUES ('own')"))
+    for (const what of ['a', 'b']) {
+      await abandon()
+      await transaction(() => sql`INSERT INTO notes VALUES (${what})`)
+    }
+    expect(await world.notes('')).toEqual(['a', 'b', 'own'])
+  })
+
+  test('P10: a transaction that was begun on a pool of one connection is neither joined nor ended', async () => {
+    const { sql } = open(driver)
+    const write = () => transaction(() => sql`INSERT INTO notes VALUES ('a')`)
+    await sql.unsafe("BEGIN; INSERT INTO notes VALUES ('manual')")
+    await expect(write()).rejects.toThrow('end that first')
+    expect(await world.notes('')).toEqual([])
+    await sql`COMMIT`
+    await write()
+    expect(await world.notes('')).toEqual(['a', 'manual'])
+  })
+
+  test('P10: strict refuses the original function, and a session from before the transaction', async () => {
+    const { pool } = open(driver, { max: 2 })
+    const write = "INSERT INTO notes VALUES ('a')"
+    const session = await pool.reserve()
+    for (const use of [
+      () => pool`INSERT INTO notes VALUES ('a')`,
+      () => pool.unsafe(write),
+      () => pool.unsafe(write).cursor()[Symbol.asyncIterator]().next(),
+      () => pool.file(world.file(write)),
+      () => pool.begin((sql) => sql.unsafe(write)),
+      () => pool.reserve(),
+      () => session.file(world.file(write)),
+    ])
+      await expect(strict.transaction(async () => use())).rejects.toMatchObject(UNSAFE)
+    session.release()
+    await strict.transaction(() => outside(() => pool.begin((sql) => sql`INSERT INTO notes VALUES ('outside')`)))
+    expect(await world.notes('')).toEqual(['outside'])
+  })
+
+  test('P10: a transaction of the driver or of Drizzle that began earlier is refused', async () => {
+    const { sql } = open(driver, { max: 2 })
+    const write = "INSERT INTO notes VALUES ('a')"
+    const session = await sql.reserve()
+    for (const around of [
+      () => sql.begin((outer) => transaction(() => outer.unsafe(write))),
+      () => sql.begin((outer) => transaction(() => outer.savepoint((inner) => inner.unsafe(write)))),
+      () =>
+        drizzle(sql as never).transaction((outer) =>
+          transaction(() => outer.execute(write).catch(({ cause }) => Promise.reject(cause))),
+        ),
+      () => session`BEGIN`.then(() => transaction(() => session.unsafe(write))).finally(() => session`COMMIT`),
+    ])
+      await expect(around()).rejects.toMatchObject(UNSAFE)
+    session.release()
+    expect(await world.notes('')).toEqual([])
+  })
+
+  test('a pool may be wrapped again, also through a proxy or through its wrapper', async () => {
+    const { sql, pool } = open(driver, { max: 2 })
+    const proxied = postgres(new Proxy(pool, {}), { name: 'proxied' })
+    const twice = postgres(sql, { name: 'twice' })
+    const notes = await notesOf(async () => {
+      await proxied.sql`INSERT INTO notes VALUES ('a')`
+      await twice.sql`INSERT INTO notes VALUES ('b')`
+    })
+    expect(notes).toEqual(['a', 'b'])
+  })
+
+  test('the version of the driver is found, although it is an ES module', () => {
+    const { pool } = open(driver)
+    expect(versionOfSql(pool as never, pool``.constructor)).toMatch('batch' in pool ? /^4\./ : /^3\./)
+    expect(versionOfSql(pool as never, class Bundled {})).toBeUndefined()
+  })
+
+  test('P7: an abort frees the session of a loop over a cursor', async () => {
     const { sql } = open(driver)
     const stop = new AbortController()
     const looping = world.concordat.transaction({ signal: stop.signal }, async () => {
@@ -263,6 +444,31 @@ describe('what only postgres.js 4 has', () => {
       await sql` `.join([sql`INSERT INTO notes `, sql`VALUES ('c')`])
     })
     expect(notes).toEqual(['a', 'b', 'c'])
+  })
+
+  test('each part of a batch runs once and gets its result, in a transaction and outside', async () => {
+    const { sql, pool } = open(postgresJs4)
+    const run = async () => {
+      const parts = [sql`SELECT 1`.values(), pool`SELECT 2`.values()]
+      const results = await sql.batch(parts as unknown as postgresJs4.PendingQuery<postgresJs4.Row[]>[])
+      expect(results.flat(2)).toEqual([1, 2])
+      for (const [index, part] of parts.entries()) expect(await part).toBe(results[index])
+      const sent = sql`SELECT 3`
+      await sent
+      expect(() => sql.batch([sent])).toThrow('already run')
+    }
+    await transaction(run).then(run)
+  })
+
+  test('a driver whose queries have an unknown shape works, except under strict', async () => {
+    const changed = (...args: [string]) =>
+      new Proxy(postgresJs4(...args), {
+        apply: (sql, _self, given) => Object.assign(Reflect.apply(sql, undefined, given), { tagged: 1 }),
+      })
+    const { sql, pool } = open(changed)
+    expect(await notesOf(() => sql`INSERT INTO notes ${sql`VALUES (${'a'})`}`)).toEqual(['a'])
+    await expect(transaction(() => sql`SELECT ${pool`1`}`)).rejects.toMatchObject(UNSAFE)
+    await expect(strict.transaction(() => sql`SELECT 1`)).rejects.toMatchObject(UNSAFE)
   })
 
   test.each(['COMMIT', 'BEGIN', 'ROLLBACK'])('a batch with %s in it is not sent', async (word) => {

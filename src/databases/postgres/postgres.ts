@@ -54,7 +54,7 @@ import { pgDriver } from './pg/driver.ts'
 import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
 import { ambientSql } from './postgres-js/ambient-sql.ts'
 import { assertReservable, postgresJsDriver } from './postgres-js/driver.ts'
-import { watchRawSql } from './postgres-js/raw-pool.ts'
+import { RawSqlWatch } from './postgres-js/raw-pool.ts'
 import { readServerProfile, surveyPostgres } from './setup-check.ts'
 import { PostgresWitness } from './witness.ts'
 
@@ -178,7 +178,7 @@ function overPool<Pool extends PostgresPool>(pool: Pool, options: PostgresOption
     const query = (ambient as { query?: unknown }).query
     return Object.assign(resource, { pool: ambient, query }) as unknown as PostgresDatabase<Pool>
   }
-  watchRawSql(pool, options.name)
+  RawSqlWatch.of(pool).resource ??= options.name
   const sql = ambientSql(pool, resource)
   return Object.assign(resource, { pool: sql, sql }) as unknown as PostgresDatabase<Pool>
 }

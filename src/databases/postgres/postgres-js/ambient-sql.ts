@@ -5,27 +5,27 @@ import {
   type BorrowedConnection,
   BranchStatementRefusedError,
   borrow,
-  detached,
   inTrackedScope,
-  LEADING,
   LEVEL_OPTION,
   type Lender,
   levelStatement,
+  refuseUnsafe,
   runBorrowed,
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
-import { isInCursor, onlyReads } from './cursor.ts'
-import { commandsOf, queryText, relay } from './query.ts'
-import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
-import { type HandlerOf, type QueryRouter, tagged } from './tag-function.ts'
+import { type BranchSql, commandsOf, type Route } from './branch-sql.ts'
+import { routeInCursor } from './cursor.ts'
+import { internalsOf, openLargeObject } from './internals.ts'
+import { uncancellable } from './raw-pool.ts'
+import type { JsFunction, JsSqlShape } from './shapes.ts'
+import { tagged } from './tag-function.ts'
 
-type Lease = BorrowedConnection<JsReservedShape>
+type Lease = BorrowedConnection<BranchSql>
 
-/** The application's function, and the members with which its wrapper works in the surrounding transaction. */
 interface Wrapped {
-  readonly sql: object
   readonly resource: string
-  readonly own: Own
+  /** A function with the wrapper's members and `own`, whose queries take `route`. */
+  readonly over: (route: Route, own?: Own) => object
 }
 
 /**
@@ -35,43 +35,36 @@ interface Wrapped {
  * @param resource the resource of the same function
  */
 export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unknown>): Sql {
-  const lender: Lender<JsReservedShape> = {
+  const lender: Lender<BranchSql> = {
     resource,
     send: sendText,
     commandsOf,
     answer: (command) =>
       Object.defineProperties([], { command: { value: command }, count: { value: null }, columns: { value: [] } }),
   }
-  const sendIn =
-    (tx: AmbientTransaction, handlerOf: HandlerOf): JsHandler =>
-    (query) => {
-      if (isInCursor(tx, resource.name)) return sendBesideCursor(query, handlerOf(sql as JsReservedShape))
-      relay(query, handlerOf, (call) => runBorrowed(tx, lender, call))
-    }
+  const pool = sql as unknown as JsSqlShape & JsFunction
   const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify' | 'largeObject', Method>
-  const lend = async (tx: AmbientTransaction, what: string): Promise<Lease> => {
-    if (isInCursor(tx, resource.name)) throw refusedInCursor(what)
-    return borrow(tx, lender)
+  const { hasKnownShape } = internalsOf(sql)
+  const checked = (tx: AmbientTransaction): AmbientTransaction => {
+    if (hasKnownShape || tx.isStrict !== true) return tx
+    throw refuseUnsafe(
+      tx,
+      `strict can't detect queries of the original pool of "${resource.name}" with this version of postgres.js; use a tested one`,
+    )
   }
+  const routeIn = (tx: AmbientTransaction): Route => ({
+    run: (call) => routeInCursor(tx, resource.name, call.text)?.run(call) ?? runBorrowed(checked(tx), lender, call),
+    hold: () => tx.started(resource.name),
+    tx,
+    resource: resource.name,
+  })
+  const lend = async (tx: AmbientTransaction): Promise<Lease> => borrow(checked(tx), lender)
   const reserve = async (tx: AmbientTransaction): Promise<object> => {
-    const lease = await lend(tx, 'sql.reserve()')
+    const lease = await lend(tx)
     const release = (): void => lease.release()
     const begin = (...args: unknown[]): unknown => nested(wrapped, lease, args)
     const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
-    return tagged(sql, resource.name, routerOver(wrapped, lease), { ...own, ...ends, begin, notify })
-  }
-  /**
-   * The driver opens a large object in `sql.begin`, which it calls at once and keeps open until `close`. A savepoint
-   * would hold up all other statements for that long, so the branch itself is that transaction.
-   */
-  const largeObject = (tx: AmbientTransaction, args: readonly unknown[]): unknown => {
-    const { begin } = plain
-    plain.begin = (work: Method) => work(tagged(sql, resource.name, (handlerOf) => sendIn(tx, handlerOf), own))
-    try {
-      return plain.largeObject(...args)
-    } finally {
-      plain.begin = begin
-    }
+    return wrapped.over(routeOver(wrapped, lease), { ...ends, begin, notify })
   }
   const ambient =
     (method: keyof typeof plain, inside: (tx: AmbientTransaction, args: readonly unknown[]) => unknown) =>
@@ -80,51 +73,30 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
       return tx === undefined ? plain[method](...args) : inside(tx, args)
     }
   const own: Own = {
-    begin: ambient('begin', (tx, args) =>
-      uncancellable(lend(tx, 'sql.begin()').then((lease) => nested(wrapped, lease, args))),
-    ),
+    begin: ambient('begin', (tx, args) => uncancellable(lend(tx).then((lease) => nested(wrapped, lease, args)))),
     reserve: ambient('reserve', (tx) => uncancellable(reserve(tx))),
-    largeObject: ambient('largeObject', largeObject),
+    // A savepoint would hold up all other statements until `close`, so the branch itself is the object's transaction.
+    largeObject: ambient('largeObject', (tx, args) => openLargeObject(sql, wrapped.over(routeIn(tx)), args)),
     notify: ambient('notify', notify),
   }
-  const wrapped: Wrapped = { sql, resource: resource.name, own }
-  return tagged(
-    sql,
-    resource.name,
-    (handlerOf, query) => {
-      // A query belongs to the context in which it was created. Only if it was created before the transaction does the
-      // context of its `await` count.
-      const made = ambience()
-      if (made === 'outside') return undefined
-      return made === undefined ? undefined : noted(made, resource.name, query, sendIn(made, handlerOf))
-    },
-    own,
-    (handlerOf, query) => {
-      const tx = ambientTransaction()
-      if (tx === undefined) return false
-      sendIn(tx, handlerOf)(query)
-      return true
-    },
-  )
+  const wrapped: Wrapped = {
+    resource: resource.name,
+    over: (route, more) =>
+      Object.assign(
+        tagged(pool, pool, () => route, { ...pool, ...wrapper }),
+        more,
+      ),
+  }
+  const wrapper = tagged(pool, pool, () => {
+    const context = ambience()
+    return typeof context === 'object' ? routeIn(context) : context
+  })
+  // The wrapper inherits the members that the original gets later.
+  return Object.setPrototypeOf(Object.assign(wrapper, own), sql) as Sql
 }
 
-async function sendText(client: JsReservedShape, text: string): Promise<unknown> {
-  return client.unsafe(text, [], { onexecute: () => true })
-}
-
-/**
- * The cursor has the branch's session. A read can use another one of the pool, but a write there would commit by
- * itself.
- */
-function sendBesideCursor(query: JsQueryShape, pool: JsHandler): void {
-  if (onlyReads(queryText(query))) return detached(() => pool(query))
-  query.reject(refusedInCursor('a write'))
-}
-
-function refusedInCursor(what: string): Error {
-  return new BranchStatementRefusedError(
-    `${what} in the callback of a cursor of the same database (do it after the cursor's end)`,
-  )
+async function sendText({ sql }: BranchSql, text: string): Promise<unknown> {
+  return sql.unsafe(text)
 }
 
 /**
@@ -135,35 +107,18 @@ function notify(): Promise<never> {
   return Promise.reject(new BranchStatementRefusedError('sql.notify()'))
 }
 
-/**
- * In version 4 a caller may stop waiting for a connection. A branch waits for its own until the transaction's deadline.
- */
-function uncancellable<T>(work: Promise<T>): Promise<T> {
-  return Object.assign(work, { cancel: async () => {}, signal: () => work })
-}
-
 /** Sends everything through one lease. @param failed gets the error of each query that fails */
-function routerOver({ resource }: Wrapped, lease: Lease, failed?: (error: unknown) => void): QueryRouter {
-  return (handlerOf, made) =>
-    noted(lease.tx, resource, made, (query) =>
-      relay(query, handlerOf, (call) => {
-        const result = lease.run(call)
-        if (failed !== undefined) result.catch(failed)
-        return result
-      }),
-    )
-}
-
-/** Fragments for other queries begin differently, and may remain unused. */
-const WRITES = new RegExp(`${LEADING}(?:insert\\s+into|update|delete\\s+from|merge\\s+into|truncate|call)\\s`, 'i')
-
-/** A query is sent when it is awaited. A forgotten query that writes would be missing from the commit. */
-function noted(tx: AmbientTransaction, resource: string, made: JsQueryShape, handler: JsHandler): JsHandler {
-  if (!WRITES.test(made.strings[0] ?? '')) return handler
-  const sent = tx.unsent?.(resource, () => made.fragment === true)
-  return (query) => {
-    sent?.()
-    handler(query)
+function routeOver({ resource }: Wrapped, lease: Lease, failed?: (error: unknown) => void): Route {
+  return {
+    run(call) {
+      const result = lease.run(call)
+      if (failed !== undefined) result.catch(failed)
+      return result
+    },
+    hold: () => lease.tx.started(resource),
+    tx: lease.tx,
+    resource,
+    mayOwnBranch: true,
   }
 }
 
@@ -199,9 +154,8 @@ async function savepoint(wrapped: Wrapped, lease: Lease, args: readonly unknown[
  */
 async function inScope(wrapped: Wrapped, lease: Lease, work: Method, undo: () => Promise<unknown>): Promise<unknown> {
   const errors: unknown[] = []
-  const router = routerOver(wrapped, lease, (error) => errors.push(error))
-  const scope = tagged(wrapped.sql, wrapped.resource, router, {
-    ...wrapped.own,
+  const route = routeOver(wrapped, lease, (error) => errors.push(error))
+  const scope = wrapped.over(route, {
     savepoint: (...args: unknown[]) => savepoint(wrapped, lease, args),
     begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
     notify,

@@ -1,50 +1,103 @@
-import type { AmbientTransaction } from '../../sql/index.ts'
-import { ambientTransaction, calledWithin, facade, LEADING, type Method } from '../../sql/index.ts'
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { AmbientTransaction, Method } from '../../sql/index.ts'
+import { POSTGRES_SYNTAX, splitStatements } from '../../sql/index.ts'
+import type { BranchSql, Route } from './branch-sql.ts'
+import { fail, type RecordedQuery } from './query.ts'
 
-/** A transaction as the callback of a cursor sees it. */
-interface InCursor extends AmbientTransaction {
-  isInCursorOf?(resource: string): boolean
-}
-
-const READ = new RegExp(String.raw`${LEADING}[(\s]*(?:select|with|values|table|show|explain)\b`, 'i')
+const QUERY = /^[(\s]*(?:select|with|values|table)\b/i
 const WRITE = /\b(?:into|delete\s+from|update(?:\s+\S+){0,4}\s+set)\b/i
 
-/** Whether SQL only reads, unless it calls a function that writes. */
-export function onlyReads(text = ''): boolean {
-  return READ.test(text) && !WRITE.test(text.replace(/'[^']*'/g, "''"))
+/** The route of the cursor whose callback runs. Costs nothing until it is used. */
+const calling = new AsyncLocalStorage<{ route: Route | undefined }>()
+
+/** Whether SQL is one statement that only reads, unless it calls a function that writes. */
+function isQuery(text = ''): boolean {
+  // The semicolon makes the scan empty the string literals.
+  const [first = '', ...more] = splitStatements(`${text}\n;`, POSTGRES_SYNTAX)
+  return more.length === 0 && QUERY.test(first) && !WRITE.test(first.replace(/"[^"]*"/g, '""'))
 }
 
 /**
- * Keeps the callback of a cursor in its caller's transaction. The driver would call it in none, and its calls would
- * commit by themselves.
- *
- * @param called receives the promise of each asynchronous call
+ * Reads a query's rows in batches. The driver's own cursor would occupy the session until its end. This one is declared in SQL, and each
+ * FETCH takes one turn, so the code that handles a batch can send statements in the same branch.
  */
-export function cursorCallback(callback: Method, resource: string, called: (end: Promise<unknown>) => void): Method {
-  const tx = ambientTransaction()
-  if (tx === undefined) return callback
-  // Not async: version 3 does not await the call for the last rows, and notices only an error that is thrown at once.
-  return (...args) => {
-    let isRunning = true
-    const isInCursorOf = (name: string): boolean => (isRunning && name === resource) || isInCursor(tx, name)
-    const over = (): void => {
-      isRunning = false
+export async function* batchesOf(record: RecordedQuery, route: Route, size: number): AsyncGenerator<unknown[]> {
+  const done = route.hold()
+  // As in the protocol, 0 means all rows.
+  const count = size >= 1 && size < 2 ** 31 ? Math.trunc(size) : Number.POSITIVE_INFINITY
+  let failure: unknown
+  try {
+    const text = await (async () => record.text())().catch((error: unknown) => fail(route, error))
+    yield* (isQuery(text) && Number.isFinite(count) ? fetched : sliced)(record, route, count)
+  } catch (error) {
+    failure = error
+    throw error
+  } finally {
+    done(failure)
+  }
+}
+
+async function* fetched(record: RecordedQuery, route: Route, count: number): AsyncGenerator<unknown[]> {
+  // Names are reused, because the driver prepares each distinct statement.
+  let number = 1
+  await record.send(route, ({ sql, cursors }) => {
+    while (cursors.has(number)) number += 1
+    cursors.add(number)
+    return record.remake(sql, `DECLARE concordat_${number} NO SCROLL CURSOR FOR `)
+  })
+  const fetch = `FETCH ${count} FROM concordat_${number}`
+  const close = async ({ sql, cursors }: BranchSql): Promise<unknown> => {
+    const result = await sql.unsafe(`CLOSE concordat_${number}`)
+    cursors.delete(number)
+    return result
+  }
+  try {
+    for (let isFull = true; isFull; ) {
+      const rows = (await record.send(route, ({ sql }) => sql.unsafe(fetch))) as unknown[]
+      isFull = rows.length === count
+      if (rows.length > 0) yield rows
     }
-    const result = calledWithin(facade(tx, { isInCursorOf }), () => callback(...args))
-    if (typeof result?.then !== 'function') {
-      over()
-      return result
+  } finally {
+    // If this fails, the branch has recorded that, and the caller needs the first error.
+    await route.run({ text: record.text(), send: close }).catch(() => {})
+  }
+}
+
+/** DECLARE accepts only queries. The server runs any other statement to its end before it returns a row. */
+async function* sliced(record: RecordedQuery, route: Route, count: number): AsyncGenerator<unknown[]> {
+  const rows = (await record.send(route)) as unknown[] & { readonly columns?: unknown }
+  for (let from = 0; from < rows.length; from += count)
+    yield Object.defineProperty(rows.slice(from, from + count), 'columns', { value: rows.columns })
+}
+
+/** A cursor with a callback. @returns the last batch */
+export async function forEachBatch(
+  record: RecordedQuery,
+  route: Route,
+  size: number,
+  callback: Method,
+): Promise<unknown> {
+  const running: { route: Route | undefined } = { route }
+  const sharesRoute = route.mayOwnBranch === true && route.tx?.isStrict !== true
+  const call = async (rows: unknown): Promise<unknown> =>
+    sharesRoute ? calling.run(running, async () => await callback(rows)) : callback(rows)
+  let last: unknown[] = []
+  try {
+    for await (last of batchesOf(record, route, size)) {
+      const answer = await call(last).catch((error: unknown) => fail(route, error))
+      if (answer !== undefined && answer === record.pool.CLOSE) break
     }
-    const end = calledWithin(tx, () => Promise.resolve(result).finally(over))
-    called(end)
-    return end
+    return last
+  } finally {
+    running.route = undefined
   }
 }
 
 /**
- * Whether a cursor of this database waits for the callback that has `tx`. A statement in its branch would wait for the
- * cursor in turn.
+ * A plain call waits for the end of a nested transaction. Without `strict`, the callback of a cursor in that transaction may still read
+ * with plain calls: they take the cursor's route.
  */
-export function isInCursor(tx: InCursor, resource: string): boolean {
-  return tx.isInCursorOf?.(resource) === true
+export function routeInCursor(tx: AmbientTransaction, resource: string, text: string | undefined): Route | undefined {
+  const route = calling.getStore()?.route
+  return route?.tx === tx && route.resource === resource && isQuery(text) ? route : undefined
 }

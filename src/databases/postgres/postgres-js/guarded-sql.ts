@@ -1,35 +1,28 @@
-import { LENDABLE, type Lendable, sessionGate } from '../../sql/index.ts'
-import { attachCallSiteOnRejection, commandsOf, isQuery, keepOrigin, redirect, relay } from './query.ts'
-import type { JsReservedShape } from './shapes.ts'
+import { BranchEndedError, LENDABLE, type Lendable, sessionGate } from '../../sql/index.ts'
+import { type BranchSql, commandsOf, type Route } from './branch-sql.ts'
+import type { JsFunction, JsSqlShape } from './shapes.ts'
+import { tagged } from './tag-function.ts'
 
-const OWNED = new Set<PropertyKey>(['release', 'end', 'close', 'begin', 'reserve', 'notify', 'listen', 'subscribe'])
-const QUERYING = new Set<PropertyKey>(['unsafe', 'file', 'batch'])
+const REFUSED = ['release', 'end', 'close', 'begin', 'reserve', 'notify', 'listen', 'subscribe']
 
 /**
  * The application's view of a reserved postgres.js function: the same tag function, but its queries pass through
  * the branch's queue.
  */
-export function guardSql(lendable: Lendable<JsReservedShape>): JsReservedShape {
-  const { client: sql, queue } = lendable
+export function guardSql(lendable: Lendable<BranchSql>, pool: JsSqlShape): JsFunction {
+  const { client, queue } = lendable
   const { run } = sessionGate(lendable, commandsOf)
-  const guarded = (made: unknown): unknown => {
-    if (!isQuery(made)) return made
-    const { handler } = made
-    keepOrigin(made)
-    attachCallSiteOnRejection(made)
-    redirect(made, queue.resource, (query) => relay(query, () => handler, run))
-    return made
+  const hold: Route['hold'] = () => {
+    const done = queue.streaming()
+    return (error) => {
+      // A cursor that was not awaited has done only a part of its work.
+      if (error instanceof BranchEndedError) queue.work.poison(error)
+      done()
+    }
   }
-  return new Proxy(sql, {
-    apply: (target, self, args) => guarded(Reflect.apply(target, self, args)),
-    get(target, key) {
-      if (key === LENDABLE) return lendable
-      // The session belongs to the branch, also after the end of a `using` block.
-      if (key === Symbol.dispose || key === Symbol.asyncDispose) return () => {}
-      if (OWNED.has(key)) return () => queue.refuseCall('sql', String(key))
-      const value = Reflect.get(target, key, target) as unknown
-      if (!QUERYING.has(key) || value === undefined) return value
-      return (...args: unknown[]) => guarded((value as (...args: unknown[]) => unknown)(...args))
-    },
-  })
+  const route: Route = { resource: queue.resource, run, hold }
+  const sql = tagged(client.sql, pool, () => route)
+  for (const key of REFUSED) Reflect.set(sql, key, () => queue.refuseCall('sql', key))
+  // The session belongs to the branch, also after the end of a `using` block.
+  return Object.assign(sql, { [LENDABLE]: lendable, [Symbol.dispose]() {}, [Symbol.asyncDispose]() {} })
 }

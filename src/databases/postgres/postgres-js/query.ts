@@ -1,190 +1,226 @@
-import { Stream, Writable } from 'node:stream'
-import type { Call } from '../../sql/index.ts'
-import { attachCallSite, bindCallback, callSite, type Method, neededSite, usualSite } from '../../sql/index.ts'
-import { inlined, withParameters } from '../local-settings.ts'
-import { cursorCallback } from './cursor.ts'
-import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
+import { readFileSync } from 'node:fs'
+import { assert, type Deferred, deferred } from '../../../base/index.ts'
+import { attachCallSite, callSite, LEADING, type Method, neededSite, usualSite } from '../../sql/index.ts'
+import type { BranchSql, Route } from './branch-sql.ts'
+import { answerWith, hasStarted, internalsOf, modifiersOf, setOrigin } from './internals.ts'
+import { setSource, textOf } from './query-text.ts'
+import type { JsFunction, JsQueryShape, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
 
-/** The two methods through which the driver answers a query. */
-type Answer = Pick<JsQueryShape, 'resolve' | 'reject'>
+/**
+ * Where a query goes. It is asked when the query is made, and, if it returns undefined, again when the query is awaited. So a query
+ * belongs to the context in which it was made, unless that was before the transaction.
+ */
+export type QueryRouter = () => Route | 'outside' | undefined
+
+type State =
+  | { readonly kind: 'unrouted' }
+  /** The driver sends it as usual. */
+  | { readonly kind: 'outside' }
+  | { readonly kind: 'routed'; readonly route: Route }
+  | { readonly kind: 'started'; readonly route: Route; readonly result: Promise<unknown> }
+  | { readonly kind: 'batched'; readonly result: Deferred<unknown> }
+
+const RECORD = Symbol('record')
+
+/** Fragments for other queries begin differently, and may remain unused. */
+const WRITES = new RegExp(`${LEADING}(?:insert\\s+into|update|delete\\s+from|merge\\s+into|truncate|call)\\s`, 'i')
 
 /** Where each tagged template was first used. Its strings are the same object each time. */
 const origins = new WeakMap<object, Error>()
-const cursorEnds = new WeakMap<JsQueryShape, Promise<void>>()
-/** The latest call of a cursor's callback. Version 3 ends the query without waiting for the call with the last rows. */
-const lastCalls = new WeakMap<JsQueryShape, Promise<unknown>>()
-
-/** The stream of each session's latest COPY FROM STDIN. */
-const copies = new WeakMap<JsReservedShape, Writable>()
-
-/** Whether the application has left a COPY FROM STDIN open in this session. */
-export function isCopying(session: JsReservedShape): boolean {
-  return copies.get(session)?.writable === true
-}
-
-export function isQuery(made: unknown): made is JsQueryShape {
-  return typeof (made as { handler?: unknown } | null)?.handler === 'function'
-}
-
-/** Lets `handler` send the query. The driver reads its options from the properties of a query's handler. */
-export function redirect(query: JsQueryShape, resource: string, handler: JsHandler): void {
-  query.handler = Object.assign(handler, query.handler)
-  query.cursor = (...args) => cursor(query, resource, args)
-  query.forEach = forEach
-}
-
-/** The driver would call the callback outside of the transaction. */
-function forEach(this: JsQueryShape, ...args: unknown[]): unknown {
-  return (Object.getPrototypeOf(this) as JsQueryShape).forEach.call(this, ...bindCallback(args))
-}
 
 /**
- * A `break` does not wait until the driver has closed the cursor. Here it does, or the query would count as not
- * awaited.
+ * The calls with which the application has made a query. In a transaction, the driver's query is never sent: when its turn comes, the
+ * same calls are made on the branch's session.
  */
-function cursor(query: JsQueryShape, resource: string, args: readonly unknown[]): unknown {
-  const called = (end: Promise<unknown>): void => void lastCalls.set(query, end)
-  const kept = args.map((arg) => (typeof arg === 'function' ? cursorCallback(arg as Method, resource, called) : arg))
-  const made = (Object.getPrototypeOf(query) as JsQueryShape).cursor.apply(query, kept)
-  return made === query ? made : untilClosed(query, made as AsyncIterable<unknown>)
-}
+export class RecordedQuery {
+  readonly query: object
+  readonly pool: JsSqlShape
+  readonly router: QueryRouter
+  readonly modifiers: Modifier[] = []
+  /** What awaiting the query does in a branch. */
+  perform: (route: Route) => Promise<unknown> = (route) => this.send(route)
+  #source: QuerySource
+  #state: State = { kind: 'unrouted' }
+  #text: string | undefined
+  #sent: JsQueryShape | undefined
+  #isCancelled = false
+  readonly #site: Error | undefined
+  /** Tells the transaction that the query was not forgotten. */
+  readonly #used: (() => void) | undefined
 
-async function* untilClosed(query: JsQueryShape, rows: AsyncIterable<unknown>): AsyncIterable<unknown> {
-  try {
-    yield* rows
-  } finally {
-    await cursorEnds.get(query)
+  constructor(query: object, source: QuerySource, pool: JsSqlShape, router: QueryRouter) {
+    // If a wrapped function is wrapped again, the outer one has the query.
+    RecordedQuery.#markUsed(query)
+    this.query = Object.assign(setSource(query, source), { [RECORD]: this })
+    this.pool = pool
+    this.router = router
+    this.#source = source
+    if (source.kind === 'template') keepOrigin(query, source.strings, pool)
+    for (const part of this.#parts()) part.#joinBatch()
+    const route = router()
+    if (route === 'outside') this.#state = { kind: 'outside' }
+    if (typeof route !== 'object') return
+    this.#state = { kind: 'routed', route }
+    this.#site = usualSite()
+    const beginning = source.kind === 'template' ? source.strings[0] : source.kind === 'text' ? source.text : ''
+    if (WRITES.test(beginning ?? '')) this.#used = route.tx?.unsent?.(route.resource, () => false)
+    // A wrapper of the original function has awaited it.
+    if (hasStarted(query)) this.takeOver()
   }
-}
 
-/** Resolves or rejects a query with the result of `run`, which gets the driver's answer before the application does. */
-export function relay(
-  query: JsQueryShape,
-  handlerOf: (session: JsReservedShape) => JsHandler,
-  run: (call: Call<JsReservedShape>) => Promise<unknown>,
-): void {
-  let application: Answer = query
-  markParts(query)
-  const send = (session: JsReservedShape): Promise<unknown> =>
-    new Promise((resolve, reject) => {
-      // Nothing was sent, so the branch is unharmed. Version 3 has rejected the query, and would never answer again.
-      if (query.cancelled === true) return resolve(void query.reject(cancelled()))
-      const answer = (result: unknown): void => {
-        if (result instanceof Writable) copies.set(session, result)
-        resolve(result)
-      }
-      application = intercept(query, { resolve: answer, reject })
-      handlerOf(session)(query)
-    })
-  const answered = run({ text: queryText(query), withValues: () => withValues(query), send })
-  const isCursor = query.cursorFn !== undefined
-  const end = (
-    isCursor ? answered.then((result) => lastCalls.get(query)?.then(() => result) ?? result) : answered
-  ).then(
-    (result) => {
-      // An abort destroys the stream of an open COPY, and that must not end the process.
-      if (result instanceof Stream) result.on('error', () => {})
-      application.resolve(result)
-    },
-    (error) => application.reject(error),
-  )
-  if (isCursor) cursorEnds.set(query, end)
-}
+  static of(query: object): RecordedQuery | undefined {
+    return (query as { [RECORD]?: RecordedQuery })[RECORD]
+  }
 
-function cancelled(): Error {
-  return Object.assign(new Error('57014: canceling statement due to user request'), { code: '57014' })
-}
+  /** The SQL of a query that is being sent. Its fragments no longer count as forgotten. */
+  static textOf(source: Source): string {
+    return textOf(source, { visit: RecordedQuery.#markUsed })
+  }
 
-/** Redirects the driver's result to `ours`. @returns the methods that pass a result on to the application */
-export function intercept(query: JsQueryShape, ours: Answer): Answer {
-  const application = { resolve: query.resolve.bind(query), reject: query.reject.bind(query) }
-  for (const key of ['resolve', 'reject'] as const) {
-    // In version 3, `for await` over a cursor replaces both methods at each step.
-    const set = (next: Answer[typeof key]): void => {
-      application[key] = next
+  static #markUsed(query: object): void {
+    const record = RecordedQuery.of(query)
+    if (record !== undefined) record.#used?.()
+  }
+
+  get kind(): State['kind'] {
+    return this.#state.kind
+  }
+
+  /** Decides where the query goes. @returns undefined if it goes into no branch by itself */
+  route(): Route | undefined {
+    if (this.#state.kind === 'unrouted') {
+      const route = this.router()
+      this.#state = typeof route === 'object' ? { kind: 'routed', route } : { kind: 'outside' }
     }
-    if (query.cursorFn === undefined) query[key] = ours[key]
-    else Object.defineProperty(query, key, { configurable: true, get: () => ours[key], set })
+    return 'route' in this.#state ? this.#state.route : undefined
   }
-  return application
-}
 
-/** The text with its fragments, and without its values; undefined for a file that has not been read yet. */
-export function queryText({ strings, args, parts }: JsQueryShape): string | undefined {
-  if (parts !== undefined) return parts.map(queryText).join('\n;')
-  let text = strings[0]
-  for (let index = 1; index < strings.length; index++) {
-    for (const fragment of fragmentsIn(args[index - 1])) text += ` ${queryText(fragment) ?? ''}`
-    text += ` ${strings[index]}`
+  /** Sends the query, once. @returns undefined if the driver must do that */
+  start(): Promise<unknown> | undefined {
+    const route = this.route()
+    if (this.#state.kind === 'batched') return this.#state.result.promise
+    if (route === undefined) return undefined
+    if (this.#state.kind !== 'started') this.#state = { kind: 'started', route, result: this.#run(route) }
+    return this.#state.result
   }
-  return text
-}
 
-/** See `Call.withValues`. */
-function withValues({ strings, args, parts }: JsQueryShape): string {
-  if (parts !== undefined) return parts.map(withValues).join(';\n')
-  if (strings.length === 1) return withParameters(strings[0] ?? '', args)
-  const valueAt = (index: number): string => {
-    const value = args[index] as { readonly value?: unknown } | null | undefined
-    const fragments = fragmentsIn(value)
-    if (fragments.length > 0) return fragments.map(withValues).join(' ')
-    return value?.constructor?.name === 'Identifier' ? String(value.value) : inlined(value)
+  /** Sends a query in its branch although the driver is about to send it. */
+  takeOver(): void {
+    this.modifiers.push(...modifiersOf(this.query))
+    answerWith(this.query, () => this.start()!)
   }
-  return strings.map((part, index) => (index === 0 ? part : valueAt(index - 1) + part)).join('')
-}
 
-/** Version 4 does not note that a query was sent as a part of another one. */
-function markParts({ args, parts }: JsQueryShape): void {
-  for (const arg of parts ?? args) {
-    for (const part of fragmentsIn(arg)) {
-      part.fragment = true
-      markParts(part)
+  cancel(): unknown {
+    this.#isCancelled = true
+    return this.#sent?.cancel() ?? Promise.resolve()
+  }
+
+  /** The SQL. A file is read synchronously, so that it keeps its place among the statements. */
+  text(): string {
+    this.#used?.()
+    if (this.#source.kind === 'file') {
+      const { path, values, options } = this.#source
+      this.#source = { kind: 'text', text: readFileSync(path, 'utf8'), values, options: { prepare: true, ...options } }
+    }
+    this.#text ??= RecordedQuery.textOf(this.#source)
+    return this.#text
+  }
+
+  /** Takes one turn in the branch. @param make returns the statement for this turn */
+  async send(route: Route, make = ({ sql }: BranchSql): JsQueryShape => this.remake(sql)): Promise<unknown> {
+    let text: string
+    try {
+      text = this.text()
+    } catch (error) {
+      return fail(route, error)
+    }
+    const send = (branch: BranchSql): unknown => {
+      if (this.#isCancelled || this.modifiers.some(isAborted)) return undefined
+      branch.assertNotCopying()
+      this.#sent = make(branch)
+      return branch.send(this.#modified(this.#sent), text)
+    }
+    try {
+      const result = await route.run({ text, withValues: () => textOf(this.#source, { withValues: true }), send })
+      if (result !== undefined) return result
+      // Nothing was sent, so the branch is unharmed.
+      throw Object.assign(new Error('57014: canceling statement due to user request'), { code: '57014' })
+    } catch (error) {
+      throw this.#withCallSite(error)
+    } finally {
+      this.#sent = undefined
     }
   }
-}
 
-/** A value of a query may be a fragment, a list of fragments, or what `join` makes of such a list. */
-function fragmentsIn(value: unknown): readonly JsQueryShape[] {
-  if (typeof value !== 'object' || value === null) return []
-  if (isQuery(value)) return [value]
-  if (Array.isArray(value)) return isQuery(value[0]) ? value.filter(isQuery) : []
-  const { separator, items } = value as { readonly separator?: unknown; readonly items: readonly unknown[] }
-  return isQuery(separator) ? items.flatMap(fragmentsIn) : []
-}
-
-export function commandsOf(result: unknown): string[] {
-  const results = Array.isArray(result) && Array.isArray(result[0]) && 'command' in result[0] ? result : [result]
-  return results.map((one) => String((one as { command?: unknown } | undefined)?.command))
-}
-
-const ORIGIN = {
-  get(this: JsQueryShape): string | undefined {
-    return origins.get(this.strings)?.stack
-  },
-}
-
-/**
- * Version 3 appends to each error where its query was written, but looks only as deep into the stack as a direct call
- * needs. Call this when the application has made the query.
- */
-export function keepOrigin(query: JsQueryShape): void {
-  if (query.tagged !== true || !('origin' in query)) return
-  if (!origins.has(query.strings)) origins.set(query.strings, callSite())
-  Object.defineProperty(query, 'origin', ORIGIN)
-}
-
-/**
- * Points the stack of the query's error at the code that created the query, which is no longer on the stack when the
- * driver rejects it.
- */
-export function attachCallSiteOnRejection(query: JsQueryShape): void {
-  // A query with an empty string is never sent. It only serves to obtain a handler.
-  if (query.strings[0] === '' && query.strings.length === 1) return
-  const site = usualSite()
-  const { reject } = query
-  query.reject = (error) => {
-    const known = neededSite(site) ?? origins.get(query.strings)
-    if (known !== undefined) attachCallSite(error, known)
-    reject.call(query, error)
+  /** Makes the same query with another function. @param prefix SQL to put before it */
+  remake(sql: JsFunction, prefix = ''): JsQueryShape {
+    const source = this.#source
+    assert(source.kind !== 'file', 'a file is read before its turn')
+    if (source.kind === 'text') return sql.unsafe(prefix + source.text, source.values, source.options)
+    if (source.kind === 'batch') return sql.batch!(this.#parts().map((part) => part.#modified(part.remake(sql))))
+    if (source.kind === 'template' && prefix === '') return sql(source.strings, ...source.values)
+    return sql`${sql.unsafe(prefix)}${this.query}`
   }
+
+  async #run(route: Route): Promise<unknown> {
+    this.#used?.()
+    // As in the driver, calls that follow `execute()` in the same tick still apply.
+    await undefined
+    const result = this.perform(route)
+    for (const [index, part] of this.#parts().entries()) {
+      assert(part.#state.kind === 'batched', 'the parts of a batch are sent only with it')
+      const { resolve, reject } = part.#state.result
+      result.then((results) => resolve((results as readonly unknown[])[index]), reject)
+    }
+    return await result
+  }
+
+  #modified(query: JsQueryShape): JsQueryShape {
+    return this.modifiers.reduce(
+      (made, [method, args]) => (Reflect.get(made, method) as Method).call(made, ...args),
+      query,
+    )
+  }
+
+  #parts(): readonly RecordedQuery[] {
+    return this.#source.kind === 'batch' ? this.#source.values.map((part) => RecordedQuery.of(part)!) : []
+  }
+
+  #joinBatch(): void {
+    if (this.#state.kind === 'started')
+      throw Object.assign(new Error('An item of the batch has already run'), { code: 'BATCH_EXECUTED' })
+    const result = deferred<unknown>()
+    result.promise.catch(() => {})
+    // Outside of a transaction, the driver answers.
+    Promise.prototype.then.call(this.query, result.resolve, result.reject)
+    this.#state = { kind: 'batched', result }
+  }
+
+  /** The code that made the query is no longer on the stack when the driver rejects it. */
+  #withCallSite(error: unknown): unknown {
+    const site =
+      neededSite(this.#site) ?? (this.#source.kind === 'template' ? origins.get(this.#source.strings) : undefined)
+    if (site === undefined || !(error instanceof Error)) return error
+    Reflect.defineProperty(error, 'stack', { value: error.stack, writable: true })
+    attachCallSite(error, site)
+    return error
+  }
+}
+
+/** Throws `error`, with the consequences of a failed statement. */
+export async function fail(route: Route, error: unknown): Promise<never> {
+  const stack = (error as Error | undefined)?.stack
+  await route.run({ text: '', send: () => Promise.reject(error) }).catch(() => {})
+  // The queue has replaced it.
+  if (error instanceof Error) Reflect.set(error, 'stack', stack)
+  throw error
+}
+
+function isAborted([method, [signal]]: Modifier): boolean {
+  return method === 'signal' && (signal as AbortSignal | undefined)?.aborted === true
+}
+
+function keepOrigin(query: object, strings: object, pool: JsSqlShape): void {
+  if (!origins.has(strings)) origins.set(strings, callSite())
+  if (internalsOf(pool).isTested) setOrigin(query, origins.get(strings)!)
 }

@@ -1,178 +1,209 @@
-import type { RawUse, UsedSession } from '../../sql/index.ts'
-import { ambientTransaction, rawUse, usualSite } from '../../sql/index.ts'
-import { intercept } from './query.ts'
-import type { JsHandler, JsQueryShape } from './shapes.ts'
+import type { Txid } from '../../../base/index.ts'
+import type { Method, PoolWatch, RawUse } from '../../sql/index.ts'
+import {
+  ambience,
+  ambientTransaction,
+  checkRawStatement,
+  inTrackedScope,
+  rawUse,
+  refuseRawPool,
+  setTracker,
+  TransactionTracker,
+  trackerOf,
+  usualSite,
+  warnOnce,
+} from '../../sql/index.ts'
+import { answerWith, internalsOf, onAnswer, onQuery, originOf, sessionOf } from './internals.ts'
+import { RecordedQuery } from './query.ts'
+import { knownSource } from './query-text.ts'
+import type { JsFunction, JsSqlShape } from './shapes.ts'
 
-/** A query, and the method that sends it when it is awaited. */
-interface Sent extends JsQueryShape {
-  readonly executed?: boolean
-  readonly origin?: string
-  /** The state of the connection that sent the query. */
-  readonly state?: { readonly pid?: number | null } | null
-  handle(): unknown
+type RawSql = JsFunction & Record<'begin' | 'reserve', Method> & Pick<JsSqlShape, 'options'>
+
+/** A call of `begin` or `reserve`, and the transaction of Concordat in which it was made, if any. */
+interface Taking {
+  readonly use: RawUse | undefined
+  readonly txid: Txid | undefined
 }
 
-type Made = (...args: unknown[]) => unknown
+/** Marks a session of Concordat. It passes a watch if the pool is also wrapped through a proxy, or by another copy of this package. */
+export const OWN_SESSION = Symbol.for('concordat.postgresJsSession.1')
 
-/** A `sql` function: the application's own, that of one of its transactions, or that of a session that it took. */
-interface RawSql extends Made {
-  unsafe: Made
-  file: Made
-  begin: Made
-  reserve: Made
-  savepoint: Made
-}
-
-/** Resource names, by the handler that the application's `sql` gives its queries. */
-const resources = new WeakMap<JsHandler, string>()
-/** Uses, by the handler of a transaction or reserved session: its queries belong to the use that began it. */
-const uses = new WeakMap<JsHandler, RawUse>()
+const watches = new WeakMap<object, RawSqlWatch>()
 /** Call sites of untagged queries. Version 3 records those of tagged ones itself. */
 const sites = new WeakMap<object, Error>()
-const watched = new WeakSet<object>()
-/** Queries that were made in `outside()`, wherever they are awaited. */
-const intended = new WeakSet<object>()
-/** Set while the driver begins a transaction, so that its BEGIN does not count as a separate use. */
-let beginning: RawUse | undefined
-/** Shared, because the driver caches each template. */
-const NO_TEXT = Object.assign([''], { raw: [''] })
 
 /**
- * Detects when the application's unwrapped `sql` is used inside a transaction; see `watchRawPool`. Calls of a function
- * can't be intercepted, so its queries report themselves when they are sent. Queries of the wrapped `sql` have a
- * different handler.
+ * Sees what the application does with its original `sql`, and with the sessions and transactions that it gets from it. None of that is a
+ * part of a transaction of Concordat: see `watchRawPool` and `checkRawStatement`.
  */
-export function watchRawSql(sql: object, resource: string): void {
-  // The adapter accepts pools that are not functions. Those create no queries to watch.
-  if (typeof sql !== 'function' || watched.has(sql)) return
-  watched.add(sql)
-  const raw = sql as RawSql
-  const query = neverSent(raw)
-  const prototype = Object.getPrototypeOf(query) as Sent
-  if (typeof query.handler !== 'function' || typeof prototype.handle !== 'function') return
-  resources.set(query.handler, resource)
-  watchQueries(prototype)
-  watchUntagged(raw, resource)
-  watchSessions(raw, resource)
-}
+export class RawSqlWatch {
+  /** The name under which the pool was first wrapped. */
+  resource: string | undefined
+  /** Set when sagas, an outbox or an inbox use the pool. */
+  observer: PoolWatch | undefined
+  /** Follows the pool's own statements, if it has only one connection. */
+  readonly tracker = new TransactionTracker()
+  readonly #sql: RawSql
+  /** Set during the driver's `begin`, because version 3 sends its BEGIN as a query of the pool. */
+  #taking: Taking | undefined
 
-function watchQueries(prototype: Sent): void {
-  if (watched.has(prototype)) return
-  watched.add(prototype)
-  const { handle } = prototype
-  prototype.handle = function (this: Sent) {
-    if (this.executed !== true) note(this)
-    return handle.call(this)
-  }
-}
-
-/** Exempts a query that is meant to run outside of the transaction. */
-export function markOutside(query: object): void {
-  intended.add(query)
-}
-
-function note(query: Sent): void {
-  if (intended.has(query)) return
-  const session = beginning ?? uses.get(query.handler)
-  if (session !== undefined) return session.runsIn(() => sessionOf(query))
-  const name = resources.get(query.handler)
-  // By now the application's frames have left the stack.
-  const use = name === undefined ? undefined : rawUse(name, query.origin || sites.get(query)?.stack)
-  if (use === undefined) return
-  use.runsIn(() => sessionOf(query))
-  const application = intercept(query, {
-    resolve: (result) => {
-      use.end()
-      application.resolve(result)
-    },
-    reject: (error) => {
-      use.end()
-      application.reject(error)
-    },
-  })
-}
-
-function watchUntagged(sql: RawSql, resource: string): void {
-  const { unsafe, file } = sql
-  const noted = (made: unknown): unknown => {
-    const site = ambientTransaction() && usualSite()
-    if (site !== undefined) sites.set(made as object, site)
-    return made
-  }
-  sql.unsafe = (...args) => noted(unsafe(...args))
-  sql.file = (...args) => {
-    const made = file(...args) as Sent
-    // Each file has a handler of its own.
-    resources.set(made.handler, resource)
-    return noted(made)
-  }
-}
-
-function watchSessions(sql: RawSql, resource: string): void {
-  const { begin, reserve } = sql
-  sql.begin = (...args) => {
-    const use = rawUse(resource)
-    if (use === undefined) return begin(...args)
-    beginning = use
-    try {
-      const running = begin(...args.map((arg) => following(use, arg))) as Promise<unknown>
-      return withMethodsOf(
-        running,
-        running.finally(() => use.end()),
+  private constructor(sql: RawSql) {
+    this.#sql = sql
+    // The adapter accepts pools that are not functions. Those create no queries to watch.
+    if (typeof sql !== 'function') return
+    if (!internalsOf(sql).hasKnownShape)
+      warnOnce(
+        "With this version of postgres.js, Concordat can't detect queries of the original pool in a transaction.",
       )
-    } finally {
-      beginning = undefined
-    }
-  }
-  sql.reserve = () => {
-    const use = rawUse(resource)
-    const taking = reserve() as Promise<RawSql>
-    return use === undefined
-      ? taking
-      : withMethodsOf(
-          taking,
-          taking.then((session) => followed(use, session)),
+    onQuery(sql, (query) => this.#sentByPool(query))
+    const { unsafe, file, begin, reserve } = sql
+    sql.unsafe = (...args) => withSite(unsafe.apply(sql, args))
+    sql.file = (...args) => withSite(file.apply(sql, args))
+    sql.begin = (...args) =>
+      this.#take((taking) => {
+        const running = begin.apply(sql, this.#inScopes(args, taking, this.observer?.open)) as Promise<unknown>
+        return taking.use === undefined
+          ? running
+          : withMethodsOf(
+              running,
+              running.finally(() => taking.use?.end()),
+            )
+      })
+    sql.reserve = () =>
+      this.#take((taking) => {
+        const reserving = reserve.call(sql) as Promise<JsFunction>
+        reserving.catch(() => taking.use?.end())
+        return withMethodsOf(
+          reserving,
+          reserving.then((session) => this.#reserved(session, taking)),
         )
+      })
   }
+
+  /** Watches the pool from now on. */
+  static of(sql: object): RawSqlWatch {
+    if (!watches.has(sql)) watches.set(sql, new RawSqlWatch(sql as RawSql))
+    return watches.get(sql)!
+  }
+
+  #sentByPool(query: object): void {
+    if (this.#taking !== undefined) return this.#taking.use?.runsIn(() => sessionOf(query))
+    // If a wrapper of the original function awaits a query for the wrapped one, that has yet to record it.
+    if (ambientTransaction() !== undefined) queueMicrotask(() => this.#check(query))
+    else this.#check(query)
+  }
+
+  #check(query: object): void {
+    const record = RecordedQuery.of(query)
+    if (record?.route() !== undefined) return record.takeOver()
+    if (record === undefined && this.resource !== undefined && ambientTransaction() !== undefined) {
+      const refusal = refuseRawPool(this.resource)
+      if (refusal !== undefined) return answerWith(query, () => Promise.reject(refusal))
+      // By now the application's frames have left the stack.
+      const use = rawUse(this.resource, originOf(query) ?? sites.get(query)?.stack)
+      use?.runsIn(() => sessionOf(query))
+      if (use !== undefined) onAnswer(query, () => use.end())
+    }
+    if (this.#sql.options.max === 1) this.tracker.note(sentText(query))
+    // Its fragments may have been made in the transaction.
+    else if (ambience() !== undefined) sentText(query)
+  }
+
+  #take(take: (taking: Taking) => Promise<unknown>): Promise<unknown> {
+    const { resource } = this
+    const refusal = resource === undefined ? undefined : refuseRawPool(resource)
+    if (refusal !== undefined) return uncancellable(Promise.reject(refusal))
+    const taking = { use: resource === undefined ? undefined : rawUse(resource), txid: ambientTransaction()?.txid }
+    const request = (): Promise<unknown> => {
+      this.#taking = taking
+      try {
+        return take(taking)
+      } finally {
+        this.#taking = undefined
+      }
+    }
+    const hold = this.observer?.beforeUse()
+    return hold === undefined ? request() : uncancellable(hold.then(request))
+  }
+
+  /** Wraps the callback among `args` so that its `sql` is watched, also in savepoints. */
+  #inScopes(args: readonly unknown[], taking: Taking, open?: Set<TransactionTracker>): unknown[] {
+    const watched = (work: Method, scope: JsFunction): unknown => {
+      this.#watchSession(scope, trackerOf(scope)!, taking)
+      for (const key of ['savepoint', 'begin']) {
+        replace(scope, key, (nest, given) => {
+          const isTagged = Array.isArray((given[0] as { readonly raw?: unknown } | undefined)?.raw)
+          return nest(...this.#inScopes(isTagged ? [(inner: Method) => inner(...given)] : given, taking))
+        })
+      }
+      return work(scope)
+    }
+    return args.map((arg) =>
+      typeof arg === 'function'
+        ? (scope: JsFunction) => inTrackedScope(scope, () => watched(arg as Method, scope), open)
+        : arg,
+    )
+  }
+
+  #reserved(session: JsFunction, taking: Taking): JsFunction {
+    const tracker = new TransactionTracker()
+    tracker.pool = this.observer?.open
+    setTracker(session, tracker)
+    this.#watchSession(session, tracker, taking)
+    let isReleased = false
+    for (const key of ['release', Symbol.dispose]) {
+      replace(session, key, (release) => {
+        // Version 3 would hand out the connection again, although a branch may have it by now.
+        if (isReleased) return
+        isReleased = true
+        tracker.end()
+        taking.use?.end()
+        release()
+      })
+    }
+    return session
+  }
+
+  #watchSession(session: JsFunction, tracker: TransactionTracker, { use, txid }: Taking): void {
+    tracker.usedIn = txid
+    onQuery(session, (query) => {
+      if (OWN_SESSION in session) return
+      const text = sentText(query)
+      // Version 3 undoes a savepoint with a query of its scope.
+      const mayRefuse = this.resource !== undefined && !text.startsWith('rollback to "')
+      const refusal = mayRefuse ? checkRawStatement(this.resource!, tracker, text) : undefined
+      if (refusal !== undefined) return answerWith(query, () => Promise.reject(refusal))
+      tracker.note(text)
+      use?.runsIn(() => sessionOf(query))
+    })
+  }
+}
+
+function sentText(query: object): string {
+  return RecordedQuery.textOf(knownSource(query))
+}
+
+function replace(sql: object, key: PropertyKey, called: (original: Method, args: unknown[]) => unknown): void {
+  const original = Reflect.get(sql, key) as Method | undefined
+  if (original !== undefined) Reflect.set(sql, key, (...args: unknown[]) => called(original, args))
+}
+
+function withSite<Query extends object>(query: Query): Query {
+  const site = ambientTransaction() && usualSite()
+  if (site !== undefined) sites.set(query, site)
+  return query
 }
 
 /** Version 4 gives its promises the methods `cancel` and `signal`. */
 function withMethodsOf(original: object, promise: Promise<unknown>): Promise<unknown> {
-  const { cancel, signal } = original as Partial<Record<'cancel' | 'signal', Made>>
+  const { cancel, signal } = original as Partial<Record<'cancel' | 'signal', Method>>
   return signal === undefined
     ? promise
     : Object.assign(promise, { cancel, signal: (given: unknown) => signal(given) && promise })
 }
 
-/** A session that belongs to `use` until it is released. */
-function followed(use: RawUse, session: RawSql): RawSql {
-  uses.set(neverSent(session).handler, use)
-  for (const key of ['release', Symbol.dispose]) {
-    const release = Reflect.get(session, key) as Made | undefined
-    if (release === undefined) continue
-    Reflect.set(session, key, () => {
-      use.end()
-      return release()
-    })
-  }
-  return session
-}
-
-/** Wraps a callback so that its `sql` belongs to `use`, also in savepoints. Returns any other value unchanged. */
-function following(use: RawUse, given: unknown): unknown {
-  if (typeof given !== 'function') return given
-  return (sql: RawSql) => {
-    uses.set(neverSent(sql).handler, use)
-    const { savepoint } = sql
-    sql.savepoint = (...args) => savepoint(...args.map((arg) => following(use, arg)))
-    return (given as Made)(sql)
-  }
-}
-
-function neverSent(sql: RawSql): Sent {
-  return sql(NO_TEXT) as Sent
-}
-
-function sessionOf({ state }: Sent): UsedSession | undefined {
-  return state ? { id: state.pid?.toString() } : undefined
+/** Adds those methods to a wait that can't be cancelled. */
+export function uncancellable<T>(work: Promise<T>): Promise<T> {
+  return Object.assign(work, { cancel: async () => {}, signal: () => work })
 }

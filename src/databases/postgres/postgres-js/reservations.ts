@@ -1,5 +1,5 @@
 import { sqlStateOf } from '../errors.ts'
-import { surviveLostArrayTypes } from './array-types.ts'
+import { onConnectionClosed } from './internals.ts'
 import { isVersion3, type JsReservedShape, type JsSqlShape } from './shapes.ts'
 
 /**
@@ -34,14 +34,8 @@ export class JsReservations {
   private constructor(sql: JsSqlShape) {
     this.#sql = sql
     this.#reserve = sql.reserve.bind(sql)
-    if (!isVersion3(sql)) return
-    surviveLostArrayTypes(sql)
-    const { onclose } = sql.options
-    sql.options.onclose = (...args) => {
-      onclose?.(...args)
-      // The driver reassigns the closed connection after this call, and loses the reservation then.
-      queueMicrotask(() => this.#askAgain())
-    }
+    // The driver reassigns the closed connection after this call, and loses the reservation then.
+    if (isVersion3(sql)) onConnectionClosed(sql, () => queueMicrotask(() => this.#askAgain()))
   }
 
   /** One instance per pool, however many participants use it. */

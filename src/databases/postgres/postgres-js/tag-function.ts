@@ -1,60 +1,55 @@
-import type { Own } from '../../sql/index.ts'
-import { ambience } from '../../sql/index.ts'
-import { attachCallSiteOnRejection, isQuery, keepOrigin, redirect } from './query.ts'
-import { markOutside } from './raw-pool.ts'
-import type { JsHandler, JsQueryShape, JsReservedShape } from './shapes.ts'
-
-/** How a session sends a query: its handler, which for `file` knows the path. */
-export type HandlerOf = (session: JsReservedShape) => JsHandler
-
-/** Chooses the handler that sends a query. `undefined` leaves the query to the function that created it. */
-export type QueryRouter = (handlerOf: HandlerOf, query: JsQueryShape) => JsHandler | undefined
-
-type Made = (...args: unknown[]) => unknown
+import type { Method } from '../../sql/index.ts'
+import { actualSource, modifiersOf } from './internals.ts'
+import { type QueryRouter, RecordedQuery } from './query.ts'
+import { recording } from './query-methods.ts'
+import { knownSource, setSource } from './query-text.ts'
+import type { JsFunction, JsSqlShape, QuerySource, Source } from './shapes.ts'
 
 /**
- * Wraps the tag function `sql` so that `router` decides where its queries go.
+ * A function like `sql`, except that `router` decides where its queries go. It is an ordinary object, so the application may replace
+ * and add members.
  *
- * @param later consulted when a query is sent, if `router` returned undefined and the query was not created in
- * `outside()`
+ * @param members the object whose other members it gets
  */
-export function tagged<Sql extends object>(
-  sql: Sql,
-  resource: string,
-  router: QueryRouter,
-  own: Own,
-  later?: (handlerOf: HandlerOf, query: JsQueryShape) => boolean,
-): Sql {
-  const adopt = (made: unknown, handlerOf: HandlerOf): unknown => {
-    if (!isQuery(made)) return made
-    const original = made.handler
-    keepOrigin(made)
-    const chosen = router(handlerOf, made)
-    if (chosen === undefined && (later === undefined || ambience() === 'outside')) {
-      markOutside(made)
-      return made
-    }
-    if (chosen !== undefined) attachCallSiteOnRejection(made)
-    redirect(made, resource, chosen ?? ((query) => later!(handlerOf, query) || original(query)))
-    return made
+export function tagged(sql: JsFunction, pool: JsSqlShape, router: QueryRouter, members: object = sql): JsFunction {
+  const adopt = (made: unknown, source: QuerySource): unknown =>
+    isQuery(made) ? recording(new RecordedQuery(made, actualSource(made, source), pool, router)) : made
+  const call = (method: keyof JsFunction, args: unknown[]): unknown => (sql[method] as Method).apply(sql, args)
+  const tag = (first: unknown, ...values: unknown[]): unknown => {
+    const made = sql(first, ...values)
+    if (!Array.isArray((first as { readonly raw?: unknown } | null)?.raw))
+      return setSource(made, helper(first, values, pool))
+    return adopt(made, { kind: 'template', strings: first as string[], values })
   }
-  const usual: HandlerOf = (session) =>
-    (session.unsafe('', [], { onexecute: () => true }) as unknown as JsQueryShape).handler
-  return new Proxy(sql, {
-    apply: (target, self, args) => adopt(Reflect.apply(target as unknown as Made, self, args), usual),
-    has: (target, key) => Object.hasOwn(own, key) || Reflect.has(target, key),
-    get(target, key) {
-      if (Object.hasOwn(own, key)) return Reflect.get(own, key)
-      const value = Reflect.get(target, key, target) as unknown
-      if (typeof value !== 'function') return value
-      if (key === 'unsafe' || key === 'batch') return (...args: unknown[]) => adopt((value as Made)(...args), usual)
-      if (key === 'file') {
-        const handlerOf: (args: unknown[]) => HandlerOf = (args) => (session) =>
-          ((session as unknown as Record<'file', Made>).file(...args) as JsQueryShape).handler
-        return (...args: unknown[]) => adopt((value as Made)(...args), handlerOf(args))
-      }
-      // Unbound: the driver's functions need no `this`, and `typed` has the application's types as properties.
-      return value
-    },
-  })
+  const unsafe = (...args: unknown[]): unknown =>
+    adopt(call('unsafe', args), { kind: 'text', text: String(args[0]), ...valuesAndOptions(args) })
+  const file = (...args: unknown[]): unknown =>
+    adopt(call('file', args), { kind: 'file', path: args[0] as string, ...valuesAndOptions(args) })
+  const batch = (queries: readonly object[]): unknown => {
+    const made = call('batch', [queries])
+    for (const part of queries.filter((each) => RecordedQuery.of(each) === undefined)) {
+      recording(new RecordedQuery(part, knownSource(part) as QuerySource, pool, () => undefined))
+      RecordedQuery.of(part)!.modifiers.push(...modifiersOf(part))
+    }
+    return adopt(made, { kind: 'batch', values: [...queries] })
+  }
+  for (const key of Object.keys(members))
+    Object.defineProperty(tag, key, Object.getOwnPropertyDescriptor(members, key)!)
+  return Object.assign(tag, { unsafe, file }, sql.batch && { batch }) as unknown as JsFunction
+}
+
+/** The application may have replaced a method of the original function with one that returns something else. */
+function isQuery(made: unknown): made is object {
+  return typeof (made as { readonly execute?: unknown } | null)?.execute === 'function'
+}
+
+function valuesAndOptions(args: readonly unknown[]): { readonly values: readonly unknown[]; readonly options: object } {
+  const [, values = [], options = {}] = args as [unknown, unknown[]?, object?]
+  return args.length === 2 && !Array.isArray(values) ? { values: [], options: values } : { values, options }
+}
+
+function helper(first: unknown, rest: readonly unknown[], { options }: JsSqlShape): Source {
+  if (typeof first !== 'string' || rest.length > 0) return { kind: 'helper', content: first }
+  const name = options.transform?.column?.to?.(first) ?? first
+  return { kind: 'name', quoted: `"${name.replaceAll('"', '""').replaceAll('.', '"."')}"` }
 }

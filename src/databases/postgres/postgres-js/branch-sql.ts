@@ -1,0 +1,99 @@
+import { Readable, Stream, Writable } from 'node:stream'
+import type { AmbientTransaction, Call, Method, StatementQueue } from '../../sql/index.ts'
+import { bindCallback, keepContext, POSTGRES_SYNTAX, splitStatements } from '../../sql/index.ts'
+import type { Run } from '../driver.ts'
+import { sqlStateOf } from '../errors.ts'
+import { resumeAfter } from './internals.ts'
+import { isVersion3, type JsReservedShape } from './shapes.ts'
+
+/** The code of the driver's error for a statement during a COPY. */
+export const COPY_IN_PROGRESS = 'COPY_IN_PROGRESS'
+
+const SEVERAL = /;\s*\S/
+const MAY_END = /\b(?:commit|end|abort|rollback|prepare)\b/i
+const CURSOR_COMMANDS: ReadonlySet<string> = new Set(['DECLARE CURSOR', 'FETCH', 'CLOSE CURSOR'])
+
+/** The way of a function's queries into the queue of a branch. */
+export interface Route {
+  readonly resource: string
+  /** Undefined for the session that `tx.enlist` returns. */
+  readonly tx?: AmbientTransaction
+  /** Whether its sender may have a nested transaction, for whose end plain calls wait. */
+  readonly mayOwnBranch?: boolean
+  run(call: Call<BranchSql>): Promise<unknown>
+  /** Counts as a running statement until the returned function is called, with the error that ended the work, if any. */
+  hold(): (error?: unknown) => void
+}
+
+/** The reserved function of a branch, as a statement gets it in its turn. */
+export class BranchSql {
+  readonly sql: JsReservedShape
+  readonly queue: StatementQueue
+  /** The numbers of the open cursors. */
+  readonly cursors = new Set<number>()
+  readonly #run: Run
+  /** The stream of the latest COPY. */
+  #copy: Stream | undefined
+
+  constructor(sql: JsReservedShape, queue: StatementQueue, run: Run) {
+    this.sql = sql
+    this.queue = queue
+    this.#run = run
+  }
+
+  /** Sends a query of the application, which was made with `sql`. */
+  async send(query: PromiseLike<unknown>, text: string): Promise<unknown> {
+    let result: unknown
+    try {
+      result = await query
+      if (result instanceof Stream) this.#copy = inThisContext(result)
+      if (result instanceof Readable && isVersion3(this.sql)) resumeAfter(result)
+      return result
+    } finally {
+      if (SEVERAL.test(text) && MAY_END.test(text) && !(result instanceof Stream)) await this.#assertInBranch()
+    }
+  }
+
+  /** Early releases of version 3.4 would queue a statement forever. Later ones throw this error themselves. */
+  assertNotCopying(): void {
+    if (this.#copy instanceof Writable && this.#copy.writable)
+      throw Object.assign(new Error('a COPY is still open'), { code: COPY_IN_PROGRESS })
+  }
+
+  /** Lets a COPY end that the application has left open. */
+  endCopy(): void {
+    if (this.#copy instanceof Writable) this.#copy.destroy(new Error('the session was closed'))
+    else if (this.#copy instanceof Readable) this.#copy.unpipe().resume()
+  }
+
+  /** The driver reports no transaction status, and not all command tags of a string. So the server is asked for the branch's marker. */
+  async #assertInBranch(): Promise<void> {
+    const isOurs = await this.#run('SHOW concordat.branch').then(
+      ({ rows }) => rows[0]?.['concordat.branch'] === this.queue.gid,
+      // A failed transaction accepts no writes.
+      (error: unknown) => sqlStateOf(error) === '25P02' || Promise.reject(error),
+    )
+    if (!isOurs) throw this.queue.escape()
+  }
+}
+
+/** The driver would call the stream's listeners and callbacks outside of the transaction. */
+function inThisContext(stream: Stream): Stream {
+  keepContext(stream, ['emit'])
+  for (const key of stream instanceof Writable ? ['write', 'end'] : []) {
+    const method = Reflect.get(stream, key) as Method
+    Reflect.set(stream, key, (...args: unknown[]) => Reflect.apply(method, stream, bindCallback(args)))
+  }
+  // An abort destroys the stream of an open COPY, and that must not end the process.
+  return stream.on('error', () => {})
+}
+
+export function commandsOf(result: unknown, text = ''): readonly string[] {
+  if (!Array.isArray(result)) return []
+  const results = ('command' in result ? [result] : result) as readonly { readonly command?: unknown }[]
+  const tags = results.map(({ command }) => (CURSOR_COMMANDS.has(String(command)) ? 'SELECT' : String(command)))
+  const statements = SEVERAL.test(text) ? splitStatements(text, POSTGRES_SYNTAX) : []
+  if (statements.length <= tags.length) return tags
+  // In version 3, a statement without rows overwrites the tag before it.
+  return statements.map((statement) => /^\w*/.exec(statement)![0].toUpperCase())
+}

@@ -1,0 +1,282 @@
+/**
+ * All use of the private members of postgres.js. A query reaches its branch without them.
+ *
+ * Only in tested versions (`isTested`):
+ * - Version 4: seeing and closing a session's connection without the server's help.
+ * - Version 3: the application's line in the stack of an error outside of transactions.
+ *
+ * Wherever the shape is known, because the public API has no equivalent:
+ * - Version 3: detecting and surviving lost connections. With another shape, Concordat refuses to start.
+ * - Seeing the queries of the original function. With another shape it warns, and `strict` refuses the wrapped function.
+ * - Reading a fragment of the original function. With another shape it refuses the query.
+ * - Opening a large object in a branch. If the driver works differently, it refuses the call.
+ */
+import type { Readable } from 'node:stream'
+import { DriverMissingError, type Method, mayUseInternals, type UsedSession } from '../../sql/index.ts'
+import { isRefusal } from '../errors.ts'
+import type { JsFunction, JsQueryShape, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
+import { isVersion3 } from './shapes.ts'
+import { versionOfSql } from './version.ts'
+
+interface Query extends Record<'handler' | 'handle' | 'resolve' | 'reject', Method> {
+  readonly strings: readonly string[]
+  readonly args: readonly unknown[]
+  readonly options: object
+  readonly tagged: boolean
+  readonly executed: boolean
+  readonly isRaw?: boolean | 'values'
+  readonly state?: { readonly pid?: number | null } | null
+  /** Version 3. */
+  readonly origin?: string
+  /** Version 4, as are the following. */
+  readonly parts?: readonly object[]
+  readonly untransformed?: boolean
+  readonly ownParsers?: object | null
+  readonly connection?: { readonly closed: Error | null; destroy?(): void }
+}
+
+interface Internals {
+  readonly hasKnownShape: boolean
+  readonly isTested: boolean
+}
+
+/** Shared, because the driver caches each template. */
+const NO_TEXT = Object.assign([''], { raw: [''] })
+const ARRAY_TYPES = /^\s+select b\.oid, b\.typarray\s+from pg_catalog\.pg_type a\s/
+
+const pools = new WeakMap<object, Internals>()
+const patched = new WeakSet<object>()
+/** By the handler that a function gives its queries. */
+const listeners = new WeakMap<object, (query: object) => void>()
+
+/** Examines a pool, once. */
+export function internalsOf(pool: object): Internals {
+  if (!pools.has(pool)) {
+    const sample = typeof pool === 'function' ? (pool(NO_TEXT) as object) : {}
+    const hasKnownShape = isKnown(sample)
+    if (hasKnownShape) patch(sample.constructor.prototype as Query)
+    const isTested =
+      hasKnownShape && mayUseInternals(versionOfSql(pool as JsFunction, sample.constructor), [3, 4, 4], [4, 3, 4])
+    pools.set(pool, { hasKnownShape, isTested })
+  }
+  return pools.get(pool)!
+}
+
+function isKnown(value: object): value is Query {
+  const { handler, handle, resolve, reject, strings, args, options, tagged, executed } = value as Partial<Query>
+  const hasMethods = [handler, handle, resolve, reject].every((method) => typeof method === 'function')
+  const hasFlags = typeof tagged === 'boolean' && typeof executed === 'boolean'
+  return hasMethods && hasFlags && Array.isArray(strings) && Array.isArray(args) && typeof options === 'object'
+}
+
+function patch(prototype: Query): void {
+  if (patched.has(prototype)) return
+  patched.add(prototype)
+  const { handle } = prototype
+  prototype.handle = function (this: Query) {
+    if (!this.executed) listeners.get(this.handler)?.(this)
+    // Version 3 reads the array types on each new connection, and handles no failure of that query. If `reserve()` has opened the
+    // connection, its loss would end the process. The query finds no types instead, and the next connection reads them again.
+    if (!this.tagged && 'origin' in this && ARRAY_TYPES.test(this.strings[0] ?? '')) {
+      const { reject } = this
+      this.reject = (error) => (isRefusal(error) ? reject(error) : this.resolve([]))
+    }
+    return handle.call(this)
+  }
+}
+
+/** Calls `listener` with each query of `sql`, one microtask before the driver sends it. */
+export function onQuery(sql: JsFunction, listener: (query: object) => void): void {
+  const listen = (query: JsQueryShape): JsQueryShape => {
+    if (isKnown(query) && !listeners.has(query.handler)) listeners.set(query.handler, listener)
+    return query
+  }
+  listen(sql(NO_TEXT))
+  // Each file has a handler of its own.
+  const { file } = sql
+  sql.file = (...args) => listen(file.apply(sql, args))
+}
+
+export function hasStarted(query: object): boolean {
+  return (query as Query).executed && isKnown(query)
+}
+
+/** Keeps the driver from sending a query that has just started. */
+export function answerWith(started: object, answer: () => Promise<unknown>): void {
+  const query = started as Query
+  const handler = (): unknown =>
+    answer().then(
+      (result) => query.resolve(result),
+      (error) => query.reject(error),
+    )
+  // The driver reads its options from the properties of a handler.
+  query.handler = Object.assign(handler, query.handler)
+}
+
+/** Calls `ended` when the driver answers a query. */
+export function onAnswer(query: object, ended: () => void): void {
+  for (const key of ['resolve', 'reject'] as const) {
+    let method = (query as Query)[key]
+    // In version 3, `for await` over a cursor replaces both methods at each step.
+    const set = (next: Method): void => {
+      method = (answer) => {
+        ended()
+        next.call(query, answer)
+      }
+    }
+    set(method)
+    Object.defineProperty(query, key, { configurable: true, get: () => method, set })
+  }
+}
+
+export function sessionOf(query: object): UsedSession | undefined {
+  const { state } = query as Query
+  return state ? { id: state.pid?.toString() } : undefined
+}
+
+/** The stack of the code that made a tagged query of version 3. */
+export function originOf(query: object): string | undefined {
+  return (query as Query).origin || undefined
+}
+
+/** Version 3 appends a query's origin to its errors, but looks only as deep into the stack as a direct call needs. */
+export function setOrigin(query: object, site: Error): void {
+  if ('origin' in query) Object.defineProperty(query, 'origin', { get: () => site.stack, configurable: true })
+}
+
+/** How the original function made a query or a helper. Undefined for other values. */
+export function privateSource(value: object): Source | undefined {
+  const { then, first, rest, value: name } = value as Record<string, unknown>
+  if (typeof then !== 'function') return undefined
+  if (Array.isArray(rest)) return { kind: 'helper', content: first }
+  if (typeof name === 'string' && !('type' in value)) return { kind: 'name', quoted: name }
+  if (!isKnown(value)) return undefined
+  const { strings, args: values, options, parts, tagged } = value
+  if (parts !== undefined) return { kind: 'batch', values: parts }
+  if (!tagged) return { kind: 'text', text: String(strings[0] ?? ''), values, options }
+  const { separator, items } = (values[0] ?? {}) as { readonly separator?: object; readonly items: unknown[] }
+  return separator && isKnown(separator)
+    ? { kind: 'join', separator, values: items }
+    : { kind: 'template', strings, values }
+}
+
+/** A wrapper of the original function may have changed the arguments of a call. */
+export function actualSource(query: object, called: QuerySource): QuerySource {
+  if (called.kind !== 'text' && called.kind !== 'template') return called
+  const { strings, args } = query as Partial<Query>
+  const hasSameText = called.kind === 'text' ? strings?.[0] === called.text : strings === called.strings
+  if (hasSameText && called.values.every((value, index) => value === args?.[index])) return called
+  return (privateSource(query) as QuerySource | undefined) ?? called
+}
+
+/** The options that a query got before it was recorded. */
+export function modifiersOf(query: object): readonly Modifier[] {
+  const { isRaw, untransformed, ownParsers } = query as Query
+  const modifiers: Modifier[] = []
+  if (isRaw) modifiers.push([isRaw === true ? 'raw' : 'values', []])
+  if (untransformed) modifiers.push(['transform', [false]])
+  if (ownParsers) modifiers.push(['parsers', [ownParsers]])
+  return modifiers
+}
+
+/** The driver opens a large object in `sql.begin`, which it calls at once. Here the callback gets `scope` instead. */
+export function openLargeObject(pool: object, scope: object, args: readonly unknown[]): Promise<unknown> {
+  const sql = pool as Record<'begin' | 'largeObject', Method>
+  const { begin } = sql
+  let isInScope = false
+  sql.begin = (work: Method) => {
+    isInScope = true
+    return work(scope)
+  }
+  try {
+    const opening = sql.largeObject(...args) as Promise<{ close(): unknown }>
+    if (isInScope) return opening
+    opening.then((object) => object.close()).catch(() => {})
+    return Promise.reject(new DriverMissingError("this version of postgres.js can't open a large object in a branch"))
+  } finally {
+    sql.begin = begin
+  }
+}
+
+/** Version 3 reads the option `onclose` each time that a connection closes. */
+export function onConnectionClosed(pool: JsSqlShape, listener: () => void): void {
+  const options = pool.options as { onclose?: Method }
+  const { onclose } = options
+  options.onclose = (...args) => {
+    onclose?.(...args)
+    listener()
+  }
+}
+
+/** If the last rows of a COPY fill its stream's buffer, version 3 leaves the socket paused, and the next statement would hang. */
+export function resumeAfter(copy: Readable): void {
+  copy.once('end', () => {
+    try {
+      copy._read(0)
+    } catch {
+      // The connection has closed.
+    }
+  })
+}
+
+/** The connection of a reserved session. It is known once a query was sent. */
+export interface JsConnection {
+  query(text: string): JsQueryShape
+  /** @returns false if the connection is not known */
+  close(): boolean
+  closedBy(): Error | undefined
+  /** @throws DriverMissingError if a loss would go unnoticed. Call it after a query */
+  assertWatched(): void
+  unwatch(): void
+}
+
+/** @param lost called at once if version 3 loses the connection */
+export function connectionOf(
+  session: JsFunction,
+  pool: object,
+  lost: (error: Error) => void,
+): JsConnection | undefined {
+  if (isVersion3(session)) return version3Connection(session, lost)
+  return internalsOf(pool).isTested ? version4Connection(session) : undefined
+}
+
+/** Finds the connection in the same way as the driver's own `begin`. */
+function version3Connection(session: JsFunction, lost: (error: Error) => void): JsConnection {
+  let connection: { onclose: typeof lost | null; terminate(): void } | undefined
+  const onexecute = (found: NonNullable<typeof connection>): boolean => {
+    connection = Object.assign(found, { onclose: lost })
+    return true
+  }
+  return {
+    query: (text) => session.unsafe(text, [], { onexecute }),
+    close() {
+      connection?.terminate()
+      return connection !== undefined
+    },
+    closedBy: () => undefined,
+    assertWatched() {
+      if (connection === undefined) throw new DriverMissingError('this postgres.js 3 does not report lost connections')
+    },
+    unwatch() {
+      if (connection !== undefined) connection.onclose = null
+    },
+  }
+}
+
+function version4Connection(session: JsFunction): JsConnection {
+  let sent: Pick<Query, 'connection'> = {}
+  return {
+    query(text) {
+      const query = session.unsafe(text)
+      if (sent.connection === undefined) sent = query as typeof sent
+      return query
+    },
+    close() {
+      sent.connection?.destroy?.()
+      return sent.connection?.destroy !== undefined
+    },
+    closedBy: () => sent.connection?.closed ?? undefined,
+    assertWatched() {},
+    unwatch() {},
+  }
+}
