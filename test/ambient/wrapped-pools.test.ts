@@ -85,13 +85,13 @@ describeEach(['pg', 'mysql2'], (driver) => needsOf(driver))("Kysely's onCreateCo
     return { onCreateConnection, run }
   }
 
-  test('runs once, and its connection keeps its settings and its place in the pool', async () => {
+  test('runs again for each transaction, because a connection with a changed session is closed', async () => {
     const { onCreateConnection, run } = open()
     const seen = []
     for (let round = 0; round < 3; round++)
       seen.push(...(await transaction(async () => [await run(show), await run(show)])))
-    expect(onCreateConnection).toHaveBeenCalledTimes(1)
-    expect(seen).toEqual(Array(6).fill({ zone: '+03:00', id: seen[0]!.id }))
+    expect(onCreateConnection).toHaveBeenCalledTimes(3)
+    expect(seen).toMatchObject(Array(6).fill({ zone: '+03:00' }))
   })
 
   test('runs again after a rollback, which may have undone it', async () => {

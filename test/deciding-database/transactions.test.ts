@@ -2,7 +2,7 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { tagsOf } from '../../lab/support/base/tags.ts'
 import { Concordat, service } from '../../src/client/index.ts'
-import { outside } from '../../src/databases/sql/index.ts'
+import { LENDABLE, outside } from '../../src/databases/sql/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { claimedTxid, connect, type Deployment, eachDriver, Servers } from './deployment.support.ts'
 
@@ -63,9 +63,11 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
       const app = await servers.deployment(driver)
       const { concordat, flights, hotels } = app.replica()
       for (const [id, ending] of ['ROLLBACK', 'ROLLBACK AND CHAIN'].entries()) {
-        const booking = concordat.transaction(async () => {
+        const booking = concordat.transaction(async (tx) => {
           for (const each of [flights, hotels]) await each.book(id)
-          await flights.query(`SELECT 1; ${ending}`)
+          // Past all guards, as a plug-in of the driver could.
+          const { client } = Reflect.get((await tx.enlist(flights.resource)) as object, LENDABLE)
+          await Object.getPrototypeOf(client).query.call(client, ending)
         })
         await expect(booking).rejects.toMatchObject({ code: 'BRANCH_ESCAPED', retryable: false })
       }

@@ -21,9 +21,8 @@ afterAll(async () => {
 })
 
 const INSERT = 'INSERT INTO t VALUES ($1)'
-const MARKER = `SELECT coalesce(current_setting('concordat.branch', true), '') AS marker`
 
-/** A branch that has written a row, and began with that statement. `raw` is its client without the guard. */
+/** A branch that has written a row, and began with that statement. `raw` bypasses all guards, as a plug-in of the driver can. */
 async function begun() {
   const pool = new pg.Pool({ connectionString: server.url(), max: 1 })
   onTestFinished(() => pool.end())
@@ -33,34 +32,35 @@ async function begun() {
   const branch = await database.begin(identity, { mayDeferBegin: true })
   onTestFinished(() => branch.handOver())
   await branch.session.query(INSERT, [identity.txid])
+  const raw = { query: pg.Client.prototype.query.bind(await acquired) as (text: string) => Promise<unknown> }
   const count = async () => (await admin.query('SELECT FROM t WHERE k = $1', [identity.txid])).rowCount
   const listPrepared = () => database.inDoubt.list(identity.cluster)
-  return { database, branch, session: branch.session, raw: await acquired, txid: identity.txid, count, listPrepared }
+  return { database, branch, session: branch.session, raw, txid: identity.txid, count, listPrepared }
 }
 
 type Begun = Awaited<ReturnType<typeof begun>>
 
 const AGAIN = `INSERT INTO t VALUES ('again')`
 const ESCAPES: Record<string, (begun: Begun) => Promise<unknown>> = {
-  'COMMIT AND CHAIN': ({ session }) => session.query(`SELECT 1; COMMIT AND CHAIN; ${AGAIN}`),
-  'ROLLBACK AND CHAIN': ({ session }) => session.query(`SELECT 1; ROLLBACK AND CHAIN; ${AGAIN}`),
-  'a plain ROLLBACK': ({ session }) => session.query('SELECT 1; ROLLBACK'),
-  'ABORT and BEGIN': ({ session }) => session.query(`SELECT 1; ABORT; BEGIN; ${AGAIN}`),
-  'a PREPARE of its own': async ({ session }) => {
-    await session.query(`SELECT 1; PREPARE TRANSACTION 'own'; BEGIN; ${AGAIN}`)
+  'COMMIT AND CHAIN': ({ raw }) => raw.query(`SELECT 1; COMMIT AND CHAIN; ${AGAIN}`),
+  'ROLLBACK AND CHAIN': ({ raw }) => raw.query(`SELECT 1; ROLLBACK AND CHAIN; ${AGAIN}`),
+  'a plain ROLLBACK': ({ raw }) => raw.query('SELECT 1; ROLLBACK'),
+  'ABORT and BEGIN': ({ raw }) => raw.query(`SELECT 1; ABORT; BEGIN; ${AGAIN}`),
+  'a PREPARE of its own': async ({ raw }) => {
+    await raw.query(`SELECT 1; PREPARE TRANSACTION 'own'; BEGIN; ${AGAIN}`)
     await admin.query(`ROLLBACK PREPARED 'own'`)
   },
   'a COMMIT that fails unseen': async ({ raw }) => {
     await raw.query(`INSERT INTO once VALUES ('a'), ('a'); COMMIT`).catch(() => {})
     await raw.query(`BEGIN; ${AGAIN}`)
   },
-  'ROLLBACK AND CHAIN before a savepoint': async ({ session }) => {
-    await session.query('SELECT 1; ROLLBACK AND CHAIN')
-    await session.query(`SAVEPOINT s; ${AGAIN}`)
+  'ROLLBACK AND CHAIN before a savepoint': async ({ raw }) => {
+    await raw.query('SELECT 1; ROLLBACK AND CHAIN')
+    await raw.query(`SAVEPOINT s; ${AGAIN}`)
   },
-  'ROLLBACK AND CHAIN after a savepoint': async ({ session }) => {
-    await session.query('SAVEPOINT s')
-    await session.query(`SELECT 1; ROLLBACK AND CHAIN; ${AGAIN}`)
+  'ROLLBACK AND CHAIN after a savepoint': async ({ raw }) => {
+    await raw.query('SAVEPOINT s')
+    await raw.query(`SELECT 1; ROLLBACK AND CHAIN; ${AGAIN}`)
   },
   'a ROLLBACK AND CHAIN that is still unanswered': async ({ raw }) => void raw.query(`ROLLBACK AND CHAIN; ${AGAIN}`),
 }
@@ -104,12 +104,4 @@ test.each(Object.entries(HARMLESS))('a branch that %s commits', async (_name, wo
   expect(await own.branch.prepare()).toMatchObject({ kind: 'commit' })
   await own.branch.commit()
   expect(await own.count()).toBe(1)
-})
-
-test('a branch sets its marker only when it sets a savepoint', async () => {
-  const { branch, session } = await begun()
-  expect((await session.query(MARKER)).rows).toEqual([{ marker: '' }])
-  await session.query('SAVEPOINT s')
-  expect((await session.query(MARKER)).rows).toEqual([{ marker: branch.gid }])
-  await branch.abort()
 })

@@ -207,25 +207,23 @@ describe('PostgreSQL', () => {
     expect(await count(identity.txid)).toBe(1)
   })
 
-  test('a COMMIT hidden behind another statement is found out at PREPARE', async () => {
-    for (const text of [
-      'SELECT 1; COMMIT',
-      'SELECT 1; COMMIT; BEGIN; INSERT INTO t VALUES (1)',
-      'SELECT 1; COMMIT AND CHAIN',
-    ]) {
-      const identity = newIdentity()
+  test('a COMMIT that bypasses all guards is found out at PREPARE', async () => {
+    const escaped = async (text: string, identity = newIdentity()) => {
+      const unguarded = new Promise<pg.PoolClient>((resolve) => pool.once('acquire', resolve))
       const branch = await resource.begin(identity)
       await branch.session.query('INSERT INTO t VALUES ($1)', [identity.txid])
-      await branch.session.query(text)
+      await Reflect.apply(pg.Client.prototype.query, await unguarded, [text])
+      return branch
+    }
+    for (const text of ['COMMIT', 'COMMIT; BEGIN; INSERT INTO t VALUES (1)', 'COMMIT AND CHAIN']) {
+      const identity = newIdentity()
+      const branch = await escaped(text, identity)
       // The row has committed. The cause is what keeps `transaction()` from reporting an abort.
       expect(await branch.prepare()).toMatchObject({ cause: { code: 'BRANCH_ESCAPED', resource: 'flights' } })
       expect(await count(identity.txid)).toBe(1)
       expect(await resource.inDoubt.list(identity.cluster)).toEqual([])
     }
-    const lone = await resource.begin(newIdentity())
-    await lone.session.query('SELECT 1')
-    await lone.session.query('SELECT 1; COMMIT')
-    await expect(lone.commitOnePhase()).rejects.toThrow(BranchOutcomeUnknownError)
+    await expect((await escaped('COMMIT')).commitOnePhase()).rejects.toThrow(BranchOutcomeUnknownError)
   })
 
   test('a transaction that failed unseen answers PREPARE with an abort, not with a prepared branch', async () => {

@@ -37,7 +37,10 @@ export function nextWorkState(state: WorkState, event: WorkEvent): WorkState {
     case 'savepoint':
       return { ...state, lateSavepoints: [...lateSavepoints, event.name] }
     case 'release':
-      return { ...state, lateSavepoints: lateSavepoints.filter((name) => name !== event.name) }
+      return {
+        ...state,
+        lateSavepoints: lateSavepoints.filter((_, index) => index !== lateSavepoints.lastIndexOf(event.name)),
+      }
     case 'rollbackTo':
       if (lateSavepoints.includes(event.name)) return state
       return fatal === undefined ? SOUND : failed(fatal, true)

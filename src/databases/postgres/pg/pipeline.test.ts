@@ -82,9 +82,13 @@ test('P1: if BEGIN fails, neither the statement that was sent with it nor a late
 test('P1: nor does a statement that waits for a BEGIN of its own', async () => {
   const { pool, begin, book } = open()
   await book('before')
-  // BEGIN fails in a transaction that the last user of the session left failed. ROLLBACK TO would end that state.
-  await pool.connect().then((client) => client.query('BEGIN; SAVEPOINT s; SELECT 1 / 0').catch(() => client.release()))
+  const unguarded = new Promise<pg.PoolClient>((resolve) => pool.once('acquire', resolve))
   const branch = await begin()
+  // BEGIN fails in a transaction that a plug-in of the driver left failed. ROLLBACK TO would end that state.
+  const failing: unknown = Reflect.apply(pg.Client.prototype.query, await unguarded, [
+    'BEGIN; SAVEPOINT s; SELECT 1 / 0',
+  ])
+  await expect(failing).rejects.toThrow('division by zero')
   const sent = ['SELECT 1', 'ROLLBACK TO s'].map((text) => branch.session.query(text))
   const unavailable = { status: 'rejected', reason: { code: 'RESOURCE_UNAVAILABLE' } }
   expect(await Promise.allSettled(sent)).toMatchObject([unavailable, unavailable])

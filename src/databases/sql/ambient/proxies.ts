@@ -63,13 +63,22 @@ function standIn<T extends object>(target: T, own: Own, keeps: (key: PropertyKey
 
 /** A property of `target`, as its view `self` has it. */
 function member(target: object, key: PropertyKey, self: object): unknown {
-  const value = Reflect.get(target, key, target) as unknown
+  const value = read(target, key, self)
   if (value === target) return self
   if (typeof value !== 'function' || key === 'constructor' || isClass(value)) return value
   if (LISTENING.has(key)) return (event: unknown, listener: Method) => listen(target, key, self, event, listener)
   return (...args: unknown[]) => {
     const result: unknown = Reflect.apply(value, needsTarget(key, value) ? target : self, args)
     return result === target ? self : result
+  }
+}
+
+function read(target: object, key: PropertyKey, self: object): unknown {
+  try {
+    return Reflect.get(target, key, self)
+  } catch {
+    // A getter that reads a private field.
+    return Reflect.get(target, key)
   }
 }
 

@@ -1,0 +1,259 @@
+import { promisify } from 'node:util'
+import fc from 'fast-check'
+import pg from 'pg'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Concordat, type Transaction } from '../../src/client/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
+import { outside, splitStatements } from '../../src/databases/sql/index.ts'
+import { AmbientWorld } from './ambient.support.ts'
+
+let world: AmbientWorld
+beforeAll(async () => {
+  world = await AmbientWorld.start()
+})
+afterEach(() => world.admin.query('DELETE FROM notes'))
+afterAll(() => world?.close())
+
+const INSERT = 'INSERT INTO notes VALUES ($1)'
+const UNSAFE = { code: 'UNSAFE_CALL' }
+const REFUSED = { code: 'BRANCH_STATEMENT_REFUSED' }
+const notes = async () => (await world.admin.query('SELECT what FROM notes ORDER BY 1')).rows.map(({ what }) => what)
+
+function open(strict: boolean, options: object = {}, onConnect: (client: pg.PoolClient) => void = () => {}) {
+  const pool = new pg.Pool({ connectionString: world.firstUrl, max: 2, ...options }).on('connect', onConnect)
+  const database = postgres(pool, { name: 'shop' })
+  const concordat = new Concordat({ decideIn: database, strict })
+  onTestFinished(() => concordat.close().then(() => pool.end()))
+  const transaction = <T>(work: (tx: Transaction) => Promise<T>) => concordat.transaction(work)
+  const aborted = (work: (tx: Transaction) => Promise<unknown>) =>
+    expect(transaction((tx) => work(tx).then(() => Promise.reject(new Error('sold out'))))).rejects.toThrow('sold out')
+  return { pool, database, transaction, aborted }
+}
+
+test.each([false, true])(
+  'strings are split as the server splits them (backslash escapes: %s)',
+  async (hasBackslashEscapes) => {
+    const { pool } = open(false, {
+      options: `-c standard_conforming_strings=${!hasBackslashEscapes} -c escape_string_warning=off`,
+    })
+    const client = await pool.connect()
+    const pieces = [
+      ';',
+      '; select 1',
+      "'",
+      "''",
+      '"',
+      '\\',
+      '$$',
+      '$a$',
+      '--',
+      '/*',
+      '*/',
+      '\n',
+      '\r',
+      "'\n'",
+      ' ',
+      'é',
+      'e',
+      '#',
+    ]
+    const inner = fc.array(fc.constantFrom(...pieces), { maxLength: 4 }).map((parts) => parts.join(''))
+    const forms = ["'%'", "E'%'", "name'%'", '$$%$$', '$a$%$a$', '1 "a%"', '1 /*%*/', '1 --%\n', '1 a$a$%', '1 # 2%']
+    const statement = fc
+      .tuple(fc.constantFrom(...forms), inner)
+      .map(([form, text]) => `select ${form.replace('%', () => text)}`)
+    let accepted = 0
+    const agrees = fc.asyncProperty(fc.array(statement, { minLength: 1, maxLength: 3 }), async (statements) => {
+      const text = statements.join(';')
+      const results = await client.query(text).catch(() => undefined)
+      if (results === undefined) return
+      accepted += 1
+      expect(splitStatements(text, { kind: 'postgres', hasBackslashEscapes })).toHaveLength([results].flat().length)
+    })
+    await fc.assert(agrees, { numRuns: 1_500 }).finally(() => client.release())
+    expect(accepted).toBeGreaterThan(200)
+  },
+)
+
+test.each([
+  'commit',
+  'END WORK',
+  '/* a /* b */ */ abort',
+  '-- a\rrollback and chain',
+  "prepare/**/transaction 'own'",
+  'create function f() returns int language sql begin atomic select 1; end; end',
+])('P10: %j is refused behind another statement', async (ending) => {
+  const { database, transaction } = open(false)
+  await expect(transaction(() => database.query(`INSERT INTO notes VALUES ('a'); ${ending}`))).rejects.toMatchObject(
+    REFUSED,
+  )
+  expect(await notes()).toEqual([])
+})
+
+test('text that only looks like the end of a transaction is sent', async () => {
+  const { database, transaction } = open(false)
+  const text = String.raw`INSERT INTO notes VALUES ('a\'), ('b; commit --'); DO $$ BEGIN NULL; END $$; SAVEPOINT s; ROLLBACK /**/ TO s`
+  await transaction(() => database.query(text))
+  expect(await notes()).toEqual(['a\\', 'b; commit --'])
+})
+
+class Shop extends pg.Client {
+  readonly #insert = INSERT
+  byThis(what: string) {
+    return this.query(INSERT, [what])
+  }
+  bySuper(what: string) {
+    return super.query(INSERT, [what])
+  }
+  byPrivateField(what: string) {
+    return this.query(this.#insert, [what])
+  }
+  get byGetter() {
+    return (what: string) => this.query(INSERT, [what])
+  }
+  byArrow = (what: string) => this.query(INSERT, [what])
+}
+
+test.each(['byThis', 'bySuper', 'byPrivateField', 'byGetter', 'byArrow', 'byBinding'])(
+  'P10: a helper method is part of the transaction: %s',
+  async (helper) => {
+    const { database, transaction, aborted } = open(true, { Client: Shop }, (client) => {
+      const query = promisify(client.query).bind(client) as (...args: unknown[]) => unknown
+      Object.assign(client, { byBinding: (what: string) => query(INSERT, [what]) })
+    })
+    await aborted(async (tx) => Reflect.get(await tx.enlist(database), helper)('aborted'))
+    await transaction(async () => Reflect.get(await database.pool.connect(), helper)('committed'))
+    expect(await notes()).toEqual(['committed'])
+  },
+)
+
+test('P10: so is a helper method of the pool', async () => {
+  const { pool, database, aborted } = open(false)
+  Object.assign(pool, { byThis: Shop.prototype.byThis })
+  await aborted(() => (database.pool as unknown as Shop).byThis('aborted'))
+  expect(await notes()).toEqual([])
+})
+
+test('a wrapper of query() on an enlisted client sees its statements, and does not outlive it', async () => {
+  const { database, transaction } = open(true, { max: 1 })
+  const spy = await transaction(async (tx) => {
+    const client = await tx.enlist(database)
+    const { query } = client
+    Object.assign(client, { query: (...args: unknown[]) => Reflect.apply(query, client, args) })
+    const spy = vi.spyOn(client, 'query')
+    await client.query(INSERT, ['a'])
+    return spy
+  })
+  await database.query(INSERT, ['b'])
+  expect([spy.mock.calls.length, await notes()]).toEqual([1, ['a', 'b']])
+})
+
+describe('P10: a write of the enlisted client during a nested transaction', () => {
+  function write(strict: boolean, ending: string) {
+    const { database, transaction } = open(strict)
+    return transaction(async (tx) => {
+      const [enlisted, nested] = [await tx.enlist(database), await database.pool.connect()]
+      await nested.query('BEGIN')
+      await Promise.all([enlisted.query(INSERT, ['a']), nested.query(ending)])
+    })
+  }
+
+  test('waits for its rollback under strict', async () => {
+    await write(true, 'ROLLBACK')
+    expect(await notes()).toEqual(['a'])
+  })
+
+  test('otherwise commits with it, and aborts the transaction if it is rolled back', async () => {
+    await expect(write(false, 'ROLLBACK')).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: UNSAFE })
+    await write(false, 'COMMIT')
+    expect(await notes()).toEqual(['a'])
+  })
+})
+
+test.each(['BEGIN; %', 'SELECT 1; START TRANSACTION; %', 'BEGIN; %; SELECT 1 / 0; COMMIT'])(
+  'P10: work that was abandoned after "%s" is not committed',
+  async (script) => {
+    const { pool, database, transaction } = open(false, { max: 1 })
+    const client = await pool.connect()
+    client.query(script.replace('%', "INSERT INTO notes VALUES ('abandoned')")).catch(() => {})
+    client.release()
+    await transaction(() => database.query(INSERT, ['own']))
+    expect(await notes()).toEqual(['own'])
+  },
+)
+
+test('P10: code that has released a connection can not end the branch that has it now', async () => {
+  const { pool, database, aborted } = open(false, { max: 1 })
+  const stale = await pool.connect()
+  stale.release()
+  await aborted(async () => {
+    await database.query(INSERT, ['a'])
+    await expect(outside(() => stale.query('COMMIT'))).rejects.toMatchObject(REFUSED)
+  })
+  expect(await notes()).toEqual([])
+})
+
+test.each([
+  [false, 'BEGIN'],
+  [true, 'SELECT 1'],
+])('P10: a connection from before the transaction is refused (strict: %s, after %s)', async (strict, first) => {
+  const { database, transaction } = open(strict)
+  const earlier = await database.pool.connect()
+  await earlier.query(first)
+  const caught = transaction(async () => {
+    await database.query(INSERT, ['own'])
+    await outside(() => earlier.query(INSERT, ['outside']))
+    await earlier.query(INSERT, ['earlier']).catch(() => {})
+  })
+  const error = await caught.catch((thrown) => thrown)
+  await earlier.query('COMMIT').finally(() => earlier.release())
+  expect([error, await notes()]).toMatchObject([UNSAFE, ['outside']])
+})
+
+test('P10: strict refuses the original pool, with promises and with callbacks', async () => {
+  const { pool, transaction } = open(true)
+  const withCallback = () => new Promise((resolve) => pool.query(INSERT, ['a'], resolve))
+  for (const use of [() => pool.query(INSERT, ['a']), () => pool.connect(), withCallback])
+    await expect(transaction<unknown>(use)).rejects.toMatchObject(UNSAFE)
+  expect(await notes()).toEqual([])
+})
+
+test('a request that gets a connection which a transaction has released is not refused', async () => {
+  const { pool, transaction } = open(true, { max: 1 })
+  const earlier = await pool.connect()
+  const waiting = pool.query(INSERT, ['a'])
+  await transaction(async () => {
+    earlier.release()
+    await waiting
+  })
+  expect(await notes()).toEqual(['a'])
+})
+
+test('strict refuses a set-up statement that would replace a setting of the transaction', async () => {
+  const { database, transaction } = open(true)
+  const work = async () => {
+    await database.query('SET LOCAL search_path TO tenant')
+    await (await database.pool.connect()).query('SET search_path TO usual')
+  }
+  await expect(transaction(work)).rejects.toMatchObject(UNSAFE)
+})
+
+test.each(['COMMIT', 'COMMIT AND CHAIN', 'ROLLBACK; BEGIN'])(
+  'P10: after a plug-in has added %s, nothing more is sent, and the caller learns of the escape',
+  async (ending) => {
+    class Rewriting extends pg.Client {}
+    Reflect.set(Rewriting.prototype, 'query', function (this: pg.Client, text: unknown, ...rest: unknown[]) {
+      return Reflect.apply(pg.Client.prototype.query, this, [
+        text === 'SELECT 7' ? `SELECT 7; ${ending}` : text,
+        ...rest,
+      ])
+    })
+    const { database, transaction } = open(false, { Client: Rewriting })
+    const escaping = transaction(async () => {
+      await Promise.allSettled([database.query('SELECT 7'), database.query(INSERT, ['later'])])
+      throw new Error('sold out')
+    })
+    await expect(escaping).rejects.toMatchObject({ code: 'BRANCH_ESCAPED', resource: 'shop' })
+    expect(await notes()).toEqual([])
+  },
+)
