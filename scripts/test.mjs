@@ -6,16 +6,21 @@ import { join } from 'node:path'
 import { NEEDS } from './lib/needs.mjs'
 import { ensureBuilt, ensureInstalled, requireNode, root, run } from './lib/prepare.mjs'
 import { stripAll } from './lib/strip-types.mjs'
+import { FALLBACK_SUITES } from './lib/versions.mjs'
 
 /** Vitest's arguments for each part. */
-const PARTS = { quick: ['--tags-filter=!slow'], slow: ['--tags-filter=slow'], long: [] }
+const PARTS = { quick: ['--tags-filter=!slow'], slow: ['--tags-filter=slow'], long: [], fallback: [] }
 
 const [part, ...filters] = process.argv.slice(2)
+if (part === 'fallback') {
+  process.env.CONCORDAT_DRIVER_INTERNALS = 'off'
+  if (filters.length === 0) filters.push(...FALLBACK_SUITES)
+}
 requireNode()
 ensureInstalled()
 ensureBuilt()
 
-const needs = Object.keys(NEEDS).filter((name) => part !== 'quick' || NEEDS[name].isQuick)
+const needs = Object.keys(NEEDS).filter((name) => part === 'slow' || part === 'long' || NEEDS[name].isQuick)
 const [isSetUp, isVerified] = await Promise.all([
   succeeds('scripts/needs.mjs', ...needs),
   // The suite has the house rules.

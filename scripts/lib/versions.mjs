@@ -12,8 +12,10 @@ const DRIVER_SUITES = [
   'src/databases/mysql/mysql.test.ts',
   'src/databases/mysql/witness.test.ts',
   'test/ambient/ambient.test.ts',
+  'test/ambient/mysql-boundary.test.ts',
+  'test/ambient/pg-boundary.test.ts',
   'test/ambient/pools.test.ts',
-  'test/ambient/postgres-js.test.ts',
+  'test/ambient/postgres-js',
   'test/ambient/raw-pools.test.ts',
   'test/ambient/retryable.test.ts',
   'test/ambient/wrapped-pools.test.ts',
@@ -22,6 +24,12 @@ const DRIVER_SUITES = [
   'test/mongodb/store.test.ts',
   'test/mongodb/transactions.test.ts',
   'test/versions/',
+]
+
+/** For `npm run test:fallback`. The MongoDB adapter has no fallback, and the two excluded files test the pipeline itself. */
+export const FALLBACK_SUITES = [
+  ...DRIVER_SUITES.filter((suite) => !suite.startsWith('test/mongodb/')),
+  '--exclude=src/databases/postgres/{opening,pg/pipeline}.test.ts',
 ]
 
 /** The log, consensus, the commit protocol and the client, also as real processes. */

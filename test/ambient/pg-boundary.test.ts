@@ -257,3 +257,13 @@ test.each(['COMMIT', 'COMMIT AND CHAIN', 'ROLLBACK; BEGIN'])(
     expect(await notes()).toEqual([])
   },
 )
+
+test('under strict, the calls of a listener for notices are part of the transaction', async () => {
+  const { database, aborted } = open(true)
+  await aborted(async (tx) => {
+    const client = await tx.enlist(database)
+    const noted = new Promise((resolve) => client.once('notice', () => resolve(database.query(INSERT, ['a']))))
+    await Promise.all([client.query("DO $$ BEGIN RAISE NOTICE 'a'; END $$"), noted])
+  })
+  expect(await notes()).toEqual([])
+})

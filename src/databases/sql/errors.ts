@@ -172,7 +172,7 @@ export class ConnectionReleasedError extends ConcordatError {
   }
 }
 
-/** A call or a configuration was refused, because its work would not commit or roll back with its transaction. Nothing was sent. */
+/** A call or a configuration was refused, because its work would not commit or roll back with its transaction. */
 export class UnsafeCallError extends ConcordatError {
   readonly code = 'UNSAFE_CALL'
 }

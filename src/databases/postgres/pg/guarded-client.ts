@@ -1,4 +1,5 @@
 import {
+  ambientTransaction,
   type Call,
   ConnectionWatch,
   callbackOf,
@@ -150,7 +151,8 @@ export function pgQuery(client: PgClientShape, config: unknown, values?: unknown
 function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method | undefined): unknown {
   const { client, queue } = gate.lendable
   if (given !== undefined) config.callback ??= given
-  keepContext(config, HANDLERS)
+  // A COPY stream reads the socket itself, so its events come from no handler.
+  keepContext(config, ambientTransaction()?.isStrict === true ? [...HANDLERS, 'emit'] : HANDLERS)
   const handleError = config.handleError.bind(config)
   const cursor = config.cursor ?? config
   const { close } = cursor

@@ -1,4 +1,5 @@
 import { EventEmitter } from 'node:events'
+import { ambientTransaction, calledWithin } from './context.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: methods are handed through as they are
 export type Method = (...args: any[]) => any
@@ -89,9 +90,12 @@ function needsTarget(key: PropertyKey, method: object): boolean {
 
 function listen(target: object, key: PropertyKey, self: object, event: unknown, listener: Method): object {
   const emitter = target as Record<string, Method>
+  // A notice is a part of a statement's answer, so the calls of its listener belong to the transaction.
+  const tx = event === 'notice' ? ambientTransaction() : undefined
   const bound = (...args: unknown[]): unknown => {
     if (key === 'once' || key === 'prependOnceListener') emitter.removeListener!(event, bound)
-    return listener.apply(self, args)
+    const call = (): unknown => listener.apply(self, args)
+    return tx?.isStrict === true && tx.transaction !== undefined ? calledWithin(tx, call) : call()
   }
   // The property `listener` lets `removeListener` find the wrapper. The emitter itself rejects a non-function.
   emitter[LISTENING.get(key)!]!(event, typeof listener === 'function' ? Object.assign(bound, { listener }) : listener)
