@@ -8,7 +8,6 @@ import Cursor from 'pg-cursor'
 import postgresJs from 'postgres'
 import { DataTypes, Sequelize } from 'sequelize'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { packageVersion } from '../../lab/support/base/package-version.ts'
 import { describeEach, needsOf, testEach } from '../../lab/support/base/tags.ts'
 import { deferred } from '../../src/base/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
@@ -302,25 +301,14 @@ describe('mysql2', { tags: ['mariadb'] }, () => {
     await expect(run).rejects.toMatchObject({ cause: { code: 'ER_BAD_FIELD_ERROR' } })
   })
 
-  function breakOutOfStream(): Promise<void> {
+  test('a transaction may end right after a break out of a stream', async () => {
     const { pool } = world.callbacks().database
-    return transaction(async () => {
+    await transaction(async () => {
       await pool.promise().query("INSERT INTO notes VALUES ('kept')")
       for await (const _ of pool.query('SELECT seq FROM seq_1_to_20000').stream()) break
     })
-  }
-
-  if (packageVersion('mysql2').startsWith('3.11.')) {
-    test('a break out of a stream aborts, because this version of the driver stops reading its connection', async () => {
-      await expect(breakOutOfStream()).rejects.toMatchObject({ code: 'TXN_ABORTED' })
-      expect(await world.notes('')).toEqual([])
-    })
-  } else {
-    test('a transaction may end right after a break out of a stream', async () => {
-      await breakOutOfStream()
-      expect(await world.notes('')).toEqual(['kept'])
-    })
-  }
+    expect(await world.notes('')).toEqual(['kept'])
+  })
 
   test('a stream fails when its connection is lost', async () => {
     const { pool, database } = world.callbacks()

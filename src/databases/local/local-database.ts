@@ -1,5 +1,5 @@
 import { type Clock, type Gid, toError } from '../../base/index.ts'
-import type { ErrorClassifier, Lendable, PooledSession, StatementRules } from '../sql/index.ts'
+import type { ErrorClassifier, Lendable, PooledSession, StatementRules, Syntax } from '../sql/index.ts'
 import {
   BranchAbortedError,
   BranchEscapedError,
@@ -13,6 +13,8 @@ export type Rows = readonly Readonly<Record<string, unknown>>[]
 /** A session of the application's pool in which a local transaction runs. */
 export interface LocalSession<Client> {
   readonly held: PooledSession & { lend(queue: StatementQueue): Lendable; guarded(lendable: Lendable): Client }
+  /** Replaces the syntax in the driver's rules. */
+  readonly syntax?: Syntax
   /** Begins under READ COMMITTED, with time limits that the server enforces where it can. */
   begin(gid: Gid, limitMs: number): Promise<void>
   /** Runs one statement of Concordat. */
@@ -103,7 +105,8 @@ export class LocalDatabase<Client> {
     work: (transaction: LocalTransaction<Client>) => Promise<LocalEnd<T>>,
   ): Promise<T> {
     const { session } = lease
-    const queue = new StatementQueue({ gid, resource: this.#name, rules: this.#driver.rules, clock: this.#clock })
+    const rules = { ...this.#driver.rules, ...(session.syntax && { syntax: session.syntax }) }
+    const queue = new StatementQueue({ gid, resource: this.#name, rules, clock: this.#clock })
     await this.#resultOf(session.begin(gid, limitMs))
     let end: LocalEnd<T>
     try {
@@ -118,10 +121,11 @@ export class LocalDatabase<Client> {
     } catch (thrown) {
       await queue.end()
       await rollBack(lease)
-      throw thrown
+      throw queue.work.escapedBy ?? thrown
     }
     if (end.kind === 'rollBack') await rollBack(lease)
     else await this.#resultOf(session.commit(gid, end.last))
+    if (queue.work.escapedBy !== undefined) throw queue.work.escapedBy
     return end.value
   }
 

@@ -1,7 +1,7 @@
 import type { Gid } from '../../base/index.ts'
 import type { MysqlPool, MysqlPooledSession, MysqlSession } from '../mysql/index.ts'
 import { errnoOf, isMariadb, MYSQL_ERRORS, mysqlDriver, provesNoCommit } from '../mysql/index.ts'
-import { BranchEscapedError, LEADING } from '../sql/index.ts'
+import { BranchEscapedError, type Syntax } from '../sql/index.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
 /** Lock wait timeout, deadlock, NOWAIT, and MariaDB's statement timeout. */
@@ -11,7 +11,12 @@ const SAVEPOINT = 'concordat_begin'
 
 /** Statements that end a transaction: COMMIT and the like, and everything that commits implicitly. */
 const REFUSED_STATEMENTS = new RegExp(
-  `${LEADING}(commit|rollback(?!\\s+(?:work\\s+)?to\\b)|begin|start\\s+transaction|xa|create(?!\\s+temporary)|alter|drop(?!\\s+temporary)|truncate|rename|(?:un)?lock\\s+tables|grant|revoke|set\\s+(?:session\\s+|@@(?:session\\.)?)?autocommit)\\b`,
+  `^(${[
+    String.raw`commit|rollback(?!\s+(?:work\s+)?to\b)|begin|start\s+transaction|xa`,
+    String.raw`(?:create|drop)(?=\s)(?!\s+(?:(?:or\s+replace\s+)?temporary|prepare))|alter|truncate|rename|grant|revoke`,
+    String.raw`(?:un)?lock\s+tables?|flush|optimize|repair|check|analyze(?=\s+(?:\w+\s+)?tables?\b)`,
+    String.raw`set\s+(?:(?:session|local)\s+|@@(?:session\.|local\.)?)?autocommit`,
+  ].join('|')})\\b`,
   'i',
 )
 
@@ -46,6 +51,10 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
   constructor(held: MysqlPooledSession<Client>, limits: readonly string[]) {
     this.held = held
     this.#limits = limits
+  }
+
+  get syntax(): Syntax {
+    return this.held.syntax
   }
 
   async begin(_gid: Gid, limitMs: number): Promise<void> {

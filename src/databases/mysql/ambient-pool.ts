@@ -16,13 +16,12 @@ import {
   lending,
   type Method,
   runBorrowed,
-  track,
   trackerOf,
   view,
   withBorrowed,
   withCallback,
 } from '../sql/index.ts'
-import { type MysqlResult, mysqlCall, mysqlQuery, type QueryMethod } from './commands.ts'
+import { type MysqlResult, mysqlCall, mysqlQuery, type QueryMethod, sendInTurn } from './commands.ts'
 import { isPromisePool } from './driver.ts'
 import { connectionView } from './guarded-connection.ts'
 import type { CoreConnectionShape, PromisePoolShape } from './shapes.ts'
@@ -76,7 +75,9 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
   const own = {
     query: (...args: unknown[]): unknown => {
       const tx = ambientTransaction()
-      return tx === undefined ? pool.query(...bindCallback(args)) : queryInBranch(pool, tx, lender, args)
+      if (tx === undefined) return pool.query(...bindCallback(args))
+      if (Object.hasOwn(pool, 'query')) return replacedQuery(pool, tx, lender, args)
+      return sendInTurn({ run: (call) => runBorrowed(tx, lender, call) }, 'query', args)
     },
     execute: (...args: unknown[]): unknown => {
       const tx = ambientTransaction()
@@ -103,11 +104,8 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
   return self
 }
 
-/**
- * The driver's own `query`, which returns its command before it has a connection, over a pool that hands out the
- * branch's.
- */
-function queryInBranch(pool: CorePool, tx: AmbientTransaction, lender: MysqlLender, args: readonly unknown[]): unknown {
+/** Calls the application's replacement of `query`, such as a promisified one, over a pool that hands out the branch's connection. */
+function replacedQuery(pool: CorePool, tx: AmbientTransaction, lender: MysqlLender, args: readonly unknown[]): unknown {
   const site = callSite()
   const getConnection = (take: Method): void => {
     const taking = withBorrowed(tx, lender, (lease) => {
@@ -157,10 +155,7 @@ function lentConnection(loan: Loan<CoreConnectionShape, CoreConnectionShape>): C
 /** Reports the transactions in the sessions of mysql2's callback pool. */
 export function observeMysqlPool(pool: object, watch: PoolWatch): void {
   announceUse(pool, 'getConnection', watch)
-  ;(pool as Partial<EventEmitter>).on?.('acquire', (connection: { readonly stream?: EventEmitter }) => {
-    if (trackerOf(connection)?.pool !== undefined) return
-    const tracker = track(connection)
-    tracker.pool = watch.open
-    connection.stream?.once('close', () => tracker.end())
+  ;(pool as Partial<EventEmitter>).on?.('acquire', (connection: object) => {
+    trackerOf(connection)!.pool = watch.open
   })
 }

@@ -16,7 +16,6 @@ import {
   BranchLifecycle,
   type BranchSteps,
   type CrashPointStep,
-  LEADING,
   type PhaseTwoVerb,
   ResourceMisconfiguredError,
   START,
@@ -32,7 +31,7 @@ import { endPrepared, isListed, xaRecover, xidLiteral } from './xa.ts'
 
 export const MYSQL_STATEMENTS: StatementRules = {
   // The server refuses most of them by itself (1399). ROLLBACK TO SAVEPOINT is fine.
-  refused: new RegExp(`${LEADING}(commit|rollback(?!\\s+(?:work\\s+)?to\\b)|begin|start\\s+transaction|xa)\\b`, 'i'),
+  refused: /^(commit|rollback(?!\s+(?:work\s+)?to\b)|begin|start\s+transaction|xa)\b/i,
   // SELECTs that lock what they read.
   binding: /\bfor\s+(?:update|share)\b|\bin\s+share\s+mode\b/i,
   // LOCAL is a synonym of SESSION here. The other forms may contain any statement or assignment.

@@ -1,10 +1,15 @@
-import type { EventEmitter } from 'node:events'
+import { AsyncResource } from 'node:async_hooks'
+import { EventEmitter } from 'node:events'
 import { deferred } from '../../base/index.ts'
-import type { Call, StatementGate, StatementQueue } from '../sql/index.ts'
-import { callbackOf, keepContext, type Method, snapshot, withCallback, writeBatch } from '../sql/index.ts'
+import type { Call, StatementGate } from '../sql/index.ts'
+import { callbackOf, type Method, withCallback } from '../sql/index.ts'
+import { isQueryObject, swapCallback } from './internals.ts'
+import { PendingCommand } from './pending-command.ts'
+import { isOkPacket, type OkPacket, okPacketsIn } from './session-status.ts'
 import type { CoreConnectionShape } from './shapes.ts'
-import { statementText } from './statement-text.ts'
-import { followStream } from './streams.ts'
+import { copyArguments, withNames } from './statement-arguments.ts'
+import { SENDER, type StatementSender } from './statement-sender.ts'
+import { sqlOf, statementText } from './statement-text.ts'
 
 export type MysqlGate = StatementGate<CoreConnectionShape>
 
@@ -13,95 +18,179 @@ export type QueryMethod = 'query' | 'execute'
 /** The result of mysql2: rows, and their columns. */
 export type MysqlResult = readonly [result: unknown, fields: unknown]
 
-/** What the callback methods of mysql2 return. Without a callback it emits its rows. */
-interface Command extends EventEmitter {
-  onResult?: Method | undefined
-}
-
-/** Calls a method of the driver, which adds its commands to `connection`. */
-type Create = (connection: CoreConnectionShape, args: readonly unknown[]) => unknown
-
 /** A call of a promise method. */
-export function mysqlCall(method: QueryMethod, [sql, values]: readonly unknown[]): Call<CoreConnectionShape> {
-  const args = values === undefined || typeof values === 'function' ? [snapshot(sql)] : [sql, values].map(snapshot)
-  return { text: statementText(sql), send: (core) => mysqlQuery(core, method, args) }
-}
-
-export function mysqlQuery(connection: object, method: QueryMethod, args: readonly unknown[]): Promise<MysqlResult> {
-  writeBatch.hold((connection as CoreConnectionShape).stream)
-  return new Promise((resolve, reject) =>
-    (connection as Record<QueryMethod, Method>)[method](...args, (error: unknown, result: unknown, fields: unknown) =>
-      error ? reject(error) : resolve([result, fields]),
-    ),
-  )
+export function mysqlCall(method: QueryMethod, given: readonly unknown[]): Call<CoreConnectionShape> {
+  const args = copyArguments(method, given)
+  return { text: statementText(args[0]), send: (core) => mysqlQuery(core, method, args) }
 }
 
 /**
- * A call of a callback method. As with the driver alone, it checks its arguments and returns its command at once. The
- * command enters the driver's queue only when it has its turn in the branch.
+ * Sends a statement of the application whose turn it is.
  *
- * @param args with a callback, with a Query object that has one, or without
+ * @param start calls the driver in another way than with `args` and a callback
  */
-export function sendInTurn(
-  gate: MysqlGate,
-  text: string | undefined,
+export function mysqlQuery(
+  connection: CoreConnectionShape,
+  method: QueryMethod | 'prepare',
   args: readonly unknown[],
-  create: Create,
-): unknown {
-  const { client, queue } = gate.lendable
-  const answer = deferred<readonly unknown[]>()
-  const onResult: Method = (error, ...results) => (error ? answer.reject(error) : answer.resolve(results))
-  const query = args[0] as Command | undefined
-  const callback = query?.onResult ?? callbackOf(args)
-  if (query?.onResult !== undefined) query.onResult = onResult
-  const ownArgs = args.map((arg) => (arg === callback && arg !== undefined ? onResult : arg))
-  const { command, add } = held(client, queue, (connection) => create(connection, ownArgs))
-  keepContext(command, ['emit'])
-  let isSent = false
-  const send = (): unknown => {
-    isSent = true
-    if (callback === undefined) followStream(command, text, gate.lendable)
-    add()
-    return callback && answer.promise
-  }
-  const run = async (): Promise<unknown> => {
-    try {
-      const result = await gate.run({ text, send, isStream: callback === undefined })
-      // A BEGIN or the like, which the branch replaced with a savepoint statement.
-      if (!isSent && callback === undefined) command.emit('result', (result as MysqlResult)[0], 0)
-      return result
-    } catch (error) {
-      // Without a listener, `emit` throws the error.
-      if (callback === undefined) return command.emit('error', error)
-      throw error
-    } finally {
-      if (!isSent) command.emit('end')
-    }
-  }
-  void withCallback(callback?.bind(command), run, (results) => results as unknown[])
-  return command
+  start?: (callback: Method) => void,
+): Promise<MysqlResult> {
+  const sender = senderOf(connection)
+  const statements = method === 'prepare' ? [] : sender.split(withNames(connection, args))
+  const send = (): Promise<MysqlResult> =>
+    new Promise((resolve, reject) => {
+      const answer = (error: unknown, result: unknown, fields: unknown): void => {
+        const checking = error ? sender.failed(statements, error) : sender.succeeded(statements, okPacketsIn(result))
+        if (checking === undefined) resolve([result, fields])
+        else checking.then(() => resolve([result, fields]), reject)
+      }
+      if (start === undefined) sender.pass(method, [...args, answer])
+      else start(answer)
+    })
+  return sender.admit(statements)?.then(send) ?? send()
 }
 
-/** Lets the driver make its commands, and keeps them from its queue until `add`. */
-function held(
-  client: CoreConnectionShape,
-  queue: StatementQueue,
-  create: (connection: CoreConnectionShape) => unknown,
-): { readonly command: Command; readonly add: () => void } {
-  const commands: unknown[] = []
-  const addCommand = (command: unknown): unknown => {
-    commands.push(command)
-    return command
+/** The arguments with which a connection's `execute` does the same as that of a prepared statement. */
+export function executeArgs(sql: string | undefined, args: readonly unknown[]): readonly unknown[] {
+  return [sql, typeof args[0] === 'function' ? [] : (args[0] ?? []), callbackOf(args)]
+}
+
+/**
+ * A call of a callback method. It returns its command at once, and calls the driver when it has its turn.
+ *
+ * @param args with a callback, with a query object that has one, or without
+ */
+export function sendInTurn(
+  gate: Pick<MysqlGate, 'run'>,
+  method: QueryMethod | 'prepare',
+  args: readonly unknown[],
+): EventEmitter {
+  return new CallbackCall(method, args).run(gate)
+}
+
+function senderOf(connection: CoreConnectionShape): StatementSender {
+  return Reflect.get(connection, SENDER) as StatementSender
+}
+
+/** The application gets the callback, `error` and `end` only after the branch has checked the answer. */
+class CallbackCall {
+  readonly #method: QueryMethod | 'prepare'
+  readonly #args: readonly unknown[]
+  readonly #callback: Method | undefined
+  /** What the application holds. */
+  readonly #command: EventEmitter
+  /** Calls the application's listeners, in the context of its call. */
+  readonly #emit: EventEmitter['emit']
+  /** The driver's events, if the application has passed a query object. */
+  readonly #diverted: EventEmitter | undefined
+  #answer: Method | undefined
+  #isSent = false
+
+  constructor(method: QueryMethod | 'prepare', args: readonly unknown[]) {
+    const query = method === 'query' && isQueryObject(args[0]) ? args[0] : undefined
+    this.#method = method
+    this.#args = query ? [query] : copyArguments(method, args)
+    this.#callback = query ? swapCallback(query, (...answer) => this.#answer?.(...answer)) : callbackOf(args)
+    this.#command = query ?? new PendingCommand(sqlOf(args[0]))
+    const [context, { emit }] = [new AsyncResource('concordat.stream'), this.#command]
+    this.#emit = (...event) => context.runInAsyncScope(emit, this.#command, ...event)
+    if (query === undefined) return
+    const diverted = new EventEmitter()
+    this.#diverted = diverted
+    query.emit = (event, ...rest) =>
+      event === 'removeListener' ? this.#emit(event, ...rest) : diverted.emit(event, ...rest)
   }
-  const add = (): void => {
-    writeBatch.hold(client.stream)
-    for (const command of commands) client.addCommand(command)
+
+  run(gate: Pick<MysqlGate, 'run'>): EventEmitter {
+    const text = statementText(this.#args[0])
+    if (this.#callback === undefined) {
+      gate.run({ text, send: (core) => this.#stream(core), isStream: true }).then(
+        // If it was not sent, it was a BEGIN or the like, which the branch replaced with a savepoint statement.
+        (answer) => this.#isSent || this.#end('result', (answer as MysqlResult)[0], 0),
+        (error: unknown) => this.#end('error', error),
+      )
+    } else {
+      const send = (core: CoreConnectionShape): Promise<MysqlResult> =>
+        mysqlQuery(core, this.#method, this.#args, (answer) => this.#start(core, answer))
+      const run = (): Promise<unknown> => gate.run({ text, send }).finally(() => this.#emit('end'))
+      withCallback(this.#callback.bind(this.#command), run, (results) => results as MysqlResult)
+    }
+    return this.#command
   }
-  try {
-    return { command: create(Object.create(client, { addCommand: { value: addCommand } })) as Command, add }
-  } catch (error) {
-    // The driver throws for values that it can't bind.
-    queue.work.poison(error)
-    throw error
+
+  /** @returns the source of the driver's events, unless a wrapper of the method hides it */
+  #start(core: CoreConnectionShape, answer?: Method): EventEmitter | undefined {
+    this.#answer = answer
+    const args = answer === undefined || this.#diverted !== undefined ? this.#args : [...this.#args, answer]
+    const made = senderOf(core).pass(this.#method, args)
+    const source = this.#diverted ?? made
+    if (!(source instanceof EventEmitter)) return undefined
+    if (this.#command instanceof PendingCommand) this.#command.sql = sqlOf(made) ?? this.#command.sql
+    for (const event of ['fields', 'result']) source.on(event, (...values) => this.#emit(event, ...values))
+    return source
+  }
+
+  /**
+   * A failed statement does not abort MySQL's transaction, so the branch must not commit before the result is known. The exception is a
+   * SELECT whose reader has gone.
+   */
+  async #stream(core: CoreConnectionShape): Promise<void> {
+    const sender = senderOf(core)
+    const statements = sender.split(withNames(core, this.#args))
+    await sender.admit(statements)
+    this.#isSent = true
+    let finish: (() => void) | undefined = sender.queue.streaming()
+    const stopCounting = (): void => {
+      finish?.()
+      finish = undefined
+    }
+    const command = this.#command
+    if (statements.every((statement) => /^select\b/i.test(statement)))
+      command.on(
+        'removeListener',
+        (event) => event === 'result' && command.listenerCount(event) === 0 && stopCounting(),
+      )
+    const ended = (error?: unknown): void => {
+      if (error !== undefined) sender.queue.work.poison(error)
+      sender.stream = undefined
+      stopCounting()
+      if (error === undefined) process.nextTick(this.#emit, 'end')
+      else this.#end('error', error)
+    }
+    const failed = (error: unknown): Promise<never> => {
+      if (finish !== undefined) return sender.failed(statements, error)
+      // The branch may be ending, so the server can't be asked.
+      sender.stop(error)
+      throw error
+    }
+    sender.stream = this.#read(core)
+      .then((packets) => sender.succeeded(statements, packets), failed)
+      .then(() => ended(), ended)
+  }
+
+  async #read(core: CoreConnectionShape): Promise<readonly OkPacket[]> {
+    const { promise, resolve, reject } = deferred<readonly OkPacket[]>()
+    const packets: OkPacket[] = []
+    const pending = this.#command instanceof PendingCommand ? this.#command : undefined
+    // The driver reports a lost connection to callbacks, but not to streams, which would never end.
+    core.on('error', reject)
+    pending?.runIn(core)
+    try {
+      const source = this.#start(core)
+      if (source === undefined) reject(new TypeError(`a wrapper of ${this.#method}() did not return its command`))
+      source?.on('result', (result) => isOkPacket(result) && packets.push(result))
+      source?.on('error', reject).on('end', () => resolve(packets))
+      return await promise
+    } finally {
+      core.removeListener('error', reject)
+      pending?.runIn(undefined)
+    }
+  }
+
+  /** Without a listener, `error` becomes an unhandled rejection. */
+  #end(event: 'result' | 'error', ...values: unknown[]): void {
+    void Promise.resolve()
+      .then(() => this.#emit(event, ...values))
+      .finally(() => this.#emit('end'))
   }
 }

@@ -1,10 +1,26 @@
 import { systemClock, withinTime } from '../../base/index.ts'
-import type { Lendable, PooledSession, StatementQueue } from '../sql/index.ts'
-import { assertPool, CALL_MS_MAX, SessionUse, writeBatch } from '../sql/index.ts'
-import { errnoOf, isDenied, isReadOnly } from './errors.ts'
+import type { Lendable, PooledSession, StatementQueue, Syntax } from '../sql/index.ts'
+import { assertPool, CALL_MS_MAX, isRetryable, SessionUse, warnOfAbandonedWork } from '../sql/index.ts'
+import { Errno, errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
-import { overridesFor, ownValue, type SessionOverrides, SHOW_SETTINGS } from './own-statements.ts'
-import type { CoreConnectionShape, CorePoolShape, PromiseConnectionShape, PromisePoolShape } from './shapes.ts'
+import {
+  overridesFor,
+  ownValue,
+  PLAIN_ROLLBACK,
+  READ_STATUS,
+  type SessionOverrides,
+  SHOW_SETTINGS,
+} from './own-statements.ts'
+import { okPacketsIn } from './session-status.ts'
+import type {
+  CoreConnectionShape,
+  CorePoolShape,
+  PromiseConnectionShape,
+  PromisePoolShape,
+  QueryOptions,
+} from './shapes.ts'
+import { SENDER, StatementSender } from './statement-sender.ts'
+import { type WatchedPool, WatchedSession, watchPool } from './watched-session.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -15,6 +31,8 @@ export type Run = (sql: string) => Promise<readonly Row[]>
 export interface MysqlPooledSession<Client> extends PooledSession {
   /** Whether the pool has the option `multipleStatements`. */
   readonly allowsMultipleStatements: boolean
+  /** Changes with the session's SQL mode. */
+  readonly syntax: Syntax
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
@@ -32,37 +50,47 @@ export interface MysqlDriver<Client> {
 /** These need no options for their rows, so they go as a string: mysql2 copies options in a way that is slow in V8. */
 const WITHOUT_ROWS = /^(?:XA (?!RECOVER)|INSERT [^;]*$)/
 
+const ROLLBACK = /^(?:XA )?ROLLBACK\b/
+
+/** How many sessions one request may close. A listener of the pool could make every new one unusable. */
+const DISCARDS_MAX = 100
+
 /** Adapts a mysql2 pool, with promises or with callbacks. @throws DriverMissingError when it is neither */
 export function mysqlDriver<Client>(pool: unknown): MysqlDriver<Client> {
   assertPool('mysql', pool)
-  return driverOver(() => (isPromisePool(pool) ? pool.getConnection() : takeCore(pool as CorePoolShape)))
-}
-
-/** The pool's first session shows whether its sessions need overrides. */
-function driverOver<Client>(take: () => Promise<PromiseConnectionShape | CoreConnectionShape>): MysqlDriver<Client> {
-  let overrides: SessionOverrides | undefined
-  const override = async (session: Mysql2Session<Client>): Promise<void> => {
-    overrides ??= overridesFor((await session.run(SHOW_SETTINGS)).map(Object.values))
-    await session.override(overrides)
+  const watched = watchPool((isPromisePool(pool) ? pool.pool : pool) as object)
+  // The pool's first session shows whether its sessions need another isolation level.
+  let isolation: SessionOverrides | undefined
+  const setUp = async (session: Mysql2Session<Client>): Promise<void> => {
+    await session.clean()
+    isolation ??= overridesFor((await session.run(SHOW_SETTINGS)).map(Object.values))
+    await session.override(isolation)
   }
-  return {
-    acquire: async () => {
-      const session = new Mysql2Session<Client>(await take())
-      if (overrides?.apply.length === 0) return session
+  const acquire = async (): Promise<MysqlPooledSession<Client>> => {
+    for (let discards = 1; ; discards++) {
+      const given = await (isPromisePool(pool) ? pool.getConnection() : takeCore(pool as CorePoolShape))
+      const session = new Mysql2Session<Client>(given, watched)
+      if (session.isReady && isolation?.apply.length === 0) return session
       try {
-        await withinTime(systemClock, CALL_MS_MAX, override(session), () => new Error('the session did not answer'))
+        await withinTime(systemClock, CALL_MS_MAX, setUp(session), () => new Error('the session did not answer'))
         return session
       } catch (error) {
         session.discard()
-        throw error
+        // Without its xid, an abandoned XA transaction ends only with its session.
+        if (errnoOf(error) !== Errno.wrongState || discards === DISCARDS_MAX) throw error
       }
-    },
+    }
   }
+  return { acquire }
 }
 
 export function isPromisePool(pool: unknown): pool is PromisePoolShape {
   const inner = (pool as PromisePoolShape | undefined)?.pool
   return typeof inner === 'object' && inner !== null
+}
+
+function rowsOf(result: unknown): readonly Row[] {
+  return Array.isArray(result) ? result : []
 }
 
 function takeCore(pool: CorePoolShape): Promise<CoreConnectionShape> {
@@ -74,17 +102,30 @@ function takeCore(pool: CorePoolShape): Promise<CoreConnectionShape> {
 class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   readonly #given: PromiseConnectionShape | CoreConnectionShape
   readonly #core: CoreConnectionShape
+  readonly #watched: WatchedSession
   readonly #use = new SessionUse()
   #lost: Error | undefined
-  #queue: StatementQueue | undefined
+  #sender: StatementSender | undefined
   /** Whether a privilege was missing. The session is then closed, because only a new one sees a later GRANT. */
   #wasDenied = false
   #restore: readonly string[] = []
 
-  constructor(given: PromiseConnectionShape | CoreConnectionShape) {
+  constructor(given: PromiseConnectionShape | CoreConnectionShape, pool: WatchedPool) {
     this.#given = given
     this.#core = 'connection' in given ? given.connection : given
     this.#core.on('error', this.#lose)
+    this.#watched = WatchedSession.of(this.#core, pool)
+    this.#watched.isHeld = true
+  }
+
+  /** Whether `clean` has nothing to do. */
+  get isReady(): boolean {
+    const { status } = this.#watched
+    return status.isClean && status.hasAutocommit === true
+  }
+
+  get syntax(): Syntax {
+    return this.#watched.status.syntax
   }
 
   get id(): string | undefined {
@@ -93,7 +134,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   /** A session of a read-only server counts as lost: the pool opens another one, which finds the new primary. */
   get lost(): Error | undefined {
-    const poisonedBy = this.#queue?.work.poisonedBy
+    const poisonedBy = this.#sender?.queue.work.poisonedBy
     if (isReadOnly(poisonedBy)) this.#lost ??= poisonedBy
     return this.#lost
   }
@@ -103,9 +144,18 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   lend(queue: StatementQueue): Lendable {
-    this.#queue = queue
+    const watched = this.#watched
+    this.#sender ??= new StatementSender({
+      queue,
+      status: watched.status,
+      engines: watched.pool.engines,
+      run: (sql) => this.#send(sql).then(rowsOf),
+      pass: (method, args) => watched.pass('application', method, args),
+    })
+    Reflect.set(this.#core, SENDER, this.#sender)
     this.#use.begin()
-    return { client: this.#core, queue }
+    watched.watch.branch = { client: this.#core, queue }
+    return watched.watch.branch
   }
 
   guarded(lendable: Lendable): Client {
@@ -115,26 +165,37 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   readonly run: Run = async (sql) => {
     if (this.lost !== undefined) throw this.lost
-    const query = WITHOUT_ROWS.test(sql)
-      ? sql
-      : ({ sql, rowsAsArray: false, nestTables: false, typeCast: ownValue } as const)
-    writeBatch.hold(this.#core.stream)
     try {
-      return await new Promise((resolve, reject) =>
-        this.#core.query(query, [], (error, result) =>
-          error ? reject(error) : resolve(Array.isArray(result) ? result : []),
-        ),
-      )
+      const result = await this.#send(sql)
+      if (ROLLBACK.test(sql)) await this.#sender?.rolledBack(okPacketsIn(result))
+      return rowsOf(result)
     } catch (error) {
       if (errnoOf(error) === undefined || isReadOnly(error)) this.#lose(error as Error)
       this.#wasDenied ||= isDenied(error)
+      // The witness row or the commit row can be a deadlock's victim too.
+      if (isRetryable(error)) await this.#sender?.failed([], error)
       throw error
     }
   }
 
+  /** P10: rolls back what an earlier user has abandoned. That comes first, because UNLOCK TABLES and SET autocommit would commit it. */
+  async clean(): Promise<void> {
+    const { status, watch } = this.#watched
+    if (status.isInTransaction === undefined) await this.run(READ_STATUS)
+    if (status.isInTransaction !== false || watch.tracker.isOpen === true) {
+      warnOfAbandonedWork()
+      watch.tracker.end()
+      await this.run(PLAIN_ROLLBACK)
+    }
+    if (status.mayHoldTableLocks) await this.run('UNLOCK TABLES')
+    status.mayHoldTableLocks = false
+    if (status.hasAutocommit === true) return
+    await this.override({ apply: ['SET SESSION autocommit = 1'], restore: ['SET SESSION autocommit = 0'] })
+  }
+
   /** Applies the overrides until `release`. */
   async override({ apply, restore }: SessionOverrides): Promise<void> {
-    this.#restore = restore
+    this.#restore = [...restore, ...this.#restore]
     for (const statement of apply) await this.run(statement)
   }
 
@@ -154,14 +215,32 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       return
     }
     this.#use.end()
+    this.#watched.isHeld = false
+    this.#watched.watch.branch = undefined
+    Reflect.set(this.#core, SENDER, undefined)
     this.#core.removeListener('error', this.#lose)
     this.#core.release()
   }
 
   discard(): void {
     this.#use.end()
+    this.#sender?.closed()
     // The listener stays, because a late error of a closed connection must not end the process.
     this.#core.destroy()
+  }
+
+  #send(sql: string): Promise<unknown> {
+    const query: string | QueryOptions = WITHOUT_ROWS.test(sql)
+      ? sql
+      : { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }
+    return new Promise((resolve, reject) => {
+      const answer = (error: unknown, result: unknown): void => {
+        if (error) return reject(error)
+        for (const packet of okPacketsIn(result)) this.#watched.status.answered(packet)
+        resolve(result)
+      }
+      this.#watched.pass('concordat', 'query', [query, [], answer])
+    })
   }
 
   readonly #lose = (error: Error): void => {

@@ -16,6 +16,8 @@ export const Errno = {
   rolledBackByTimeout: 1613,
   rolledBackByDeadlock: 1614,
   noSuchTable: 1146,
+  /** A warning: changes to a non-transactional table could not be rolled back. */
+  incompleteRollback: 1196,
   /** XA RECOVER needs XA_RECOVER_ADMIN (MySQL 8). */
   recoverRefused: 1401,
 } as const
@@ -64,6 +66,11 @@ export function isRefusal(error: unknown): boolean {
  */
 export function isRecoverable(error: Error): boolean {
   return !isRetryable(error)
+}
+
+/** Whether the error is about data, a constraint or the statement's text. These never roll back a whole transaction. */
+export function failsOnlyStatement(error: unknown): boolean {
+  return /^(?:2[123]|4[25])/.test(String((error as { sqlState?: unknown }).sqlState))
 }
 
 /** Whether the answer to a COMMIT proves that nothing was committed. */

@@ -1,20 +1,19 @@
 import type { Lendable } from '../sql/index.ts'
 import { bindCallback, LENDABLE, type Method, type Own, refuseCall, sessionGate, view } from '../sql/index.ts'
-import { type MysqlGate, mysqlCall, type QueryMethod, sendInTurn } from './commands.ts'
+import { executeArgs, type MysqlGate, mysqlCall, type QueryMethod, sendInTurn } from './commands.ts'
+import { closedInternals } from './internals.ts'
 import type { CoreConnectionShape } from './shapes.ts'
-import { commandsOf, statementText } from './statement-text.ts'
+import { bindError } from './statement-arguments.ts'
+import { commandsOf, sqlOf } from './statement-text.ts'
 
 /** Methods that would end the branch, release its session, or bypass its queue. */
 const OWNED =
-  'beginTransaction commit rollback release end close destroy changeUser reset connect addCommand createBinlogStream'.split(
-    ' ',
-  )
+  'beginTransaction commit rollback release end close destroy changeUser reset connect createBinlogStream'.split(' ')
 
 const DISPOSALS = [Symbol.dispose, Symbol.asyncDispose]
 
 /** A prepared statement of mysql2. */
 interface PreparedStatement {
-  readonly query: string
   readonly execute: Method
   readonly close: () => unknown
 }
@@ -34,20 +33,28 @@ export function guardConnection(lendable: Lendable<CoreConnectionShape>): CoreCo
  */
 export function connectionView(wrap: typeof view, gate: () => MysqlGate, ends: Own): CoreConnectionShape {
   const { client } = gate().lendable
-  const core = client as unknown as Record<QueryMethod | 'prepare' | 'unprepare' | 'ping' | 'promise', Method>
+  const core = client as unknown as Record<'unprepare' | 'ping' | 'promise', Method>
   const refused = Object.fromEntries(
     OWNED.map((key) => [key, (...args: unknown[]) => refuseCall(gate(), 'connection', key, args)]),
   )
-  const send = (method: QueryMethod | 'prepare', args: readonly unknown[]): unknown =>
-    sendInTurn(gate(), statementText(args[0]), args, (connection, given) => core[method].apply(connection, [...given]))
-  const unprepare = (sql: unknown): unknown => prepared(gate, core.unprepare(sql))
+  const send = (method: QueryMethod | 'prepare', args: readonly unknown[]): unknown => sendInTurn(gate(), method, args)
+  const unprepare = (sql: unknown): unknown => prepared(gate, sql, core.unprepare(sql))
   const own = {
     ...refused,
     ...ends,
+    ...closedInternals((what) => gate().lendable.queue.refuse(what)),
     query: (...args: unknown[]) => send('query', args),
-    execute: (...args: unknown[]) => send('execute', args),
+    execute: (...args: unknown[]) => {
+      const error = bindError(args[1])
+      if (error === undefined) return send('execute', args)
+      gate().lendable.queue.work.poison(error)
+      throw error
+    },
     prepare: (options: unknown, callback?: Method) =>
-      send('prepare', [options, (error: unknown, made?: PreparedStatement) => callback?.(error, prepared(gate, made))]),
+      send('prepare', [
+        options,
+        (error: unknown, made?: PreparedStatement) => callback?.(error, prepared(gate, options, made)),
+      ]),
     unprepare,
     ping: (...args: unknown[]) => core.ping(...bindCallback(args)),
     promise: (...args: unknown[]) =>
@@ -77,12 +84,8 @@ function withPromises(wrapper: object, gate: () => MysqlGate, own: Own): object 
   return Object.assign(wrapper, own, { query: statement('query'), execute: statement('execute') })
 }
 
-function prepared(gate: () => MysqlGate, statement: PreparedStatement | undefined): object | undefined {
+function prepared(gate: () => MysqlGate, given: unknown, statement: PreparedStatement | undefined): object | undefined {
   if (statement === undefined) return undefined
-  const send = (text: string | undefined, method: Method, args: readonly unknown[]): unknown =>
-    sendInTurn(gate(), text, args, (connection, given) =>
-      method.apply(Object.create(statement, { _connection: { value: connection } }), [...given]),
-    )
   const close = (): unknown => {
     if (!gate().lendable.queue.isBusy) return statement.close()
     // Queued behind the pending calls of `execute`.
@@ -90,7 +93,7 @@ function prepared(gate: () => MysqlGate, statement: PreparedStatement | undefine
     return void closing.catch(() => {})
   }
   return view(statement, {
-    execute: (...args: unknown[]) => send(statementText(statement.query), statement.execute, args),
+    execute: (...args: unknown[]) => sendInTurn(gate(), 'execute', executeArgs(sqlOf(given), args)),
     close,
   })
 }

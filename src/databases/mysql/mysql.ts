@@ -107,7 +107,7 @@ export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
     : unknown)
 
 /**
- * A MariaDB (10.5.2 or newer) or MySQL (8.0.29 or newer) database as a participant. InnoDB tables only.
+ * A MariaDB (10.5.2 or newer) or MySQL (8.0.29 or newer) database as a participant. Transactions write only to InnoDB tables.
  *
  * With the pool's option `multipleStatements: true` a branch saves a round trip. The pool stays the application's.
  *
@@ -243,7 +243,11 @@ export class MysqlResource<Client> implements Resource<Client> {
       const { resource, clock } = this.#access
       const isSerializable = server.isSerializable(isolation)
       const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined })
-      const rules = { ...MYSQL_STATEMENTS, observe: (text: string | undefined) => locks.observe(text) }
+      const rules = {
+        ...MYSQL_STATEMENTS,
+        syntax: held.syntax,
+        observe: (text: string | undefined) => locks.observe(text),
+      }
       const queue = new StatementQueue({ gid, resource, rules, clock })
       return mysqlBranch({
         gid,

@@ -6,6 +6,12 @@ import type { FieldShape } from './shapes.ts'
 export const SHOW_SETTINGS =
   "SHOW SESSION VARIABLES WHERE Variable_name IN ('autocommit', 'transaction_isolation', 'tx_isolation')"
 
+/** Does nothing. Its answer has the session's status flags. */
+export const READ_STATUS = 'DO 0'
+
+/** A ROLLBACK that ignores the setting `completion_type`. */
+export const PLAIN_ROLLBACK = 'ROLLBACK AND NO CHAIN NO RELEASE'
+
 /** Statements for the start and the end of Concordat's use of a session. Both are empty for the usual settings. */
 export interface SessionOverrides {
   readonly apply: readonly string[]
@@ -25,7 +31,8 @@ export function overridesFor(settings: readonly (readonly unknown[])[]): Session
     settings.some(([found, set]) => name.test(String(found)) && String(set).toUpperCase() === value)
   const [apply, restore]: [string[], string[]] = [[], []]
   if (has(/^autocommit$/, 'OFF')) {
-    apply.push('SET SESSION autocommit = 1')
+    // The SET would commit what an earlier user has abandoned.
+    apply.push(PLAIN_ROLLBACK, 'SET SESSION autocommit = 1')
     restore.push('SET SESSION autocommit = 0')
   }
   if (has(/_isolation$/, 'READ-UNCOMMITTED')) {

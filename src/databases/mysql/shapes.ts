@@ -21,15 +21,14 @@ export interface CoreConnectionShape {
     values: readonly unknown[],
     callback: (error: Error | null, result: unknown) => void,
   ): unknown
-  /** Every method that sends something calls this one. */
-  addCommand(command: unknown): unknown
+  format(sql: string, values: unknown): string
+  pause(): void
+  resume(): void
   release(): void
   destroy(): void
-  on(event: 'error', listener: (error: Error) => void): unknown
+  on(event: string | symbol, listener: (error: Error) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   promise(): object
-  /** The socket. */
-  readonly stream?: unknown
   /** The server's connection id. */
   readonly threadId?: number | null
   readonly config?: { readonly multipleStatements?: boolean }

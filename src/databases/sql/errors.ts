@@ -101,12 +101,12 @@ export class BranchEscapedError extends ConcordatError {
   /** The names of all databases in which the transaction escaped. `resource` is the first. */
   readonly resources: readonly string[]
 
-  constructor(gid: Gid, { resource, all, ...options }: EscapeDetails = {}) {
+  constructor(gid: Gid, { resource, advice, all, ...options }: EscapeDetails = {}) {
     const where = resource === undefined ? '' : ` in "${resource}"`
     super(
       all?.map(({ message }) => message).join(' Also, ') ??
         `the work of branch ${gid}${where} did not stay in its database transaction, so parts of it may be committed already. ` +
-          'Look for COMMIT, ROLLBACK or cancelled statements in the application.',
+          (advice ?? 'Look for COMMIT, ROLLBACK or cancelled statements in the application.'),
       options,
     )
     this.gid = gid
@@ -117,6 +117,8 @@ export class BranchEscapedError extends ConcordatError {
 
 interface EscapeDetails extends ErrorOptions {
   readonly resource?: string
+  /** What has stayed and what to do, if the cause is known. */
+  readonly advice?: string
   /** For the error of a whole transaction: the escapes of its branches. */
   readonly all?: readonly BranchEscapedError[]
 }

@@ -24,7 +24,14 @@ export { facade, view } from './ambient/proxies.ts'
 export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './ambient/raw-pool.ts'
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
 export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/statement-gate.ts'
-export { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from './ambient/transaction-tracker.ts'
+export {
+  inTrackedScope,
+  intercept,
+  setTracker,
+  TransactionTracker,
+  track,
+  trackerOf,
+} from './ambient/transaction-tracker.ts'
 export { stopIntercepting } from './ambient/unhandled-rejections.ts'
 export { BranchLifecycle, type BranchSteps, type PhaseTwoVerb } from './branch-lifecycle.ts'
 export type { StatementRules } from './branch-work.ts'

@@ -27,9 +27,20 @@ interface ConnectionManager {
   readonly lib: { readonly Pool: new (options: object) => EventEmitter; createPool(options: object): EventEmitter }
   readonly config: { readonly pool: { readonly max: number } }
   readonly dialect: { supports: { readonly EXCEPTION?: boolean } }
+  connect(config: object): Promise<Connection>
   getConnection(options?: object): Promise<Connection>
   releaseConnection(connection: Connection): void
   destroyConnection(connection: Connection): Promise<void>
+}
+
+/** The types of the private members that this file uses. No other file of the adapters uses any. */
+const MANAGER_SHAPE: Readonly<Record<string, string>> = {
+  getConnection: 'function',
+  releaseConnection: 'function',
+  destroyConnection: 'function',
+  connect: 'function',
+  'config.pool': 'object',
+  'dialect.supports': 'object',
 }
 
 type Database = 'postgres' | 'mysql'
@@ -55,6 +66,7 @@ export function overSequelize<Wrapped extends Resource<unknown> & { readonly poo
   assertSupported(database, sequelize)
   const manager = sequelize.connectionManager as ConnectionManager
   const own = {
+    connect: manager.connect.bind(manager),
     getConnection: manager.getConnection.bind(manager),
     releaseConnection: manager.releaseConnection.bind(manager),
     destroyConnection: manager.destroyConnection.bind(manager),
@@ -63,6 +75,12 @@ export function overSequelize<Wrapped extends Resource<unknown> & { readonly poo
   const resource = wrap(pool as never)
   const lend = (resource.pool as Record<string, Method>)[database === 'postgres' ? 'connect' : 'getConnection']!
   const overrides: typeof own = {
+    // The connection is watched before an `afterConnect` hook can keep its `query`.
+    connect: async (config) => {
+      const connection = await own.connect(config)
+      pool.emit('acquire', connection)
+      return connection
+    },
     getConnection: async (options) => {
       if (ambientTransaction() !== undefined) return (await lend()) as Connection
       await PoolWatch.of(resource)?.beforeUse()
@@ -101,13 +119,25 @@ function assertSameSide(_options: unknown, { connection }: { readonly connection
 }
 
 function assertSupported(database: Database, sequelize: SequelizeShape): void {
-  if (!('getConnection' in (sequelize.connectionManager ?? {})))
-    throw unsupportedPool(database, 'another version of Sequelize')
+  // Unlike the package's manifest, this is also there in a bundle.
+  const { version } = sequelize.constructor as { readonly version?: unknown }
+  if (typeof version === 'string' && !version.startsWith('6.'))
+    throw unsupportedPool(database, `another version of Sequelize (${version})`)
   const dialect = sequelize.getDialect()
-  if (dialect === database) return
+  if (dialect === database) return assertShape(database, sequelize)
   const advice =
     dialect === 'mariadb' ? "That one uses the package mariadb; dialect: 'mysql' works with MariaDB too." : undefined
   throw unsupportedPool(database, `a Sequelize instance with the dialect "${dialect}"`, advice)
+}
+
+/** Sequelize has no public way to lend a connection, so there is no fallback. */
+function assertShape(database: Database, sequelize: SequelizeShape): void {
+  const pool = database === 'postgres' ? 'lib.Pool' : 'lib.createPool'
+  for (const [path, type] of Object.entries({ ...MANAGER_SHAPE, [pool]: 'function' })) {
+    const member = path.split('.').reduce((owner: unknown, key) => Object(owner)[key], sequelize.connectionManager)
+    if (typeof member !== type)
+      throw unsupportedPool(database, `another version of Sequelize, without connectionManager.${path}`)
+  }
 }
 
 /** A pg Pool that hands out Sequelize's connections, and opens none itself. */

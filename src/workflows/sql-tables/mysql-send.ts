@@ -7,6 +7,7 @@ import {
 } from '../../databases/mysql/own-statements.ts'
 import {
   ambientTransaction,
+  ConnectionWatch,
   filled,
   LENDABLE,
   type Lendable,
@@ -92,7 +93,10 @@ async function askInUtf8(connection: MysqlConnection, sql: string): Promise<SqlR
   const lent = connection[LENDABLE]
   if (lent !== undefined) {
     // Queued as a single SELECT, because a branch discards a session in which SET was used.
-    const send = (): Promise<SqlResult> => askInUtf8(withPromises(lent.client), sql)
+    const send = (): Promise<SqlResult> =>
+      ConnectionWatch.of(lent.client as object)!.pass('concordat', 'query', () =>
+        askInUtf8(withPromises(lent.client), sql),
+      )
     return lent.queue.run({ text: sql, send, commandsOf: () => ['SELECT'] })
   }
   // All three are queued together, so that no statement of the application comes between them.

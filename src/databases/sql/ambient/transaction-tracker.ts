@@ -85,13 +85,15 @@ export function track(connection: object, method = 'query'): TransactionTracker 
 export function intercept(
   connection: object,
   method: string,
-  called: (args: readonly unknown[], send: () => unknown) => unknown,
+  called: (args: readonly unknown[], send: (changed?: readonly unknown[]) => unknown) => unknown,
 ): Method {
   // Tracing libraries replace the method in the prototype, perhaps later.
   const prototype = Object.getPrototypeOf(connection) as object
   const own = Object.getOwnPropertyDescriptor(connection, method)?.value as Method | undefined
   const value = function (this: unknown, ...args: unknown[]): unknown {
-    return called(args, () => (own ?? (Reflect.get(prototype, method) as Method)).apply(this, args))
+    return called(args, (changed = args) =>
+      (own ?? (Reflect.get(prototype, method) as Method)).apply(this, changed as unknown[]),
+    )
   }
   Object.defineProperty(connection, method, { value, writable: true, configurable: true })
   return value

@@ -1,0 +1,57 @@
+import { snapshot } from '../sql/index.ts'
+import type { CoreConnectionShape } from './shapes.ts'
+import { sqlOf } from './statement-text.ts'
+
+/** Enough for the values of a bulk insert: parameters, rows, columns, and a date or a buffer. */
+const DEPTH_MAX = 4
+
+/**
+ * The statement and its values, without the callback. The driver's `query` reads all values during the call, so the application may change
+ * them while the statement waits for its turn.
+ */
+export function copyArguments(method: string, [given, values]: readonly unknown[]): readonly unknown[] {
+  const copy = method === 'query' ? copyValue : snapshot
+  const statement = snapshot(given) as { values?: unknown }
+  if (statement !== given && statement.values !== undefined) statement.values = copy(statement.values)
+  return values === undefined || typeof values === 'function' ? [statement] : [statement, copy(values)]
+}
+
+/** The error that the driver's `execute` throws during the call, in its words. The callback gets any other one. */
+export function bindError(values: unknown): TypeError | undefined {
+  if (!Array.isArray(values) || !values.includes(undefined)) return undefined
+  return new TypeError('Bind parameters must not contain undefined. To pass SQL NULL specify JS null')
+}
+
+function copyValue(value: unknown, depth = DEPTH_MAX): unknown {
+  if (typeof value !== 'object' || value === null || depth === 0) return value
+  if (Array.isArray(value)) return value.map((each) => copyValue(each, depth - 1))
+  if (value.constructor === Date) return new Date(value)
+  if (Buffer.isBuffer(value)) return Buffer.from(value)
+  if (!isRecord(value)) return value
+  const fields = Object.entries(value).map(([key, each]) => [key, copyValue(each, depth - 1)])
+  return Object.setPrototypeOf(Object.fromEntries(fields), Object.getPrototypeOf(value))
+}
+
+/** Whether the driver reads only the object's own fields. A copy would lack the private state of any other. */
+function isRecord(value: object): boolean {
+  if ('toSqlString' in value || Symbol.toStringTag in value) return false
+  for (
+    let type = Object.getPrototypeOf(value);
+    type && Object.getPrototypeOf(type);
+    type = Object.getPrototypeOf(type)
+  ) {
+    const members = Object.entries(Object.getOwnPropertyDescriptors(type))
+    if (members.some(([name, { get }]) => get !== undefined || name === 'toString' || name === 'toJSON')) return false
+  }
+  return true
+}
+
+/** The SQL of a call, with the names for which its `??` placeholders stand. */
+export function withNames(
+  connection: CoreConnectionShape,
+  [statement, values]: readonly unknown[],
+): string | undefined {
+  const sql = sqlOf(statement)
+  if (sql?.includes('??') !== true) return sql
+  return connection.format(sql, values ?? (statement as { readonly values?: unknown }).values ?? [])
+}

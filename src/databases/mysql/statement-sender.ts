@@ -1,0 +1,218 @@
+import { toError } from '../../base/index.ts'
+import { BranchEscapedError, isRetryable, type StatementQueue, splitStatements, UnsafeCallError } from '../sql/index.ts'
+import type { Run } from './driver.ts'
+import { Errno, errnoOf, failsOnlyStatement } from './errors.ts'
+import { PLAIN_ROLLBACK, READ_STATUS } from './own-statements.ts'
+import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
+import { isPlain } from './statement-text.ts'
+import { kindOf, type TableEngines, wroteOnlyTemporary } from './table-engines.ts'
+import { type Target, writtenTables } from './written-tables.ts'
+
+/** The key under which a lent connection has its sender. Two copies of this package share it. */
+export const SENDER = Symbol.for('concordat.mysqlSender.1')
+
+/** A lookup would change what these return. */
+const READS_LAST_RESULT = /\b(?:row_count|found_rows)\s*\(|@@(?:session\.)?(?:warning|error)_count/i
+const ROLLBACK = /^rollback\b/i
+const USE = /^use\b/i
+
+/** How much SQL a transaction keeps for `wroteOnlyTemporary`. */
+const HISTORY_CHARACTERS_MAX = 4_000_000
+
+const INCOMPLETE_ROLLBACK =
+  'The server could not roll back its changes to a non-transactional table (warning 1196), so those have stayed. ' +
+  'Look for a trigger, a routine or a view that writes to a MyISAM, Aria or MEMORY table, and convert that table to InnoDB.'
+
+interface Parts {
+  readonly queue: StatementQueue
+  readonly status: SessionStatus
+  readonly engines: TableEngines
+  /** Sends one of Concordat's statements. */
+  readonly run: Run
+  /** Calls the driver for the application. */
+  readonly pass: (method: string, args: readonly unknown[]) => unknown
+}
+
+/**
+ * Checks each statement of the application in its turn, before it is sent and after its answer. P10:
+ *
+ * 1. A write that names a non-transactional table is refused. One that a rollback reports is an escape.
+ * 2. After the server has left the transaction, nothing is sent. That is an escape, unless there is evidence of a rollback.
+ *
+ * The checks return a promise only if they must wait for the server.
+ */
+export class StatementSender {
+  readonly queue: StatementQueue
+  readonly pass: Parts['pass']
+  /** A statement that still runs after its turn. It never rejects. */
+  stream: Promise<void> | undefined
+  readonly #parts: Parts
+  readonly #history: string[] = []
+  #characters = 0
+  #temporary: Set<string> | undefined
+  /** Set when the server has rolled the transaction back by itself. */
+  #rollback: { readonly cause: Error; isIncomplete: boolean } | undefined
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.queue = parts.queue
+    this.pass = parts.pass
+  }
+
+  split(sql: string | undefined): readonly string[] {
+    return splitStatements(sql ?? '', this.#parts.status.syntax)
+  }
+
+  /** @throws why the statements must not be sent */
+  admit(statements: readonly string[]): Promise<void> | undefined {
+    if (this.stream !== undefined) return this.stream.then(() => this.admit(statements))
+    const obstacle = this.queue.work.escapedBy ?? this.#rollback?.cause
+    if (obstacle !== undefined) return Promise.reject(obstacle)
+    const unknown = this.#unknownTargets(statements)
+    if (unknown.length === 0 || READS_LAST_RESULT.test(statements[0]!)) return void this.#record(statements)
+    return this.#assertTransactional(unknown).then(() => this.#record(statements))
+  }
+
+  succeeded(statements: readonly string[], packets: readonly OkPacket[]): Promise<void> | undefined {
+    for (const packet of packets) this.#parts.status.answered(packet)
+    if (!packets.every(showsTransaction)) return this.#leftSilently()
+    if (!packets.some(hasWarnings) || !statements.some((statement) => ROLLBACK.test(statement))) return undefined
+    return this.#checkSavepointRollback(statements.length > 1)
+  }
+
+  /** An error has no status flags, so the server is asked for them. @throws `error` */
+  async failed(statements: readonly string[], error: unknown): Promise<never> {
+    const cannotCommit = statements.every(isPlain)
+    if (errnoOf(error) === undefined || (cannotCommit && failsOnlyStatement(error))) throw error
+    const { run, status } = this.#parts
+    try {
+      const isIncomplete = (await this.#warnings()).includes(Errno.incompleteRollback)
+      await run(READ_STATUS)
+      if (status.isInTransaction !== true) {
+        if (cannotCommit || isRetryable(error) || (await this.#isRollbackOnly())) this.stop(error, isIncomplete)
+        else this.queue.escape()
+      }
+    } catch {
+      this.stop(error)
+    }
+    throw error
+  }
+
+  /** The transaction may be gone, so it can only abort. */
+  stop(error: unknown, isIncomplete = false): void {
+    this.#rollback ??= { cause: toError(error), isIncomplete }
+  }
+
+  /** Call it after Concordat's own rollback. */
+  async rolledBack(packets: readonly OkPacket[]): Promise<void> {
+    if (this.#rollback?.isIncomplete || (packets.some(hasWarnings) && (await this.#mayBeIncomplete())))
+      await this.#explainIncomplete()
+    if (this.#rollback !== undefined) this.#rollback.isIncomplete = false
+  }
+
+  /** Call it when the session is closed, and can explain nothing any more. */
+  closed(): void {
+    if (this.#rollback?.isIncomplete) this.#reportIncomplete()
+  }
+
+  #unknownTargets(statements: readonly string[]): readonly Target[] {
+    const unknown: Target[] = []
+    for (const statement of statements) {
+      // A lookup would search the wrong database.
+      if (USE.test(statement)) break
+      for (const target of writtenTables(statement)) if (!this.#isKnown(target)) unknown.push(target)
+    }
+    return unknown
+  }
+
+  #isKnown({ table }: Target): boolean {
+    return this.#parts.engines.isTrusted(this.#keyOf(table)) || this.#temporary?.has(table) === true
+  }
+
+  #keyOf(table: string): string {
+    return `${this.#parts.status.databaseKey};${table}`
+  }
+
+  async #assertTransactional(targets: readonly Target[]): Promise<void> {
+    for (const target of targets) {
+      if (this.#isKnown(target)) continue
+      const { table } = target
+      const found = await kindOf(this.#parts.run, target).catch((error: unknown) => this.failed([], error))
+      if (found.kind === 'accepted') this.#parts.engines.trust(this.#keyOf(table))
+      if (found.kind === 'temporary') this.#temporary = new Set(this.#temporary).add(table)
+      if (found.kind !== 'nonTransactional') continue
+      throw new UnsafeCallError(
+        `the table ${table} in "${this.queue.resource}" uses the engine ${found.engine}, which cannot roll back a write. ` +
+          `Run "ALTER TABLE ${table} ENGINE = InnoDB", or write to it in outside(() => …).`,
+      )
+    }
+  }
+
+  #record(statements: readonly string[]): void {
+    for (const statement of statements) {
+      this.#characters += statement.length
+      if (this.#characters <= HISTORY_CHARACTERS_MAX) this.#history.push(statement)
+      // The name may now be that of a permanent table.
+      if (this.#temporary !== undefined && /^drop\b/i.test(statement)) this.#temporary = undefined
+    }
+  }
+
+  /** A routine has ended the transaction, or its handler has hidden a deadlock. */
+  async #leftSilently(): Promise<never> {
+    if (!(await this.#isRollbackOnly())) throw this.queue.escape()
+    const error = new Error(
+      `database "${this.queue.resource}" rolled the transaction back, and a routine hid the error`,
+    )
+    this.stop(error)
+    throw error
+  }
+
+  /** The server refuses ROLLBACK while an XA transaction exists, so nothing has committed that one. */
+  async #isRollbackOnly(): Promise<boolean> {
+    const { run, status } = this.#parts
+    if (status.isInTransaction !== false) return false
+    return run(PLAIN_ROLLBACK).then(
+      () => false,
+      (error: unknown) => errnoOf(error) === Errno.wrongState,
+    )
+  }
+
+  /** @param isInString a later statement may have replaced the warnings. Any rollback repeats this one, also one that undoes nothing */
+  async #checkSavepointRollback(isInString: boolean): Promise<void> {
+    const { run } = this.#parts
+    if (isInString) {
+      await run('SAVEPOINT concordat_check')
+      await run('ROLLBACK TO SAVEPOINT concordat_check')
+      if (!(await this.#warnings()).includes(Errno.incompleteRollback)) return
+    } else if (!(await this.#mayBeIncomplete())) return
+    await this.#explainIncomplete()
+  }
+
+  /** After a rollback with a warning. The list is empty if `max_error_count` is 0. */
+  async #mayBeIncomplete(): Promise<boolean> {
+    const codes = await this.#warnings().catch((): readonly number[] => [])
+    return codes.length === 0 || codes.includes(Errno.incompleteRollback)
+  }
+
+  async #warnings(): Promise<readonly number[]> {
+    return (await this.#parts.run('SHOW WARNINGS LIMIT 65535')).map(({ Code }) => Number(Code))
+  }
+
+  async #explainIncomplete(): Promise<void> {
+    const { run, status } = this.#parts
+    if (this.queue.work.escapedBy !== undefined) return
+    if (this.#characters > HISTORY_CHARACTERS_MAX) return this.#reportIncomplete()
+    const asking = wroteOnlyTemporary(run, this.#history, this.#temporary ?? new Set(), status.mayHaveTemporaryTables)
+    if (!(await asking.catch(() => false))) this.#reportIncomplete()
+  }
+
+  #reportIncomplete(): void {
+    const { gid, resource, work } = this.queue
+    this.#parts.engines.forget()
+    work.escape(new BranchEscapedError(gid, { resource, advice: INCOMPLETE_ROLLBACK, cause: work.poisonedBy }))
+  }
+}
+
+function hasWarnings({ warningStatus }: OkPacket): boolean {
+  return warningStatus > 0
+}

@@ -1,0 +1,124 @@
+import { systemClock } from '../../base/index.ts'
+import type { Run } from './driver.ts'
+import { errnoOf, isDenied, isInaccessible } from './errors.ts'
+import { NO_LIMIT } from './own-statements.ts'
+import { CREATES_TEMPORARY } from './session-status.ts'
+import { namesIn, type Target, writtenTables } from './written-tables.ts'
+
+/** For this long, a change of a table's engine by another pool goes unnoticed. A rollback still reports a write that stayed. */
+const TRUSTED_MS = 10_000
+const TABLES_MAX = 10_000
+
+/** The name is no table's name. The application's own statement gets the better error. */
+const BAD_NAME: ReadonlySet<number | undefined> = new Set([1059, 1064, 1102, 1103, 1109])
+
+const ENGINE = /^\).*? ENGINE=(\w+)/m
+const NON_TRANSACTIONAL_ENGINES = "SELECT engine FROM information_schema.engines WHERE transactions = 'NO'"
+const NON_TRANSACTIONAL = `SELECT table_name AS name FROM information_schema.tables WHERE engine IN (${NON_TRANSACTIONAL_ENGINES})`
+const SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema')"
+
+/** Each has the name by which a statement reaches it. */
+const STORED_PROGRAMS = [
+  'event_object_table AS name, action_statement AS body FROM information_schema.triggers WHERE trigger_schema',
+  'routine_name AS name, routine_definition AS body FROM information_schema.routines WHERE routine_schema',
+  'table_name AS name, view_definition AS body FROM information_schema.views WHERE table_schema',
+].map((source) => `SELECT ${source} NOT IN ${SYSTEM} ${NO_LIMIT}`)
+
+/**
+ * - `accepted`: it is transactional, or only a rollback can tell, as for a view.
+ * - `unwritten`: it does not exist, or lacks the target's column.
+ */
+export type TableKind =
+  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' }
+  | { readonly kind: 'nonTransactional'; readonly engine: string }
+
+/** The tables of a pool that were recently accepted. Other findings are not kept, so a converted table works at once. */
+export class TableEngines {
+  readonly #trustedUntilMs = new Map<string, number>()
+
+  isTrusted(key: string): boolean {
+    return systemClock.monotonicMs() < (this.#trustedUntilMs.get(key) ?? 0)
+  }
+
+  trust(key: string): void {
+    if (this.#trustedUntilMs.size >= TABLES_MAX) this.forget()
+    this.#trustedUntilMs.set(key, systemClock.monotonicMs() + TRUSTED_MS)
+  }
+
+  forget(): void {
+    this.#trustedUntilMs.clear()
+  }
+}
+
+/** It avoids `information_schema.tables`, which lacks temporary tables, and in MySQL would start the transaction's snapshot early. */
+export async function kindOf(run: Run, { table, column }: Target): Promise<TableKind> {
+  let definition = await definitionOf(run, table)
+  if (definition === undefined) return { kind: 'unwritten' }
+  if (definition.startsWith('CREATE TEMPORARY')) return { kind: 'temporary' }
+  if (definition !== '' && !ENGINE.test(definition)) definition = (await fullDefinitionOf(run, table)) ?? ''
+  const engine = ENGINE.exec(definition)?.[1]
+  if (engine === undefined || engine === 'InnoDB') return { kind: 'accepted' }
+  const columns = definition.split('\n').map((line) => namesIn(line.toLowerCase())[0])
+  if (column !== undefined && !columns.includes(column.toLowerCase())) return { kind: 'unwritten' }
+  const found = await run(`${NON_TRANSACTIONAL_ENGINES} AND engine = '${engine}' LIMIT 1`)
+  return found.length === 0 ? { kind: 'accepted' } : { kind: 'nonTransactional', engine }
+}
+
+/** @returns an empty string for a view or a hidden definition, and undefined if there is no such table */
+async function definitionOf(run: Run, table: string): Promise<string | undefined> {
+  try {
+    const [row] = await run(`SHOW CREATE TABLE ${table}`)
+    return String(row?.['Create Table'] ?? '')
+  } catch (error) {
+    if (isDenied(error)) return ''
+    if (isInaccessible(error) || BAD_NAME.has(errnoOf(error))) return undefined
+    throw error
+  }
+}
+
+/** SQL modes such as ANSI omit the engine. The statements are queued together, so that nothing else runs in the other mode. */
+async function fullDefinitionOf(run: Run, table: string): Promise<string | undefined> {
+  const changing = run("SET @concordat_mode = @@SESSION.sql_mode, SESSION sql_mode = 'ANSI_QUOTES'")
+  const reading = definitionOf(run, table)
+  await Promise.all([changing, reading.catch(() => {}), run('SET SESSION sql_mode = @concordat_mode')])
+  return reading
+}
+
+/**
+ * The warning about an incomplete rollback names no table, and a temporary MEMORY table causes it too. That explains it if the session has
+ * created a temporary table, and no statement leads to a permanent non-transactional one. Any mention in a stored program counts.
+ *
+ * @param temporary the targets that are known to be temporary
+ */
+export async function wroteOnlyTemporary(
+  run: Run,
+  statements: readonly string[],
+  temporary: ReadonlySet<string>,
+  hasCreatedTemporary: boolean,
+): Promise<boolean> {
+  const bodies = await reachedPrograms(run, statements)
+  if (!hasCreatedTemporary && temporary.size === 0 && !bodies.some((body) => CREATES_TEMPORARY.test(body))) return false
+  if ([...statements, ...bodies].some((text) => text === '' || /\bexecute\b/i.test(text))) return false
+  const targets = statements.flatMap(writtenTables).flatMap(({ table }) => (temporary.has(table) ? [] : [table]))
+  // MariaDB runs compound statements outside of stored programs too.
+  const compound = statements.filter((text) => /^(?:if|else|elseif|case|when|while|repeat|loop|for)\b/i.test(text))
+  const suspects = [...targets, ...compound, ...bodies]
+  const tables = await run(`${NON_TRANSACTIONAL} AND table_schema NOT IN ${SYSTEM} ${NO_LIMIT}`)
+  return !tables.some(({ name }) => suspects.some(mentions(name)))
+}
+
+/** The bodies of the triggers, routines and views that the statements may run. A hidden body is empty. */
+async function reachedPrograms(run: Run, statements: readonly string[]): Promise<readonly string[]> {
+  const rows = (await Promise.all(STORED_PROGRAMS.map((sql) => run(sql)))).flat()
+  const programs = new Set(rows.map(({ name, body }) => ({ isIn: mentions(name), body: String(body ?? '') })))
+  const texts = [statements.join(';')]
+  for (const text of texts) {
+    for (const program of programs) if (program.isIn(text) && programs.delete(program)) texts.push(program.body)
+  }
+  return texts.slice(1)
+}
+
+function mentions(name: unknown): (text: string) => boolean {
+  const form = new RegExp(String.raw`(?<!\w)${String(name).replace(/\W+/g, String.raw`\W+`)}(?!\w)`, 'i')
+  return (text) => form.test(text)
+}

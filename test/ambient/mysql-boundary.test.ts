@@ -1,0 +1,362 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import mysql2, { type PoolConnection, type PoolOptions, type RowDataPacket } from 'mysql2'
+import type { Connection } from 'mysql2/promise'
+import { Sequelize } from 'sequelize'
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { newIdentity } from '../../lab/contracts/resource.contract.ts'
+import { eachProduct } from '../../lab/support/databases/products.ts'
+import { type Gid, systemClock } from '../../src/base/index.ts'
+import { Concordat, type Transaction } from '../../src/client/index.ts'
+import { LocalDatabase } from '../../src/databases/local/local-database.ts'
+import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
+import { LocalServers } from '../../src/demo/local-databases/index.ts'
+
+const SCHEMA = `
+  CREATE TABLE t (id int PRIMARY KEY, n int);
+  CREATE TABLE rivals (id int PRIMARY KEY, n int);
+  INSERT INTO rivals VALUES (1, 0), (2, 0);
+  CREATE TABLE ballast (id int);
+  CREATE TABLE legacy (id int, old int) ENGINE = MyISAM;
+  CREATE TABLE \`in memory\` (id int) ENGINE = MEMORY;
+  CREATE TABLE audited (id int);
+  CREATE TRIGGER audit AFTER INSERT ON audited FOR EACH ROW INSERT INTO legacy VALUES (1, 1);
+  CREATE VIEW front AS SELECT * FROM legacy;
+  CREATE PROCEDURE writes() INSERT INTO legacy VALUES (1, 1);
+  CREATE PROCEDURE begins() START TRANSACTION;
+  CREATE PROCEDURE commits() COMMIT;
+  CREATE PROCEDURE commits_and_fails() BEGIN COMMIT; SELECT nonsense; END;
+  CREATE PROCEDURE hides() BEGIN DECLARE CONTINUE HANDLER FOR 1213 DO 0; UPDATE rivals SET n = n + 1 WHERE id = 2; END;
+  CREATE PROCEDURE computes() BEGIN CREATE TEMPORARY TABLE sums (id int) ENGINE = MEMORY; INSERT INTO sums VALUES (1); END`
+
+/** By default, MySQL refuses some of these cases itself. */
+const PERMISSIVE = { gtid_mode: 'OFF', enforce_gtid_consistency: 'OFF', xa_detach_on_prepare: 'OFF' }
+
+const INSERT = 'INSERT INTO t (id) VALUES (?)'
+const BREAK = new Error('sold out')
+const UNSAFE = { code: 'UNSAFE_CALL' }
+const ESCAPED = { code: 'BRANCH_ESCAPED' }
+const ignore = (): void => {}
+
+test('Sequelize is refused at startup if its version or its shape is unknown', () => {
+  const url = 'mysql://127.0.0.1:1/unused'
+  const newer = Object.assign(new Sequelize(url), { constructor: { version: '7.0.0' } })
+  expect(() => mysql(newer, { name: 'hotels' })).toThrow('7.0.0')
+  const changed = new Sequelize(url)
+  Object.assign(changed.connectionManager, { destroyConnection: undefined })
+  expect(() => mysql(changed, { name: 'hotels' })).toThrow('destroyConnection')
+})
+
+eachProduct(
+  (product) => {
+    const servers = new LocalServers()
+    let [uri, dataDir] = ['', '']
+    let admin: Connection
+    let concordat: Concordat
+
+    beforeAll(async () => {
+      uri = (await product.start(servers, { settings: product.name === 'MySQL' ? PERMISSIVE : {} })).url()
+      admin = mysql2.createConnection({ uri, multipleStatements: true }).promise()
+      await admin.query(SCHEMA)
+      dataDir = mkdtempSync(join(tmpdir(), 'concordat-mysql-'))
+      concordat = await Concordat.embedded({ dataDir, strict: true })
+    })
+    beforeEach(async () => void (await admin.query('DELETE FROM t; DELETE FROM legacy')))
+    afterAll(async () => {
+      await concordat?.close()
+      await admin?.end()
+      await servers.close()
+      rmSync(dataDir, { recursive: true, force: true })
+    })
+
+    function open(options?: PoolOptions) {
+      const core = mysql2.createPool({ uri, connectionLimit: 1, multipleStatements: true, ...options })
+      const pool = core.promise()
+      onTestFinished(() => pool.end())
+      return { core, pool, hotels: mysql(pool, { name: 'hotels' }) }
+    }
+    const ids = async (table = 't'): Promise<unknown> =>
+      (await admin.query<RowDataPacket[]>(`SELECT id FROM ${table} ORDER BY id`))[0].map(({ id }) => id)
+    const errorOf = (work: (tx: Transaction) => Promise<unknown>): Promise<unknown> =>
+      concordat.transaction(work).then(ignore, (error: unknown) => error)
+    const abort = (work: (tx: Transaction) => Promise<unknown>): Promise<unknown> =>
+      errorOf((tx) => work(tx).then(() => Promise.reject(BREAK)))
+
+    /** A participant's transaction, which has no XA to protect it. */
+    function locally(work: (client: Connection) => Promise<unknown>): Promise<unknown> {
+      return new LocalDatabase('hotels', mysqlLocalDriver(open().pool), systemClock)
+        .transact('local' as Gid, 60_000, async ({ client }) => ({ kind: 'commit', value: await work(await client()) }))
+        .then(ignore, (error: unknown) => error)
+    }
+
+    /** The server chooses the smaller transaction as the victim. */
+    async function loseDeadlock(client: Connection, last = 'UPDATE rivals SET n = n + 1 WHERE id = 2'): Promise<void> {
+      await client.query('UPDATE rivals SET n = n + 1 WHERE id = 1')
+      await admin.query(`BEGIN; CALL writes(); INSERT INTO ballast VALUES (0)${', (0)'.repeat(50)}`)
+      await admin.query('UPDATE rivals SET n = n + 1 WHERE id = 2')
+      await Promise.allSettled([admin.query('UPDATE rivals SET n = n + 1 WHERE id = 1; ROLLBACK'), client.query(last)])
+    }
+
+    type Insert = (id: number) => Promise<unknown>
+    const HELPERS: Record<string, (raw: PoolConnection) => Insert> = {
+      this: () =>
+        function (this: PoolConnection, id) {
+          return this.promise().query(INSERT, [id])
+        },
+      'a closure': (raw) => (id) => raw.promise().execute(INSERT, [id]),
+      'a bound method': (raw) => promisify(raw.query.bind(raw, INSERT as never)) as Insert,
+      'a stream': (raw) => (id) => raw.query(INSERT, [id]).stream().toArray(),
+      'a prepared statement': (raw) => {
+        const preparing = raw.promise().prepare(INSERT)
+        return async (id) => (await preparing).execute([id])
+      },
+    }
+
+    test.each(Object.keys(HELPERS))('P10: a helper method that uses %s works in the branch', async (way) => {
+      const { core } = open()
+      const cars = mysql(core, { name: 'hotels' })
+      core.on('connection', (raw) => Object.assign(raw, { insert: HELPERS[way]!(raw) }))
+      const insert = async (tx: Transaction, id: number) =>
+        ((await tx.enlist(cars)) as unknown as { insert: Insert }).insert(id)
+      await concordat.transaction((tx) => insert(tx, 1))
+      const error = await errorOf((tx) => insert(tx, 2).then(() => insert(tx, 1).catch(ignore)))
+      expect(error).toMatchObject({ cause: { code: 'ER_DUP_ENTRY' } })
+      expect(await ids()).toEqual([1])
+    })
+
+    test.each(['query', 'execute'] as const)('the application may wrap %s on any connection', async (method) => {
+      const { core, hotels } = open()
+      let calls = 0
+      const wrap = (connection: object): void => {
+        const original = Reflect.get(connection, method).bind(connection)
+        Reflect.set(connection, method, (...args: unknown[]) => {
+          if (args[0] === INSERT) calls += 1
+          return original(...args)
+        })
+      }
+      core.on('connection', wrap)
+      await concordat.transaction(async (tx) => {
+        for (const [id, connection] of [await tx.enlist(hotels), await hotels.pool.getConnection()].entries()) {
+          wrap(connection)
+          wrap(connection.connection)
+          await connection[method as 'query'](INSERT, [id])
+          await promisify(Reflect.get(connection.connection, method))(...([INSERT, [id + 2]] as unknown as [never]))
+        }
+      })
+      expect([calls, await ids()]).toEqual([8, [0, 1, 2, 3]])
+    })
+
+    test('a promisified query of the pool works, and values may change after a call', async () => {
+      const { core } = open()
+      const cars = mysql(core, { name: 'hotels' })
+      await concordat.transaction(async () => {
+        const row = [0]
+        for (row[0] = 1; row[0] < 3; row[0]++) cars.query('INSERT INTO t (id) VALUES ?', [[row]], ignore)
+        Object.assign(core, { query: promisify(core.query) })
+        await cars.query(INSERT, [3])
+      })
+      expect(await ids()).toEqual([1, 2, 3])
+    })
+
+    test.each(['BEGIN', 'CALL begins()', 'SET autocommit = 0'])(
+      'P10: a connection is refused after %s',
+      async (sql) => {
+        const early = await open().hotels.pool.getConnection()
+        await early.query(sql)
+        await early.query('SELECT * FROM t FOR UPDATE')
+        const prepared = await early.prepare(INSERT)
+        expect(String(await errorOf(() => early.query(INSERT, [1])))).toContain('began outside')
+        expect(String(await errorOf(() => prepared.execute([2])))).toContain('began outside')
+        await concordat.transaction(() => outside(() => early.query(INSERT, [3])))
+        await early.commit()
+        expect(await ids()).toEqual([3])
+      },
+    )
+
+    test('strict refuses the original pool', async () => {
+      const { pool } = open()
+      expect(await errorOf(() => pool.query(INSERT, [1]))).toMatchObject(UNSAFE)
+      expect(await errorOf(() => pool.execute(INSERT, [1]))).toMatchObject(UNSAFE)
+      expect(await ids()).toEqual([])
+    })
+
+    test.each([
+      'BEGIN',
+      'CALL begins()',
+      'BEGIN; SELECT nonsense; COMMIT',
+      'SET completion_type = 1; BEGIN',
+      'SET autocommit = 0',
+      'SET autocommit = 0; LOCK TABLES t WRITE',
+      "XA START 'abandoned'",
+    ])('P10: work that was abandoned after %s is rolled back', async (sql) => {
+      const { pool, hotels } = open()
+      await concordat.transaction(() => hotels.query(INSERT, [1]))
+      await pool.query(sql).catch(ignore)
+      await pool.query(INSERT, [2])
+      await concordat.transaction(() => hotels.query(INSERT, [3]))
+      expect(await ids()).toEqual([1, 3])
+    })
+
+    test('the checks add no statement to a transaction, also after other uses of the pool', async () => {
+      const clock = vi.spyOn(systemClock, 'monotonicMs').mockReturnValue(systemClock.monotonicMs())
+      onTestFinished(() => clock.mockRestore())
+      const { pool, hotels } = open()
+      const write = async (id: number): Promise<void> => {
+        const branch = await hotels.begin(newIdentity())
+        await branch.session.query(INSERT, [id])
+        await branch.abort()
+      }
+      const sent = async (): Promise<number> =>
+        Number((await pool.query<RowDataPacket[]>("SHOW SESSION STATUS LIKE 'Questions'"))[0][0]!.Value)
+      await write(1)
+      await pool.query('CALL commits()')
+      const before = await sent()
+      await write(2)
+      // XA START, INSERT, XA END, XA ROLLBACK and SHOW.
+      expect((await sent()) - before).toBe(5)
+    })
+
+    test.each([
+      ['', 'SELECT 1; COMMIT'],
+      ['', 'SELECT 1; /*!50000 COMMIT */'],
+      ['NO_BACKSLASH_ESCAPES', "SELECT 'a\\'; COMMIT; -- '"],
+      ['ANSI_QUOTES', 'SELECT 1 AS "a\\"; COMMIT'],
+    ])('P10: in the SQL mode "%s", %s is refused', async (mode, sql) => {
+      const work = async (client: Connection): Promise<void> => {
+        await client.query(`SET sql_mode = '${mode}'`)
+        await client.query("INSERT INTO t VALUES (1, LENGTH('; COMMIT'))")
+        await client.query(sql)
+      }
+      const { hotels } = open()
+      const refused = { code: 'BRANCH_STATEMENT_REFUSED' }
+      expect(await errorOf(async (tx) => work(await tx.enlist(hotels)))).toMatchObject(refused)
+      expect(await locally(work)).toMatchObject(refused)
+      expect(await ids()).toEqual([])
+    })
+
+    test.each(['CALL commits()', 'CALL commits_and_fails()'])('P10: nothing is sent after %s', async (sql) => {
+      const error = await locally((client) => Promise.allSettled([client.query(sql), client.query(INSERT, [1])]))
+      expect(error).toMatchObject(ESCAPED)
+      expect(await ids()).toEqual([])
+    })
+
+    test('P10: nothing is sent behind a stream that ends the XA transaction', async () => {
+      const identity = newIdentity()
+      const xid = `'cdt_${identity.cluster}_${identity.txid}','${identity.branch}'`
+      await admin.query(`CREATE PROCEDURE leaves() BEGIN XA END ${xid}; XA COMMIT ${xid} ONE PHASE; END`)
+      const branch = await mysql(open().core, { name: 'hotels' }).begin(identity)
+      branch.session.query('CALL leaves()').on('error', ignore)
+      await expect(branch.session.promise().query(INSERT, [1])).rejects.toMatchObject(ESCAPED)
+      await branch.abort().catch(ignore)
+      expect(await ids()).toEqual([])
+    })
+
+    test('P10: a deadlock is an abort, after which nothing is sent', async () => {
+      const { hotels } = open()
+      const work = (client: Connection, last?: string) =>
+        loseDeadlock(client, last).then(() => client.query(INSERT, [1]))
+      expect(await errorOf(async (tx) => work(await tx.enlist(hotels)))).toMatchObject({ errno: 1213 })
+      expect(await locally(work)).toMatchObject({ errno: 1213 })
+      expect(String(await errorOf(async (tx) => work(await tx.enlist(hotels), 'CALL hides()')))).toContain(
+        'hid the error',
+      )
+      expect(await ids()).toEqual([])
+    })
+
+    test.each([
+      'INSERT INTO legacy VALUES (1, 1)',
+      'insert low_priority ignore`app` . `legacy`set id = 1',
+      'REPLACE /* why */ ?? VALUES (1, 1)',
+      'SELECT 1; /*!50000 INSERT INTO `in memory` VALUES (1) */',
+      'UPDATE "legacy" SET id = 2',
+      'UPDATE legacy AS l SET id = 2 ORDER BY id, old',
+      'UPDATE t JOIN (rivals, legacy l) ON l.id = t.id SET t.n = IF(1, 2, 3), l.old = 1',
+      'UPDATE t, legacy SET old = 1',
+      'WITH one AS (SELECT 1) UPDATE legacy SET old = 1',
+      'DELETE QUICK FROM legacy LIMIT 1',
+      'DELETE t, l.* FROM t JOIN app.legacy AS l USING (id)',
+      'DELETE FROM l USING t LEFT JOIN legacy l USING (id)',
+      "LOAD DATA LOCAL INFILE 'rows' REPLACE INTO TABLE legacy",
+      'SET STATEMENT max_statement_time = 9 FOR DELETE FROM legacy',
+    ])('P10: %s is refused', async (sql) => {
+      const { hotels } = open()
+      if (sql.includes('"')) await hotels.query("SET sql_mode = 'ANSI'")
+      expect(await errorOf(() => hotels.query(sql, ['legacy']))).toMatchObject(UNSAFE)
+      expect(await ids('legacy')).toEqual([])
+    })
+
+    test.each([
+      'INSERT INTO t SELECT * FROM legacy',
+      'UPDATE legacy JOIN t USING (id) SET n = old',
+      'UPDATE t AS legacy, legacy AS t SET legacy.n = 1',
+      'DELETE t FROM legacy, t',
+      'WITH one AS (SELECT 1) SELECT * FROM legacy FOR UPDATE',
+      "SELECT CONVERT_TZ(NOW(), 'UTC', 'MET'), COUNT(*) FROM mysql.db",
+      'CREATE TEMPORARY TABLE legacy (id int) ENGINE = MEMORY | INSERT INTO legacy VALUES (1)',
+      'CREATE TEMPORARY TABLE copy ENGINE = MyISAM SELECT * FROM legacy; INSERT INTO copy VALUES (1, 1)',
+      'SAVEPOINT a | CALL computes() | ROLLBACK TO a | SAVEPOINT b',
+    ])('%s causes no false alarm', async (script) => {
+      const { hotels } = open()
+      expect(await abort(() => Promise.all(script.split('|').map((sql) => hotels.query(sql))))).toBe(BREAK)
+    })
+
+    test.each(['', 'ANSI'])('in the SQL mode "%s", the lookup of a table changes no result', async (mode) => {
+      const { hotels } = open()
+      await hotels.query('SET sql_mode = ?', [mode])
+      await concordat.transaction(async () => {
+        await hotels.query('UPDATE rivals SET n = n + 1')
+        await hotels.query('INSERT INTO t (id) VALUES (ROW_COUNT())')
+        await admin.query(INSERT, [3])
+        expect((await hotels.query('SELECT id FROM t'))[0]).toEqual([{ id: 2 }, { id: 3 }])
+      })
+    })
+
+    test('P10: a table that is created or altered later is noticed', async () => {
+      const { hotels } = open()
+      const write = () => abort(() => hotels.execute('INSERT INTO later VALUES (1)'))
+      expect(await write()).toMatchObject({ code: 'ER_NO_SUCH_TABLE' })
+      await admin.query('CREATE TABLE later (id int NOT NULL) ENGINE = CSV')
+      expect(await write()).toMatchObject(UNSAFE)
+      await admin.query('ALTER TABLE later ENGINE = InnoDB')
+      expect(await write()).toBe(BREAK)
+      await hotels.query(`ALTER TABLE later ENGINE = ${product.name === 'MySQL' ? 'MyISAM' : 'Aria'}`)
+      expect(await write()).toMatchObject(UNSAFE)
+    })
+
+    test.each([
+      'INSERT INTO audited VALUES (1)',
+      'INSERT INTO front VALUES (1, 1)',
+      'CALL writes()',
+      'CALL computes(); INSERT INTO audited VALUES (1)',
+    ])('P10: the rollback of %s is an escape', async (sql) => {
+      const { hotels } = open()
+      const expected = { ...ESCAPED, message: expect.stringContaining('non-transactional') }
+      expect(await abort(() => hotels.query(sql))).toMatchObject(expected)
+      expect(await locally((client) => client.query(sql).then(() => Promise.reject(BREAK)))).toMatchObject(expected)
+    })
+
+    test('P10: so is a rollback to a savepoint, after a deadlock, or after PREPARE', async () => {
+      const { hotels } = open()
+      const nested = async (): Promise<void> => {
+        const connection = await hotels.pool.getConnection()
+        for (const sql of ['BEGIN', 'CALL writes()', 'ROLLBACK']) await connection.query(sql).catch(ignore)
+      }
+      expect(await errorOf(nested)).toMatchObject(ESCAPED)
+      const inString = 'SAVEPOINT a; CALL writes(); ROLLBACK TO a; SELECT * FROM t'
+      expect(await errorOf(() => hotels.query(inString))).toMatchObject(ESCAPED)
+      const deadlock = (tx: Transaction) =>
+        hotels.query('CALL writes()').then(async () => loseDeadlock(await tx.enlist(hotels)))
+      expect(await errorOf(deadlock)).toMatchObject(ESCAPED)
+      const branch = await hotels.begin(newIdentity())
+      await branch.session.query('CALL writes()')
+      await branch.prepare()
+      await branch.abort()
+      expect(branch.poisonedBy).toMatchObject(ESCAPED)
+    })
+  },
+  ['MariaDB'],
+)
