@@ -267,3 +267,27 @@ test('under strict, the calls of a listener for notices are part of the transact
   })
   expect(await notes()).toEqual([])
 })
+
+test('P10: a nested transaction that is released without its end aborts a strict transaction', async () => {
+  const { database, transaction } = open(true)
+  const forgetful = transaction(async () => {
+    const client = await database.pool.connect()
+    await client.query('BEGIN /* traceparent */')
+    await client.query(INSERT, ['nested'])
+    client.release()
+    await database.query(INSERT, ['plain'])
+  })
+  await expect(forgetful).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: UNSAFE })
+  expect(await notes()).toEqual([])
+})
+
+test('P10: a transaction in outside() can not write in a nested transaction of the one around it', async () => {
+  const { database, transaction } = open(false)
+  await transaction(async () => {
+    const client = await database.pool.connect()
+    await client.query('BEGIN')
+    await expect(outside(() => transaction(() => client.query(INSERT, ['inner'])))).rejects.toMatchObject(UNSAFE)
+    await client.query('COMMIT')
+  })
+  expect(await notes()).toEqual([])
+})

@@ -1,5 +1,5 @@
 import { changesSession } from '../branch-work.ts'
-import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError } from '../errors.ts'
+import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError, UnsafeCallError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEADING } from '../sql-text.ts'
 import type { Nesting } from '../statement-queue.ts'
@@ -13,6 +13,7 @@ import {
   LENDABLE,
   type Lendable,
   type LocalSettings,
+  refuseInInner,
   type StatementGate,
 } from './statement-gate.ts'
 
@@ -46,7 +47,7 @@ interface Savepoint {
 
 type TransactionStatement = 'begin' | 'commit' | 'rollback'
 
-const WORDS = '(?:\\s+(?:work|transaction))?\\s*;?\\s*$'
+const WORDS = String.raw`(?:\s+(?:work|transaction))?(?:[\s;]|/\*[^*]*\*/|--[^\n\r]*(?![^\n\r]))*$`
 const VERBS: readonly (readonly [TransactionStatement, RegExp])[] = [
   ['begin', new RegExp(`${LEADING}(?:begin|start\\s+transaction)${WORDS}`, 'i')],
   ['commit', new RegExp(`${LEADING}(?:commit|end)${WORDS}`, 'i')],
@@ -100,6 +101,8 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     // Also after the transaction's end, where a refusal would hide the error that the caller handles.
     if (verbOf(call.text) === 'rollback' && (this.#savepoint !== undefined || this.#hasJustEnded))
       return this.rollback()
+    const refusal = refuseInInner(this.lendable.queue, this.#savepoint !== undefined)
+    if (refusal !== undefined) throw refusal
     const done = this.tx.started(this.#lender.resource.name)
     try {
       return await this.runCounted(call)
@@ -170,8 +173,16 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     return this.#lender.answer('ROLLBACK')
   }
 
-  /** Returns the branch. A nested transaction that is still open is rolled back, as closing a connection would do. */
-  release(): void {
+  /**
+   * Returns the branch. A nested transaction that is still open is rolled back. P10: unless it has failed, or the borrower closes the
+   * connection, the application may count on its work, so under `strict` the branch can only abort.
+   */
+  release(closes = false): void {
+    const { work, resource } = this.lendable.queue
+    if (this.tx.isStrict === true && !closes && this.#savepoint?.errorsBefore === work.errors)
+      work.poison(
+        new UnsafeCallError(`a connection to "${resource}" was released after BEGIN, without COMMIT or ROLLBACK`),
+      )
     if (this.#savepoint !== undefined) this.rollback().catch(() => {})
     this.#isReleased = true
   }

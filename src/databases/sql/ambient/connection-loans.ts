@@ -67,7 +67,7 @@ export class Loan<Client, View = unknown> {
   release(destroy = false): void {
     const { lease } = this
     this.#isDestroyed ||= destroy && lease === this.#lease
-    lease.release()
+    lease.release(destroy)
   }
 
   #isInBranchOf(lease: BorrowedConnection<Client>): boolean {

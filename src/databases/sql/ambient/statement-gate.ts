@@ -1,6 +1,7 @@
 import type { Sender, StatementQueue } from '../statement-queue.ts'
+import { refuseUnsafe } from './ambient-transaction.ts'
 import { callbackOf, withCallback } from './callbacks.ts'
-import { ambientTransaction } from './context.ts'
+import { ambientTransaction, surroundingTxid } from './context.ts'
 
 /** The internals of a branch's session. */
 export interface Lendable<Client = unknown> {
@@ -77,6 +78,8 @@ export function sessionGate<Client>(
   const { client, queue, settings } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
     const { text, send, isStream, isExtended } = call
+    const refusal = refuseInInner(queue, false)
+    if (refusal !== undefined) return Promise.reject(refusal)
     settings?.note(call, lendable)
     return queue.run(
       {
@@ -89,6 +92,16 @@ export function sessionGate<Client>(
     )
   }
   return { lendable, run }
+}
+
+/** The error for a statement that a transaction in `outside()` sends on a connection of the transaction around it. */
+export function refuseInInner(queue: StatementQueue, isAfterBegin: boolean): Error | undefined {
+  const tx = surroundingTxid() === undefined ? undefined : ambientTransaction()
+  if (tx?.transaction === undefined || queue.gid.includes(tx.txid) || !(isAfterBegin || tx.isStrict)) return undefined
+  return refuseUnsafe(
+    tx,
+    `this connection to "${queue.resource}" belongs to the surrounding transaction; take a new one, or begin a new transaction of the ORM`,
+  )
 }
 
 /**
