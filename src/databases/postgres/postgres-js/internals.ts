@@ -2,11 +2,12 @@
  * All use of the private members of postgres.js. A query reaches its branch without them.
  *
  * Only in tested versions (`isTested`):
- * - Version 4: seeing and closing a session's connection without the server's help.
+ * - Version 4: closing a session's connection without the server's help.
  * - Version 3: the application's line in the stack of an error outside of transactions.
  *
  * Wherever the shape is known, because the public API has no equivalent:
  * - Version 3: detecting and surviving lost connections. With another shape, Concordat refuses to start.
+ * - Version 4: seeing that an idle session was lost. With another shape, the next statement fails with an unknown outcome.
  * - Seeing the queries of the original function. With another shape it warns, and `strict` refuses the wrapped function.
  * - Reading a fragment of the original function. With another shape it refuses the query.
  * - Opening a large object in a branch. If the driver works differently, it refuses the call.
@@ -222,7 +223,7 @@ export function resumeAfter(copy: Readable): void {
 /** The connection of a reserved session. It is known once a query was sent. */
 export interface JsConnection {
   query(text: string): JsQueryShape
-  /** @returns false if the connection is not known */
+  /** @returns false if only the server can close it */
   close(): boolean
   closedBy(): Error | undefined
   /** @throws DriverMissingError if a loss would go unnoticed. Call it after a query */
@@ -231,13 +232,9 @@ export interface JsConnection {
 }
 
 /** @param lost called at once if version 3 loses the connection */
-export function connectionOf(
-  session: JsFunction,
-  pool: object,
-  lost: (error: Error) => void,
-): JsConnection | undefined {
+export function connectionOf(session: JsFunction, pool: object, lost: (error: Error) => void): JsConnection {
   if (isVersion3(session)) return version3Connection(session, lost)
-  return internalsOf(pool).isTested ? version4Connection(session) : undefined
+  return version4Connection(session, internalsOf(pool))
 }
 
 /** Finds the connection in the same way as the driver's own `begin`. */
@@ -263,7 +260,7 @@ function version3Connection(session: JsFunction, lost: (error: Error) => void): 
   }
 }
 
-function version4Connection(session: JsFunction): JsConnection {
+function version4Connection(session: JsFunction, { isTested }: Internals): JsConnection {
   let sent: Pick<Query, 'connection'> = {}
   return {
     query(text) {
@@ -272,10 +269,11 @@ function version4Connection(session: JsFunction): JsConnection {
       return query
     },
     close() {
-      sent.connection?.destroy?.()
-      return sent.connection?.destroy !== undefined
+      if (!isTested || sent.connection?.destroy === undefined) return false
+      sent.connection.destroy()
+      return true
     },
-    closedBy: () => sent.connection?.closed ?? undefined,
+    closedBy: () => (sent.connection?.closed instanceof Error ? sent.connection.closed : undefined),
     assertWatched() {},
     unwatch() {},
   }

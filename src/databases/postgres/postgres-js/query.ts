@@ -120,7 +120,8 @@ export class RecordedQuery {
     this.#used?.()
     if (this.#source.kind === 'file') {
       const { path, values, options } = this.#source
-      this.#source = { kind: 'text', text: readFileSync(path, 'utf8'), values, options: { prepare: true, ...options } }
+      const text = readFileSync(path, 'utf8').replace(/^\ufeff/, '')
+      this.#source = { kind: 'text', text, values, options: { prepare: true, ...options } }
     }
     this.#text ??= RecordedQuery.textOf(this.#source)
     return this.#text

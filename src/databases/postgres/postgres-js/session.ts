@@ -17,6 +17,8 @@ const RENEW =
 /** Returns no row, because version 3 would count it in the first result of the replacing connection. */
 const TERMINATE = 'SELECT 1 WHERE pg_terminate_backend(pg_backend_pid()) IS NULL'
 
+const TERMINATE_MS_MAX = 1_000
+
 /**
  * A reserved session of postgres.js. After its connection has closed, version 3 leaves the reserved function usable,
  * and may have given the reopened connection to another caller. So a loss must be noticed at once, and nothing may be
@@ -27,8 +29,7 @@ export class JsSession<Client> implements DriverSession<Client> {
   readonly closesBadly: boolean
   readonly #sql: JsReservedShape
   readonly #pool: JsSqlShape
-  /** Undefined in version 4 without its private members. */
-  readonly #connection: JsConnection | undefined
+  readonly #connection: JsConnection
   #state: 'unused' | 'used' | 'returned' = 'unused'
   #lost: Error | undefined
   #branch: BranchSql | undefined
@@ -46,7 +47,7 @@ export class JsSession<Client> implements DriverSession<Client> {
   }
 
   get lost(): Error | undefined {
-    return this.#lost ?? this.#connection?.closedBy()
+    return this.#lost ?? this.#connection.closedBy()
   }
 
   lend(queue: StatementQueue): Lendable {
@@ -67,7 +68,7 @@ export class JsSession<Client> implements DriverSession<Client> {
   release(): void {
     if (this.#lost !== undefined || isReadOnly(this.#branch?.queue.work.poisonedBy)) return this.discard()
     this.#state = 'returned'
-    this.#connection?.unwatch()
+    this.#connection.unwatch()
     this.#sql.release()
   }
 
@@ -90,17 +91,24 @@ export class JsSession<Client> implements DriverSession<Client> {
     if (isVersion3(this.#sql)) {
       if (this.#lost === undefined) void this.#terminate(TERMINATE)
       // The driver sends no statement during a COPY that the application has left open.
-      else if ((this.#lost as { code?: unknown }).code === COPY_IN_PROGRESS) this.#connection?.close()
-    } else if (this.#connection?.close() === true || this.#state === 'unused') this.#sql.release()
-    else {
-      this.#branch?.endCopy()
-      void this.#terminate(TERMINATE).then(() => this.#sql.release())
-    }
+      else if ((this.#lost as { code?: unknown }).code === COPY_IN_PROGRESS) this.#connection.close()
+    } else if (this.#connection.close() === true || this.#state === 'unused') this.#sql.release()
+    else void this.#closeThroughServer()
+  }
+
+  /** For version 4. It closes a connection that does not answer a cancelled query within its `cancel_timeout`. */
+  async #closeThroughServer(): Promise<void> {
+    this.#branch?.endCopy()
+    await this.#terminate(TERMINATE)
+    // The server may answer before it exits, and the pool must not hand out the connection meanwhile.
+    await this.#terminate(TERMINATE)
+    this.#sql.release()
   }
 
   async #terminate(text: string): Promise<void> {
     try {
-      await this.#sql.unsafe(text)
+      const query = this.#sql.unsafe(text)
+      await (query.signal?.(AbortSignal.timeout(TERMINATE_MS_MAX)) ?? query)
     } catch (error) {
       // The statement before it failed, so the server accepts only the end of the transaction.
       if (sqlStateOf(error) === '25P02') await this.#terminate(`ROLLBACK; ${TERMINATE}`)
@@ -112,10 +120,10 @@ export class JsSession<Client> implements DriverSession<Client> {
     const { transform } = this.#pool.options
     try {
       this.#branch?.assertNotCopying()
-      const query = this.#connection?.query(text) ?? this.#sql.unsafe(text)
+      const query = this.#connection.query(text)
       // If the application transforms whole rows, values pass unchanged, but bytes do not.
       const result = await (transform?.row?.from ? query.values() : query.raw())
-      this.#connection?.assertWatched()
+      this.#connection.assertWatched()
       const results = isList(result) ? result : [result as JsResult]
       const [first] = results
       this.#id = results.at(-1)?.state?.pid?.toString()

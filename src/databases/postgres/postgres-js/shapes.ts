@@ -40,6 +40,8 @@ export interface JsQueryShape extends Promise<unknown> {
   /** Returns rows of values, parsed by the pool's parsers. */
   values(): this
   cancel(): unknown
+  /** In version 4. */
+  signal?(signal: AbortSignal): this
 }
 
 /** The call that made a query. */
