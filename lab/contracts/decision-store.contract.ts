@@ -5,6 +5,7 @@ import type {
   AnyResource,
   BranchSession,
   CommitRow,
+  DecidingSession,
   DecisionStore,
   StoredClaim,
 } from '../../src/databases/sql/index.ts'
@@ -68,7 +69,13 @@ export function decisionStoreContract<Session>(
 
     async function insert(branch: BranchSession<Session>, txid: Txid, more: Partial<CommitRow> = {}) {
       const { server } = await state()
-      return store.insertCommitRow(branch, { txid, others: ['hotels'], server, idleMsMax: 600_000, ...more })
+      return store.insertCommitRow(branch as DecidingSession, {
+        txid,
+        others: ['hotels'],
+        server,
+        idleMsMax: 600_000,
+        ...more,
+      })
     }
 
     async function commit(txid: Txid, more: Partial<CommitRow> = {}): Promise<Txid> {

@@ -117,9 +117,9 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
         replace: '',
       },
       {
-        file: 'src/databases/sql/branch-lifecycle.ts',
-        find: 'const failure = this.poisonedBy ?? held.lost\n    if (failure !== undefined) return Promise.resolve',
-        replace: 'const failure = held.lost\n    if (failure !== undefined) return Promise.resolve',
+        file: 'src/databases/sql/branch-connection.ts',
+        find: 'const { obstacle } = this',
+        replace: 'const obstacle = this.obstacle === queue.work.poisonedBy ? held.lost : this.obstacle',
       },
     ],
   },

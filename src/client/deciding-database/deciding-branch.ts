@@ -1,5 +1,11 @@
 import { assert, type Clock, sleep, toError } from '../../base/index.ts'
-import type { CommitRow, DecidingSession, DeferredCommitRow, RefusedInsert } from '../../databases/sql/index.ts'
+import {
+  type CommitRow,
+  canDecide,
+  type DecidingSession,
+  type DeferredCommitRow,
+  type RefusedInsert,
+} from '../../databases/sql/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
@@ -92,7 +98,8 @@ export class DecidingBranch {
     const { txid, issuer, isClaimed, ageMs } = this.#tx
     const { store, deferredRows } = this.#client
     const { session } = this.branch
-    assert(session !== undefined && issuer?.logId !== undefined, 'the branch is open, and its txid was claimed')
+    assert(canDecide(session), 'the branch is open, in a database with a decision store')
+    assert(issuer?.logId !== undefined, 'the txid was claimed')
     const row = { txid, others: this.#others, server: serverOf(issuer.logId), idleMsMax }
     // The issuer may have met another server since the claim.
     if (!isClaimed) return Promise.reject(this.#refused('otherServer'))

@@ -1,4 +1,4 @@
-import { assert, sleep, systemClock, toError, withinTime } from '../../base/index.ts'
+import { sleep, systemClock, toError, withinTime } from '../../base/index.ts'
 import {
   CALL_MS_MAX,
   type CommitRow,
@@ -61,7 +61,6 @@ export class MongodbDecisionStore implements DecisionStore {
   }
 
   insertCommitRow(branch: DecidingSession, row: CommitRow): Promise<InsertResult> {
-    assert(branch.insertCommitRow !== undefined, 'a database with a decision store can insert commit rows')
     return branch.insertCommitRow(`${this.#names.database}.${this.#names.decision}`, row)
   }
 

@@ -1,7 +1,8 @@
 import { expect, test, vi } from 'vitest'
 import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { deferred, type Gid } from '../../base/index.ts'
-import { BranchLifecycle, type BranchSteps } from './branch-lifecycle.ts'
+import { BranchLifecycle } from './branch-lifecycle.ts'
+import type { BranchSteps } from './branch-steps.ts'
 import type { PooledSession } from './pooled-session.ts'
 import { StatementQueue } from './statement-queue.ts'
 
@@ -101,4 +102,36 @@ test('P8: a session that never answers a one-phase commit is closed 30 s after i
   await clock.advance(1_000)
   expect(silent.discard).toHaveBeenCalledOnce()
   expect(await ended).toMatchObject({ code: 'BRANCH_OUTCOME_UNKNOWN' })
+})
+
+test('P8: after a one-phase commit with an unknown outcome, neither a commit nor an abort reports success', async () => {
+  const branch = branchOf(new VirtualClock(), session(), deferred<PooledSession>().promise, {
+    commitOnePhase: () => Promise.reject(new Error('connection lost')),
+  })
+  await expect(branch.commitOnePhase()).rejects.toMatchObject({ code: 'BRANCH_OUTCOME_UNKNOWN' })
+  await expect(branch.commit()).rejects.toMatchObject({ code: 'BRANCH_ENDED' })
+  await expect(branch.abort()).rejects.toMatchObject({ code: 'BRANCH_ENDED' })
+})
+
+test('a listener of the pool that throws does not turn a commit into a failure', async () => {
+  const held = session()
+  held.release.mockImplementation(() => JSON.parse('{'))
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementationOnce(() => {})
+  await branchOf(new VirtualClock(), held, deferred<PooledSession>().promise, {
+    commitOnePhase: async () => {},
+  }).commitOnePhase()
+  expect(warning).toHaveBeenCalledOnce()
+})
+
+test('a session that is handed over during phase two does not return to its pool', async () => {
+  const held = session()
+  const branch = branchOf(new VirtualClock(), held, deferred<PooledSession>().promise, {
+    prepare: async () => ({ kind: 'commit' }),
+    finish: () => deferred().promise,
+  })
+  await branch.prepare()
+  void branch.commit()
+  await branch.handOver()
+  expect(held.release).not.toHaveBeenCalled()
+  expect(held.discard).toHaveBeenCalledOnce()
 })

@@ -33,7 +33,8 @@ export {
   trackerOf,
 } from './ambient/transaction-tracker.ts'
 export { stopIntercepting } from './ambient/unhandled-rejections.ts'
-export { BranchLifecycle, type BranchSteps, type PhaseTwoVerb } from './branch-lifecycle.ts'
+export { BranchLifecycle } from './branch-lifecycle.ts'
+export type { BranchSteps, PhaseTwoVerb } from './branch-steps.ts'
 export type { StatementRules } from './branch-work.ts'
 export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
 export { Cancellation, LazyBeginOptions, withSignal } from './cancellation.ts'
@@ -41,6 +42,7 @@ export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
 export {
   type CommitRow,
+  canDecide,
   type DecidingSession,
   type DecisionRow,
   type DecisionStore,

@@ -90,8 +90,9 @@ export type PrepareResult =
    */
   | { readonly kind: 'unknown'; readonly cause: Error }
 
-/** The database session that does the work of one branch, and ends it. */
-export interface BranchSession<Session> extends DecidingSession {
+/** The database session that does the work of one branch, and ends it. An application's own resource may have any part of a capability. */
+export interface BranchSession<Session>
+  extends Partial<DecidingSession & GatedSession & LockingSession & VoteForecast & WatchedSession> {
   readonly gid: Gid
   /** The driver's own client, inside the branch. Using it after the branch has ended throws BranchEndedError. */
   readonly session: Session
@@ -100,43 +101,8 @@ export interface BranchSession<Session> extends DecidingSession {
    * databases.md).
    */
   readonly poisonedBy: Error | undefined
-  /** Whether a statement is running, if known. At the end of the callback, this reveals work that was not awaited. */
-  readonly isBusy?: boolean
-  /** The server's id of the session (a pid or a connection id), if the driver reports it. */
-  readonly sessionId?: string | undefined
-  /** The number of the running statement, from 1. Undefined if none is running, or if it is unknown. */
-  readonly underWay?: number | undefined
-  /**
-   * Whether the branch took locks but wrote nothing. The locks may protect data in another database, so it commits
-   * after the other branches. Default: false.
-   */
-  readonly onlyLocks?: boolean
-  /** True if a statement was not a SELECT or the like. Default: unknown. */
-  readonly mayHaveWritten?: boolean
-  /** Whether any statement requested a lock, regardless of writes. Default: false. */
-  readonly hasLocks?: boolean
   /** Absent if a prepared branch keeps all its locks. */
   readonly unpreparedLocks?: UnpreparedLocks
-  /**
-   * When the branch ends, closes the session or holds it for a few seconds instead of returning it to the pool. A
-   * coordinator was asked to cancel the running statement, and a late cancellation must not hit another transaction.
-   */
-  closeAtEnd?(): void
-
-  /**
-   * Accepts no more statements; later ones throw BranchEndedError. Used when a service has replied to a call, long
-   * before `prepare`.
-   */
-  seal?(): void
-
-  /**
-   * Whether `prepare` would vote read-only. Call it after `seal`. Never throws. Without this method, the vote is
-   * unknown until `prepare`.
-   */
-  isReadOnly?(): Promise<boolean>
-
-  /** Why the server would refuse PREPARE, and what to do, in full sentences. Nothing if it is known to accept it. */
-  prepareObstacle?(): Promise<string | undefined> | undefined
 
   /** Phase one. Ends the application's use of the session. Database errors are returned, never thrown. */
   prepare(): Promise<PrepareResult>
@@ -162,6 +128,44 @@ export interface BranchSession<Session> extends DecidingSession {
    * back. MariaDB lets another session settle a prepared branch only after its own session is closed. Never throws.
    */
   handOver(): Promise<void>
+}
+
+/** A session that sees the application's statements, and so reveals work that was not awaited. */
+export interface GatedSession {
+  /** Whether a statement is running. */
+  readonly isBusy: boolean
+  /** Accepts no more statements; later ones throw BranchEndedError. A service calls it long before `prepare`. */
+  seal(): void
+}
+
+/** A session that takes part in deadlock detection. */
+export interface WatchedSession {
+  /** The server's id of the session (a pid or a connection id), if the driver reports it. */
+  readonly sessionId: string | undefined
+  /** The number of the running statement, from 1. */
+  readonly underWay: number | undefined
+  /**
+   * When the branch ends, closes the session or holds it for a few seconds instead of returning it to the pool. A
+   * coordinator was asked to cancel the running statement, and a late cancellation must not hit another transaction.
+   */
+  closeAtEnd(): void
+}
+
+/** A session that knows of explicit locks. They may protect data in another database, so it commits after the other branches. */
+export interface LockingSession {
+  readonly hasLocks: boolean
+  /** Whether it took locks but wrote nothing. */
+  readonly onlyLocks: boolean
+}
+
+/** A session that can tell how it would vote. */
+export interface VoteForecast {
+  /** True if a statement was not a SELECT or the like. */
+  readonly mayHaveWritten: boolean
+  /** Whether `prepare` would vote read-only. Call it after `seal`. Never throws. */
+  isReadOnly(): Promise<boolean>
+  /** Why the server would refuse PREPARE, and what to do, in full sentences. Nothing if it is known to accept it. */
+  prepareObstacle(): Promise<string | undefined> | undefined
 }
 
 /**

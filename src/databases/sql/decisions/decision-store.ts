@@ -42,8 +42,12 @@ export interface DeferredCommitRow {
 /** The session of a branch in a database that has a `DecisionStore`. */
 export interface DecidingSession {
   /** Called by the store, which knows the table's qualified name. */
-  insertCommitRow?(table: string, row: CommitRow): Promise<InsertResult>
+  insertCommitRow(table: string, row: CommitRow): Promise<InsertResult>
   deferCommitRow?(table: string, row: CommitRow): DeferredCommitRow | undefined
+}
+
+export function canDecide(session: Partial<DecidingSession> | undefined): session is DecidingSession {
+  return session?.insertCommitRow !== undefined
 }
 
 export interface DecisionStoreOptions {

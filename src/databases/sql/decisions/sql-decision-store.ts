@@ -55,7 +55,6 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
 
   insertCommitRow(branch: DecidingSession, row: CommitRow): Promise<InsertResult> {
     assert(this.#names !== undefined, 'a txid is claimed before its commit row is inserted')
-    assert(branch.insertCommitRow !== undefined, 'a database with a decision store can insert commit rows')
     return branch.insertCommitRow(this.#names.decision, row)
   }
 

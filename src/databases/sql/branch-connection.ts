@@ -1,0 +1,195 @@
+import { settleWithin, silentLogger, toError, waitAtMost, warn, withinTime } from '../../base/index.ts'
+import type { Failure, Reply } from './branch-state.ts'
+import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
+import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError, escapeIn } from './errors.ts'
+import { type PooledSession, withSession } from './pooled-session.ts'
+import type { SettleResult } from './prepared-branches.ts'
+import type { PrepareResult } from './resource.ts'
+
+/** Timeout for looking a branch up through another session, after its own was lost. */
+const LOOKUP_MS_MAX = 5_000
+
+/** After this time without an answer to a commit or a rollback, the session counts as lost. */
+const END_MS_MAX = 30_000
+
+/** How long a session that can't be closed stays out of its pool: more than twice the timeout of a cancel request. */
+const RETIRE_MS = 5_000
+
+/**
+ * The session of a branch. Sends the commands that end the branch, and classifies their replies. After an unknown reply the
+ * session is closed, and never returns to its pool.
+ */
+export class BranchConnection<Session extends PooledSession> {
+  /** See `WatchedSession.closeAtEnd`. */
+  closesAtEnd = false
+  readonly #parts: BranchParts<unknown, Session>
+  #held: Session | undefined
+
+  constructor(parts: BranchParts<unknown, Session>) {
+    this.#parts = parts
+    this.#held = parts.held
+  }
+
+  /** Undefined once the session is released or lost. A lookup or phase two may then take another one. */
+  get held(): Session | undefined {
+    return this.#held
+  }
+
+  /** Why the branch can't commit the work of its own session. */
+  get obstacle(): Error | undefined {
+    const { gid, queue, held } = this.#parts
+    return this.#held === held ? (queue.work.poisonedBy ?? held.lost) : new BranchEndedError(gid)
+  }
+
+  classify(thrown: unknown): Failure {
+    return { kind: this.#parts.access.errors.isRefusal(thrown) ? 'refused' : 'unknown', cause: toError(thrown) }
+  }
+
+  /** Sends PREPARE after the last statement. @throws what the driver threw */
+  prepare(): Promise<PrepareResult> {
+    const { queue, steps, held } = this.#parts
+    const running = queue.end()
+    if (running !== undefined) return running.then(() => this.prepare())
+    const { obstacle } = this
+    if (obstacle !== undefined) return Promise.resolve({ kind: 'abort', cause: obstacle })
+    // The application sent nothing, so the branch needs no PREPARE.
+    return queue.statements === 0 ? this.rollBack().then(() => ({ kind: 'readOnly' })) : steps.prepare(held)
+  }
+
+  /** The vote that follows from the reply to PREPARE. Never rejects. */
+  voteAfter(reply: Reply<PrepareResult>): PrepareResult | Promise<PrepareResult> {
+    const { steps, phaseTwo } = this.#parts
+    if (reply.kind === 'unknown') return this.#lookUp(reply.cause)
+    const vote: PrepareResult =
+      reply.kind === 'done' ? reply.value : { kind: 'abort', cause: steps.explainPrepare(reply.cause) }
+    if (vote.kind === 'abort') return this.rollBack().then(() => vote)
+    if (vote.kind === 'readOnly' || phaseTwo !== undefined) this.release()
+    return vote
+  }
+
+  /** @returns an error if the reply shows no commit. @throws what `afterFailedCommit` must examine */
+  commitOnePhase(waitMs: number | undefined): Promise<Error | undefined> {
+    const { gid, queue, steps, held } = this.#parts
+    const running = queue.end()
+    if (running !== undefined) return running.then(() => this.commitOnePhase(waitMs))
+    if (this.obstacle !== undefined) throw new BranchAbortedError(gid, { cause: this.obstacle })
+    const answer = steps.commitOnePhase(held)
+    return waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX)
+  }
+
+  /** @returns BranchAbortedError or BranchOutcomeUnknownError; undefined if the commit took effect after all */
+  async afterFailedCommit(cause: unknown): Promise<Error | undefined> {
+    const { gid, queue, access, steps } = this.#parts
+    if (cause instanceof BranchAbortedError || access.errors.provesNoCommit(cause)) {
+      await this.rollBack()
+      const escaped = escapeIn(queue.work.poisonedBy)
+      if (escaped !== undefined) return new BranchOutcomeUnknownError(gid, { cause: escaped })
+      return cause instanceof BranchAbortedError ? cause : new BranchAbortedError(gid, { cause })
+    }
+    // The commit may be in progress. Closing its session forces an outcome.
+    this.discard()
+    const ask = steps.wasCommitted?.bind(steps)
+    const committed = ask && (await withSession(access, LOOKUP_MS_MAX, ask).catch(() => undefined))
+    if (committed === undefined) return new BranchOutcomeUnknownError(gid, { cause })
+    return committed ? undefined : new BranchAbortedError(gid, { cause })
+  }
+
+  /** One attempt of phase two, in another session if this one is gone. */
+  finish(verb: PhaseTwoVerb, replied: (reply: Reply<SettleResult>) => void): void {
+    const { access, steps, phaseTwo } = this.#parts
+    const failed = (thrown: unknown): void => {
+      const failure = this.classify(thrown)
+      if (failure.kind === 'unknown') this.discard()
+      replied(failure)
+    }
+    const answered = (value: SettleResult): void => {
+      if (value.kind !== 'busy' || !steps.keepsSessionForRetry) this.release()
+      replied({ kind: 'done', value })
+    }
+    const send = (held: Session): void => {
+      this.#held = held
+      settleWithin(access.clock, END_MS_MAX, steps.finish(held, verb), answered, failed)
+    }
+    try {
+      if (this.#held?.lost !== undefined) this.discard()
+      if (this.#held !== undefined) send(this.#held)
+      else (phaseTwo ?? access.driver).acquire().then(send).catch(failed)
+    } catch (thrown) {
+      failed(thrown)
+    }
+  }
+
+  /** Rolls an unprepared branch back. If that fails, the session is closed, and the server does it. */
+  async rollBack(): Promise<void> {
+    const held = this.#held
+    if (held === undefined) return
+    this.#parts.queue.work.rollbacks += 1
+    try {
+      await this.#withTimeout(this.#parts.steps.rollBack(held))
+      if (this.#held === held) this.release()
+    } catch {
+      if (this.#held === held) this.discard()
+    }
+  }
+
+  release(): void {
+    this.#letGo((held) => {
+      if (held.lost !== undefined) held.discard()
+      else if (!this.closesAtEnd) this.#giveBack(held)
+      else if (held.closesBadly !== true) held.discard()
+      else this.#parts.access.clock.after(RETIRE_MS, () => this.#giveBack(held))
+    })
+  }
+
+  discard(): void {
+    this.#letGo((held) => held.discard())
+  }
+
+  #letGo(end: (held: Session) => void): void {
+    const held = this.#held
+    this.#held = undefined
+    try {
+      if (held !== undefined) end(held)
+    } catch (error) {
+      // A pool calls the application's listeners here. Their errors say nothing about the branch.
+      warn(
+        silentLogger,
+        {},
+        `the pool of "${this.#parts.access.resource}" failed to take a session back: ${toError(error).message}`,
+      )
+    }
+  }
+
+  /** The next user of the session must not find this one's settings, locks and temporary tables. */
+  #giveBack(held: Session): void {
+    if (!this.#parts.queue.work.changesSession) held.release()
+    else if (held.renew === undefined) held.discard()
+    else held.renew()
+  }
+
+  /** The answer to PREPARE is lost. Only finding the branch proves anything: a PREPARE may still be in flight. */
+  async #lookUp(cause: Error): Promise<PrepareResult> {
+    const { access, steps, phaseTwo } = this.#parts
+    this.discard()
+    try {
+      const acquiring = access.driver.acquire()
+      const session = await waitAtMost(access.clock, LOOKUP_MS_MAX, acquiring)
+      if (session === undefined) {
+        acquiring.then((late) => late.release()).catch(() => {})
+        return { kind: 'unknown', cause }
+      }
+      this.#held = session
+      const found = await withinTime(access.clock, LOOKUP_MS_MAX, steps.find(session), () => cause)
+      if (found === undefined || !steps.keepsSessionForRetry || phaseTwo !== undefined) this.release()
+      if (found !== undefined) return found
+    } catch {
+      this.discard()
+    }
+    return { kind: 'unknown', cause }
+  }
+
+  /** P8: a socket to a dead host reports nothing for many minutes, and would occupy its slot in the pool. */
+  #withTimeout<T>(answer: Promise<T>, ms = END_MS_MAX): Promise<T> {
+    return withinTime(this.#parts.access.clock, ms, answer, () => new Error(`no answer within ${ms} ms`))
+  }
+}
