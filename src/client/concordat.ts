@@ -12,7 +12,7 @@ import {
 } from '../base/index.ts'
 import type { AnyResource } from '../databases/sql/index.ts'
 import { detached, stopIntercepting } from '../databases/sql/index.ts'
-import type { CoordinatorClient } from '../protocol/index.ts'
+import type { CoordinatorClient, OutcomeSource } from '../protocol/index.ts'
 import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
@@ -93,7 +93,7 @@ export class Concordat {
   readonly #settings: Settings
   readonly #clock: Clock
   /** An embedded coordinator also names its databases. */
-  readonly #coordinators: CoordinatorClient & { readonly databases?: readonly AnyResource<unknown>[] }
+  readonly #coordinators: OutcomeSource & { readonly databases?: readonly AnyResource<unknown>[] }
   readonly #deciding: DecisionClient | undefined
   readonly #background: Background
   readonly #unknownOutcomes: UnknownOutcomes
@@ -121,7 +121,8 @@ export class Concordat {
     if (!settings.interceptRejections) stopIntercepting()
     const tracing = new Tracing(settings.tracer)
     const background = new Background({ clock, random, logger })
-    const finisher = new Finisher({ coordinators, background, clock, logger })
+    const recorder = coordinators instanceof DecisionClient ? undefined : coordinators
+    const finisher = new Finisher({ coordinators: recorder, background, clock, logger })
     const unknownOutcomes = new UnknownOutcomes({ coordinators, finisher, background })
     const txids = new TxidSource({ coordinators, clock, logger, randomFill, claims })
     this.#deciding = deciding
@@ -141,8 +142,7 @@ export class Concordat {
       committer: new Committer({
         groupCommit: new GroupCommit(clock),
         isolationWarning: new IsolationWarning(logger),
-        coordinators,
-        deciding,
+        decider: coordinators,
         txids,
         finisher,
         unknownOutcomes,
@@ -404,7 +404,7 @@ export class Concordat {
 
 interface Foundation {
   readonly settings: Settings
-  readonly coordinators: CoordinatorClient
+  readonly coordinators: CoordinatorClient | DecisionClient
   readonly clusterId: ClusterId | undefined
 }
 

@@ -1,6 +1,6 @@
 import { ChurnMap, type Clock, type ClusterId, type Txid, waitAtMost } from '../base/index.ts'
 import { type Cancellation, within } from '../databases/sql/index.ts'
-import type { CoordinatorClient } from '../protocol/index.ts'
+import type { OutcomeSource } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import type { Committer } from './commit/committer.ts'
@@ -20,7 +20,7 @@ import type { TxidSource } from './txid-source.ts'
 export type TransactionCallback<T> = (tx: Transaction) => Promise<T> | T
 
 export interface TransactionRunnerParts {
-  readonly coordinators: CoordinatorClient
+  readonly coordinators: OutcomeSource
   readonly clock: Clock
   readonly random: () => number
   readonly txids: TxidSource

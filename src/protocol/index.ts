@@ -49,6 +49,7 @@ export type {
   CommitRequest,
   CoordinatorClient,
   InquireRequest,
+  OutcomeSource,
   Refusal,
   RefusalCode,
   Reply,

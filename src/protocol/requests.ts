@@ -148,3 +148,6 @@ export interface CoordinatorClient {
   running?(txids: readonly Txid[]): void
   close(): Promise<void>
 }
+
+/** What coordinators and a deciding database have in common: both own txids and know outcomes. Only coordinators take requests to decide. */
+export type OutcomeSource = Omit<CoordinatorClient, 'commit' | 'abort' | 'ack'>

@@ -9,16 +9,8 @@ import {
   type SettleResult,
 } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision } from '../../protocol/index.ts'
+import { type BranchProgress, nextProgress, type ProgressEvent } from './branch-progress.ts'
 import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-branch.ts'
-
-/**
- * The state of a branch: `open` → `preparing` → `prepared` | `ended` | `unknown`; any but `ended` may go to `ended`.
- *
- * - `holding`: follows `open` instead of `preparing`. The branch wrote nothing, and is only kept for its locks.
- * - `unknown`: the connection was lost during PREPARE.
- * - `ended`: the branch was read-only, was rolled back, or has committed.
- */
-export type BranchPhase = 'open' | 'holding' | 'preparing' | 'prepared' | 'unknown' | 'ended'
 
 /**
  * The order of phase two. The next owner of a lock, and the reader of a message, must find the rows of the other databases.
@@ -53,12 +45,7 @@ export class DatabaseBranch implements SessionBranch {
   /** Whether it has written messages to an outbox. */
   hasMessages = false
   #client: Promise<unknown> | undefined
-  #phase: BranchPhase = 'open'
-  #isRollingBack = false
-  /** Whether a PREPARE without an answer may still reach the database, also after a rollback. */
-  #mayBecomePrepared = false
-  /** The evidence that PREPARE returned, to find out the outcome later. */
-  #evidence: string | undefined
+  #state: BranchProgress = { kind: 'open' }
   #escaped: BranchEscapedError | undefined
   #onEscape: ((error: BranchEscapedError) => void) | undefined
 
@@ -96,13 +83,21 @@ export class DatabaseBranch implements SessionBranch {
     return this.#client
   }
 
-  get phase(): BranchPhase {
-    return this.#phase
+  /** `ended` as soon as the client has no more command to send. */
+  get phase(): BranchProgress['kind'] {
+    const { kind } = this.#state
+    return kind === 'rollingBack' || kind === 'unconfirmed' ? 'ended' : kind
   }
 
   get record(): BranchRecord {
-    const vote = this.#phase === 'prepared' ? 'commit' : undefined
-    return { branch: this.branchId, kind: 'local', participant: this.resource.name, vote, evidence: this.#evidence }
+    const vote = this.phase === 'prepared' ? 'commit' : undefined
+    return {
+      branch: this.branchId,
+      kind: 'local',
+      participant: this.resource.name,
+      vote,
+      evidence: this.#state.evidence,
+    }
   }
 
   get isOpening(): boolean {
@@ -117,18 +112,18 @@ export class DatabaseBranch implements SessionBranch {
     const { branchId, session: branch } = this
     const { sessionId, underWay } = branch ?? {}
     // A branch keeps its locks until its rollback is over. If the client gives the rollback up, a statement may still run.
-    const mayRunStatements = this.#phase === 'open' || this.#isRollingBack || underWay !== undefined
+    const mayRunStatements = this.phase === 'open' || this.#state.kind === 'rollingBack' || underWay !== undefined
     if (branch === undefined || sessionId === undefined || !mayRunStatements) return undefined
     return { branchId, participant: this.resource.name, session: sessionId, underWay, branch }
   }
 
   get hasEnded(): boolean {
-    return this.isHolding || (this.#phase === 'ended' && !this.#mayBecomePrepared)
+    return this.isHolding || (this.phase === 'ended' && this.#state.kind !== 'unconfirmed')
   }
 
   /** Whether the client has sent PREPARE, and has not finished the branch yet. */
   get isInDoubt(): boolean {
-    return this.#phase !== 'open' && this.#phase !== 'ended' && !this.isHolding
+    return this.phase !== 'open' && this.phase !== 'ended' && !this.isHolding
   }
 
   get commitStage(): CommitStage {
@@ -144,7 +139,7 @@ export class DatabaseBranch implements SessionBranch {
 
   /** Whether it has no part in the decision, and stays unprepared until the other branches have ended. See `hold`. */
   get isHolding(): boolean {
-    return this.#phase === 'holding'
+    return this.phase === 'holding'
   }
 
   /** Why a holding branch has lost its session, and so its locks. */
@@ -193,18 +188,16 @@ export class DatabaseBranch implements SessionBranch {
     return (await this.session?.isReadOnly?.()) ?? false
   }
 
-  /** Instead of phase one: keeps the branch open if it provably wrote nothing. Never rejects. @returns false if it must be prepared */
-  async hold(): Promise<boolean> {
-    const wroteNothing = this.#phase === 'open' && (await this.session?.unpreparedLocks?.wroteNothing()) === true
+  /** Instead of phase one: keeps the branch open if it provably wrote nothing. Never rejects. */
+  async hold(): Promise<void> {
+    const wroteNothing = this.phase === 'open' && (await this.session?.unpreparedLocks?.wroteNothing()) === true
     // The client may have rolled it back meanwhile.
-    if (this.#phase !== 'open') return true
-    if (wroteNothing) this.#phase = 'holding'
-    return wroteNothing
+    if (wroteNothing && this.phase === 'open') this.#apply('hold')
   }
 
   /** Phase one. Resolves with what `voted` returns for the vote. */
   prepare<T>(voted: (vote: PrepareResult) => T): Promise<T> {
-    this.#phase = 'preparing'
+    this.#apply('prepare')
     return this.#inSession((session) => session.prepare()).then(
       (vote) => voted(this.#noteVote(vote)),
       (thrown) => voted(this.#noteVote({ kind: 'unknown', cause: toError(thrown) })),
@@ -212,8 +205,7 @@ export class DatabaseBranch implements SessionBranch {
   }
 
   commitOnePhase(waitMs: number, clock: Clock): Promise<OnePhaseResult> {
-    // From here on the database decides alone, and the client must not roll back.
-    this.#phase = 'ended'
+    this.#apply('commitOnePhase')
     const committing = this.#inSession((session) => session.commitOnePhase(waitMs))
     return new Promise((resolve) => {
       const failed = (cause: unknown): void => resolve(this.#afterFailedCommit(cause))
@@ -222,22 +214,21 @@ export class DatabaseBranch implements SessionBranch {
   }
 
   async rollBackUnprepared(): Promise<void> {
-    if (this.#phase !== 'open' && !this.isHolding) return
-    this.#phase = 'ended'
+    if (this.phase !== 'open' && !this.isHolding) return
+    this.#apply('rollBack')
     const session = await this.opening.catch(() => undefined)
     // If this fails, the session is lost, and the database rolls the branch back.
-    this.#isRollingBack = true
     await session?.abort().catch(() => {})
     this.noteEscape()
-    this.#isRollingBack = false
+    this.#apply('finished')
   }
 
   /** Phase two. Repeats are harmless. Never rejects. Resolves with what `finished` returns for the result. */
   finish<T>(decision: Decision, finished: (result: Finished) => T): Promise<T> {
-    this.#mayBecomePrepared ||= this.#phase === 'preparing' || this.#phase === 'unknown'
+    this.#apply('finish')
     const failed = (thrown: unknown): T => finished({ kind: 'failed', cause: toError(thrown) })
     const done = (): T => {
-      this.#phase = 'ended'
+      this.#apply('finished')
       return finished({ kind: 'done' })
     }
     const answered = (result: SettleResult): T | Promise<T> => {
@@ -261,6 +252,10 @@ export class DatabaseBranch implements SessionBranch {
     await (await this.opening).handOver()
   }
 
+  #apply(event: ProgressEvent): void {
+    this.#state = nextProgress(this.#state, event)
+  }
+
   /** Calls `work` at once if the branch is open. */
   #inSession<T>(work: (session: BranchSession<unknown>) => Promise<T>): Promise<T> {
     try {
@@ -272,10 +267,7 @@ export class DatabaseBranch implements SessionBranch {
 
   #noteVote(vote: PrepareResult): PrepareResult {
     this.noteEscape('cause' in vote ? vote.cause : undefined)
-    // Another branch refused, so the client has rolled this one back meanwhile.
-    if (this.#phase === 'ended') return vote
-    this.#phase = vote.kind === 'commit' ? 'prepared' : vote.kind === 'unknown' ? 'unknown' : 'ended'
-    if (vote.kind === 'commit') this.#evidence = vote.evidence
+    this.#apply(vote)
     return vote
   }
 
@@ -290,6 +282,6 @@ export class DatabaseBranch implements SessionBranch {
   /** What the database can prove about a branch that it no longer lists. */
   async #proof(): Promise<Evidence> {
     const { gid } = await this.opening
-    return this.resource.inDoubt.evidence(parseGid(gid)!, this.#evidence)
+    return this.resource.inDoubt.evidence(parseGid(gid)!, this.#state.evidence)
   }
 }

@@ -27,10 +27,10 @@ import type { GroupCommit } from './group-commit.ts'
 import type { IsolationWarning } from './isolation-warning.ts'
 import type { UnknownOutcomes } from './unknown-outcomes.ts'
 
+type Coordinators = Pick<CoordinatorClient, 'commit'>
+
 export interface CommitterParts {
-  readonly coordinators: CoordinatorClient
-  /** Defined if a database decides. Then it is also `coordinators`. */
-  readonly deciding: DecisionClient | undefined
+  readonly decider: Coordinators | DecisionClient
   readonly txids: Pick<TxidSource, 'refused'>
   readonly finisher: Finisher
   readonly groupCommit: GroupCommit
@@ -88,16 +88,16 @@ export class Committer {
     checkWork(tx)
     const [only, second] = tx.branches
     if (only === undefined) return tx.startDecision()
-    const { tracing, deciding, isolationWarning } = this.#parts
+    const { tracing, decider, isolationWarning } = this.#parts
     if (second === undefined && hasSession(only))
       return tracing.step('commit', tx.txid, only.record.participant, () => this.#commitOnePhase(tx, only))
     refuseUnpreparable(tx)
     isolationWarning.check(tx)
-    return deciding === undefined ? this.#commitInLog(tx) : this.#commitInDatabase(tx, deciding)
+    return 'commit' in decider ? this.#commitInLog(tx, decider) : this.#commitInDatabase(tx, decider)
   }
 
   /** The databases prepare, and the coordinators decide. */
-  async #commitInLog(tx: ActiveTransaction): Promise<void> {
+  async #commitInLog(tx: ActiveTransaction, coordinators: Coordinators): Promise<void> {
     const { tracing, finisher, groupCommit } = this.#parts
     const { txid } = tx
     if (!tx.isClaimed && !(await tx.unlessAborted(isReadOnly(tx)))) await tx.awaitClaim(this.#parts.decisionTimeoutMs)
@@ -120,7 +120,7 @@ export class Committer {
     // All branches only read, so there is nothing to decide. Some may still hold locks.
     if (undecided.length === 0) return finisher.finish(tx, 'commit')
     const outcome = await tracing.step('decide', txid, undefined, (span) =>
-      this.#requestDecision(tx, undecided, waitMs, contextOf(span)),
+      this.#requestDecision(tx, coordinators, undecided, waitMs, contextOf(span)),
     )
     await this.#finish(tx, outcome.kind === 'committed' ? 'commit' : 'abort')
     if (outcome.kind === 'aborted') throw await this.#explain(tx, outcome)
@@ -231,7 +231,10 @@ export class Committer {
     if (guards.length === 0) return votes
     // Last, so that the transaction aborts if it has lost these locks while the others prepared.
     const others = Promise.all(votes)
-    const hold = async (guard: DatabaseBranch): Promise<unknown> => (await guard.hold()) || this.#prepare(txid, guard)
+    const hold = async (guard: DatabaseBranch): Promise<void> => {
+      await guard.hold()
+      if (guard.phase === 'open') await this.#prepare(txid, guard)
+    }
     return [...votes, ...guards.map((guard) => others.then(() => hold(guard)))]
   }
 
@@ -262,6 +265,7 @@ export class Committer {
   /** @throws when the coordinators refuse to decide, or no answer says how they decided */
   async #requestDecision(
     tx: ActiveTransaction,
+    coordinators: Coordinators,
     undecided: readonly Branch[],
     timeoutMs: number,
     trace: TraceContext | undefined,
@@ -276,7 +280,7 @@ export class Committer {
     const request = { clusterId, txid, timeoutMs, answerMs, branches, ...(trace !== undefined && { trace }) }
     let reply: Reply
     try {
-      reply = await this.#parts.coordinators.commit(request)
+      reply = await coordinators.commit(request)
     } catch (thrown) {
       throw this.#unknown(all, toError(thrown).message, thrown)
     }

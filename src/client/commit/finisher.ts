@@ -27,7 +27,8 @@ export interface TransactionBranches {
 }
 
 export interface FinisherParts {
-  readonly coordinators: Pick<CoordinatorClient, 'abort' | 'ack'>
+  /** Undefined with a deciding database: its recovery and its cleaner find out by themselves how branches have ended. */
+  readonly coordinators: Pick<CoordinatorClient, 'abort' | 'ack'> | undefined
   readonly background: Background
   readonly clock: Clock
   readonly logger: Logger
@@ -186,10 +187,12 @@ export class Finisher {
     if (branches.length === 0) return
     // Sorted, so that a seed of the simulator always gives the same trace.
     const numbers = branches.map(({ record }) => record.branch).sort((a, b) => a - b)
-    this.#coordinators.ack(txid, numbers)
+    this.#coordinators?.ack(txid, numbers)
   }
 
   #reportAbort({ clusterId, txid, issuer }: TransactionBranches, left: readonly Branch[]): void {
+    const coordinators = this.#coordinators
+    if (coordinators === undefined) return
     const databases = databasesIn(left)
     const branches = left.map(({ record }) => record)
     const request = { clusterId, txid, participant: databases[0]?.record.participant, branches }
@@ -197,7 +200,7 @@ export class Finisher {
       // P9: the log refuses an abort that arrives before the claim.
       if (issuer !== undefined && (await issuer.claim(txid, DEFAULTS.outcomeTimeoutMs))?.retryable === true)
         return false
-      const reply = await this.#coordinators.abort(request, DEFAULTS.outcomeTimeoutMs)
+      const reply = await coordinators.abort(request, DEFAULTS.outcomeTimeoutMs)
       if (reply.kind === 'refused') {
         if (reply.retryable) return false
         this.#logger.warn({ txid, code: reply.code }, `the coordinators refused to record an abort: ${reply.message}`)

@@ -1,12 +1,12 @@
 import type { Txid } from '../../base/index.ts'
 import type { Evidence } from '../../databases/sql/index.ts'
-import type { CoordinatorClient } from '../../protocol/index.ts'
+import type { OutcomeSource } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Finisher, TransactionBranches } from './finisher.ts'
 
 export interface UnknownOutcomesParts {
-  readonly coordinators: CoordinatorClient
+  readonly coordinators: Pick<OutcomeSource, 'inquire'>
   readonly finisher: Finisher
   readonly background: Background
 }

@@ -20,9 +20,9 @@ import {
 import type {
   ClaimReply,
   ClaimRequest,
-  CoordinatorClient,
   InquireRequest,
   Knowledge,
+  OutcomeSource,
   Refusal,
   Reply,
   WaitingTransaction,
@@ -56,8 +56,8 @@ const KNOWLEDGE: Readonly<Record<Verdict, Knowledge>> = {
   otherHistory: { kind: 'unknown' },
 }
 
-/** Lets the deciding database stand in for the coordinators. Only the decision itself is made elsewhere: see `DecidingBranch`. */
-export class DecisionClient implements CoordinatorClient {
+/** Claims txids in the deciding database, and asks it for outcomes. `DecidingBranch` makes the decisions. */
+export class DecisionClient implements OutcomeSource {
   readonly settings: DecidingSettings
   readonly store: DecisionStore
   readonly recovery: Recovery
@@ -143,18 +143,6 @@ export class DecisionClient implements CoordinatorClient {
       await sleep(clock, RETRY_MS)
     }
   }
-
-  commit(): Promise<Reply> {
-    throw new Error('with a deciding database, the commit of its branch is the decision')
-  }
-
-  /** A rollback needs no record. Recovery ends a branch that stays prepared. */
-  async abort(): Promise<Reply> {
-    return { kind: 'outcome', outcome: { kind: 'aborted', reason: 'requested', participant: undefined } }
-  }
-
-  /** The cleaner finds out by itself that a branch has ended. */
-  ack(): void {}
 
   waiting(transactions: readonly WaitingTransaction[]): void {
     if (transactions.length > 0 && this.needsClaims) this.recovery.statementWaits()

@@ -1,0 +1,247 @@
+import {
+  type BranchId,
+  type Clock,
+  type ClusterId,
+  startTimeout,
+  type Timer,
+  type Txid,
+  whenAll,
+} from '../base/index.ts'
+import { Cancellation } from '../databases/sql/index.ts'
+import { refusedAbort } from './commit/abort-errors.ts'
+import { needsCoordinators, TransactionAbortedError, type TransactionAbortReason } from './errors.ts'
+import type { Issuer } from './issuer.ts'
+import type { TransactionOptions } from './transaction.ts'
+import { nextTransactionState, type TransactionEvent, type TransactionState } from './transaction-state.ts'
+
+export interface TransactionParts {
+  readonly txid: Txid
+  /** Claims the txid in the coordinators' log. Undefined if that is not needed, or was done by the caller of a joined service. */
+  readonly issuer?: Issuer | undefined
+  readonly timeoutMs: number
+  /** The `signal` option of the caller. */
+  readonly signal: AbortSignal | undefined
+  readonly isolation?: TransactionOptions['isolation']
+  readonly clock: Clock
+  /** Returns the cluster's id, or asks the coordinators for it. */
+  readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
+  /** The name of the deciding database; undefined if coordinators decide. */
+  readonly decideIn?: string | undefined
+  /** The branch numbers that this process may use. Default: all. */
+  readonly numbers?: readonly BranchId[]
+}
+
+/**
+ * The state, the deadline and the claim of a transaction.
+ *
+ * P9: no branch is prepared, and no service gets a ticket, before the log has confirmed the claim of the txid. Otherwise that log could
+ * not end the branch after a crash of this process.
+ */
+export abstract class TransactionLifecycle {
+  readonly txid: Txid
+  readonly dueMs: number
+  readonly cancellation = new Cancellation()
+  readonly #parts: TransactionParts
+  #state: TransactionState = { kind: 'running' }
+  #deadline: Timer
+  /** Rejects what `unlessAborted` returned last. */
+  #stopWaiting: ((error: unknown) => void) | undefined
+
+  constructor(parts: TransactionParts) {
+    this.#parts = parts
+    this.txid = parts.txid
+    this.dueMs = parts.clock.monotonicMs() + parts.timeoutMs
+    this.#deadline = startTimeout(parts.clock, parts.timeoutMs, () => this.expire())
+    parts.signal?.addEventListener('abort', this.#cancelled, { once: true })
+    if (parts.signal?.aborted === true) this.#cancelled()
+  }
+
+  /** Called at the deadline. */
+  abstract expire(): void
+
+  protected get parts(): TransactionParts {
+    return this.#parts
+  }
+
+  get signal(): AbortSignal {
+    return this.cancellation.signal
+  }
+
+  /** Whether the transaction takes new branches. */
+  get isOpen(): boolean {
+    return this.#state.kind === 'running'
+  }
+
+  /** Whether the decision was requested. From then on only its answer says how the branches must end. */
+  get isDeciding(): boolean {
+    return this.#state.kind === 'deciding'
+  }
+
+  /** Whether `transaction()` threw before the callback ended, so no caller waits for the results of the running statements. */
+  get isDying(): boolean {
+    return this.#state.kind === 'interrupted'
+  }
+
+  /** Why the transaction can only abort; undefined while it may commit. */
+  get abortCause(): Error | undefined {
+    return 'cause' in this.#state ? this.#state.cause : undefined
+  }
+
+  /** Milliseconds until the transaction's deadline, at least 0. */
+  get remainingMs(): number {
+    return Math.max(0, this.dueMs - this.#parts.clock.monotonicMs())
+  }
+
+  get ageMs(): number {
+    return this.#parts.clock.monotonicMs() - this.dueMs + this.#parts.timeoutMs
+  }
+
+  /** The id of the cluster that decides the transaction. */
+  cluster(): ClusterId | Promise<ClusterId> {
+    // Ends before the deadline, because the error "no coordinator answers" tells the caller more than "deadline exceeded".
+    return this.#parts.clusterId(this.remainingMs * 0.9, this.cancellation)
+  }
+
+  get decideIn(): string | undefined {
+    return this.#parts.decideIn
+  }
+
+  /**
+   * The same for a branch in a database. The claim needs a session of the deciding database, and the branches there must not take the
+   * last one first. If the claim fails, a transaction in that database alone can still commit.
+   */
+  databaseCluster(resource: string): ClusterId | Promise<ClusterId> {
+    if (resource !== this.decideIn || this.isClaimed) return this.cluster()
+    return this.#claim(this.remainingMs).then(
+      () => this.cluster(),
+      () => this.cluster(),
+    )
+  }
+
+  /** The same for a ticket. A service may vote as soon as it is called, so this also waits for the claim. */
+  ticketCluster(): ClusterId | Promise<ClusterId> {
+    if (this.decideIn !== undefined) return Promise.reject(needsCoordinators('a service'))
+    const cluster = this.cluster()
+    if (this.isClaimed) return cluster
+    return Promise.resolve(cluster).then(async (known) => {
+      await this.#claim(this.remainingMs * 0.9)
+      return known
+    })
+  }
+
+  get issuer(): Issuer | undefined {
+    return this.#parts.issuer
+  }
+
+  /** Whether branches may be prepared. */
+  get isClaimed(): boolean {
+    return this.#parts.issuer?.isClaimed(this.txid) ?? true
+  }
+
+  /**
+   * Waits for the claim after the callback has ended. This may take an election, so the deadline is suspended as it is for the decision.
+   *
+   * @param graceMs the time that is left afterwards, if as much was left before
+   * @throws TransactionAbortedError when the coordinators don't confirm it in time; the abort cause
+   */
+  async awaitClaim(graceMs: number): Promise<void> {
+    const { clock } = this.#parts
+    const leftMs = this.remainingMs
+    clock.cancel(this.#deadline)
+    await this.unlessAborted(this.#claim(Math.max(leftMs, graceMs)))
+    this.#deadline = clock.after(Math.max(this.remainingMs, Math.min(leftMs, graceMs)), () => this.expire())
+  }
+
+  /** Marks the transaction abort-only. Its callback goes on. */
+  abortWith(error: Error): void {
+    this.#apply({ kind: 'abort', cause: error })
+  }
+
+  abort(cause?: unknown): never {
+    const error = this.abortedError('requested', 'the application asked for it', false, cause)
+    this.abortWith(error)
+    throw this.abortCause ?? error
+  }
+
+  /** Aborts the transaction when `close()` has waited long enough. */
+  abortOnClose(): void {
+    this.interrupt(this.abortedError('closed', 'it still ran when close() stopped waiting', false, undefined))
+  }
+
+  /**
+   * Settles as `work` does. If a cause from outside aborts the transaction first, rejects with that cause, and `work` goes on in the
+   * background. Call it again only when the last call has settled.
+   */
+  unlessAborted<T>(work: Promise<T>): Promise<T> {
+    return this.#unlessAborted((resolve, reject) => work.then(resolve, reject))
+  }
+
+  /** As `unlessAborted(Promise.all(works))`, with fewer promises. */
+  allUnlessAborted(works: readonly Promise<unknown>[]): Promise<void> {
+    return this.#unlessAborted((resolve, reject) => whenAll(works, resolve, reject))
+  }
+
+  #unlessAborted<T>(follow: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#stopWaiting = reject
+      follow(resolve, reject)
+      // After the result of the work, if there is one already.
+      if (this.isDying) queueMicrotask(() => reject(this.abortCause))
+    })
+  }
+
+  /** Notes that the callback has ended: the transaction takes no more branches. */
+  end(): void {
+    this.#apply({ kind: 'end' })
+  }
+
+  /**
+   * Called just before the client requests the decision from the coordinators, or commits the only branch.
+   *
+   * @throws the abort cause when there is one
+   */
+  startDecision(): void {
+    if (this.abortCause !== undefined) throw this.abortCause
+    this.#apply({ kind: 'decide' })
+    this.dispose()
+  }
+
+  /** Removes the deadline's timer and the listener on the caller's signal. */
+  dispose(): void {
+    this.#parts.clock.cancel(this.#deadline)
+    this.#parts.signal?.removeEventListener('abort', this.#cancelled)
+  }
+
+  readonly #cancelled = (): void => {
+    const cause: unknown = this.#parts.signal?.reason
+    this.interrupt(this.abortedError('cancelled', "the caller's signal fired", false, cause))
+  }
+
+  async #claim(timeoutMs: number): Promise<void> {
+    const refusal = await this.#parts.issuer?.claim(this.txid, timeoutMs)
+    if (refusal !== undefined) throw refusedAbort(this.txid, refusal)
+  }
+
+  protected abortedError(
+    reason: TransactionAbortReason,
+    what: string,
+    retryable: boolean,
+    cause: unknown,
+    participant?: string,
+  ): TransactionAbortedError {
+    return new TransactionAbortedError(what, { txid: this.txid, reason, participant, retryable, cause })
+  }
+
+  /** Aborts the transaction and makes `transaction()` throw at once. */
+  protected interrupt(cause: Error): void {
+    this.#apply({ kind: 'interrupt', cause })
+    this.dispose()
+    if (this.isDying) this.#stopWaiting?.(this.abortCause)
+  }
+
+  #apply(event: TransactionEvent): void {
+    const before = this.abortCause
+    this.#state = nextTransactionState(this.#state, event)
+    if (before === undefined && this.abortCause !== undefined) this.cancellation.abort(this.abortCause)
+  }
+}
