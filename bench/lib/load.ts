@@ -1,4 +1,4 @@
-import { fork } from 'node:child_process'
+import { type ForkOptions, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { APPLICATION_FLAGS, profileFlags, type Run } from './run.ts'
@@ -36,8 +36,10 @@ export async function startLoad<Module extends LoadModule>(
   file: string,
   options: Parameters<Module['open']>[0],
   flags: readonly string[] = [],
+  program: Pick<ForkOptions, 'execPath' | 'env'> = {},
 ): Promise<Load<Module>> {
   const child = fork(fileURLToPath(new URL('load-process.ts', import.meta.url)), [file], {
+    ...program,
     execArgv: [...APPLICATION_FLAGS, ...flags, ...profileFlags(run)],
     // Stdout carries our tables.
     stdio: ['ignore', 2, 2, 'ipc'],

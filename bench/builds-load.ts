@@ -1,0 +1,41 @@
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import type * as client from '../src/exports/concordat.ts'
+import type * as adapter from '../src/exports/postgres.ts'
+import { credit, debit, driveAccounts, openPool } from './lib/accounts.ts'
+import { perSecondOf } from './lib/samples.ts'
+
+export type Mode = 'deciding' | 'embedded' | 'fleet'
+
+interface BuildOptions {
+  /** A built clone or an installed package. */
+  readonly path: string
+  readonly mode: Mode
+  readonly urls: readonly string[]
+  readonly sessions: number
+  readonly coordinators: readonly string[]
+  readonly dataDir: string
+}
+
+/** The load process of `builds.ts`: transfers through the entry points of one build. */
+export async function open({ path, mode, urls, sessions, coordinators, dataDir }: BuildOptions) {
+  const load = createRequire(join(path, 'package.json'))
+  const { Concordat } = load('concordat') as typeof client
+  const { postgres } = load('concordat/postgres') as typeof adapter
+  const left = postgres(openPool(urls[0]!, sessions), { name: 'left' })
+  const right = postgres(openPool(urls[1]!, sessions), { name: 'right' })
+  const resources = [left, right]
+  const concordat =
+    mode === 'embedded'
+      ? await Concordat.embedded({ dataDir, resources })
+      : new Concordat(mode === 'fleet' ? { coordinators } : { decideIn: left, resources, create: true })
+  const transfer = (account: number): Promise<void> =>
+    concordat.transaction(async () => {
+      await Promise.all([left.query(debit(account)), right.query(credit(account))])
+    })
+  return {
+    rate: async (callers: number, seconds: number): Promise<number> =>
+      perSecondOf(await driveAccounts(callers, seconds, transfer)),
+    close: (): Promise<void> => concordat.close(),
+  }
+}
