@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 import { book, Trips } from '../../lab/support/client/trips.ts'
+import { LENDABLE } from '../databases/sql/index.ts'
 import {
   Concordat,
   OutcomeUnknownError,
@@ -52,7 +53,9 @@ test('a COMMIT hidden in a string is not reported as an abort, and the callback 
     concordat.transaction({ attempts: 3 }, async (tx) => {
       runs += 1
       await bookBoth(tx)
-      await (await tx.enlist(trips.flights)).query('SELECT 1; COMMIT')
+      // Past all guards, as a plug-in of the driver could.
+      const { client } = Reflect.get(await tx.enlist(trips.flights), LENDABLE)
+      await Object.getPrototypeOf(client).query.call(client, 'SELECT 1; COMMIT')
     }),
   )
   expect(error).toMatchObject({ code: 'BRANCH_ESCAPED', retryable: false })
