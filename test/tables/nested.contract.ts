@@ -1,6 +1,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
-import { Concordat } from '../../src/client/index.ts'
+import { TXIDS } from '../../lab/support/base/txids.ts'
+import { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
+import { deferred, parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
+import { Concordat, JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
 import { inbox, outbox } from '../../src/workflows/messages/index.ts'
 import { sagas } from '../../src/workflows/saga/index.ts'
 import type { Driver, TableServers } from './servers.support.ts'
@@ -102,6 +104,35 @@ export function testNested(servers: TableServers, driver: Driver): void {
         ),
       )
       await expect(enlisted).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    })
+
+    test('a joined service records its txid through the handle', async () => {
+      const { pool, events, count } = await open()
+      const trip = sagas(servers.concordat, { journal: pool.database, create: true }).define('trip', ignore)
+      const work = new JoinedWork(new VirtualClock(), () => 0, silentLogger)
+      const finisher = work.finisher({ ack: ignore, abort: async () => {} } as never)
+      const joined = new JoinedTransaction({
+        ticket: {
+          cluster: parseClusterId('shop'),
+          txid: TXIDS[Number(strict)]!,
+          call: 1,
+          numbers: [parseBranchId(63)],
+          timeoutMs: 30_000,
+        },
+        work,
+        slackMs: 0,
+        isStrict: strict,
+        resource: () => ({ participant: 'shop', finisher, ack: ignore }) as never,
+      })
+      onTestFinished(() => joined.expire())
+      const marks = await joined.call(async () => {
+        await pool.transaction(async (transaction) => {
+          await events.send({ topic: 'orders', value: 1 }, { transaction })
+          await trip.begin('1', 1, { transaction })
+        })
+        return [await count('shop_outbox_key'), await count('saga_event')]
+      })
+      expect(marks).toEqual([1, 1])
     })
 
     test('P10: a call that outlasts the commit of its nested transaction aborts the transaction', async () => {

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe } from 'vitest'
 import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
+import { testAbandonedWork } from './abandoned-work.contract.ts'
 import { testFirstUse } from './first-use.contract.ts'
 import { testHostileSessions } from './hostile-sessions.contract.ts'
 import { testInbox } from './inbox.contract.ts'
@@ -16,6 +17,7 @@ describeEach(DRIVERS, (driver) => tagsOf(driver, driver !== 'MySQL'))('%s', (dri
   describe('with the usual settings', { tags: tagsOf(driver, driver !== 'postgres.js') }, () => {
     testFirstUse(servers, driver)
     testInbox(servers, driver)
+    testAbandonedWork(servers, driver)
   })
   describe('in nested transactions', { tags: tagsOf(driver, driver === 'pg') }, () => testNested(servers, driver))
   testHostileSessions(servers, driver)

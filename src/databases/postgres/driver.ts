@@ -1,4 +1,5 @@
 import type { Lendable, PooledSession, StatementQueue } from '../sql/index.ts'
+import { isReadOnly, isSurvived } from './errors.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -44,6 +45,8 @@ export interface DriverSession<Client> extends PooledSession {
   /** The application's client in that transaction. */
   guarded(lendable: Lendable): Client
   readonly run: Run
+  /** Lets `send` pass one statement to the driver's own client, as the session's first. It is repeated if it met abandoned work. */
+  sendFirst<T>(send: (client: object) => Promise<T>): Promise<T>
   /** The status in the server's last ReadyForQuery. Undefined if the driver does not tell. */
   readonly isInTransaction?: boolean | undefined
   /** Absent if the driver can't do it. */
@@ -54,6 +57,18 @@ export interface DriverSession<Client> extends PooledSession {
 export interface PostgresDriver<Client> {
   /** Takes a session out of the pool. */
   acquire(): Promise<DriverSession<Client>>
+}
+
+/** See `PoolWatch.autocommit`. */
+export async function autocommit<T>(driver: PostgresDriver<unknown>, send: (client: object) => Promise<T>): Promise<T> {
+  const session = await driver.acquire()
+  const result = await session.sendFirst(send).catch((error: unknown) => {
+    if (isSurvived(error) && !isReadOnly(error)) session.release()
+    else session.discard()
+    throw error
+  })
+  session.release()
+  return result
 }
 
 /** The name of a schema may contain `$1`. */

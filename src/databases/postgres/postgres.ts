@@ -43,6 +43,7 @@ import { BranchStatements, SLOTS } from './branch-statements.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
 import type { DriverSession, PostgresDriver } from './driver.ts'
+import { autocommit } from './driver.ts'
 import { POSTGRES_ERRORS } from './errors.ts'
 import { PostgresInDoubt } from './in-doubt.ts'
 import { inspectPostgres } from './in-doubt-report.ts'
@@ -162,6 +163,7 @@ function overPool<Pool extends PostgresPool>(pool: Pool, options: PostgresOption
   const access = { resource: options.name, driver, errors: POSTGRES_ERRORS, clock: systemClock }
   const watch = PoolWatch.ofPool(pool, {
     inSession: (work) => withSession(access, CALL_MS_MAX, ({ run }) => work(async (sql) => (await run(sql)).rows)),
+    autocommit: (send) => autocommit(driver, send),
     observe: (each) => (isPg(pool) ? observePgPool(pool, each) : observeSql(pool, each)),
   })
   const resource = new PostgresResource<PostgresSession<Pool>>(

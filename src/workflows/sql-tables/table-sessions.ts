@@ -83,8 +83,7 @@ export class TableSessions {
    * qualify table names.
    */
   get overPool(): Send {
-    this.#overPool ??=
-      this.#resource.kind === 'mysql' ? mysqlPoolSend(this.#pool) : postgresSend(this.#pool, this.#quirks)
+    this.#overPool ??= this.#poolSend()
     return this.#overPool
   }
 
@@ -152,6 +151,15 @@ export class TableSessions {
     })
     // If the pool has no session left, the caller most likely holds one of them.
     return ((await waitAtMost(systemClock, SECOND_SESSION_MS, reading)) ?? theirs.server) === theirs.server
+  }
+
+  /** P10: a query of the pool itself could run in a transaction that the session's previous user left open. */
+  #poolSend(): Send {
+    const send = this.#resource.kind === 'mysql' ? mysqlPoolSend(this.#pool) : postgresSend(this.#pool, this.#quirks)
+    const autocommit = this.watch?.autocommit
+    if (autocommit === undefined) return send
+    return (...statement) =>
+      ambientTransaction() === undefined ? autocommit((client) => this.over(client)(...statement)) : send(...statement)
   }
 
   #inFreshSession<T>(work: (ask: Ask) => Promise<T>): Promise<T> {

@@ -134,6 +134,10 @@ class PgSession<Client> implements DriverSession<Client> {
     })
   }
 
+  sendFirst<T>(send: (client: object) => Promise<T>): Promise<T> {
+    return send(this.#client)
+  }
+
   release(): void {
     if (isReadOnly(this.#queue?.work.poisonedBy) || this.#queue?.hasFailedToOpen === true) return this.discard()
     this.#use.end()

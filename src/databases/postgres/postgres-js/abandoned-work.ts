@@ -15,20 +15,29 @@ const GUARD = `SELECT WHERE (CASE WHEN ${IS_NEW} THEN 'f' ELSE '${ABANDONED}' EN
  * Runs the first string of a session. P10: it must neither join nor commit what an earlier user has left open. The check shares the
  * string's round trip.
  */
-export async function runFirst(run: Run, sql: string): Promise<PostgresResult> {
+export function runFirst(run: Run, sql: string): Promise<PostgresResult> {
+  // COMMIT PREPARED can't share a string.
+  if (!sql.startsWith('BEGIN')) return behindGuard(run, () => run(sql))
+  // The guard takes a snapshot, so its own transaction must end first.
+  return repeatIfAbandoned(run, run(`${GUARD}; BEGIN; END; ${sql}`), () => run(sql))
+}
+
+/** The same for a statement in a message of its own. If the guard fails in a transaction, the statement fails too. */
+export function behindGuard<T>(run: Run, send: () => Promise<T>): Promise<T> {
+  run(GUARD).catch(() => {})
+  return repeatIfAbandoned(run, send(), send)
+}
+
+async function repeatIfAbandoned<T>(run: Run, guarded: Promise<T>, send: () => Promise<T>): Promise<T> {
   try {
-    // The guard takes a snapshot, so its own transaction must end first.
-    if (sql.startsWith('BEGIN')) return await run(`${GUARD}; BEGIN; END; ${sql}`)
-    // COMMIT PREPARED can't share a string. If the guard fails in a transaction, this statement fails too.
-    run(GUARD).catch(() => {})
-    return await run(sql)
+    return await guarded
   } catch (error) {
     const state = sqlStateOf(error)
     if (state !== '25P02' && !(state === '22P02' && (error as Error).message.includes(ABANDONED))) throw error
   }
   warnOfAbandonedWork()
   await run('ROLLBACK')
-  return run(sql)
+  return send()
 }
 
 /**

@@ -3,7 +3,7 @@ import type { DriverSession, PostgresResult, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { type JsListResult, namedRows } from '../result-values.ts'
-import { runFirst } from './abandoned-work.ts'
+import { behindGuard, runFirst } from './abandoned-work.ts'
 import { BranchSql, COPY_IN_PROGRESS } from './branch-sql.ts'
 import { guardSql } from './guarded-sql.ts'
 import { connectionOf, type JsConnection } from './internals.ts'
@@ -63,6 +63,11 @@ export class JsSession<Client> implements DriverSession<Client> {
     if (this.#state !== 'unused') return this.#send(sql)
     this.#state = 'used'
     return runFirst(this.run, sql)
+  }
+
+  sendFirst<T>(send: (client: object) => Promise<T>): Promise<T> {
+    this.#state = 'used'
+    return behindGuard(this.run, () => send(this.#sql))
   }
 
   release(): void {

@@ -15,6 +15,7 @@ export type PoolTask = () => Promise<unknown> | undefined
 export interface WatchedDriver {
   /** Runs `work` in a session of the pool. It must request the session before it returns. */
   readonly inSession: <T>(work: (run: RunStatement) => Promise<T>) => Promise<T>
+  readonly autocommit?: <T>(send: (client: object) => Promise<T>) => Promise<T>
   /** Starts to report transactions and changes of the encoding to `watch`. */
   readonly observe: (watch: PoolWatch) => void
 }
@@ -65,6 +66,11 @@ export class PoolWatch {
   /** Runs `work` in a session that is in no transaction. Does not involve a coordinator. */
   inSession<T>(work: (run: RunStatement) => Promise<T>): Promise<T> {
     return detached(() => this.#driver.inSession(work))
+  }
+
+  /** Lets `send` pass one statement to the driver's own client, in a session without abandoned work. Has no time limit. */
+  get autocommit(): WatchedDriver['autocommit'] {
+    return this.#driver.autocommit
   }
 
   /**
