@@ -1,4 +1,5 @@
 import { InvalidOptionsError } from '../../../base/index.ts'
+import { outside } from '../../../databases/sql/index.ts'
 import { checkOptionNames } from '../argument-checks.ts'
 import { SagaCompensatedError } from '../errors.ts'
 import type { SagaPoint } from '../runner/runner-parts.ts'
@@ -221,9 +222,9 @@ async function crashOnce(
 /** Begins the saga in a new runner, and sends its events. */
 async function begin(sagas: Sagas, { name, id, input, events }: Work): Promise<void> {
   const definition = sagas.definition(name)
-  await definition.begin(id, input)
+  await outside(() => definition.begin(id, input))
   // Before the runner starts, so that the saga never has to wait.
-  for (const [event, data] of Object.entries(events)) await definition.tell(id, event, data)
+  for (const [event, data] of Object.entries(events)) await outside(() => definition.tell(id, event, data))
   await sagas.start()
 }
 
