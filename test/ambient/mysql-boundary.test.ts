@@ -15,6 +15,7 @@ import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { mysqlPoolSend } from '../../src/workflows/sql-tables/mysql-send.ts'
 
 const SCHEMA = `
   CREATE TABLE t (id int PRIMARY KEY, n int);
@@ -200,6 +201,18 @@ eachProduct(
       await concordat.transaction(() => hotels.query(INSERT, [3]))
       expect(await ids()).toEqual([1, 3])
     })
+
+    test.each(['BEGIN', 'SET autocommit = 0'])(
+      'sagas and messages do not join work abandoned after %s',
+      async (sql) => {
+        const { pool, hotels } = open()
+        const send = mysqlPoolSend(hotels.pool)
+        await send('SELECT 1')
+        await pool.query(`${sql}; ${INSERT}`, [1])
+        await send('INSERT INTO t (id) VALUES (2)')
+        expect(await ids()).toEqual([2])
+      },
+    )
 
     test('the checks add no statement to a transaction, also after other uses of the pool', async () => {
       const clock = vi.spyOn(systemClock, 'monotonicMs').mockReturnValue(systemClock.monotonicMs())

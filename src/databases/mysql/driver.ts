@@ -33,6 +33,8 @@ export interface MysqlPooledSession<Client> extends PooledSession {
   readonly allowsMultipleStatements: boolean
   /** Changes with the session's SQL mode. */
   readonly syntax: Syntax
+  /** The driver's callback connection. */
+  readonly connection: object
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
@@ -122,6 +124,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   get isReady(): boolean {
     const { status } = this.#watched
     return status.isClean && status.hasAutocommit === true
+  }
+
+  get connection(): object {
+    return this.#core
   }
 
   get syntax(): Syntax {
