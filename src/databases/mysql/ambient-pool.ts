@@ -27,7 +27,7 @@ import { isReadOnly, isRefusal } from './errors.ts'
 import { connectionView } from './guarded-connection.ts'
 import { WITH_CLEAN_SESSION, type WithCleanSession } from './own-statements.ts'
 import type { CoreConnectionShape, PromisePoolShape } from './shapes.ts'
-import { commandsOf } from './statement-text.ts'
+import { commandsOf } from './statements/statement-text.ts'
 
 type MysqlLender = Lender<CoreConnectionShape>
 

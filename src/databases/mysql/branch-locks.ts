@@ -1,8 +1,9 @@
 import type { IsolationLevel, UnpreparedLocks } from '../sql/index.ts'
 import { LEADING } from '../sql/index.ts'
-import type { MysqlPooledSession, Run } from './driver.ts'
+import type { MysqlPooledSession } from './driver.ts'
 import { NO_GUARD, SHOW_SETTINGS } from './own-statements.ts'
 import { isMariadb } from './setup-check.ts'
+import type { Run } from './shapes.ts'
 
 // XA PREPARE releases locks, as measured with MariaDB 10.11 and MySQL 9.7:
 //

@@ -5,11 +5,11 @@ import type { Call, StatementGate } from '../sql/index.ts'
 import { callbackOf, type Method, withCallback } from '../sql/index.ts'
 import { isQueryObject, swapCallback } from './internals.ts'
 import { PendingCommand } from './pending-command.ts'
-import { isOkPacket, type OkPacket, okPacketsIn } from './session-status.ts'
 import type { CoreConnectionShape } from './shapes.ts'
-import { copyArguments, withNames } from './statement-arguments.ts'
-import { SENDER, type StatementSender } from './statement-sender.ts'
-import { sqlOf, statementText } from './statement-text.ts'
+import { isOkPacket, type OkPacket, okPacketsIn } from './statements/session-status.ts'
+import { copyArguments, withNames } from './statements/statement-arguments.ts'
+import { SENDER, type StatementSender } from './statements/statement-sender.ts'
+import { sqlOf, statementText } from './statements/statement-text.ts'
 
 export type MysqlGate = StatementGate<CoreConnectionShape>
 

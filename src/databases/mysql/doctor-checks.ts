@@ -2,9 +2,9 @@ import type { Clock } from '../../base/index.ts'
 import { toError } from '../../base/index.ts'
 import type { Observation } from '../sql/index.ts'
 import { clockObservation, error, ok, warning } from '../sql/index.ts'
-import type { Row, Run } from './driver.ts'
 import { errnoOf, isDenied } from './errors.ts'
 import { surveyMysql } from './setup-check.ts'
+import type { Row, Run } from './shapes.ts'
 import { WITHOUT_ROWS, type Witness } from './witness.ts'
 
 /** The maximum number of tables that a message names. */

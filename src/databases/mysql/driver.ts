@@ -11,21 +11,18 @@ import {
   type SessionOverrides,
   SHOW_SETTINGS,
 } from './own-statements.ts'
-import { okPacketsIn } from './session-status.ts'
 import type {
   CoreConnectionShape,
   CorePoolShape,
   PromiseConnectionShape,
   PromisePoolShape,
   QueryOptions,
+  Row,
+  Run,
 } from './shapes.ts'
-import { SENDER, StatementSender } from './statement-sender.ts'
+import { okPacketsIn } from './statements/session-status.ts'
+import { SENDER, StatementSender } from './statements/statement-sender.ts'
 import { type WatchedPool, WatchedSession, watchPool } from './watched-session.ts'
-
-export type Row = Readonly<Record<string, unknown>>
-
-/** Sends SQL without parameters. */
-export type Run = (sql: string) => Promise<readonly Row[]>
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
 export interface MysqlPooledSession<Client> extends PooledSession {

@@ -3,8 +3,8 @@ import { bindCallback, LENDABLE, type Method, type Own, refuseCall, sessionGate,
 import { executeArgs, type MysqlGate, mysqlCall, type QueryMethod, sendInTurn } from './commands.ts'
 import { closedInternals } from './internals.ts'
 import type { CoreConnectionShape } from './shapes.ts'
-import { bindError } from './statement-arguments.ts'
-import { commandsOf, sqlOf } from './statement-text.ts'
+import { bindError } from './statements/statement-arguments.ts'
+import { commandsOf, sqlOf } from './statements/statement-text.ts'
 
 /** Methods that would end the branch, release its session, or bypass its queue. */
 const OWNED =

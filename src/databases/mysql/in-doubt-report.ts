@@ -2,8 +2,8 @@ import type { ClusterId } from '../../base/index.ts'
 import type { PreparedBranch } from '../sql/index.ts'
 import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../sql/index.ts'
 import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocked-sessions.ts'
-import type { Run } from './driver.ts'
 import { isMariadb } from './setup-check.ts'
+import type { Run } from './shapes.ts'
 import { ownBranches, xaRecover } from './xa.ts'
 
 /**

@@ -8,8 +8,9 @@ import type {
   WitnessRows,
 } from '../sql/index.ts'
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
-import type { MysqlPooledSession, Run } from './driver.ts'
+import type { MysqlPooledSession } from './driver.ts'
 import { isReplica } from './setup-check.ts'
+import type { Run } from './shapes.ts'
 import type { Witness } from './witness.ts'
 import { endPrepared, isListed, ownBranches, xaRecover } from './xa.ts'
 

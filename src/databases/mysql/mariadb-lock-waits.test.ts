@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { Row } from './driver.ts'
 import { mariadbWaitsIn } from './mariadb-lock-waits.ts'
+import type { Row } from './shapes.ts'
 
 // Real servers are in ../lock-waits.test.ts. Whether a reader has one lock on a row or several differs between versions.
 

@@ -1,6 +1,6 @@
 import type { SetupProblem } from '../sql/index.ts'
-import type { Run } from './driver.ts'
 import { Errno, errnoOf, RECOVER_REFUSED } from './errors.ts'
+import type { Run } from './shapes.ts'
 import { xaRecover } from './xa.ts'
 
 /**

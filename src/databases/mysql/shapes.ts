@@ -1,3 +1,8 @@
+export type Row = Readonly<Record<string, unknown>>
+
+/** Sends SQL without parameters. */
+export type Run = (sql: string) => Promise<readonly Row[]>
+
 /** The parts of mysql2's callback pool this adapter uses; any driver of this shape will do. */
 export interface CorePoolShape {
   getConnection(callback: (error: Error | null, connection: CoreConnectionShape) => void): void

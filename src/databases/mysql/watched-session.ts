@@ -10,10 +10,10 @@ import {
 } from '../sql/index.ts'
 import { executeArgs, type QueryMethod, sendInTurn } from './commands.ts'
 import { type HoldWrites, writeBatching } from './internals.ts'
-import { isOkPacket, SessionStatus } from './session-status.ts'
 import type { CoreConnectionShape } from './shapes.ts'
-import { commandsOf, sqlOf } from './statement-text.ts'
-import { TableEngines } from './table-engines.ts'
+import { isOkPacket, SessionStatus } from './statements/session-status.ts'
+import { commandsOf, sqlOf } from './statements/statement-text.ts'
+import { TableEngines } from './statements/table-engines.ts'
 
 /** Two copies of this package share it. The number is the version of its interface. */
 const SESSION = Symbol.for('concordat.mysqlSession.1')

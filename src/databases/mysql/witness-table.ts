@@ -1,9 +1,9 @@
 import { type ClusterId, GID_PREFIX, type Gid, parseGid, txidTimeMs } from '../../base/index.ts'
 import type { BranchIdentity } from '../sql/index.ts'
 import { newestWitnessRows, ResourceMisconfiguredError } from '../sql/index.ts'
-import type { Run } from './driver.ts'
 import { Errno, errnoOf, isDenied, isInaccessible } from './errors.ts'
 import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './own-statements.ts'
+import type { Run } from './shapes.ts'
 
 export const DEFAULT_WITNESS_TABLE = 'concordat_witness'
 /** Rows deleted by one statement. Larger batches hold locks for long and swell the binary log. */

@@ -1,9 +1,9 @@
 import type { Clock, ClusterId, Gid } from '../../base/index.ts'
 import { withoutWitnessMark, withWitnessMark } from '../../protocol/index.ts'
 import type { BranchIdentity, SetupProblem, WitnessRows } from '../sql/index.ts'
-import type { Run } from './driver.ts'
 import { isInaccessible, isReadOnly, isRefusal } from './errors.ts'
 import { NO_LIMIT } from './own-statements.ts'
+import type { Run } from './shapes.ts'
 import { DEFAULT_WITNESS_TABLE, WitnessTable } from './witness-table.ts'
 
 /** The evidence of earlier releases, which does not name the table. */

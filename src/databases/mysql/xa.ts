@@ -1,8 +1,8 @@
 import { type ClusterId, type Gid, makeGid, parseGid } from '../../base/index.ts'
 import type { BranchIdentity, PhaseTwoVerb, PreparedBranch, SettleResult } from '../sql/index.ts'
 import { phaseTwoStep, withCrashPoints } from '../sql/index.ts'
-import type { Run } from './driver.ts'
 import { Errno, errnoOf } from './errors.ts'
+import type { Run } from './shapes.ts'
 
 /** Concordat's XA format id. Branches of other transaction managers have other formats or prefixes. */
 const FORMAT_ID = 1

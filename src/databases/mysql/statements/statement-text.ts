@@ -1,4 +1,4 @@
-import { MYSQL_SYNTAX, splitStatements } from '../sql/index.ts'
+import { MYSQL_SYNTAX, splitStatements } from '../../sql/index.ts'
 
 const FIRST_WORD = /^\w*/
 

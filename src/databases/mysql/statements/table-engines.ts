@@ -1,7 +1,7 @@
-import { systemClock } from '../../base/index.ts'
-import type { Run } from './driver.ts'
-import { errnoOf, isDenied, isInaccessible } from './errors.ts'
-import { NO_LIMIT } from './own-statements.ts'
+import { systemClock } from '../../../base/index.ts'
+import { errnoOf, isDenied, isInaccessible } from '../errors.ts'
+import { NO_LIMIT } from '../own-statements.ts'
+import type { Run } from '../shapes.ts'
 import { CREATES_TEMPORARY } from './session-status.ts'
 import { namesIn, type Target, writtenTables } from './written-tables.ts'
 

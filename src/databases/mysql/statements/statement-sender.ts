@@ -1,8 +1,14 @@
-import { toError } from '../../base/index.ts'
-import { BranchEscapedError, isRetryable, type StatementQueue, splitStatements, UnsafeCallError } from '../sql/index.ts'
-import type { Run } from './driver.ts'
-import { Errno, errnoOf, failsOnlyStatement } from './errors.ts'
-import { PLAIN_ROLLBACK, READ_STATUS } from './own-statements.ts'
+import { toError } from '../../../base/index.ts'
+import {
+  BranchEscapedError,
+  isRetryable,
+  type StatementQueue,
+  splitStatements,
+  UnsafeCallError,
+} from '../../sql/index.ts'
+import { Errno, errnoOf, failsOnlyStatement } from '../errors.ts'
+import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
+import type { Run } from '../shapes.ts'
 import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
 import { isPlain } from './statement-text.ts'
 import { kindOf, type TableEngines, wroteOnlyTemporary } from './table-engines.ts'

@@ -1,5 +1,5 @@
-import { snapshot } from '../sql/index.ts'
-import type { CoreConnectionShape } from './shapes.ts'
+import { snapshot } from '../../sql/index.ts'
+import type { CoreConnectionShape } from '../shapes.ts'
 import { sqlOf } from './statement-text.ts'
 
 /** Enough for the values of a bulk insert: parameters, rows, columns, and a date or a buffer. */

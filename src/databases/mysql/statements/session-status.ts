@@ -1,4 +1,4 @@
-import { splitStatements } from '../sql/index.ts'
+import { splitStatements } from '../../sql/index.ts'
 import { isPlain } from './statement-text.ts'
 
 /** The status flags of the client/server protocol. */
