@@ -111,11 +111,13 @@ function isLent(connection: Connection): boolean {
 function assertSameSide(_options: unknown, { connection }: { readonly connection: Connection }): void {
   const context = ambience()
   if (context === undefined || isLent(connection) !== (context === 'outside')) return
-  throw new BranchStatementRefusedError(
+  const error = new BranchStatementRefusedError(
     context === 'outside'
       ? 'a query of outside() in a nested Sequelize transaction (give it the option transaction: null)'
       : 'a query in a Sequelize transaction that began outside of transaction() (begin that inside, or make the query in outside())',
   )
+  ambientTransaction()?.abortWith?.(error)
+  throw error
 }
 
 function assertSupported(database: Database, sequelize: SequelizeShape): void {
