@@ -314,6 +314,17 @@ describe.each([
     expect(notes).toEqual(['a', 'b'])
   })
 
+  test('P7: a reserve() of the application that waits while an abort closes the connection gets a new one', async () => {
+    const { database, sql } = open(driver)
+    const branch = await database.begin(newIdentity())
+    const reserving = sql.reserve()
+    await branch.session`SELECT generate_series(1, 9)`.cursor()[Symbol.asyncIterator]().next()
+    await branch.abort()
+    const session = await reserving
+    expect(await session`SELECT 1`).toHaveLength(1)
+    session.release()
+  })
+
   test('the version of the driver is found, although it is an ES module', () => {
     const { pool } = open(driver)
     expect(versionOfSql(pool as never, pool``.constructor)).toMatch('batch' in pool ? /^4\./ : /^3\./)
@@ -505,6 +516,18 @@ describe('what only postgres.js 4 has', () => {
     const { sql } = open(postgresJs4)
     await expect(sql.reserve().signal(AbortSignal.abort())).rejects.toMatchObject({ code: '57014' })
     await expect(sql.begin(() => {}).signal(AbortSignal.abort())).rejects.toMatchObject({ code: '57014' })
+  })
+
+  test('P7: an abort frees the place of a connection that no longer answers', async () => {
+    const proxy = await CuttingProxy.start(Number(new URL(world.secondUrl).port))
+    onTestFinished(() => proxy.close())
+    const { database, sql } = open(postgresJs4, { port: proxy.port, cancel_timeout: 0.1 })
+    const branch = await database.begin(newIdentity())
+    proxy.stallAt('silence')
+    const silent = branch.session`SELECT 'silence'`.catch(() => {})
+    await setTimeout(0)
+    await Promise.all([branch.abort(), silent])
+    expect(await sql`SELECT 1`).toHaveLength(1)
   })
 
   test('a PREPARE that runs into query_timeout leaves no session behind', async () => {

@@ -3,6 +3,7 @@ import pg from 'pg'
 import { expect } from 'vitest'
 import { testEach } from '../../lab/support/base/tags.ts'
 import type { Transaction } from '../../src/client/index.ts'
+import { RecordedQuery } from '../../src/databases/postgres/postgres-js/query.ts'
 import type { AmbientWorld } from './ambient.support.ts'
 
 /** Methods that end the object or its connection, or that only the driver calls. Other tests call those that an application would. */
@@ -14,8 +15,8 @@ const DEPTH_MAX = 4
 
 /** A pool, a connection or a prepared statement of a driver, with which statements would bypass the branch. */
 function isRaw(value: object): boolean {
+  if (typeof value === 'function') return 'unsafe' in value && RecordedQuery.of(value`SELECT 1`) === undefined
   if (types.isProxy(value)) return false
-  if (typeof value === 'function') return 'unsafe' in value
   const name = value.constructor?.name
   return (
     value instanceof pg.Client ||
@@ -44,7 +45,7 @@ class Walk {
     if (isRaw(value)) return void this.leaks.push(path)
     if (this.#seen.has(value) || depth > DEPTH_MAX || ArrayBuffer.isView(value)) return
     this.#seen.add(value)
-    const isWrapped = types.isProxy(value) || value.constructor?.name.startsWith('PromiseP')
+    const isWrapped = types.isProxy(value) || 'unsafe' in value || value.constructor?.name.startsWith('PromiseP')
     for (const key of keysOf(value)) {
       const member = await this.#attempt(() => [Reflect.get(value, key)])
       const [found] = (member ?? []) as unknown[]

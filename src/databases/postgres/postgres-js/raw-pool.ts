@@ -16,9 +16,10 @@ import {
 import { answerWith, internalsOf, onAnswer, onQuery, originOf, sessionOf } from './internals.ts'
 import { RecordedQuery } from './query.ts'
 import { knownSource } from './query-text.ts'
+import { JsReservations } from './reservations.ts'
 import type { JsFunction, JsSqlShape } from './shapes.ts'
 
-type RawSql = JsFunction & Record<'begin' | 'reserve', Method> & Pick<JsSqlShape, 'options'>
+type RawSql = JsFunction & Record<'begin' | 'reserve', Method> & Omit<JsSqlShape, 'reserve'>
 
 /** A call of `begin` or `reserve`, and the transaction of Concordat in which it was made, if any. */
 interface Taking {
@@ -57,7 +58,9 @@ export class RawSqlWatch {
         "With this version of postgres.js, Concordat can't detect queries of the original pool in a transaction.",
       )
     onQuery(sql, (query) => this.#sentByPool(query))
-    const { unsafe, file, begin, reserve } = sql
+    const { unsafe, file, begin } = sql
+    // An abort may close a connection, and version 3 would lose the application's waiting `reserve()` then.
+    const reservations = JsReservations.of(sql)
     sql.unsafe = (...args) => withSite(unsafe.apply(sql, args))
     sql.file = (...args) => withSite(file.apply(sql, args))
     sql.begin = (...args) =>
@@ -72,7 +75,7 @@ export class RawSqlWatch {
       })
     sql.reserve = () =>
       this.#take((taking) => {
-        const reserving = reserve.call(sql) as Promise<JsFunction>
+        const reserving = reservations.take()
         reserving.catch(() => taking.use?.end())
         return withMethodsOf(
           reserving,
