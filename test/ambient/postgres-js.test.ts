@@ -182,7 +182,7 @@ describe.each([
     expect(await world.notes('')).toEqual([])
   })
 
-  test.each(['COMMIT; BEGIN', 'ROLLBACK AND CHAIN', 'COMMIT; SELECT 1 / 0'])(
+  test.each(['COMMIT; BEGIN', 'ROLLBACK AND CHAIN', 'COMMIT; SELECT 1 / 0', 'COMMIT; BEGIN; SELECT 1 / 0'])(
     'P10: nothing is sent after a %s that the scan could not see',
     async (ending) => {
       const { sql } = open(driver)

@@ -2,7 +2,6 @@ import { Readable, Stream, Writable } from 'node:stream'
 import type { AmbientTransaction, Call, Method, StatementQueue } from '../../sql/index.ts'
 import { bindCallback, keepContext, POSTGRES_SYNTAX, splitStatements } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
-import { sqlStateOf } from '../errors.ts'
 import { resumeAfter } from './internals.ts'
 import { isVersion3, type JsReservedShape } from './shapes.ts'
 
@@ -50,7 +49,7 @@ export class BranchSql {
       if (result instanceof Readable && isVersion3(this.sql)) resumeAfter(result)
       return result
     } finally {
-      if (SEVERAL.test(text) && MAY_END.test(text) && !(result instanceof Stream)) await this.#assertInBranch()
+      if (SEVERAL.test(text) && MAY_END.test(text)) await this.#assertInBranch(text, result instanceof Stream)
     }
   }
 
@@ -67,13 +66,17 @@ export class BranchSql {
   }
 
   /** The driver reports no transaction status, and not all command tags of a string. So the server is asked for the branch's marker. */
-  async #assertInBranch(): Promise<void> {
-    const isOurs = await this.#run('SHOW concordat.branch').then(
-      ({ rows }) => rows[0]?.['concordat.branch'] === this.queue.gid,
-      // A failed transaction accepts no writes.
-      (error: unknown) => sqlStateOf(error) === '25P02' || Promise.reject(error),
-    )
-    if (!isOurs) throw this.queue.escape()
+  async #assertInBranch(text: string, isCopying: boolean): Promise<void> {
+    const reply = isCopying ? undefined : await this.#run('SHOW concordat.branch').catch(() => undefined)
+    const hasEnded = reply === undefined ? this.#mayEnd(text) : reply.rows[0]?.['concordat.branch'] !== this.queue.gid
+    if (hasEnded) throw this.queue.escape()
+  }
+
+  /** The server does not answer during a COPY or after an error, and the session may have changed the meaning of backslashes. */
+  #mayEnd(text: string): boolean {
+    return [true, false]
+      .flatMap((hasBackslashEscapes) => splitStatements(text, { kind: 'postgres', hasBackslashEscapes }))
+      .some((statement) => this.queue.work.endingIn(statement) !== undefined)
   }
 }
 
