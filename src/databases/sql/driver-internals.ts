@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
+// Not `createRequire` by name: the usual banner of an esbuild bundle declares that, too.
+import { Module } from 'node:module'
 import { InvalidOptionsError } from '../../base/index.ts'
 
 const VARIABLE = 'CONCORDAT_DRIVER_INTERNALS'
@@ -36,7 +37,7 @@ export function versionOf(name: string, instance: object): string | undefined {
 function findVersion(name: string, instance: object): string | undefined {
   const inPackage = new RegExp(String.raw`^.*[\\/]node_modules[\\/]${name}[\\/]`)
   try {
-    for (const [path, loaded] of Object.entries(createRequire(process.execPath).cache)) {
+    for (const [path, loaded] of Object.entries(Module.createRequire(process.execPath).cache)) {
       const folder = inPackage.exec(path)?.[0]
       if (folder === undefined || typeof loaded?.exports !== 'function') continue
       if (loaded.exports.prototype !== undefined && instance instanceof loaded.exports)
