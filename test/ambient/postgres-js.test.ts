@@ -196,6 +196,18 @@ describe.each([
     },
   )
 
+  test("an escape in a cursor's callback does not name the cursor's database", async () => {
+    const { sql, pool } = open(driver, { max: 2 })
+    const other = postgres(pool, { name: 'other' }).sql
+    const escaping = transaction(() =>
+      sql`SELECT 1`.cursor(async () => {
+        await other`SET LOCAL standard_conforming_strings = off`
+        await other.unsafe("SELECT '\\''; COMMIT --'")
+      }),
+    )
+    await expect(escaping).rejects.toMatchObject({ code: 'BRANCH_ESCAPED', resource: 'other' })
+  })
+
   test('a string with several statements may roll back to a savepoint', async () => {
     const { sql } = open(driver, { transform: driver.camel })
     const text = "SAVEPOINT s; INSERT INTO notes VALUES ('a'); ROLLBACK TO s; INSERT INTO notes VALUES ('end')"

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { assert, type Deferred, deferred } from '../../../base/index.ts'
-import { attachCallSite, callSite, LEADING, type Method, neededSite, usualSite } from '../../sql/index.ts'
+import { attachCallSite, callSite, escapeIn, LEADING, type Method, neededSite, usualSite } from '../../sql/index.ts'
 import type { BranchSql, Route } from './branch-sql.ts'
 import { answerWith, hasStarted, internalsOf, modifiersOf, setOrigin } from './internals.ts'
 import { setSource, textOf } from './query-text.ts'
@@ -19,6 +19,9 @@ type State =
   | { readonly kind: 'routed'; readonly route: Route }
   | { readonly kind: 'started'; readonly route: Route; readonly result: Promise<unknown> }
   | { readonly kind: 'batched'; readonly result: Deferred<unknown> }
+
+/** The code of the driver's error for a part of a batch that has run before. */
+const BATCH_EXECUTED = 'BATCH_EXECUTED'
 
 const RECORD = Symbol('record')
 
@@ -189,7 +192,7 @@ export class RecordedQuery {
 
   #joinBatch(): void {
     if (this.#state.kind === 'started')
-      throw Object.assign(new Error('An item of the batch has already run'), { code: 'BATCH_EXECUTED' })
+      throw Object.assign(new Error('An item of the batch has already run'), { code: BATCH_EXECUTED })
     const result = deferred<unknown>()
     result.promise.catch(() => {})
     // Outside of a transaction, the driver answers.
@@ -210,6 +213,8 @@ export class RecordedQuery {
 
 /** Throws `error`, with the consequences of a failed statement. */
 export async function fail(route: Route, error: unknown): Promise<never> {
+  // The branch that has escaped knows it already, and this one may be another.
+  if (escapeIn(error) !== undefined) throw error
   const stack = (error as Error | undefined)?.stack
   await route.run({ text: '', send: () => Promise.reject(error) }).catch(() => {})
   // The queue has replaced it.
