@@ -22,10 +22,8 @@ import {
   withCallback,
 } from '../sql/index.ts'
 import { type MysqlResult, mysqlCall, mysqlQuery, type QueryMethod, sendInTurn } from './commands.ts'
-import { isPromisePool, type MysqlDriver, mysqlDriver } from './driver.ts'
-import { isReadOnly, isRefusal } from './errors.ts'
+import { isPromisePool } from './driver.ts'
 import { connectionView } from './guarded-connection.ts'
-import { WITH_CLEAN_SESSION, type WithCleanSession } from './own-statements.ts'
 import type { CoreConnectionShape, PromisePoolShape } from './shapes.ts'
 import { commandsOf } from './statements/statement-text.ts'
 
@@ -96,7 +94,6 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
     releaseConnection: (connection: CoreConnectionShape & { readonly [LENDABLE]?: unknown }): unknown =>
       connection[LENDABLE] === undefined ? pool.releaseConnection(connection) : connection.release(),
     promise: (...args: unknown[]): unknown => promisePool(pool.promise(...args), self, lender),
-    [WITH_CLEAN_SESSION]: withCleanSession(mysqlDriver(pool)),
     get config(): unknown {
       const { config } = pool
       if (config?.connectionConfig === undefined) return config
@@ -105,19 +102,6 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
   }
   const self: CorePool = facade(pool, own)
   return self
-}
-
-function withCleanSession(driver: MysqlDriver<unknown>): WithCleanSession {
-  return async (work) => {
-    const session = await driver.acquire()
-    const result = await work(session.connection).catch((error: unknown) => {
-      if (isRefusal(error) && !isReadOnly(error)) session.release()
-      else session.discard()
-      throw error
-    })
-    session.release()
-    return result
-  }
 }
 
 /** Calls the application's replacement of `query`, such as a promisified one, over a pool that hands out the branch's connection. */

@@ -1,7 +1,7 @@
 import { systemClock, withinTime } from '../../base/index.ts'
 import type { Lendable, PooledSession, StatementQueue, Syntax } from '../sql/index.ts'
 import { assertPool, CALL_MS_MAX, isRetryable, SessionUse, warnOfAbandonedWork } from '../sql/index.ts'
-import { Errno, errnoOf, isDenied, isReadOnly } from './errors.ts'
+import { Errno, errnoOf, isDenied, isReadOnly, isRefusal } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
 import {
   overridesFor,
@@ -81,6 +81,18 @@ export function mysqlDriver<Client>(pool: unknown): MysqlDriver<Client> {
     }
   }
   return { acquire }
+}
+
+/** See `PoolWatch.autocommit`. */
+export async function autocommit<T>(driver: MysqlDriver<unknown>, send: (client: object) => Promise<T>): Promise<T> {
+  const session = await driver.acquire()
+  const result = await send(session.connection).catch((error: unknown) => {
+    if (isRefusal(error) && !isReadOnly(error)) session.release()
+    else session.discard()
+    throw error
+  })
+  session.release()
+  return result
 }
 
 export function isPromisePool(pool: unknown): pool is PromisePoolShape {

@@ -42,7 +42,13 @@ import { MYSQL_STATEMENTS, mysqlBranch } from './branch.ts'
 import { BranchLocks, ServerLocks } from './branch-locks.ts'
 import { MysqlDecisions } from './decisions.ts'
 import { examineMysql, examineWitness } from './doctor-checks.ts'
-import { type MysqlPooledSession as HeldSession, isPromisePool, type MysqlDriver, mysqlDriver } from './driver.ts'
+import {
+  autocommit,
+  type MysqlPooledSession as HeldSession,
+  isPromisePool,
+  type MysqlDriver,
+  mysqlDriver,
+} from './driver.ts'
 import { MYSQL_ERRORS } from './errors.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { inspectMysql } from './in-doubt-report.ts'
@@ -156,6 +162,7 @@ function overPool<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): My
   const access = { resource: options.name, driver, errors: MYSQL_ERRORS, clock: systemClock }
   PoolWatch.ofPool(core, {
     inSession: (work) => withSession(access, CALL_MS_MAX, ({ run }) => work(run)),
+    autocommit: (send) => autocommit(driver, send),
     observe: (watch) => observeMysqlPool(core, watch),
   }).attach(resource)
   const ambient = ambientMysqlPool(pool, resource)

@@ -12,12 +12,6 @@ export const READ_STATUS = 'DO 0'
 /** A ROLLBACK that ignores the setting `completion_type`. */
 export const PLAIN_ROLLBACK = 'ROLLBACK AND NO CHAIN NO RELEASE'
 
-/** The key under which a wrapped callback pool has its `WithCleanSession`. */
-export const WITH_CLEAN_SESSION = Symbol.for('concordat.withCleanSession.1')
-
-/** Runs `work` with a callback connection that is in no transaction, and has the overrides. */
-export type WithCleanSession = <T>(work: (connection: object) => Promise<T>) => Promise<T>
-
 /** Statements for the start and the end of Concordat's use of a session. Both are empty for the usual settings. */
 export interface SessionOverrides {
   readonly apply: readonly string[]

@@ -4,8 +4,6 @@ import {
   overridesFor,
   type SessionOverrides,
   SHOW_SETTINGS,
-  WITH_CLEAN_SESSION,
-  type WithCleanSession,
 } from '../../databases/mysql/own-statements.ts'
 import {
   ambientTransaction,
@@ -33,7 +31,6 @@ export interface MysqlConnection {
 }
 
 interface MysqlPool extends MysqlConnection {
-  readonly pool?: { readonly [WITH_CLEAN_SESSION]?: WithCleanSession }
   getConnection(): Promise<MysqlConnection & { release(): void; destroy(): void }>
 }
 
@@ -54,13 +51,11 @@ export function mysqlSend(client: unknown): Send {
 /** Sends through a mysql2 pool. */
 export function mysqlPoolSend(client: unknown): Send {
   const pool = withPromises<MysqlPool>(client)
-  const withCleanSession = pool.pool?.[WITH_CLEAN_SESSION]
   let overrides: SessionOverrides | undefined
   return async (text, ...values) => {
     const sql = sqlOf(textOf(text), values)
     // A branch's session has the overrides already.
     const isInBranch = ambientTransaction() !== undefined
-    if (!isInBranch && withCleanSession) return withCleanSession((core) => sendOver(withPromises(core), sql))
     if (!isInBranch) overrides ??= overridesFor(resultOf(SHOW_SETTINGS, await ask(pool, SHOW_SETTINGS)).rows)
     if (!isInBranch && overrides?.apply.length) return sendWith(pool, overrides, sql)
     const answer = await ask(pool, sql)

@@ -15,7 +15,7 @@ export type PoolTask = () => Promise<unknown> | undefined
 export interface WatchedDriver {
   /** Runs `work` in a session of the pool. It must request the session before it returns. */
   readonly inSession: <T>(work: (run: RunStatement) => Promise<T>) => Promise<T>
-  readonly autocommit?: <T>(send: (client: object) => Promise<T>) => Promise<T>
+  readonly autocommit: <T>(send: (client: object) => Promise<T>) => Promise<T>
   /** Starts to report transactions and changes of the encoding to `watch`. */
   readonly observe: (watch: PoolWatch) => void
 }
