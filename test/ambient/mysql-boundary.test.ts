@@ -13,9 +13,9 @@ import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { LocalDatabase } from '../../src/databases/local/local-database.ts'
 import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
-import { outside } from '../../src/databases/sql/index.ts'
+import { outside, PoolWatch } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
-import { mysqlPoolSend } from '../../src/workflows/sql-tables/mysql-send.ts'
+import { mysqlSend } from '../../src/workflows/sql-tables/mysql-send.ts'
 
 const SCHEMA = `
   CREATE TABLE t (id int PRIMARY KEY, n int);
@@ -206,7 +206,7 @@ eachProduct(
       'sagas and messages do not join work abandoned after %s',
       async (sql) => {
         const { pool, hotels } = open()
-        const send = mysqlPoolSend(hotels.pool)
+        const send = (text: string) => PoolWatch.of(hotels)!.autocommit!((client) => mysqlSend(client)(text))
         await send('SELECT 1')
         await pool.query(`${sql}; ${INSERT}`, [1])
         await send('INSERT INTO t (id) VALUES (2)')
