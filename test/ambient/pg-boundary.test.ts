@@ -2,6 +2,7 @@ import { promisify } from 'node:util'
 import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { deferred } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside, splitStatements } from '../../src/databases/sql/index.ts'
@@ -290,4 +291,69 @@ test('P10: a transaction in outside() can not write in a nested transaction of t
     await client.query('COMMIT')
   })
   expect(await notes()).toEqual([])
+})
+
+test("P10: strict refuses a write on a concurrent transaction's client", async () => {
+  const { database, transaction, aborted } = open(true)
+  const shared = deferred<pg.PoolClient>()
+  const other = transaction(async () => (await shared.promise).query(INSERT, ['a']))
+  await aborted(async (tx) => {
+    shared.resolve(await tx.enlist(database))
+    await expect(other).rejects.toMatchObject(UNSAFE)
+  })
+})
+
+test("the rollback of abandoned work does not undo a setting of the pool's listener", async () => {
+  const { pool, database, transaction } = open(true, { max: 1 })
+  let tenant = 'first'
+  pool.on('acquire', (client) => void client.query(`SET app.tenant = '${tenant}'`))
+  await pool.query('BEGIN')
+  tenant = 'second'
+  expect((await transaction(() => database.query('SHOW app.tenant'))).rows).toEqual([{ 'app.tenant': 'second' }])
+})
+
+test('a listener of the pool is outside of the transaction that causes its event', async () => {
+  const { pool, transaction } = open(true)
+  const earlier = await pool.connect()
+  const reset = new Promise((resolve) => pool.once('release', () => resolve(earlier.query('RESET ALL'))))
+  await transaction(async () => earlier.release())
+  expect(await reset).toMatchObject({ command: 'RESET' })
+})
+
+test("a subclass's query() may await a statement of its own", async () => {
+  class Waiting extends pg.Client {}
+  Reflect.set(Waiting.prototype, 'query', async function (this: pg.Client, ...args: unknown[]) {
+    if (args[0] === INSERT) await Promise.resolve().then(() => this.query('SELECT $1::int', [1]))
+    return Reflect.apply(pg.Client.prototype.query, this, args)
+  })
+  const { database, transaction } = open(true, { Client: Waiting })
+  await transaction(() => database.query(INSERT, ['a']))
+  expect(await notes()).toEqual(['a'])
+})
+
+test('without strict, a rollback that undoes no write of the enlisted client is harmless', async () => {
+  const { database, transaction } = open(false)
+  await transaction(async (tx) => {
+    const [enlisted, nested] = [await tx.enlist(database), await database.pool.connect()]
+    await nested.query('BEGIN')
+    await enlisted.query(INSERT, ['a'])
+    await nested.query('SAVEPOINT s')
+    await enlisted.query('SELECT coalesce(count(*), 0) FROM notes')
+    await nested.query('ROLLBACK TO s')
+    await nested.query('COMMIT')
+  })
+  expect(await notes()).toEqual(['a'])
+})
+
+test('without strict, a transaction that began in outside() stays separate', async () => {
+  const { pool, aborted } = open(false)
+  await aborted(async () => {
+    const audit = await outside(() => pool.connect())
+    await outside(() => audit.query('BEGIN'))
+    await audit
+      .query(INSERT, ['audit'])
+      .then(() => audit.query('COMMIT'))
+      .finally(() => audit.release())
+  })
+  expect(await notes()).toEqual(['audit'])
 })

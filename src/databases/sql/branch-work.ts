@@ -156,7 +156,7 @@ export class BranchWork {
   }
 }
 
-function savepointEvent(text: string): WorkEvent {
+export function savepointEvent(text: string): Extract<WorkEvent, { name: string }> {
   const [to, set] = [nameIn(ROLLBACK_TO, text), nameIn(SET, text)]
   // A string that sets a savepoint and rolls back to it undoes no earlier error.
   if (to !== undefined && (to !== set || text.search(ROLLBACK_TO) < text.search(SET)))

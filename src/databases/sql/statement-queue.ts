@@ -1,5 +1,5 @@
 import { assert, type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
-import { BranchWork, type StatementRules } from './branch-work.ts'
+import { BranchWork, type StatementRules, savepointEvent } from './branch-work.ts'
 import { attachCallSite } from './call-sites.ts'
 import {
   BranchEndedError,
@@ -20,9 +20,9 @@ const SYNCHRONOUS = new Set(['release', 'destroy', 'close'])
 
 const ROLLBACK = /^(?:\w+\.)?(?:rollback|abort)\b/i
 
-/** A query without locks or functions, which a rollback does not affect. */
+/** A query without locks or unknown functions, which a rollback does not affect. */
 const PLAIN_READ =
-  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|(?<!\b(?:count|sum|min|max|avg|in|where|and|or)\s*)\(|;\s*\S))/i
+  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|(?<!\b(?:count|sum|min|max|avg|coalesce|lower|upper|now|cast|exists|any|select|from|join|on|as|in|where|and|or|not)\s*)\(|;\s*\S))/i
 
 /** A statement of the application. */
 export interface Statement<T> {
@@ -57,7 +57,8 @@ export type Sender = object | 'guest'
 /** An open nested transaction. */
 interface Nested {
   readonly owner: Sender
-  hasGuestWork: boolean
+  /** The savepoints that were set after the last work of a guest. Undefined if there is no such work. */
+  afterGuest?: Set<string>
 }
 
 interface Waiting {
@@ -259,8 +260,12 @@ export class StatementQueue {
     if (escaped !== undefined) throw escaped
     const nested = this.#nested
     if (nested === undefined) return
-    if (sender !== nested.owner) nested.hasGuestWork ||= !PLAIN_READ.test(text ?? '')
-    else if (nested.hasGuestWork && commands.includes('ROLLBACK')) this.work.poison(undoneGuestWork(this.resource))
+    if (sender !== nested.owner && !PLAIN_READ.test(text ?? '')) nested.afterGuest = new Set()
+    if (sender !== nested.owner || nested.afterGuest === undefined) return
+    const { kind, name } = savepointEvent(text ?? '')
+    if (commands.includes('ROLLBACK') && !nested.afterGuest.has(name)) this.work.poison(undoneGuestWork(this.resource))
+    else if (commands.includes('SAVEPOINT') && kind === 'savepoint') nested.afterGuest.add(name)
+    else if (commands.includes('RELEASE')) nested.afterGuest.delete(name)
   }
 
   #mayPass(sender: Sender): boolean {
@@ -271,7 +276,7 @@ export class StatementQueue {
     assert(!this.#isSending, 'one statement is sent at a time')
     assert(this.#mayPass(sender), 'only its owner and guests send in a nested transaction')
     this.#isSending = true
-    if (nests) this.#nested = { owner: sender, hasGuestWork: false }
+    if (nests) this.#nested = { owner: sender }
   }
 
   #callNext(): void {

@@ -18,6 +18,9 @@ import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
 /** These need no parsers, so they go as a string: `pg` copies a configuration property by property, which is slow. */
 const WITHOUT_ROWS = /^(?:BEGIN|COMMIT|ROLLBACK)\b/
 
+/** Ends the search for a session if a listener of the pool begins a transaction in each. */
+const REPLACED_MAX = 100
+
 const watchedPools = new WeakSet<object>()
 
 /** Adapts a `pg` pool. */
@@ -36,13 +39,13 @@ export function pgDriver<Client>(pool: PgPoolShape): PostgresDriver<Client> {
  * server that is shutting down ends a new session in the packet that opened it. With `await`, that error would find no
  * listener and crash the process.
  */
-function acquire<Client>(pool: PgPoolShape): Promise<PgSession<Client>> {
+function acquire<Client>(pool: PgPoolShape, replaced = 0): Promise<PgSession<Client>> {
   let request: Deferred<PgSession<Client>> | undefined = deferred()
   const { promise } = request
   try {
     pool.connect((error, client) => {
       if (client === undefined) request?.reject(toError(error))
-      else if (request !== undefined) new PgSession<Client>(client, pool).whenClean(request)
+      else if (request !== undefined) new PgSession<Client>(client, pool).whenClean(request, replaced)
       // A new connection keeps this callback for its whole life, and would keep its first branch with it.
       request = undefined
     })
@@ -76,18 +79,26 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 
   /** Answers `request` when the session is in no transaction. P10: our COMMIT must not commit what an earlier user has abandoned. */
-  whenClean({ resolve, reject }: Deferred<PgSession<Client>>): void {
+  whenClean({ resolve, reject }: Deferred<PgSession<Client>>, replaced: number): void {
     const { tracker, mayBeInTransaction } = this.#watch
     if (!mayBeInTransaction) return resolve(this)
-    if (tracker.isOpen === true) warnOfAbandonedWork()
+    const isAbandoned = tracker.isOpen === true
+    if (isAbandoned) warnOfAbandonedWork()
     tracker.end()
-    withinTime(systemClock, CALL_MS_MAX, this.run('ROLLBACK'), () => new Error('the session did not answer')).then(
-      () => resolve(this),
-      (error: Error) => {
-        reject(error)
-        this.discard()
-      },
-    )
+    // The rollback also undoes what the pool's `acquire` listeners have set, so they must run again.
+    const again = (): void => {
+      this.release()
+      acquire<Client>(this.#pool, replaced + 1).then(resolve, reject)
+    }
+    withinTime(systemClock, CALL_MS_MAX, this.run('ROLLBACK'), () => new Error('the session did not answer'))
+      .then(
+        () => (isAbandoned && replaced < REPLACED_MAX ? again() : resolve(this)),
+        (error: Error) => {
+          reject(error)
+          this.discard()
+        },
+      )
+      .catch(reject)
   }
 
   get isInTransaction(): boolean | undefined {

@@ -45,6 +45,7 @@ export class ConnectionWatch<Connection extends object> {
   readonly #connection: Connection
   readonly #pool: object
   readonly #driver: WatchedConnections<Connection>
+  /** Only those with the driver's own method directly behind them. */
   readonly #interceptors: Record<string, Method> = {}
   #isPassing = false
 
@@ -54,8 +55,11 @@ export class ConnectionWatch<Connection extends object> {
     this.#driver = driver
     this.tracker = trackerOf(connection) ?? new TransactionTracker(driver.syntax)
     setTracker(connection, this.tracker)
-    for (const method of driver.methods)
-      this.#interceptors[method] = intercept(connection, method, (args, send) => this.#called(method, args, send))
+    for (const method of driver.methods) {
+      const isOverridden = definitionsOf(connection, method) > 1
+      const interceptor = intercept(connection, method, (args, send) => this.#called(method, args, send))
+      if (!isOverridden) this.#interceptors[method] = interceptor
+    }
   }
 
   /** Watches the connection from now on. */
@@ -107,6 +111,12 @@ export class ConnectionWatch<Connection extends object> {
     if (refusal === undefined) this.tracker.note(text)
     return refusal
   }
+}
+
+function definitionsOf(object: object | null, method: string): number {
+  return object === null
+    ? 0
+    : Number(Object.hasOwn(object, method)) + definitionsOf(Object.getPrototypeOf(object), method)
 }
 
 /** A call of a listener, of a wrapper, or of code that has released the connection. */

@@ -3,9 +3,9 @@ import { atPlace, callSite } from '../call-sites.ts'
 import { warnOnce } from '../warn-once.ts'
 import { RawUse, refuseUnsafe } from './ambient-transaction.ts'
 import { callbackOf, withCallback } from './callbacks.ts'
-import { ambientTransaction, calledWithin, detached } from './context.ts'
+import { ambientTransaction, calledWithin, detached, surroundingTxid } from './context.ts'
 import type { Method } from './proxies.ts'
-import { type TransactionTracker, trackerOf } from './transaction-tracker.ts'
+import { intercept, type TransactionTracker, trackerOf } from './transaction-tracker.ts'
 
 /** A connection as its pool hands it out. */
 interface Taken {
@@ -34,6 +34,8 @@ export function watchRawPool<Connection extends Taken>(
 ): void {
   if (resources.has(pool)) return
   resources.set(pool, resource)
+  // The pool's listeners serve all its users, whichever transaction causes the event.
+  if ('emit' in pool) intercept(pool, 'emit', (_args, emit) => (ambientTransaction() ? detached(emit) : emit()))
   const take = Reflect.get(pool, method) as Method
   const watching = function (this: unknown, ...args: unknown[]): unknown {
     const callback = callbackOf(args)
@@ -85,7 +87,10 @@ export function checkRawStatement(
   isInTransaction?: boolean,
 ): Error | undefined {
   const tx = ambientTransaction()
-  if (tx?.transaction === undefined || tracker.usedIn === tx.txid || tracker.onlyEnds(text)) return undefined
+  // A transaction that begins in `outside()` is meant to be separate.
+  if (tx === undefined && tracker.isOpen !== true) tracker.usedIn = surroundingTxid() ?? tracker.usedIn
+  if (tx?.transaction === undefined || tracker.onlyEnds(text)) return undefined
+  if (tracker.usedIn === tx.txid && tx.isStrict !== true) return undefined
   const what = `a statement${atPlace(callSite())} uses a connection to "${resource}"`
   if (tracker.isOpen === true || isInTransaction === true) {
     return refuseUnsafe(

@@ -78,7 +78,7 @@ export function sessionGate<Client>(
   const { client, queue, settings } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
     const { text, send, isStream, isExtended } = call
-    const refusal = refuseInInner(queue, false)
+    const refusal = refuseForeign(queue, false)
     if (refusal !== undefined) return Promise.reject(refusal)
     settings?.note(call, lendable)
     return queue.run(
@@ -94,13 +94,15 @@ export function sessionGate<Client>(
   return { lendable, run }
 }
 
-/** The error for a statement that a transaction in `outside()` sends on a connection of the transaction around it. */
-export function refuseInInner(queue: StatementQueue, isAfterBegin: boolean): Error | undefined {
-  const tx = surroundingTxid() === undefined ? undefined : ambientTransaction()
-  if (tx?.transaction === undefined || queue.gid.includes(tx.txid) || !(isAfterBegin || tx.isStrict)) return undefined
+/** The error for a statement that a transaction sends on a connection of another one. */
+export function refuseForeign(queue: StatementQueue, isAfterBegin: boolean): Error | undefined {
+  const tx = ambientTransaction()
+  if (tx?.transaction === undefined || queue.gid.includes(tx.txid)) return undefined
+  // Prisma sends the statements of its own transaction in the context of any concurrent caller, and they are right there.
+  if (isAfterBegin ? surroundingTxid() === undefined : tx.isStrict !== true) return undefined
   return refuseUnsafe(
     tx,
-    `this connection to "${queue.resource}" belongs to the surrounding transaction; take a new one, or begin a new transaction of the ORM`,
+    `this connection to "${queue.resource}" belongs to another transaction; take a new one, or begin a new transaction of the ORM`,
   )
 }
 

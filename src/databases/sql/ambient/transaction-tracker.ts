@@ -16,7 +16,7 @@ export class TransactionTracker {
   ended = 0
   /** The open transactions of the connection's pool, if that is watched. */
   pool: Set<TransactionTracker> | undefined
-  /** The transaction of Concordat that was warned about its use of this connection. */
+  /** The transaction of Concordat that may use this connection: it was warned, or has called `outside()`. */
   usedIn: Txid | undefined
   /** Whether the last COMMIT or ROLLBACK followed other statements in its string. If one of them failed, it was skipped. */
   mayBeInterrupted = false
