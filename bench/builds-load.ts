@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import postgresJs from 'postgres'
 import type * as client from '../src/exports/concordat.ts'
 import type * as adapter from '../src/exports/postgres.ts'
 import { credit, debit, driveAccounts, openPool } from './lib/accounts.ts'
@@ -22,8 +23,13 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
   const load = createRequire(join(path, 'package.json'))
   const { Concordat } = load('concordat') as typeof client
   const { postgres } = load('concordat/postgres') as typeof adapter
-  const left = postgres(openPool(urls[0]!, sessions), { name: 'left' })
-  const right = postgres(openPool(urls[1]!, sessions), { name: 'right' })
+  const connect = (name: string, url: string) => {
+    if (process.env.DRIVER !== 'postgres') return postgres(openPool(url, sessions), { name })
+    const database = postgres(postgresJs(url, { max: sessions }), { name })
+    const query = ({ text, values }: ReturnType<typeof debit>) => database.sql.unsafe(text, values, { prepare: true })
+    return Object.assign(database, { query })
+  }
+  const [left, right] = [connect('left', urls[0]!), connect('right', urls[1]!)]
   const resources = [left, right]
   const concordat =
     mode === 'embedded'

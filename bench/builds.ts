@@ -20,7 +20,8 @@ const HELP = `Compares the transfer rates of built clones, in interleaved rounds
 
 BUILD is PATH[,node=PROGRAM][,VARIABLE=VALUE …]. The path "previous" is the previous release. Default: previous and this clone.
 Ratios are medians over the rounds, relative to the first build, with 95% intervals. Name a build twice to see the noise
-between processes. --seconds is the total time under load, so filters narrow the intervals. The fleet runs this clone.`
+between processes. --seconds is the total time under load, so filters narrow the intervals. The fleet runs this clone.
+The variable DRIVER=postgres selects postgres.js instead of pg.`
 
 const MODES: readonly Mode[] = ['deciding', 'embedded', 'fleet']
 const WARM_UP_SHARE = 0.25
