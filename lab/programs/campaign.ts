@@ -37,7 +37,7 @@ export interface Report {
   readonly findings: Finding[]
 }
 
-const ROUND_PROGRAMS_MAX = 200
+const ROUND_PROGRAMS_MAX = 300
 const PROGRAMS_SHOWN_MAX = 4
 
 /** Spreads programs evenly over cells, runs them, and shrinks what fails. */
@@ -66,23 +66,30 @@ export class Campaign {
   }
 
   async run(lanes: readonly Lane[]): Promise<Report> {
+    // Each lane begins with a range of adjacent cells, so that it loads and compiles only some of the libraries.
     const rounds = this.#rounds()
-    await Promise.all(
-      lanes.map(async (lane) => {
-        for (const round of rounds) await this.#runRound(lane, round)
-      }),
-    )
+    const length = Math.ceil(rounds.length / lanes.length)
+    const queues = lanes.map(() => rounds.splice(0, length))
+    const work = async (lane: Lane, index: number): Promise<void> => {
+      while (this.#kinds.size < this.#plan.findingsMax) {
+        const generate = queues[index]!.shift() ?? queues.toSorted((a, b) => b.length - a.length)[0]!.pop()
+        if (generate === undefined) return
+        await this.#runRound(lane, generate())
+      }
+    }
+    await Promise.all(lanes.map(work))
     return this.report
   }
 
-  *#rounds(): Generator<Round> {
-    const { cells, count, seed, findingsMax } = this.#plan
-    const total = cells.length * Math.ceil(count / cells.length / ROUND_PROGRAMS_MAX)
-    for (let index = 0; index < total && this.#kinds.size < findingsMax; index++) {
+  #rounds(): (() => Round)[] {
+    const { cells, count, seed } = this.#plan
+    const perCell = Math.ceil(count / cells.length / ROUND_PROGRAMS_MAX)
+    const total = perCell * cells.length
+    return Array.from({ length: total }, (_, index) => {
       const size = Math.floor(((index + 1) * count) / total) - Math.floor((index * count) / total)
-      if (size > 0)
-        yield generateRound(cells[index % cells.length]!, seed + Math.floor(index / cells.length), size, this.#plan)
-    }
+      const cell = cells[Math.floor(index / perCell)]!
+      return size === 0 ? [] : [() => generateRound(cell, seed + (index % perCell), size, this.#plan)]
+    }).flat()
   }
 
   async #runRound(lane: Lane, round: Round): Promise<void> {
