@@ -49,7 +49,7 @@ export class Interpreter {
       } catch (error) {
         this.trace.errors.push(error)
         const isStatement = !('body' in operation) && 'side' in operation
-        const isFinal = isStatement && !context.nested?.[operation.side] && (isRefusal(error) || isDuplicate(error))
+        const isFinal = isStatement && (isRefusal(error) || (isDuplicate(error) && !context.nested?.[operation.side]))
         if (isFinal && context.attempt) context.attempt.mustAbort ??= describeError(error)
         throw error
       }

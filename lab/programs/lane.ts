@@ -17,7 +17,13 @@ export type Target = Omit<Environment, 'urls'>
 export const OWN_ENTRY = fileURLToPath(new URL('../../entry', import.meta.url))
 
 const LOADER = new URL('../../scripts/lib/typescript.mjs', import.meta.url).href
-const INNODB = { innodb_flush_log_at_trx_commit: '0', innodb_doublewrite: '0', sync_binlog: '0' }
+const INNODB = {
+  innodb_flush_log_at_trx_commit: '0',
+  innodb_doublewrite: '0',
+  sync_binlog: '0',
+  // At REPEATABLE READ, an insert that is rolled back to a savepoint leaves a gap lock, on which programs deadlock.
+  transaction_isolation: 'READ-COMMITTED',
+}
 
 /** No server crashes here, so none has to be durable. */
 const START: Readonly<Record<Server, (servers: LocalServers) => Promise<LocalServer>>> = {
