@@ -242,11 +242,13 @@ class ProgramGenerator {
     }
   }
 
-  /** Sometimes catches the operation's error, nests it, or runs it concurrently with other work. */
+  /** Sometimes catches the operation's error, nests it in a cursor or a transaction, or runs it concurrently with other work. */
   #surround(side: Side, operation: Operation): Body {
     const random = this.#random
     const caught = (body: Body): Body => (random.chance(0.3) ? [{ kind: 'caught', body }] : body)
     const body = caught([operation])
+    if (side === 'b' && random.chance(0.2))
+      return [{ kind: 'cursor', side: 'a', via: 'borrowed', hasCallback: true, body }]
     if (random.chance(0.15)) return caught([this.#nested(side, body)])
     if (random.chance(0.15)) return [{ ...this.#nested(side, [this.#write({ side, via: 'orm' })]), beside: body }]
     return random.chance(0.2) ? [{ kind: 'parallel', body: [...body, this.#ordinary(TOP)] }] : body

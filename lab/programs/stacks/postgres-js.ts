@@ -19,7 +19,8 @@ export function postgresJs(postgres: Untyped): Driver {
 function clientOf(sql: Untyped, nest: 'begin' | 'savepoint' | undefined): Client {
   return {
     handle: sql,
-    insert: (row, style) => insert(sql, row, style),
+    // The driver has no event for new connections, so only the pool has a closure.
+    insert: (row, style) => insert(sql, row, style === 'closure' && nest !== 'begin' ? 'query' : style),
     sql: (text) => sql.unsafe(text),
     opaque(text) {
       // A worker runs in a temporary directory.

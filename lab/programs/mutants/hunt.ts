@@ -1,0 +1,71 @@
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { build, type Plugin } from 'esbuild'
+import { applyEdit } from '../../sim/mutants/mutant.ts'
+import { generateRound } from '../generate.ts'
+import type { Lane } from '../lane.ts'
+import { cellsMatching } from '../matrix.ts'
+import type { Check } from '../oracle.ts'
+import type { ProgramMutant } from './mutants.ts'
+
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ROUND_PROGRAMS = 40
+/** The first round usually finds a mutant. */
+const ROUNDS_MAX = 100
+/** Mutants may hang. On a busy machine, this limit only ends a round early. */
+const PATIENCE_MS = 3_000
+
+/** Runs generated programs against a mutant until one fails the expected check. @returns all checks that failed */
+export async function hunt(mutant: ProgramMutant, lane: Lane, seed: number): Promise<Check[]> {
+  // Two levels below the root, where a bundle finds the packages and `../../package.json`.
+  mkdirSync(join(ROOT, '.tmp'), { recursive: true })
+  const entry = mkdtempSync(join(ROOT, '.tmp/mutant-'))
+  try {
+    await bundle(mutant, entry)
+    const cell = cellsMatching(mutant.cell)[0]!
+    const focus = { only: [mutant.hazard], isStrict: mutant.isStrict ?? true }
+    const failed = new Set<Check>()
+    for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
+      const { violations } = await lane.run(generateRound(cell, seed + index, ROUND_PROGRAMS, focus), {
+        entry,
+        patienceMs: PATIENCE_MS,
+      })
+      // A mutant that cannot even start proves nothing.
+      for (const { check, program } of violations) if (program !== undefined) failed.add(check)
+    }
+    return [...failed]
+  } finally {
+    rmSync(entry, { recursive: true, force: true })
+  }
+}
+
+/** The sources that a mutant changes, by their paths. @throws Error if the code has changed under an edit */
+export function mutatedSources({ edits }: ProgramMutant): Map<string, string> {
+  const sources = new Map<string, string>()
+  for (const edit of edits) {
+    const path = join(ROOT, edit.file)
+    sources.set(path, applyEdit(sources.get(path) ?? readFileSync(path, 'utf8'), edit))
+  }
+  return sources
+}
+
+async function bundle(mutant: ProgramMutant, outdir: string): Promise<void> {
+  const sources = mutatedSources(mutant)
+  const filter = new RegExp(mutant.edits.map(({ file }) => `${file}$`).join('|'))
+  const plugin: Plugin = {
+    name: 'mutant',
+    setup: ({ onLoad }) => onLoad({ filter }, ({ path }) => ({ contents: sources.get(path)!, loader: 'ts' })),
+  }
+  await build({
+    entryPoints: ['concordat', 'postgres', 'mysql', 'messages'].map((name) => join(ROOT, `src/exports/${name}.ts`)),
+    outdir,
+    bundle: true,
+    splitting: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+    plugins: [plugin],
+    logLevel: 'error',
+  })
+}

@@ -1,0 +1,165 @@
+import { type Edit, edit } from '../../sim/mutants/mutant.ts'
+import type { Check } from '../oracle.ts'
+import type { Hazard } from '../program.ts'
+
+/** A fault that the product has had, and that generated programs must find. */
+export interface ProgramMutant {
+  readonly name: string
+  /** Where to search. */
+  readonly cell: string
+  readonly hazard: Hazard
+  /** Default: true. */
+  readonly isStrict?: boolean
+  /** The check that must fail. */
+  readonly check: Check
+  readonly edits: readonly Edit[]
+}
+
+const PG = 'pg/no-orm/deciding/on'
+const POSTGRES_JS = 'postgres3/no-orm/deciding/on'
+const MARIADB = 'mariadb/mysql2-promise/no-orm/deciding/on'
+
+const SQL = 'src/databases/sql'
+const QUEUE = `${SQL}/statement-queue.ts`
+const PROXIES = `${SQL}/ambient/proxies.ts`
+const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
+const MYSQL_SENDER = 'src/databases/mysql/statement-sender.ts'
+const JOINER = 'src/workflows/sql-tables/transaction-joiner.ts'
+
+const IGNORE_GUEST_WORK = edit(QUEUE, 'nested.hasGuestWork && ', 'false && ')
+
+export const MUTANTS: readonly ProgramMutant[] = [
+  {
+    name: 'a write that is lost beside a nested rollback',
+    cell: PG,
+    hazard: 'beside',
+    check: 'lost-write',
+    edits: [IGNORE_GUEST_WORK, edit(`${SQL}/ambient/statement-gate.ts`, "? lendable : 'guest'", "? 'guest' : 'guest'")],
+  },
+  {
+    name: 'a message that is lost beside a nested rollback',
+    cell: PG,
+    hazard: 'beside',
+    isStrict: false,
+    check: 'lost-write',
+    edits: [edit(QUEUE, 'nested.hasGuestWork ||= ', "nested.hasGuestWork ||= !text?.includes('outbox') && ")],
+  },
+  {
+    name: 'a hidden PREPARE after the first statement of a string',
+    cell: PG,
+    hazard: 'hidden',
+    check: 'left-prepared',
+    edits: [
+      edit(`${SQL}/branch-work.ts`, 'splitStatements(text, syntax)', 'splitStatements(text, syntax).slice(0, 1)'),
+    ],
+  },
+  {
+    name: 'a harmless nested comment that is refused',
+    cell: PG,
+    hazard: 'beside',
+    check: 'needless-abort',
+    edits: [edit(`${SQL}/split-statements.ts`, 'COMMENT_DELIMITER[kind]', 'COMMENT_DELIMITER.mysql')],
+  },
+  {
+    name: "a COMMIT that only the server's reply shows",
+    cell: PG,
+    hazard: 'opaque',
+    check: 'surviving-write',
+    edits: [edit(QUEUE, '      this.escape()\n', '      void 0\n')],
+  },
+  {
+    name: 'a helper method of a client that bypasses the queue',
+    cell: PG,
+    hazard: 'helper',
+    check: 'surviving-write',
+    edits: [
+      edit(PROXIES, 'needsTarget(key, value) ? target : self', 'target'),
+      edit(`${SQL}/ambient/connection-watch.ts`, 'this.#driver.divert(branch, method, args)', 'send()'),
+    ],
+  },
+  {
+    name: 'a helper method of a pool that commits by itself',
+    cell: PG,
+    hazard: 'helper',
+    isStrict: false,
+    check: 'surviving-write',
+    edits: [edit(PROXIES, 'needsTarget(key, value) ? target : self', 'target')],
+  },
+  {
+    name: 'a wrapper around query() that waits for itself',
+    cell: PG,
+    hazard: 'wrapped',
+    check: 'hang',
+    edits: [edit(PROXIES, '(key) => Object.hasOwn(own, key))', '() => false)')],
+  },
+  {
+    name: 'abandoned work that is committed with pg',
+    cell: PG,
+    hazard: 'abandoned',
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/pg/driver.ts', 'if (!mayBeInTransaction)', 'if (true)')],
+  },
+  {
+    name: 'abandoned work that is committed with postgres.js',
+    cell: POSTGRES_JS,
+    hazard: 'abandoned',
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/postgres-js/abandoned-work.ts', "THEN 'f'", "OR true THEN 'f'")],
+  },
+  {
+    name: 'abandoned work that is committed with mysql2',
+    cell: MARIADB,
+    hazard: 'abandoned',
+    check: 'surviving-write',
+    edits: [edit('src/databases/mysql/driver.ts', 'await this.run(PLAIN_ROLLBACK)', '')],
+  },
+  {
+    name: 'a write to a MyISAM or Aria table that is sent',
+    cell: MARIADB,
+    hazard: 'non-transactional',
+    check: 'needless-escape',
+    edits: [edit(MYSQL_SENDER, "if (found.kind !== 'nonTransactional') continue", 'continue')],
+  },
+  {
+    name: "a trigger's write that silently survives an abort",
+    cell: MARIADB,
+    hazard: 'trigger',
+    check: 'surviving-write',
+    edits: [edit(MYSQL_SENDER, '#reportIncomplete(): void {', '#reportIncomplete(): void { return;')],
+  },
+  {
+    name: 'a write in a transaction that is open around transaction()',
+    cell: PG,
+    hazard: 'around',
+    isStrict: false,
+    check: 'lost-write',
+    edits: [edit(RAW_POOL, 'tracker.isOpen === true || isInTransaction === true', 'false')],
+  },
+  {
+    name: 'a write on the original pool under strict',
+    cell: PG,
+    hazard: 'original',
+    check: 'surviving-write',
+    edits: [edit(RAW_POOL, '|| tx.isStrict !== true', '|| true')],
+  },
+  {
+    name: 'a message without its handle under strict',
+    cell: PG,
+    hazard: 'loose-send',
+    check: 'surviving-write',
+    edits: [edit(JOINER, 'if (isStrict) {', 'if (false) {')],
+  },
+  {
+    name: "a cursor's callback that runs outside the transaction",
+    cell: POSTGRES_JS,
+    hazard: 'cursor-callback',
+    check: 'surviving-write',
+    edits: [
+      edit(
+        'src/databases/postgres/postgres-js/cursor.ts',
+        ' : callback(rows)',
+        " : (await import('../../sql/index.ts')).detached(() => callback(rows))",
+      ),
+    ],
+  },
+]

@@ -1,0 +1,44 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Campaign, formatFinding } from '../../lab/programs/campaign.ts'
+import { Lane, OWN_ENTRY } from '../../lab/programs/lane.ts'
+import { type Cell, cellsMatching, cellsOf, STACKS, type Stack } from '../../lab/programs/matrix.ts'
+import { hunt } from '../../lab/programs/mutants/hunt.ts'
+import { MUTANTS } from '../../lab/programs/mutants/mutants.ts'
+import { amount, SEED } from '../../lab/support/base/extent.ts'
+import { testEach } from '../../lab/support/base/tags.ts'
+
+const PATIENCE_MS = 120_000
+
+let lane: Lane
+beforeAll(() => {
+  lane = new Lane()
+})
+afterAll(() => lane.close())
+
+const slowOn = (server: string): string[] => (server === 'postgres' ? ['slow'] : ['slow', server])
+
+/** One cell of each stack. Six successive seeds cover the matrix. */
+function sample(stacks: readonly Stack[]): Cell[] {
+  return stacks.map(cellsOf).map((cells, index) => cells[(SEED + index) % cells.length]!)
+}
+
+async function expectP10(cells: readonly Cell[], programsPerCell: number): Promise<void> {
+  const target = { entry: OWN_ENTRY, patienceMs: PATIENCE_MS }
+  const count = cells.length * programsPerCell
+  const campaign = new Campaign({ target, cells, seed: SEED, count, shrinkMs: 20_000, findingsMax: 1 })
+  const report = await campaign.run([lane])
+  expect(report.findings.map(formatFinding).join('\n')).toBe('')
+  expect(report.programs).toBe(count)
+  expect(campaign.commitsEnough, JSON.stringify(report.outcomes)).toBe(true)
+}
+
+test('P10: a generated program commits all of its writes or none', () =>
+  expectP10(sample(STACKS.filter(({ server, orm }) => server === 'postgres' && orm === 'no-orm')), 70))
+
+testEach(['postgres', 'mariadb', 'mysql'], slowOn)('P10 holds for every driver and ORM on %s', (server) =>
+  expectP10(sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
+)
+
+testEach(MUTANTS, ({ cell }) => slowOn(cellsMatching(cell)[0]!.server))('the generator finds $name', async (mutant) => {
+  expect(await hunt(mutant, lane, SEED)).toContain(mutant.check)
+})
