@@ -53,7 +53,8 @@ const VERBS: readonly (readonly [TransactionStatement, RegExp])[] = [
   ['commit', new RegExp(`${LEADING}(?:commit|end)${WORDS}`, 'i')],
   ['rollback', new RegExp(`${LEADING}(?:rollback|abort)${WORDS}`, 'i')],
 ]
-const BEGIN_WITH_OPTIONS = new RegExp(`${LEADING}(?:begin|start\\s+transaction)\\b`, 'i')
+/** With further statements in the string, the queue refuses it, which also aborts the transaction. */
+const BEGIN_WITH_OPTIONS = new RegExp(`${LEADING}(?:begin|start\\s+transaction)\\b[^;]*(?:;\\s*)?$`, 'i')
 const MAY_SET_LEVEL = /\bisolation\b/i
 const MAY_BE_VERB = /\b(?:begin|start|commit|end|rollback|abort)\b/i
 
