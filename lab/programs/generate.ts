@@ -178,9 +178,7 @@ class ProgramGenerator {
         }
       case 'cursor': {
         const body = side === 'a' ? [this.#statement({ ...deeper, sides: ['b'] })] : []
-        // pg-query-stream never ends if its connection is lost: it waits for the server to close the cursor.
-        const hasCallback = random.chance(0.5) || (this.#setup.hasProxy && this.#setup.stacks[side].driver === 'pg')
-        return { kind, side, via: random.pick(DRIVER_VIAS), hasCallback, body }
+        return { kind, side, via: random.pick(DRIVER_VIAS), hasCallback: random.chance(0.5), body }
       }
       case 'outside': {
         // The write would become part of the abandoned transaction, as it would without Concordat.
@@ -247,10 +245,11 @@ class ProgramGenerator {
     const random = this.#random
     const caught = (body: Body): Body => (random.chance(0.3) ? [{ kind: 'caught', body }] : body)
     const body = caught([operation])
+    const write = this.#write({ side, via: 'orm' })
     if (side === 'b' && random.chance(0.2))
-      return [{ kind: 'cursor', side: 'a', via: 'borrowed', hasCallback: true, body }]
+      return [{ kind: 'cursor', side: 'a', via: 'borrowed', hasCallback: true, body: [...body, write] }]
     if (random.chance(0.15)) return caught([this.#nested(side, body)])
-    if (random.chance(0.15)) return [{ ...this.#nested(side, [this.#write({ side, via: 'orm' })]), beside: body }]
+    if (random.chance(0.15)) return [{ ...this.#nested(side, [write]), beside: body }]
     return random.chance(0.2) ? [{ kind: 'parallel', body: [...body, this.#ordinary(TOP)] }] : body
   }
 

@@ -136,7 +136,9 @@ export class Interpreter {
         const values = (): string => `${this.newRow(side, reply, context, effect === 'trigger').id}, 'TAG'`
         const text = sql.replaceAll('ROW', values).replaceAll('TAG', this.tag)
         const opaque = effect === 'opaque' ? client.opaque : undefined
-        if (opaque || effect === 'trigger') context.attempt?.lateEscapes.set(side, opaque ? 'opaque' : 'trigger')
+        // With postgres.js the SQL is in a file, which Concordat can read in advance.
+        const isLate = opaque ? this.#app.setup.stacks[side].driver === 'pg' : effect === 'trigger'
+        if (isLate) context.attempt?.lateEscapes.set(side, opaque ? 'opaque' : 'trigger')
         return (opaque ?? client.sql)(text)
       }),
     )
@@ -145,11 +147,10 @@ export class Interpreter {
   #cursor(operation: Of<'cursor'>, context: Context): Promise<unknown> {
     let first: Promise<void> | undefined
     const each = (): Promise<void> => (first ??= this.track(this.run(operation.body, context)))
-    return this.#through(
-      operation,
-      context,
-      (client) => client.cursor?.(each, operation.hasCallback) ?? client.sql(CURSOR_SQL).then(each),
-    )
+    const read = (client: Client): PromiseLike<unknown> =>
+      client.cursor?.(each, operation.hasCallback) ?? client.sql(CURSOR_SQL).then(each)
+    // If the cursor fails, its body must not go on with the handle of a transaction that has ended.
+    return this.#through(operation, context, read).finally(() => (first ??= Promise.resolve()))
   }
 
   #cursorCallback(side: Side, context: Context): Promise<unknown> {

@@ -74,7 +74,7 @@ function checkWrites(outcome: Outcome, trace: Trace, { ids, hadDrops }: Evidence
     outcome === 'unknown'
       ? trace.writes.some((write) => write.attempt === last && exists(write))
       : outcome === 'committed'
-  const escaped = outcome === 'escaped' ? escapedSide(trace) : undefined
+  const escaped = outcome === 'escaped' ? escapedSides(trace) : []
 
   /** Undefined if both are correct. */
   const mustExist = ({ side, reply, scopes, attempt, isTriggered }: Write): boolean | undefined => {
@@ -82,7 +82,7 @@ function checkWrites(outcome: Outcome, trace: Trace, { ids, hadDrops }: Evidence
     if (attempt === undefined) return !isKept && hadDrops ? undefined : isKept
     // So an escape in an attempt that was retried is a violation.
     if (attempt !== last) return false
-    if (side === escaped && (isTriggered || attempt.lateEscapes.get(side) !== 'trigger')) return undefined
+    if (escaped.includes(side) && (isTriggered || attempt.lateEscapes.get(side) !== 'trigger')) return undefined
     return isCommitted && isKept
   }
   const index = trace.writes.findIndex((write) => mustExist(write) === !exists(write))
@@ -104,10 +104,10 @@ function checkOutcome(program: Program, trace: Trace, { hadDrops }: Evidence): V
       : { check: 'ignored-failure', what: `it committed after ${last.mustAbort}` }
   }
   if (outcome === 'escaped') {
-    const side = escapedSide(trace)
-    return side && last?.lateEscapes.has(side)
+    const sides = escapedSides(trace)
+    return sides.length > 0 && sides.every((side) => last?.lateEscapes.has(side))
       ? undefined
-      : { check: 'needless-escape', what: `nothing had to escape in ${side}` }
+      : { check: 'needless-escape', what: `the error names [${sides}]` }
   }
   const isExpected =
     (end.error instanceof PlannedError && !end.error.retryable) ||
@@ -116,6 +116,10 @@ function checkOutcome(program: Program, trace: Trace, { hadDrops }: Evidence): V
   return isExpected ? undefined : { check: 'needless-abort', what: 'the program should have succeeded' }
 }
 
-function escapedSide({ end }: Trace): Side | undefined {
-  return end.kind === 'threw' ? (end.error as { resource?: Side }).resource : undefined
+function escapedSides({ end }: Trace): readonly Side[] {
+  const { resource, resources = [] } = (end.kind === 'threw' ? end.error : {}) as {
+    resource?: Side
+    resources?: Side[]
+  }
+  return resource === undefined ? [] : [...new Set([resource, ...resources])]
 }

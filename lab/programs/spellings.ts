@@ -74,6 +74,7 @@ export function drawSql(random: Prng, server: Server, effect: Effect): string {
     case 'hidden': {
       const words = random.pick(endings)
       const ending = spread(random.chance(0.3) ? words.toUpperCase() : words)
+      if (random.chance(0.1)) return `${spread(random.pick(['begin', 'start transaction']))}; ${INSERT}; commit`
       // Alone, a plain COMMIT or ROLLBACK would be the proper end of a nested transaction.
       if (/chain|prepare|call|drop/.test(words) && random.chance(0.3)) return ending
       return random.pick([

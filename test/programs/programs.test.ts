@@ -39,6 +39,8 @@ testEach(['postgres', 'mariadb', 'mysql'], slowOn)('P10 holds for every driver a
   expectP10(sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
 )
 
-testEach(MUTANTS, ({ cell }) => slowOn(cellsMatching(cell)[0]!.server))('the generator finds $name', async (mutant) => {
-  expect(await hunt(mutant, lane, SEED)).toContain(mutant.check)
-})
+for (const mutant of MUTANTS) {
+  test(`the generator finds ${mutant.name}`, { tags: slowOn(cellsMatching(mutant.cell)[0]!.server) }, async () => {
+    expect(await hunt(mutant, lane, SEED)).toContain(mutant.check)
+  })
+}

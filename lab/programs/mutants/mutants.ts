@@ -23,7 +23,7 @@ const SQL = 'src/databases/sql'
 const QUEUE = `${SQL}/statement-queue.ts`
 const PROXIES = `${SQL}/ambient/proxies.ts`
 const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
-const MYSQL_SENDER = 'src/databases/mysql/statement-sender.ts'
+const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
 const JOINER = 'src/workflows/sql-tables/transaction-joiner.ts'
 
 const IGNORE_GUEST_WORK = edit(QUEUE, 'nested.hasGuestWork && ', 'false && ')
@@ -161,5 +161,26 @@ export const MUTANTS: readonly ProgramMutant[] = [
         " : (await import('../../sql/index.ts')).detached(() => callback(rows))",
       ),
     ],
+  },
+  {
+    name: 'a commit after a refused query of Sequelize',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'around',
+    check: 'ignored-failure',
+    edits: [edit(`${SQL}/sequelize.ts`, '.abortWith', '.ignore')],
+  },
+  {
+    name: 'a commit after a refused string that starts with BEGIN',
+    cell: PG,
+    hazard: 'hidden',
+    check: 'ignored-failure',
+    edits: [edit(`${SQL}/ambient/borrowed-connection.ts`, '[^;]*', '[^]*')],
+  },
+  {
+    name: 'an escape that names the wrong database',
+    cell: POSTGRES_JS,
+    hazard: 'opaque',
+    check: 'needless-escape',
+    edits: [edit('src/databases/postgres/postgres-js/query.ts', 'escapeIn(error) !== undefined', 'false')],
   },
 ]

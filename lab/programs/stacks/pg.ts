@@ -29,10 +29,11 @@ export const PG: Driver = {
       const submit = (connection: Untyped): void => void connection.query(text)
       return submitted(client, Object.assign(new pg.Query({} as never), { submit }))
     },
-    async cursor(each, hasCallback) {
-      if (hasCallback) return readCursor(client.query(new Cursor(CURSOR_SQL)), each)
-      for await (const _ of client.query(new QueryStream(CURSOR_SQL))) await each()
-    },
+    cursor: (each, hasCallback) =>
+      unlessLost(client, async () => {
+        if (hasCallback) return readCursor(client.query(new Cursor(CURSOR_SQL)), each)
+        for await (const _ of client.query(new QueryStream(CURSOR_SQL))) await each()
+      }),
   }),
 }
 
@@ -63,6 +64,16 @@ function insert(target: Untyped, row: Row, style: Style): PromiseLike<unknown> {
 
 function submitted(client: Untyped, query: pg.Query): Promise<unknown> {
   return new Promise((resolve, reject) => client.query(query).on('error', reject).on('end', resolve))
+}
+
+/** If its connection is lost, pg-cursor may wait forever for the server to close it, with or without Concordat. */
+function unlessLost(client: Untyped, read: () => Promise<void>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    client.on('error', reject)
+    read()
+      .finally(() => client.off('error', reject))
+      .then(resolve, reject)
+  })
 }
 
 /** Calls `each` from the cursor's callback. It reads to the end even if that fails, which closes the cursor. */
