@@ -208,7 +208,8 @@ class ProgramGenerator {
         return [{ kind: 'forgotten', body: this.#some(1, 2, () => this.#ordinary(TOP)) }]
       case 'beside': {
         const send: Operation = { kind: 'send', side, isLoose: false }
-        const other = random.pick([send, this.#write({ side, via: 'enlisted' }), this.#ordinary(TOP)])
+        const failure: Operation = { kind: 'caught', body: [{ kind: 'duplicate', side, via: 'enlisted' }] }
+        const other = random.pick([send, failure, this.#write({ side, via: 'enlisted' }), this.#ordinary(TOP)])
         const inner = random.chance(0.25) ? this.#nested(side, [this.#write(route)]) : this.#write(route)
         return [{ ...this.#nested(side, [inner]), beside: [other] }]
       }

@@ -26,7 +26,7 @@ const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
 const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
 const JOINER = 'src/workflows/sql-tables/transaction-joiner.ts'
 
-const IGNORE_GUEST_WORK = edit(QUEUE, 'nested.hasGuestWork && ', 'false && ')
+const IGNORE_GUEST_WORK = edit(QUEUE, 'this.work.poison(undoneGuestWork(this.resource))', 'void 0')
 
 export const MUTANTS: readonly ProgramMutant[] = [
   {
@@ -42,7 +42,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'beside',
     isStrict: false,
     check: 'lost-write',
-    edits: [edit(QUEUE, 'nested.hasGuestWork ||= ', "nested.hasGuestWork ||= !text?.includes('outbox') && ")],
+    edits: [edit(QUEUE, '!PLAIN_READ.test(', "!text?.includes('outbox') && !PLAIN_READ.test(")],
   },
   {
     name: 'a hidden PREPARE after the first statement of a string',
@@ -182,5 +182,19 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'opaque',
     check: 'needless-escape',
     edits: [edit('src/databases/postgres/postgres-js/query.ts', 'escapeIn(error) !== undefined', 'false')],
+  },
+  {
+    name: "a failed write whose error another sender's rollback clears",
+    cell: MARIADB,
+    hazard: 'beside',
+    isStrict: false,
+    check: 'ignored-failure',
+    edits: [
+      edit(
+        QUEUE,
+        'attachCallSite(error)',
+        "if (sender === 'guest' && this.#nested) this.#nested.afterGuest = undefined",
+      ),
+    ],
   },
 ]

@@ -154,6 +154,9 @@ export class StatementQueue {
     try {
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
       if (obstacle !== undefined) throw obstacle
+      // Also if it fails, because the owner's rollback would clear its error.
+      if (this.#nested !== undefined && sender !== this.#nested.owner && !PLAIN_READ.test(text ?? ''))
+        this.#nested.afterGuest = new Set()
       if (this.#observers !== undefined) for (const observer of this.#observers) observer(text)
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
       this.#succeeded(commandsOf(result), text, sender)
@@ -260,7 +263,6 @@ export class StatementQueue {
     if (escaped !== undefined) throw escaped
     const nested = this.#nested
     if (nested === undefined) return
-    if (sender !== nested.owner && !PLAIN_READ.test(text ?? '')) nested.afterGuest = new Set()
     if (sender !== nested.owner || nested.afterGuest === undefined) return
     const { kind, name } = savepointEvent(text ?? '')
     if (commands.includes('ROLLBACK') && !nested.afterGuest.has(name)) this.work.poison(undoneGuestWork(this.resource))
