@@ -140,7 +140,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'original',
     check: 'surviving-write',
-    edits: [edit(RAW_POOL, '|| tx.isStrict !== true', '|| true')],
+    edits: [edit(RAW_POOL, '|| tx.isStrict !== true', '|| true'), edit(RAW_POOL, 'tx.isStrict === true', 'false')],
   },
   {
     name: 'a message without its handle under strict',
