@@ -220,9 +220,9 @@ test('query_timeout ends the wait for PREPARE', async () => {
 })
 
 test.each([
-  ['PREPARE', 'SELECT $1::text'],
-  ['COMMIT PREPARED', INSERT],
-])('a listener of the pool that throws after %s leaves no call pending', async (key, text) => {
+  ['PREPARE', 'SELECT $1::text', 'readOnly'],
+  ['COMMIT PREPARED', INSERT, 'done'],
+])('a listener of the pool that throws after %s does not change the result', async (key, text, kind) => {
   const pool = new pg.Pool({ connectionString: server.url() })
   pool.on('error', () => {})
   const branch = await postgres(pool, { name: 'shop' }).begin(newIdentity())
@@ -233,6 +233,5 @@ test.each([
     throw new Error('a faulty listener')
   })
   const vote = await branch.prepare()
-  const ended = vote.kind === 'commit' ? await branch.commit().catch((cause) => ({ cause })) : vote
-  expect(ended).toMatchObject({ cause: { message: expect.stringContaining('a faulty listener') } })
+  expect(vote.kind === 'commit' ? await branch.commit() : vote).toEqual({ kind })
 })
