@@ -143,7 +143,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   /** Only the pipeline can know without asking that the transaction is still ours, and skips the COMMIT if the insert fails. */
   deferCommitRow(table: string, row: CommitRow): DeferredCommitRow | undefined {
     assert(this.#progress.kind !== 'rowInserted', 'a branch has one commit row')
-    if (this.#opening?.isIntact !== true) return undefined
+    if (this.#opening?.isPipelined !== true || !this.#opening.isIntact) return undefined
     this.#progress = { kind: 'rowDeferred', deferred: { table, row, refusal: undefined } }
     return this.#progress.deferred
   }

@@ -18,7 +18,7 @@ function beginSql(isolation: IsolationLevel | undefined): string {
 type OpeningState =
   | { readonly kind: 'unsent' | 'sent' }
   /** `ends` is the pipeline's count when BEGIN was answered. */
-  | { readonly kind: 'begun'; readonly ends: number }
+  | { readonly kind: 'begun'; readonly ends: number; readonly isPipelined: boolean }
   | { readonly kind: 'failed'; readonly cause: Error }
 
 /**
@@ -62,23 +62,28 @@ export class Opening implements DeferredOpening {
     return this.#state.kind === 'begun' && !this.hasEnded && this.#held.pipeline?.isIdle === true
   }
 
+  /** Whether BEGIN shared the round trip of the first statement. */
+  get isPipelined(): boolean {
+    return this.#state.kind === 'begun' && this.#state.isPipelined
+  }
+
   send<T>(next: () => T | PromiseLike<T>, isExtended = false): T | PromiseLike<T> {
     assert(this.#state.kind === 'unsent', 'a branch begins once')
     this.#state = { kind: 'sent' }
     if (isExtended && this.#held.pipeline?.isIdle === true)
-      return this.#pipeline.precede([{ text: this.#sql }], next, (error) => this.#answered(error))
+      return this.#pipeline.precede([{ text: this.#sql }], next, (error) => this.#answered(error, true))
     const proceed = (error?: unknown): T | PromiseLike<T> => {
-      this.#answered(error)
+      this.#answered(error, false)
       return error === undefined ? next() : Promise.reject(this.failure)
     }
     return this.#held.run(this.#sql).then(() => proceed(), proceed)
   }
 
-  #answered(error: unknown): void {
+  #answered(error: unknown, isPipelined: boolean): void {
     assert(this.#state.kind === 'sent', 'BEGIN is answered once')
     this.#state =
       error === undefined
-        ? { kind: 'begun', ends: this.#pipeline.ends }
+        ? { kind: 'begun', ends: this.#pipeline.ends, isPipelined }
         : { kind: 'failed', cause: explainAccess(this.#resource, toError(error)) }
   }
 }
