@@ -1,4 +1,5 @@
-import { afterAll, expect } from 'vitest'
+import pg from 'pg'
+import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { tagsOf, testEach } from '../../lab/support/base/tags.ts'
 import { TransactionAbortedError } from '../../src/client/index.ts'
 import { pause, until } from '../support/waiting.support.ts'
@@ -53,3 +54,25 @@ testEach(DRIVERS, (driver) => tagsOf(driver, false))(
     expect(replicas.flatMap(({ warnings }) => warnings)).toEqual([])
   },
 )
+
+test('a clean-up that finds the tables locked by another one tries again without a warning', {
+  tags: ['slow'],
+}, async () => {
+  const app = await servers.deployment('pg')
+  await app.replica().book(1)
+  const other = new pg.Client(app.flightsUrl)
+  await other.connect()
+  onTestFinished(() => other.end())
+  // A sequence counts the attempts, because it is not rolled back. The first one fails as after `lock_timeout`.
+  await other.query(`CREATE SEQUENCE attempts;
+    CREATE FUNCTION busy() RETURNS trigger LANGUAGE plpgsql AS
+      $$ BEGIN IF nextval('attempts') = 1 THEN RAISE lock_not_available; END IF; RETURN NULL; END $$;
+    CREATE TRIGGER busy BEFORE DELETE ON concordat_decision EXECUTE FUNCTION busy()`)
+  const { book, warnings } = app.replica({ keepMs: 1_000 })
+  let id = 1
+  await until('the clean-up has tried again', async () => {
+    await book(++id).catch((error) => expect(error).toBeInstanceOf(TransactionAbortedError))
+    return (await other.query('SELECT FROM attempts WHERE last_value > 1')).rowCount === 1
+  })
+  expect(warnings).toEqual([])
+})

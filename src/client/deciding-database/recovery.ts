@@ -17,6 +17,8 @@ const IDLE_SCAN_MS = 15_000
 /** The shortest pause between scans while statements wait for locks. */
 const URGENT_SCAN_MS = 250
 const CLEAN_UP_MS = 60_000
+/** Cleaners lock the same rows and wait only briefly, so only this many lock timeouts in a row are a problem. */
+const LOCK_TIMEOUTS_MAX = 5
 
 /** Publishes a `RecoveryStatus` after each round. */
 export const RECOVERY_CHANNEL = 'concordat:recovery'
@@ -61,6 +63,7 @@ export class Recovery {
   #round: Promise<unknown> | undefined
   #cleanUp: Promise<unknown> | undefined
   #cleanUpDueMs: number
+  #lockTimeouts = 0
   #scannedMs = Number.NEGATIVE_INFINITY
   #inDoubt: readonly UnresolvedBranch[] = []
   #hasRunTransactions = false
@@ -197,7 +200,9 @@ export class Recovery {
       const everyMs = this.#cleanUpEveryMs
       if (!this.#hasOtherDatabases || (await store.transact((tables) => tables.takeTurn(everyMs))))
         await this.#deleteOldRows()
+      this.#lockTimeouts = 0
     } catch (thrown) {
+      if (store.isLockTimeout?.(thrown) === true && ++this.#lockTimeouts < LOCK_TIMEOUTS_MAX) return
       logger.warn({ err: toError(thrown) }, 'old decisions could not be deleted')
     }
   }

@@ -32,6 +32,8 @@ export interface DecisionStore {
    * @returns undefined if the branch can't do that
    */
   deferCommitRow?(branch: DecidingSession, row: CommitRow): DeferredCommitRow | undefined
+  /** Whether `transact` has thrown because another session held a lock for too long. */
+  isLockTimeout?(error: unknown): boolean
 }
 
 export interface DeferredCommitRow {

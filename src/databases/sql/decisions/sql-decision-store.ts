@@ -53,6 +53,10 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
     return done.result
   }
 
+  isLockTimeout(error: unknown): boolean {
+    return this.#dialect.problemOf(toError(error).cause) === 'lockTimeout'
+  }
+
   insertCommitRow(branch: DecidingSession, row: CommitRow): Promise<InsertResult> {
     assert(this.#names !== undefined, 'a txid is claimed before its commit row is inserted')
     return branch.insertCommitRow(this.#names.decision, row)
