@@ -9,6 +9,7 @@ import postgresJs4 from 'postgres-4'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
+import { packageVersion } from '../../lab/support/base/package-version.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { versionOfSql } from '../../src/databases/postgres/postgres-js/version.ts'
@@ -557,16 +558,18 @@ describe('what only postgres.js 4 has', () => {
   })
 })
 
-test('postgres.js 3 survives a connection that closes while it reads the array types', async () => {
-  const proxy = await CuttingProxy.start(Number(new URL(world.secondUrl).port))
-  onTestFinished(() => proxy.close())
-  const unhandled: unknown[] = []
-  const note = (reason: unknown) => void unhandled.push(reason)
-  process.on('unhandledRejection', note)
-  onTestFinished(() => void process.off('unhandledRejection', note))
-  let closes = 0
-  const { sql } = open(postgresJs3, { port: proxy.port, onclose: () => closes++ })
-  proxy.cutAt('pg_catalog.pg_type', 'answer')
-  const [row] = await transaction(async () => sql`SELECT ARRAY[1, 2] AS numbers`)
-  expect({ row, closes, unhandled }).toEqual({ row: { numbers: [1, 2] }, closes: 1, unhandled: [] })
-})
+// With the newest versions, `postgres` is version 4, which does not send this query.
+if (packageVersion('postgres').startsWith('3.'))
+  test('postgres.js 3 survives a connection that closes while it reads the array types', async () => {
+    const proxy = await CuttingProxy.start(Number(new URL(world.secondUrl).port))
+    onTestFinished(() => proxy.close())
+    const unhandled: unknown[] = []
+    const note = (reason: unknown) => void unhandled.push(reason)
+    process.on('unhandledRejection', note)
+    onTestFinished(() => void process.off('unhandledRejection', note))
+    let closes = 0
+    const { sql } = open(postgresJs3, { port: proxy.port, onclose: () => closes++ })
+    proxy.cutAt('pg_catalog.pg_type', 'answer')
+    const [row] = await transaction(async () => sql`SELECT ARRAY[1, 2] AS numbers`)
+    expect({ row, closes, unhandled }).toEqual({ row: { numbers: [1, 2] }, closes: 1, unhandled: [] })
+  })
