@@ -37,6 +37,9 @@ interface Delivery {
   }
 }
 
+/** Not random, because Kafka takes an id that begins with a hyphen for an option. */
+const CLUSTER_ID = Buffer.from('concordat-tests.').toString('base64url')
+
 export class Kafka implements Broker {
   url = ''
   readonly #setting: BrokerSetting
@@ -60,14 +63,11 @@ export class Kafka implements Broker {
   }
 
   open(): Promise<void> {
-    return this.#administer(async (admin) => {
-      await admin.createTopics({ waitForLeaders: true, topics: [{ topic: 'sales', numPartitions: 3 }] })
-    })
+    return this.#createTopic({ topic: 'sales', numPartitions: 3 })
   }
 
   async rejectable(): Promise<Partial<WaitingMessage>> {
-    const small = { topic: 'small', configEntries: [{ name: 'max.message.bytes', value: '1000' }] }
-    await this.#administer((admin) => admin.createTopics({ waitForLeaders: true, topics: [small] }))
+    await this.#createTopic({ topic: 'small', configEntries: [{ name: 'max.message.bytes', value: '1000' }] })
     return { topic: 'small', body: JSON.stringify('x'.repeat(2_000)) }
   }
 
@@ -92,6 +92,14 @@ export class Kafka implements Broker {
   get #client(): Client {
     const { Kafka: Client } = this.#setting.load('kafkajs') as KafkaJs
     return new Client({ brokers: [this.url], logLevel: 0 })
+  }
+
+  /** The broker learns of a topic after the controller has confirmed it. The option `waitForLeaders` throws in between. */
+  async #createTopic(definition: { readonly topic: string; readonly [setting: string]: unknown }): Promise<void> {
+    await this.#administer((admin) => admin.createTopics({ waitForLeaders: false, topics: [definition] }))
+    await until(`the topic ${definition.topic} has leaders`, () =>
+      this.#administer((admin) => admin.fetchTopicOffsets(definition.topic)).catch(() => false),
+    )
   }
 
   async #administer<T>(work: (admin: Admin) => Promise<T>): Promise<T> {
@@ -123,9 +131,8 @@ export class Kafka implements Broker {
     }
     const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
     writeFileSync(file, lines.join('\n'))
-    const id = randomBytes(16).toString('base64url')
     const java = ['-Xmx512m', '-cp', classPath]
-    await promisify(execFile)('java', [...java, 'kafka.tools.StorageTool', 'format', '-t', id, '-c', file])
+    await promisify(execFile)('java', [...java, 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', file])
     const command = ['java', ...java, 'kafka.Kafka', file]
     this.#server = new Server({ command, port, logFile: join(folder, 'log') })
   }
