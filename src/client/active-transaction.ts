@@ -181,7 +181,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     this.#committed.push(listener)
   }
 
-  /** Called when every database has committed, or was tried once. */
+  /** Called when every database has committed, or the caller has stopped waiting for that. */
   hasCommitted(): void {
     for (const listener of this.#committed) listener()
   }

@@ -230,14 +230,14 @@ describe('the end of the callback', () => {
 })
 
 describe('phase two', () => {
-  test('a branch that is busy is tried again after the call has returned', async () => {
+  test('a branch that is busy is tried again before the call returns', async () => {
     first.prepareBranch = (branch) => {
       branch.settles = [{ kind: 'busy' }, new Error('lost'), { kind: 'done' }]
     }
     await concordat.transaction(both)
-    await coordinators.acknowledged(2)
-    expect(coordinators.acks.map(({ branches }) => branches)).toEqual([[1], [0]])
     expect(first.branches[0]!.log).toEqual(['prepare', 'commit', 'commit', 'commit'])
+    await coordinators.acknowledged(2)
+    expect(coordinators.acks.flatMap(({ branches }) => branches).sort()).toEqual([0, 1])
   })
 
   test.each([['committed', 1] as const, ['none', 0] as const])(

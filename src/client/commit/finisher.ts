@@ -43,8 +43,8 @@ const WRITING_STAGES: readonly CommitStage[] = ['rows', 'rowsAndLocks', 'message
 const ATTEMPTS_MAX = 12
 
 /**
- * Ends branches: with phase two after a decision, or with a rollback before one. While the caller waits, it tries each branch once. It
- * retries the unfinished ones in the background, and leaves the rest to the coordinators' resolver.
+ * Ends branches: with phase two after a decision, or with a rollback before one. It retries unfinished branches in the background, and
+ * leaves the rest to the coordinators' resolver.
  */
 export class Finisher {
   readonly #coordinators: FinisherParts['coordinators']
@@ -60,8 +60,8 @@ export class Finisher {
   }
 
   /**
-   * Phase two: sends COMMIT PREPARED or ROLLBACK PREPARED to every database. Resolves when each was tried once, or after 5 s. Never
-   * rejects. The coordinators send the decision to services and key-value stores.
+   * Phase two: sends COMMIT PREPARED or ROLLBACK PREPARED to every database. Resolves when each has committed, so that the caller can read
+   * its own writes, or was tried once for a rollback, or after 5 s. Never rejects. The coordinators send the decision to services and key-value stores.
    */
   finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
     const open = databasesIn(branches).filter(({ isInDoubt, isHolding }) => isInDoubt || isHolding)
@@ -93,7 +93,11 @@ export class Finisher {
       const timer = startTimeout(this.#clock, DEFAULTS.finishWaitMs, stopWaiting)
       const isStaged = decision === 'commit' && needsStages(open)
       const attempts = isStaged ? [this.#inStages(txid, open, end, retries)] : open.map(end)
-      this.#background.trackAll(attempts, stopWaiting, reject)
+      const tried = (): void => {
+        if (decision === 'commit' && retries.length > 0) this.#background.trackAll(retries, stopWaiting, reject)
+        else stopWaiting()
+      }
+      this.#background.trackAll(attempts, tried, reject)
     })
   }
 
@@ -143,7 +147,7 @@ export class Finisher {
 
   /**
    * Commits in the order of `CommitStage`. A branch that wrote waits for one attempt of the earlier ones. One that only locked delays no
-   * rows, so it also waits for their retries, in the background.
+   * rows, so it also waits for their retries.
    */
   async #inStages(
     txid: Txid,
@@ -160,15 +164,11 @@ export class Finisher {
     }
     const guards = inStage('locks')
     if (guards.length === 0) return Promise.all(attempts)
-    const tried = Promise.all(attempts)
-    const written = tried.then(() => Promise.all(retries))
-    const released = waitAtMost(this.#clock, DEFAULTS.guardWaitMs, written).then((inTime) => {
+    const written = Promise.all(attempts).then(() => Promise.all(retries))
+    return waitAtMost(this.#clock, DEFAULTS.guardWaitMs, written).then((inTime) => {
       if (inTime === undefined) this.#warnOfEarlyRelease(txid, guards)
       return Promise.all(guards.map(end))
     })
-    this.#background.track(released)
-    await tried
-    return retries.length === 0 ? released : undefined
   }
 
   async #release(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<void> {
