@@ -79,7 +79,7 @@ export {
   txidTimeMs,
   txidToBytes,
 } from './ids.ts'
-export { type IssuerId, issuerOf, issueTxid, SEQUENCE_COUNT } from './issuer.ts'
+export { type IssuerId, issuerOf, issueTxid, needsProofOfAbort, SEQUENCE_COUNT } from './issuer.ts'
 export { JSON_DEPTH_MAX, parseJson } from './json.ts'
 export { consoleLogger, LOG_HOOKS, type Logger, silentLogger, warn } from './logger.ts'
 export * as option from './option.ts'

@@ -19,8 +19,8 @@ const MARKER = '-7c0d-ac0d-'
 const MARKER_AT = 13
 const ISSUER_AT = MARKER_AT + MARKER.length
 
-/** How many txids one issuer can create per millisecond. */
-export const SEQUENCE_COUNT = 0x1_0000
+/** How many txids one issuer can create per millisecond. Release 0.4 uses all 16 bits, from a random start. */
+export const SEQUENCE_COUNT = 0x100
 
 /** Creates a txid that names its issuer. */
 export function issueTxid(unixMs: number, issuer: IssuerId, sequence: number): Txid {
@@ -29,6 +29,14 @@ export function issueTxid(unixMs: number, issuer: IssuerId, sequence: number): T
   random.writeUInt32BE(issuer, 4)
   random.writeUInt16BE(sequence, 8)
   return makeTxid(unixMs, random)
+}
+
+/**
+ * False for the txids of releases up to 0.4. Their programs get `aborted` from `outcome()` for every transaction without a record,
+ * and that must hold across an upgrade. One of those txids in 256 counts as a later one, which is the safe side.
+ */
+export function needsProofOfAbort(txid: Txid): boolean {
+  return issuerOf(txid) !== undefined && Number.parseInt(txid.slice(-4), 16) < SEQUENCE_COUNT
 }
 
 /** The issuer of a txid; undefined if it names none. */

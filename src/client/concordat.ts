@@ -29,34 +29,22 @@ import { checkDeciding, DECIDING_CLUSTER, type DecidingDatabaseOptions } from '.
 import type { ResolveReport } from './deciding-database/recovery.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
-import {
-  ConcordatClosedError,
-  CoordinatorUnavailableError,
-  RequestRefusedError,
-  UnsupportedTransactionError,
-} from './errors.ts'
+import { ConcordatClosedError, UnsupportedTransactionError } from './errors.ts'
 import {
   type CommonOptions,
   type ConcordatOptions,
   checkCommon,
   checkFleet,
+  checkOutcome,
   checkTransaction,
+  type OutcomeOptions,
   type Settings,
 } from './options.ts'
+import { Outcomes, type TransactionOutcome } from './outcomes.ts'
 import { Tracing } from './tracing.ts'
 import type { TransactionOptions } from './transaction.ts'
 import { type TransactionCallback, TransactionRunner } from './transaction-runner.ts'
 import { TxidSource } from './txid-source.ts'
-
-/**
- * How a transaction ended.
- *
- * - `unknown`: it still runs, is not decided yet, or its outcome can't be proven: its only database has no evidence, the coordinators
- *   lost the part of their log with the decision, or it was not begun against their log. Ask again, and don't run the transaction again.
- *   After a BranchEscapedError it stays `unknown`.
- * - `forgotten`: it has ended, and the coordinators no longer remember how. If it was committed, every branch committed.
- */
-export type TransactionOutcome = 'committed' | 'aborted' | 'unknown' | 'forgotten'
 
 /** How long `ping` waits. Supervisors ask every few seconds. */
 const PING_MS = 2_000
@@ -96,9 +84,7 @@ export class Concordat {
   readonly #coordinators: OutcomeSource & { readonly databases?: readonly AnyResource<unknown>[] }
   readonly #deciding: DecisionClient | undefined
   readonly #background: Background
-  readonly #unknownOutcomes: UnknownOutcomes
-  readonly #escapes: Escapes
-  readonly #txids: TxidSource
+  readonly #outcomes: Outcomes
   readonly #transactions: TransactionRunner
   #clusterId: ClusterId | undefined
   #closing: Promise<void> | undefined
@@ -123,16 +109,22 @@ export class Concordat {
     const background = new Background({ clock, random, logger })
     const recorder = coordinators instanceof DecisionClient ? undefined : coordinators
     const finisher = new Finisher({ coordinators: recorder, background, clock, logger })
-    const unknownOutcomes = new UnknownOutcomes({ coordinators, finisher, background })
     const txids = new TxidSource({ coordinators, clock, logger, randomFill, claims })
+    const outcomes = new Outcomes({
+      source: coordinators,
+      txids,
+      clock,
+      random,
+      clusterId: (waitMs) => this.#clusterId ?? this.#askClusterId(waitMs, new AbortController().signal),
+      isRunning: (txid) => this.#transactions.isRunning(txid),
+      isClosed: () => this.#closing !== undefined,
+    })
     this.#deciding = deciding
-    this.#escapes = new Escapes(logger)
-    this.#txids = txids
+    this.#outcomes = outcomes
     this.#settings = settings
     this.#clock = clock
     this.#coordinators = coordinators
     this.#background = background
-    this.#unknownOutcomes = unknownOutcomes
     this.#clusterId = clusterId
     this.#transactions = new TransactionRunner({
       coordinators,
@@ -145,13 +137,14 @@ export class Concordat {
         decider: coordinators,
         txids,
         finisher,
-        unknownOutcomes,
+        unknownOutcomes: new UnknownOutcomes({ coordinators, finisher, background, outcomes }),
         clock,
         tracing,
         decisionTimeoutMs,
         clusterId: () => this.#clusterId,
       }),
-      escapes: this.#escapes,
+      escapes: new Escapes(logger, outcomes),
+      outcomes,
       deadlockDetection,
       isStrict: settings.strict,
       decideIn: deciding?.settings.decideIn.name,
@@ -238,13 +231,10 @@ export class Concordat {
   }
 
   /**
-   * Asks how a transaction ended, for example after an OutcomeUnknownError. If it was begun against this log, has no decision, and no
-   * connected application reports that it still runs it, this question aborts it durably (presumed abort).
+   * Asks how a transaction ended, for example after an OutcomeUnknownError. `aborted` is final, and needs proof: a transaction in a
+   * single database, or one whose process died before it prepared a branch, leaves no record, and is `unknown` to other processes.
    *
-   * A transaction over a single database commits there without the coordinators, so they would answer "aborted" although it may be
-   * committed. Ask about one only after an OutcomeUnknownError with a `participant`, and ask the same `Concordat` that ran it.
-   *
-   * @throws CoordinatorUnavailableError when no answer came within `timeoutMs` (default 10,000)
+   * @throws CoordinatorUnavailableError without `waitMs`, when no answer came within `timeoutMs`
    * @throws MalformedIdError, RequestRefusedError, ConcordatClosedError, InvalidOptionsError
    * @example
    * import { OutcomeUnknownError } from 'concordat'
@@ -256,20 +246,13 @@ export class Concordat {
    *   })
    * } catch (error) {
    *   if (!(error instanceof OutcomeUnknownError)) throw error
-   *   console.log(await concordat.outcome(error.txid))
+   *   console.log(await concordat.outcome(error.txid, { waitMs: 30_000 }))
    * }
    */
-  async outcome(txid: string, options: { readonly timeoutMs?: number } = {}): Promise<TransactionOutcome> {
-    const id = parseTxid(txid)
-    const { timeoutMs = DEFAULTS.outcomeTimeoutMs } = options
-    checkCommon({ timeoutMs })
+  async outcome(txid: string, options: OutcomeOptions = {}): Promise<TransactionOutcome> {
+    const [id, settings] = [parseTxid(txid), checkOutcome(options)]
     if (this.#closing !== undefined) throw new ConcordatClosedError()
-    if (this.#transactions.isRunning(id) || this.#escapes.has(id)) return 'unknown'
-    return awake(this.#clock, async () => {
-      const evidence = await this.#unknownOutcomes.askOnePhase(id)
-      if (evidence !== undefined) return evidence === 'none' ? 'unknown' : evidence
-      return this.#inquire(id, timeoutMs)
-    })
+    return awake(this.#clock, () => detached(() => this.#outcomes.ask(id, settings)))
   }
 
   /**
@@ -282,7 +265,7 @@ export class Concordat {
     if (this.#closing !== undefined) throw new ConcordatClosedError()
     // This transaction is unknown, so the leader must ask the majority whether it still leads.
     const txid = makeTxid(this.#clock.wallMs(), randomBytes(10))
-    await awake(this.#clock, () => this.#inquire(txid, timeoutMs, false))
+    await awake(this.#clock, () => this.#outcomes.ping(txid, timeoutMs))
   }
 
   /**
@@ -365,26 +348,6 @@ export class Concordat {
   async #askClusterId(timeoutMs: number, signal: AbortSignal): Promise<ClusterId> {
     this.#clusterId = await this.#coordinators.clusterId({ timeoutMs, signal })
     return this.#clusterId
-  }
-
-  async #inquire(txid: Txid, timeoutMs: number, settle = true): Promise<TransactionOutcome> {
-    const startMs = this.#clock.monotonicMs()
-    const signal = new AbortController().signal
-    const clusterId = this.#clusterId ?? (await this.#askClusterId(timeoutMs, signal))
-    const leftMs = (): number => Math.max(1, timeoutMs - (this.#clock.monotonicMs() - startMs))
-    // A transaction that ended at once may be asked about before its claim has arrived.
-    await this.#txids.issuerOf(txid)?.claim(txid, leftMs())
-    const reply = await this.#coordinators.inquire({ clusterId, txid, settle }, leftMs())
-    if (reply.kind === 'outcome') {
-      const { kind } = reply.outcome
-      return kind === 'preparing' ? 'unknown' : kind
-    }
-    const cause = reply.cause ?? new RequestRefusedError(reply)
-    if (!reply.retryable) throw cause
-    throw new CoordinatorUnavailableError(
-      `no coordinator knew the outcome of ${txid} within ${timeoutMs} ms (${reply.message}); ask again`,
-      { cause },
-    )
   }
 
   async #close(): Promise<void> {

@@ -57,8 +57,8 @@ export class OutcomeUnknownError extends ConcordatError {
   readonly code = 'TXN_OUTCOME_UNKNOWN'
   readonly txid: Txid
   /**
-   * The only database of the transaction, if it had a single one. No coordinator took part in such a transaction, so ask `outcome()` of the
-   * same `Concordat`: the coordinators would presume it aborted.
+   * The only database of the transaction, if it had a single one. Such a transaction leaves no record, so only `outcome()` of the
+   * same `Concordat` may know more than `unknown`.
    */
   readonly participant: string | undefined
 

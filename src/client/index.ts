@@ -15,11 +15,7 @@ export {
   isJoined,
   uncommitted,
 } from './commit/commit-order.ts'
-export {
-  Concordat,
-  type ConcordatSeams,
-  type TransactionOutcome,
-} from './concordat.ts'
+export { Concordat, type ConcordatSeams } from './concordat.ts'
 export type { ParticipantOrder } from './connection/coordinator-connections.ts'
 export { connectParticipant } from './connection/participant-connection.ts'
 export { RemoteCoordinators } from './connection/remote-coordinators.ts'
@@ -42,7 +38,8 @@ export {
   UnsupportedTransactionError,
 } from './errors.ts'
 export { LockWaitReporter } from './lock-wait-reporter.ts'
-export type { CommonOptions, ConcordatOptions } from './options.ts'
+export type { CommonOptions, ConcordatOptions, OutcomeOptions } from './options.ts'
+export type { TransactionOutcome } from './outcomes.ts'
 export { observeSteps, type Step, type TracedSpan, type TracedStep, type Tracer, traceStep } from './tracing.ts'
 export type { Transaction, TransactionOptions } from './transaction.ts'
 export type { TransactionCallback } from './transaction-runner.ts'

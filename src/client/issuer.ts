@@ -43,7 +43,6 @@ export class Issuer {
   readonly id: IssuerId
   readonly #parts: IssuerParts
   #logId: string | undefined
-  #sequence: number
   #newestMs: number
   /** How many txids have the time `#newestMs`. */
   #newestCount = 0
@@ -60,7 +59,6 @@ export class Issuer {
   constructor(parts: IssuerParts, random: Buffer, nowMs: number, logId: string | undefined) {
     this.#parts = parts
     this.id = random.readUInt32BE(0) as IssuerId
-    this.#sequence = random.readUInt16BE(4)
     this.#logId = logId
     this.#newestMs = this.#fromMs = this.#claimedMs = nowMs
   }
@@ -84,9 +82,8 @@ export class Issuer {
   issue(nowMs: number): Txid {
     this.#newestCount = nowMs === this.#newestMs ? this.#newestCount + 1 : 1
     this.#newestMs = nowMs
-    this.#sequence = (this.#sequence + 1) % SEQUENCE_COUNT
     if (nowMs + this.#parts.leadMs / 2 >= this.#claimedMs) void this.#extend()
-    return issueTxid(nowMs, this.id, this.#sequence)
+    return issueTxid(nowMs, this.id, this.#newestCount - 1)
   }
 
   /** Whether the log has confirmed the claim of this txid. */

@@ -62,6 +62,24 @@ export interface ConcordatOptions extends CommonOptions {
   readonly clusterId?: string
 }
 
+/** Options of `Concordat.outcome`. */
+export interface OutcomeOptions {
+  /** How long to wait for one answer. Default 10,000. */
+  readonly timeoutMs?: number
+  /** How long to ask again while the outcome is `unknown` or no answer comes. Then the result is `unknown`. Default 0: ask once. */
+  readonly waitMs?: number
+  /**
+   * When the question aborts a transaction that has no decision, and answers `aborted`.
+   *
+   * - `ifPrepared`, the default: if it has a prepared branch.
+   * - `never`: the question has no effect on the transaction.
+   * - `always`: only for a transaction that writes to several databases. One in a single database commits without a decision.
+   */
+  readonly presumeAbort?: 'ifPrepared' | 'never' | 'always'
+}
+
+export type CheckedOutcomeOptions = Required<OutcomeOptions>
+
 const NAME_LENGTH_MAX = 100
 const ATTEMPTS_MAX = 100
 const ADDRESS_FORM = '"host:port" with a port from 1 to 65535, for example "10.0.0.1:7400"'
@@ -71,6 +89,22 @@ const address = option.parsed(ADDRESS_FORM, parseAddress)
 const level = option.rule<IsolationLevel>(`one of ${ISOLATION_LEVELS.map((each) => `"${each}"`).join(', ')}`, (value) =>
   ISOLATION_LEVELS.includes(value as IsolationLevel),
 )
+
+const outcomeOptions = option.object({
+  timeoutMs: option.withDefault(timeout, DEFAULTS.outcomeTimeoutMs),
+  waitMs: option.withDefault(option.milliseconds(0, DEFAULTS.timeoutMsMax), 0),
+  presumeAbort: option.withDefault(
+    option.rule<CheckedOutcomeOptions['presumeAbort']>('"ifPrepared", "never" or "always"', (value) =>
+      ['ifPrepared', 'never', 'always'].includes(value as string),
+    ),
+    'ifPrepared',
+  ),
+} satisfies option.ChecksOf<OutcomeOptions>)
+
+/** Ignores unknown keys, as earlier releases do. @throws InvalidOptionsError */
+export function checkOutcome({ timeoutMs, waitMs, presumeAbort }: OutcomeOptions): CheckedOutcomeOptions {
+  return outcomeOptions({ timeoutMs, waitMs, presumeAbort })
+}
 
 export const COMMON_OPTIONS = {
   strict: option.withDefault(option.flag, false),

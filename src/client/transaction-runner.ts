@@ -11,6 +11,7 @@ import { ConcordatClosedError, TransactionAbortedError } from './errors.ts'
 import { LockWaitReporter } from './lock-wait-reporter.ts'
 import { notAwaited } from './not-awaited.ts'
 import type { CheckedTransactionOptions } from './options.ts'
+import type { Outcomes } from './outcomes.ts'
 import { markRetryable, mayRunAgain } from './retryable.ts'
 import type { Tracing } from './tracing.ts'
 import type { Transaction } from './transaction.ts'
@@ -26,6 +27,7 @@ export interface TransactionRunnerParts {
   readonly txids: TxidSource
   readonly committer: Committer
   readonly escapes: Escapes
+  readonly outcomes: Pick<Outcomes, 'remember'>
   readonly deadlockDetection: boolean
   readonly isStrict: boolean
   /** The name of the deciding database, if there is one. */
@@ -114,7 +116,7 @@ export class TransactionRunner {
   }
 
   async #runAndCommit<T>(tx: ActiveTransaction, ambient: Ambient, callback: TransactionCallback<T>): Promise<T> {
-    const { committer, escapes } = this.#parts
+    const { committer, escapes, outcomes } = this.#parts
     try {
       if (tx.abortCause !== undefined) throw tx.abortCause
       const value = await tx.unlessAborted(within(ambient, () => callback(tx)))
@@ -134,6 +136,7 @@ export class TransactionRunner {
       ambient.close(namesRunningCall || tx.isBusy)
       await committer.rollBack(tx)
       const failure = escapes.errorOf(tx, error)
+      if (!tx.isDeciding || error instanceof TransactionAbortedError) outcomes.remember(tx.txid, { kind: 'aborted' })
       markRetryable(failure, tx.branches)
       throw failure
     }

@@ -14,6 +14,8 @@ export interface TxidSourceParts {
 }
 
 const FLEET_LEAD_MS = 200
+/** An id has only four. Drawing fewer would change the course of recorded simulations. */
+const ISSUER_RANDOM_BYTES = 6
 const TXID_RANDOM_BYTES = 10
 /** A call of the system's generator is slow, so one serves this many txids. */
 const TXIDS_PER_FILL = 128
@@ -48,7 +50,7 @@ export class TxidSource {
     const nowMs = Math.floor(this.#parts.clock.wallMs())
     if (this.#issuerParts === undefined) return { txid: makeTxid(nowMs, this.#txidRandom()), issuer: undefined }
     if (this.#issuer?.canIssue(nowMs) !== true) {
-      this.#issuer = new Issuer(this.#issuerParts, this.#random(6), nowMs, this.#issuer?.logId)
+      this.#issuer = new Issuer(this.#issuerParts, this.#random(ISSUER_RANDOM_BYTES), nowMs, this.#issuer?.logId)
     }
     return { txid: this.#issuer.issue(nowMs), issuer: this.#issuer }
   }

@@ -19,6 +19,7 @@ export {
   type DecidingDatabaseOptions,
   type EmbeddedOptions,
   NestedTransactionError,
+  type OutcomeOptions,
   OutcomeUnknownError,
   RequestRefusedError,
   type ResolveReport,

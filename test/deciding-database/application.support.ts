@@ -119,7 +119,7 @@ async function answer(request: Request): Promise<unknown> {
     case 'query':
       return run(request.statement)
     case 'outcome':
-      return concordat.outcome(request.txid, { timeoutMs: 120_000 })
+      return concordat.outcome(request.txid, { timeoutMs: 120_000, presumeAbort: 'always' })
     case 'resolve':
       return concordat.resolve()
     case 'oldestInDoubtMs':

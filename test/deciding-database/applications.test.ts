@@ -147,7 +147,7 @@ test('a running application moves to a fleet in a rolling deploy, and neither mo
   // What the last old replica left behind, if it died in phase two.
   await app.leavePrepared(oldTxid, 1)
   await using current = newMode()
-  expect(await current.outcome(oldTxid)).toBe('unknown')
+  expect(await current.outcome(oldTxid, { presumeAbort: 'always' })).toBe('unknown')
   const job = oldMode()
   expect(await job.resolve()).toMatchObject({ inDoubt: [] })
   expect(await job.outcome([...booked.values()].at(-1)!)).toBe('unknown')

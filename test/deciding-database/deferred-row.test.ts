@@ -57,7 +57,9 @@ test('the row is inserted by the message that commits, and a lost answer is reco
 test('P2: an inquiry that comes first aborts the transaction, and its COMMIT has no effect', async () => {
   const { app, inBoth } = await setUp()
   const other = app.replica()
-  const aborted = inBoth(1, async (txid) => expect(await other.concordat.outcome(txid)).toBe('aborted'))
+  const aborted = inBoth(1, async (txid) =>
+    expect(await other.concordat.outcome(txid, { presumeAbort: 'always' })).toBe('aborted'),
+  )
   expect(await failure(aborted)).toMatchObject({ code: 'TXN_ABORTED', reason: 'presumed', retryable: true })
   await expectSettled(app, [0])
 })

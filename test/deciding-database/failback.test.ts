@@ -25,7 +25,7 @@ test('P9: a commit that a failover may have lost is not presumed aborted after t
   await second.concordat.close()
 
   const { concordat, book } = await moveTo(1)
-  expect(await concordat.outcome(txid)).toBe('unknown')
+  expect(await concordat.outcome(txid, { presumeAbort: 'always' })).toBe('unknown')
   expect((await concordat.resolve()).inDoubt).toMatchObject([{ txid, reason: 'otherHistory' }])
   await book(4)
   expect(await app.bookings()).toEqual([

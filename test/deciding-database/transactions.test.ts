@@ -102,7 +102,7 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
     const [{ concordat, flights, hotels }, other] = [app.replica(), app.replica()]
     const late = concordat.transaction(async ({ txid }) => {
       for (const each of [flights, hotels]) await each.query('INSERT INTO bookings (id) VALUES (1)')
-      expect(await other.concordat.outcome(txid)).toBe('aborted')
+      expect(await other.concordat.outcome(txid, { presumeAbort: 'always' })).toBe('aborted')
     })
     expect(await failure(late)).toMatchObject({ code: 'TXN_ABORTED', reason: 'presumed', retryable: true })
     expect([await app.bookings(), await app.prepared()]).toEqual([[[], []], 0])
@@ -114,7 +114,7 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
       const [{ concordat, flights, hotels }, other] = [app.replica(), app.replica()]
       const late = concordat.transaction(async ({ txid }) => {
         for (const each of [flights, hotels]) await each.query('INSERT INTO bookings (id) VALUES (1)')
-        expect(await other.concordat.outcome(txid)).toBe('aborted')
+        expect(await other.concordat.outcome(txid, { presumeAbort: 'always' })).toBe('aborted')
         await outside(() => app.flights.query('TRUNCATE concordat_decision'))
       })
       expect(await failure(late)).toMatchObject({ code: 'TXN_ABORTED', retryable: true })
@@ -167,7 +167,7 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
       const { concordat } = app.replica()
       expect((await concordat.resolve()).inDoubt).toMatchObject([{ resource: 'hotels', txid, reason: 'foreign' }])
       expect(concordat.oldestInDoubtMs).toBeGreaterThan(0)
-      expect(await concordat.outcome(txid)).toBe('unknown')
+      expect(await concordat.outcome(txid, { presumeAbort: 'always' })).toBe('unknown')
       // The first one may have been claimed in the old tables.
       await replica.book(3).catch((error) => (error.retryable ? replica.book(3) : Promise.reject(error)))
       expect(await app.decisions()).toEqual(['commit'])

@@ -91,7 +91,10 @@ test('P9: a fleet that lost its directory leaves the old log’s branch alone, r
   fleet.rewrite(1, { resources: configured() })
   fleet.start(1)
   await until('the leader warns', () => fleet.logOf(1).includes(`1 prepared branch is orphaned. ${gid} in hotels`))
-  expect([await concordat.outcome(txid), await concordat.outcome(earlier)]).toEqual(['unknown', 'unknown'])
+  expect([
+    await concordat.outcome(txid, { presumeAbort: 'always' }),
+    await concordat.outcome(earlier, { presumeAbort: 'always' }),
+  ]).toEqual(['unknown', 'unknown'])
   expect((await fleet.operator('outcome', txid, '--settle')).stdout).toMatch(
     /unknown\. It was not begun against this log/,
   )
@@ -198,12 +201,12 @@ test('an embedded directory can be recovered, and its coordinator then works wit
   const txid = await book(recovered, 'Gil')
   const lost = newTxid(twoMinutesAgo())
   await until('the guard is lifted', () =>
-    recovered.outcome(lost).then(
+    recovered.outcome(lost, { presumeAbort: 'always' }).then(
       (outcome) => outcome === 'unknown',
       () => false,
     ),
   )
-  expect(await recovered.outcome(txid)).toBe('committed')
+  expect(await recovered.outcome(txid, { presumeAbort: 'always' })).toBe('committed')
 })
 
 test('P7: while no log confirms its claim, a transaction prepares nothing; one that only reads needs no claim', async () => {

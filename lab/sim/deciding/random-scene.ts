@@ -82,7 +82,8 @@ class Chaos {
   #ask(): void {
     const { transactions } = this.#w
     const transaction = transactions.at(-1 - this.#random.below(this.#random.pick([2, transactions.length + 1])))
-    if (transaction !== undefined) void this.#anyReplica()?.outcome(transaction)
+    if (transaction !== undefined)
+      void this.#anyReplica()?.outcome(transaction, transactions.length % 2 === 0 ? 'always' : 'ifPrepared')
   }
 
   /** Waits for a statement. Its sender dies or pauses, or does not; the statement is late, and may be lost. */

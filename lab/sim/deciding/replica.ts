@@ -1,5 +1,10 @@
 import { silentLogger, toError } from '../../../src/base/index.ts'
-import { Concordat, type DecidingDatabaseOptions, type ResolveReport } from '../../../src/client/index.ts'
+import {
+  Concordat,
+  type DecidingDatabaseOptions,
+  type OutcomeOptions,
+  type ResolveReport,
+} from '../../../src/client/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
 import { type SimSession, simResource } from '../databases/index.ts'
 import type { Process } from '../kernel/process.ts'
@@ -132,8 +137,13 @@ export class Replica {
   }
 
   /** @returns the outcome, or the code of the error */
-  async outcome({ txid }: Pick<Transaction, 'txid'>): Promise<string> {
-    const answer = await this.#concordat.outcome(txid, { timeoutMs: 3_000 }).catch((error) => this.#codeOf(error))
+  async outcome(
+    { txid }: Pick<Transaction, 'txid'>,
+    presumeAbort: OutcomeOptions['presumeAbort'] = 'always',
+  ): Promise<string> {
+    const answer = await this.#concordat
+      .outcome(txid, { timeoutMs: 3_000, presumeAbort })
+      .catch((error) => this.#codeOf(error))
     if (this.process.alive) this.#parts.oracle.answered(txid, this.process.name, answer)
     return answer
   }

@@ -144,7 +144,7 @@ export class BankApplication extends Application {
       if (entry.isLone) return this.#end(entry, 'lost')
       this.workload.world.mark('application: asks about what an earlier run began')
       entry.progress = 'asking'
-      await this.#learn(run, entry)
+      await this.#learn(run, entry, 'always')
     }
     if (run.process.alive) await this.#tryAll(run, entry)
   }
@@ -155,7 +155,7 @@ export class BankApplication extends Application {
       entry.attempts += 1
       entry.progress = 'running'
       const isKnown = await this.#tryOnce(run, entry)
-      if (run.process.alive && !isKnown) await this.#learn(run, entry)
+      if (run.process.alive && !isKnown) await this.#learn(run, entry, 'ifPrepared')
     }
   }
 
@@ -211,12 +211,16 @@ export class BankApplication extends Application {
   }
 
   /** Asks for the outcome of the present attempt until it is known. */
-  async #learn({ process, concordat }: ApplicationRun, entry: NotebookEntry): Promise<void> {
+  async #learn(
+    { process, concordat }: ApplicationRun,
+    entry: NotebookEntry,
+    presumeAbort: 'always' | 'ifPrepared',
+  ): Promise<void> {
     const { oracle, world } = this.workload
     const { txid } = entry.current!
     for (let count = 1; ; count++) {
       const askedMs = world.nowMs
-      const heard = await concordat.outcome(txid, { timeoutMs: 3_000 }).catch((thrown: unknown) => {
+      const heard = await concordat.outcome(txid, { timeoutMs: 3_000, presumeAbort }).catch((thrown: unknown) => {
         if (isMistake(thrown)) world.fail('client', `${this.name}: ${thrown.stack ?? thrown.message}`)
         return undefined
       })

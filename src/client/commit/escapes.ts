@@ -2,21 +2,16 @@ import { type Logger, silentLogger, type Txid, warn } from '../../base/index.ts'
 import { BranchEscapedError } from '../../databases/sql/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
-
-/** Maximum number of remembered transactions. The oldest is dropped first. */
-const REMEMBERED_MAX = 10_000
+import type { Outcomes } from '../outcomes.ts'
 
 /** P10: a transaction in which a branch escaped is never reported as aborted, because part of its work may be committed. */
 export class Escapes {
   readonly #logger: Logger
-  readonly #txids = new Set<Txid>()
+  readonly #outcomes: Pick<Outcomes, 'remember'>
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, outcomes: Pick<Outcomes, 'remember'>) {
     this.#logger = logger
-  }
-
-  has(txid: Txid): boolean {
-    return this.#txids.has(txid)
+    this.#outcomes = outcomes
   }
 
   /** The error of a transaction that failed with `thrown`. Call it after the rollback, which may reveal an escape. */
@@ -36,8 +31,7 @@ export class Escapes {
   }
 
   #remember(txid: Txid): void {
-    const [oldest] = this.#txids.add(txid)
-    if (this.#txids.size > REMEMBERED_MAX && oldest !== undefined) this.#txids.delete(oldest)
+    this.#outcomes.remember(txid, { kind: 'escaped' })
   }
 }
 

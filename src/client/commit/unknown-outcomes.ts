@@ -3,16 +3,15 @@ import type { Evidence } from '../../databases/sql/index.ts'
 import type { OutcomeSource } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { DEFAULTS } from '../defaults.ts'
+import type { Outcomes } from '../outcomes.ts'
 import type { Finisher, TransactionBranches } from './finisher.ts'
 
 export interface UnknownOutcomesParts {
   readonly coordinators: Pick<OutcomeSource, 'inquire'>
   readonly finisher: Finisher
   readonly background: Background
+  readonly outcomes: Pick<Outcomes, 'remember'>
 }
-
-/** Maximum number of remembered one-phase commits without an answer. The oldest is dropped first. */
-const ONE_PHASE_MAX = 1_000
 
 /**
  * Finds out how transactions ended whose commit got no answer. It asks the coordinators until they answer, and then ends the branches. For
@@ -20,7 +19,6 @@ const ONE_PHASE_MAX = 1_000
  */
 export class UnknownOutcomes {
   readonly #parts: UnknownOutcomesParts
-  readonly #onePhase = new Map<Txid, () => Promise<Evidence>>()
 
   constructor(parts: UnknownOutcomesParts) {
     this.#parts = parts
@@ -28,8 +26,9 @@ export class UnknownOutcomes {
 
   /** Asks for the outcome and ends the branches, in the background. After `close()` the coordinators' resolver does it. */
   resolve(tx: TransactionBranches): void {
-    const { coordinators, finisher, background } = this.#parts
+    const { coordinators, finisher, background, outcomes } = this.#parts
     const { clusterId, txid, branches } = tx
+    outcomes.remember(txid, { kind: 'undecided' })
     // This process may never reach a coordinator again, so the resolver must be able to end the branches.
     finisher.handOver(branches)
     let isKnown = false
@@ -53,13 +52,6 @@ export class UnknownOutcomes {
    * @param evidence asks the transaction's only participant
    */
   rememberOnePhase(txid: Txid, evidence: () => Promise<Evidence>): void {
-    this.#onePhase.set(txid, evidence)
-    const [oldest] = this.#onePhase.keys()
-    if (this.#onePhase.size > ONE_PHASE_MAX && oldest !== undefined) this.#onePhase.delete(oldest)
-  }
-
-  /** Asks the only participant of `txid` how it ended; undefined unless `txid` is a remembered one-phase commit. */
-  async askOnePhase(txid: Txid): Promise<Evidence | undefined> {
-    return this.#onePhase.get(txid)?.()
+    this.#parts.outcomes.remember(txid, { kind: 'onePhase', evidence })
   }
 }

@@ -71,7 +71,7 @@ export class DecidingBranch {
     for (const other of databases) {
       if (other !== own && (other.mayHaveWritten || !(await tx.unlessAborted(other.isReadOnly())))) prepared.push(other)
     }
-    // Even if nothing is prepared, a write needs the row: without it, `outcome()` would answer `aborted`.
+    // Even if nothing is prepared, a write needs the row: without it, no process could tell the outcome.
     const needsRow =
       prepared.length > 0 || (own !== undefined && client.needsClaims && !(await tx.unlessAborted(own.isReadOnly())))
     if (!needsRow) return undefined

@@ -130,11 +130,20 @@ export class DecisionClient implements OutcomeSource {
     }
   }
 
-  async inquire({ txid, settle }: Pick<InquireRequest, 'txid' | 'settle'>, timeoutMs: number): Promise<Reply> {
+  inquire({ txid, settle }: Pick<InquireRequest, 'txid' | 'settle'>, timeoutMs: number): Promise<Reply> {
+    return this.#ask(() => (settle ? this.#reply(this.#decisions.inquire(txid)) : this.#progress(txid)), timeoutMs)
+  }
+
+  /** See `Decisions.recorded`. */
+  recorded(txid: Txid, timeoutMs: number, mayFence: boolean): Promise<Reply> {
+    return this.#ask(() => this.#reply(this.#decisions.recorded(txid, mayFence)), timeoutMs)
+  }
+
+  async #ask(question: () => Promise<Reply>, timeoutMs: number): Promise<Reply> {
     const { clock } = this.#parts
     const dueMs = clock.monotonicMs() + timeoutMs
     for (;;) {
-      const asking = detached(() => (settle ? this.#outcome(txid) : this.#progress(txid))).catch(failure)
+      const asking = detached(question).catch(failure)
       const reply = await waitAtMost(clock, Math.max(1, dueMs - clock.monotonicMs()), asking)
       if (reply === undefined)
         return failure(new Error(`"${this.settings.decideIn.name}" did not answer within ${timeoutMs} ms`))
@@ -154,8 +163,8 @@ export class DecisionClient implements OutcomeSource {
     for (const unreserve of this.#unreserve) unreserve?.()
   }
 
-  async #outcome(txid: Txid): Promise<Reply> {
-    const verdict = await this.#decisions.inquire(txid).catch((error) => this.#unlessOptional(error))
+  async #reply(asking: Promise<Verdict>): Promise<Reply> {
+    const verdict = await asking.catch((error) => this.#unlessOptional(error))
     return { kind: 'outcome', outcome: KNOWLEDGE[verdict ?? 'foreign'] }
   }
 

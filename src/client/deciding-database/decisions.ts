@@ -61,6 +61,19 @@ export class Decisions {
     return verdict === 'aborted' ? this.#unlessForgotten(txid, state) : verdict
   }
 
+  /**
+   * The same, but presumes no abort that `outcome()` would report.
+   *
+   * @param mayFence whether to abort a transaction below the watermark. That is reported as `forgotten`, which is true of any outcome
+   */
+  async recorded(txid: Txid, mayFence: boolean): Promise<Verdict> {
+    const isSettled = await this.#store.transact(
+      async (tables) =>
+        (await tables.read(txid)) !== undefined || (mayFence && txidTimeMs(txid) < (await tables.state()).watermarkMs),
+    )
+    return isSettled ? this.inquire(txid) : 'undecided'
+  }
+
   /** The same without any write, for display. The answer must not be acted on. */
   async peek(txid: Txid): Promise<Verdict> {
     return this.#store.transact(async (tables) => {

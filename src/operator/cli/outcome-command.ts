@@ -18,7 +18,7 @@ const MEANING: Readonly<Record<string, string>> = {
   committed: 'committed',
   preparing: 'preparing. Votes are still missing; it is decided at its deadline at the latest',
   unknown:
-    'unknown. No coordinator has a record of it, because its application has not asked for a commit. --settle aborts it for good',
+    'unknown. No coordinator has a record of it: it has not asked for a decision, or has used a single database, which commits without one. If it used several, --settle aborts it for good',
   forgotten: 'forgotten. It ended long ago, either aborted or committed on every branch',
 }
 
@@ -30,7 +30,7 @@ export function addOutcomeCommand(program: Command): void {
   addDecidingOptions(addCoordinatorOptions(program.command('outcome')))
     .description('show whether a transaction committed or aborted')
     .argument('<txid>', "a txid, or a branch's gid as a database shows it (cdt_…)")
-    .option('--settle', 'abort it for good if there is no record of it (presumed abort)')
+    .option('--settle', 'abort it for good if there is no record of it; only for a transaction over several databases')
     .action(async (text: string, flags: OutcomeFlags) => {
       if (flags.decideIn !== undefined) return await showOutcome(flags, parseTarget(text), flags.settle === true)
       const { txid, cluster } = parseTarget(text)

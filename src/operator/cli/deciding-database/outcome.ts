@@ -15,7 +15,7 @@ const ANSWERS: Readonly<Record<Verdict, Answer>> = {
   forgotten: ['forgotten', 'It ended long ago, either aborted or committed on every branch'],
   undecided: [
     'unknown',
-    'It has no row: it is running, was rolled back, or wrote to a single database. --settle aborts it for good, unless it is committing',
+    'It has no row: it is running, was rolled back, or wrote to a single database. If it wrote to several, --settle aborts it for good, unless it is committing',
   ],
   foreign: ['unknown', 'It was not begun against these decision tables, or is very old'],
   otherHistory: [
