@@ -20,6 +20,7 @@ const POSTGRES_JS = 'postgres3/no-orm/deciding/on'
 const MARIADB = 'mariadb/mysql2-promise/no-orm/deciding/on'
 
 const SQL = 'src/databases/sql'
+const POSTGRES_JS_FOLDER = 'src/databases/postgres/postgres-js'
 const QUEUE = `${SQL}/statement-queue.ts`
 const PROXIES = `${SQL}/ambient/proxies.ts`
 const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
@@ -182,6 +183,19 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'opaque',
     check: 'needless-escape',
     edits: [edit('src/databases/postgres/postgres-js/query.ts', 'escapeIn(error) !== undefined', 'false')],
+  },
+  {
+    name: 'a transaction that a file of postgres.js replaces',
+    cell: POSTGRES_JS,
+    hazard: 'opaque',
+    check: 'surviving-write',
+    edits: [
+      edit(
+        `${POSTGRES_JS_FOLDER}/query.ts`,
+        'const text = readFileSync(',
+        "this.#text = ''; const text = readFileSync(",
+      ),
+    ],
   },
   {
     name: "a failed write whose error another sender's rollback clears",
