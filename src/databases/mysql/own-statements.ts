@@ -45,11 +45,7 @@ export function overridesFor(settings: readonly (readonly unknown[])[]): Session
 /** Ends a SELECT that must return all its rows, whatever `sql_select_limit` is. */
 export const NO_LIMIT = 'LIMIT 18446744073709551615'
 
-/**
- * Precedes a DELETE that joins a list of keys. With `sql_safe_updates`, MariaDB refuses it because the list has no
- * index.
- */
-export const WITHOUT_SAFE_UPDATES = '/*M! SET STATEMENT sql_safe_updates = 0 FOR */'
+export { WITHOUT_SAFE_UPDATES } from '../sql/index.ts'
 
 /** Marks a statement of Concordat's own that locks only to read the latest version of a row. */
 export const NO_GUARD = '/* no guard */'

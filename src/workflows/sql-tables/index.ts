@@ -1,5 +1,6 @@
 /** Access to Concordat's own tables in an application's database, shared by sagas, the outbox and the inbox. */
 
+export { deleteByKey, Retention, retentionOption } from '../../databases/sql/index.ts'
 export {
   ApplicationTables,
   BEAT_MS,
@@ -9,6 +10,4 @@ export {
   MISSED_MS,
 } from './application-tables.ts'
 export { openDatabaseUrl, type UrlDatabase } from './database-url.ts'
-export { deleteByKey } from './delete-by-key.ts'
-export { Retention, retentionOption } from './retention.ts'
 export { callApplication, type JoinOptions } from './transaction-joiner.ts'

@@ -1,5 +1,5 @@
-import { WITHOUT_SAFE_UPDATES } from '../../databases/mysql/own-statements.ts'
-import type { Send, SqlKind, Value } from '../../databases/sql/index.ts'
+import { type SqlKind, WITHOUT_SAFE_UPDATES } from './dialect.ts'
+import type { Send, Value } from './statement.ts'
 
 /** The maximum number of keys in one statement. */
 const KEYS_MAX = 500
