@@ -30,6 +30,9 @@ import type { ResolveReport } from './deciding-database/recovery.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
 import { ConcordatClosedError, UnsupportedTransactionError } from './errors.ts'
+import { KeyHomes } from './keys/key-homes.ts'
+import { KeyedCalls } from './keys/keyed-calls.ts'
+import { checkCallKey } from './keys/options.ts'
 import {
   type CommonOptions,
   type ConcordatOptions,
@@ -48,6 +51,8 @@ import { TxidSource } from './txid-source.ts'
 
 /** How long `ping` waits. Supervisors ask every few seconds. */
 const PING_MS = 2_000
+
+const NOTHING_RESOLVED: ResolveReport = { committed: 0, rolledBack: 0, inDoubt: [], unavailable: [], deleted: 0 }
 
 /** The seams that the simulator and tests replace. */
 export interface ConcordatSeams {
@@ -86,6 +91,8 @@ export class Concordat {
   readonly #background: Background
   readonly #outcomes: Outcomes
   readonly #transactions: TransactionRunner
+  readonly #keyHomes: KeyHomes
+  readonly #keyedCalls: KeyedCalls
   #clusterId: ClusterId | undefined
   #closing: Promise<void> | undefined
 
@@ -152,6 +159,15 @@ export class Concordat {
       clusterId: (waitMs, cancellation) =>
         this.#clusterId ?? detached(() => this.#askClusterId(waitMs, cancellation.signal)),
     })
+    this.#keyHomes = new KeyHomes({ options: settings.keys, deciding: deciding?.settings, clock, random, logger })
+    this.#keyedCalls = new KeyedCalls({
+      homes: this.#keyHomes,
+      transactions: this.#transactions,
+      clock,
+      random,
+      uncommitted: (txid) => this.uncommitted(txid, []),
+      onWait: () => deciding?.recovery.statementWaits(),
+    })
   }
 
   /**
@@ -191,6 +207,8 @@ export class Concordat {
    * With `attempts` above 1 the callback runs again after a `retryable` error, while `timeoutMs` is not over. Side effects outside of
    * the transaction, such as e-mails, then happen again.
    *
+   * With a `key` it takes effect at most once, so the caller may repeat the call after any error.
+   *
    * In the callback, and in all functions that it calls and awaits, plain calls of a resource (`flights.query()`, or an ORM over
    * `flights.pool`) are part of the transaction; see docs/guides/transactions.md.
    *
@@ -199,6 +217,7 @@ export class Concordat {
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; ask `outcome(txid)`
    * @throws CoordinatorUnavailableError when no coordinator sent the cluster's id in time: nothing was done
    * @throws RequestRefusedError when the coordinators refuse the certificate or token: nothing was done
+   * @throws KeyReusedError, KeyPendingError, KeyResultError, KeyTableError with a `key`
    * @throws NestedTransactionError inside the callback of another transaction
    * @throws ConcordatClosedError after `close()`; InvalidOptionsError
    * @example
@@ -226,8 +245,11 @@ export class Concordat {
       throw new InvalidOptionsError('options', 'the first argument, before the callback', second)
     refuseNested()
     const settings = checkTransaction(options, this.#settings)
+    const key = checkCallKey(options)
     this.#deciding?.recovery.transactionBegan()
-    return this.#transactions.run(settings, callback)
+    return key === undefined
+      ? this.#transactions.run(settings, callback)
+      : this.#keyedCalls.run(key, settings, callback)
   }
 
   /**
@@ -269,22 +291,41 @@ export class Concordat {
   }
 
   /**
-   * With a deciding database: ends the branches that dead processes left prepared, and deletes old decisions. Running processes do this
-   * by themselves. Call it from a scheduled job if the application scales to zero, or is frozen between requests.
+   * With a deciding database: ends the branches that dead processes left prepared, and deletes old decisions. With the option `keys`:
+   * deletes expired keys. Running processes do this by themselves. Call it from a scheduled job if the application scales to zero, or is
+   * frozen between requests.
    *
-   * @throws UnsupportedTransactionError without `decideIn`; ConcordatClosedError; DecisionTablesError, ResourceUnavailableError
+   * @throws UnsupportedTransactionError without `decideIn` and `keys`; ConcordatClosedError; DecisionTablesError, ResourceUnavailableError
    * @example
    * const { inDoubt } = await concordat.resolve()
    */
   async resolve(): Promise<ResolveReport> {
     if (this.#closing !== undefined) throw new ConcordatClosedError()
-    const { recovery } = this.#decidingFor('resolve()')
-    return awake(this.#clock, () => detached(() => recovery.resolve()))
+    const deciding = this.#settings.keys === undefined ? this.#decidingFor('resolve()') : this.#deciding
+    const resolve = async (): Promise<ResolveReport> => {
+      const report = (await deciding?.recovery.resolve()) ?? NOTHING_RESOLVED
+      const keys = await this.#keyHomes.deleteExpired(this.#coordinators.databases ?? [])
+      return { ...report, deleted: report.deleted + keys }
+    }
+    return awake(this.#clock, () => detached(resolve))
   }
 
-  /** With a deciding database: the statements that create its tables, for a migration. @throws UnsupportedTransactionError */
+  /**
+   * For a migration: the statements that create the tables of the deciding database, including the table of keys if that is their home.
+   * With coordinators: those for `keys.home`.
+   *
+   * @throws UnsupportedTransactionError with neither
+   */
   get schema(): string {
-    return this.#decidingFor('schema').store.schema
+    const home = this.#keyHomes.usual
+    if (this.#deciding === undefined && home !== undefined) return this.keySchema(home)
+    const { store, settings } = this.#decidingFor('schema')
+    return home === settings.decideIn ? `${store.schema}${this.keySchema(home)}` : store.schema
+  }
+
+  /** For a migration: the statements that create the table of idempotency keys in `home`. @throws InvalidOptionsError */
+  keySchema(home: AnyResource<unknown>): string {
+    return this.#keyHomes.schemaOf(home)
   }
 
   /**
@@ -353,6 +394,7 @@ export class Concordat {
   async #close(): Promise<void> {
     const { closeTimeoutMs, logger } = this.#settings
     await this.#transactions.close(closeTimeoutMs)
+    this.#background.track(this.#keyHomes.close())
     await this.#background.idle(closeTimeoutMs)
     this.#background.stop()
     // The background work now hands its branches over to the resolver. A database that hangs must not delay close().

@@ -50,8 +50,11 @@ export class TransactionAbortedError extends ConcordatError {
   }
 }
 
+const ASK_OUTCOME = 'ask outcome() with its txid before you run it again'
+
 /**
- * The transaction may be committed or aborted (P8). Don't run it again unless `concordat.outcome(txid)` returns `aborted`.
+ * The transaction may be committed or aborted (P8). With a `key`, call again: then this error is `retryable`. Otherwise don't run it again
+ * unless `concordat.outcome(txid)` returns `aborted`.
  */
 export class OutcomeUnknownError extends ConcordatError {
   readonly code = 'TXN_OUTCOME_UNKNOWN'
@@ -64,11 +67,17 @@ export class OutcomeUnknownError extends ConcordatError {
 
   constructor(txid: Txid, what: string, options?: { readonly cause?: unknown; readonly participant?: string }) {
     super(
-      `the outcome of transaction ${txid} is not known yet: ${what}; it may be committed or aborted, so ask outcome() with its txid before you run it again`,
+      `the outcome of transaction ${txid} is not known yet: ${what}; it may be committed or aborted, so ${ASK_OUTCOME}`,
       causeOf(options?.cause),
     )
     this.txid = txid
     this.participant = options?.participant
+  }
+
+  /** @internal The transaction has a key, so it is safe to repeat. */
+  noteKey(): void {
+    const advise = (text = ''): string => text.replace(ASK_OUTCOME, 'call again with the same key')
+    Object.assign(this, { retryable: true, stack: advise(this.stack), message: advise(this.message) })
   }
 }
 
@@ -129,6 +138,37 @@ export class TooManyBranchesError extends ConcordatError {
 /** The call or the transaction needs something that this `Concordat` lacks. Nothing was prepared. The message says what to do. */
 export class UnsupportedTransactionError extends ConcordatError {
   readonly code = 'TXN_UNSUPPORTED'
+}
+
+/** The key belongs to a committed transaction with another fingerprint. The callback was not run. */
+export class KeyReusedError extends ConcordatError {
+  readonly code = 'KEY_REUSED'
+
+  constructor() {
+    super('this idempotency key was used for a request with another fingerprint; use a new key for each request')
+  }
+}
+
+/** Another call with the same key had not ended within `timeoutMs`. It may still commit. */
+export class KeyPendingError extends ConcordatError {
+  readonly code = 'KEY_PENDING'
+  override readonly retryable = true
+
+  constructor(home: string, timeoutMs: number, cause?: unknown) {
+    super(
+      `this idempotency key in "${home}" was not free within ${timeoutMs} ms: another call with it may be running, in doubt or committed; call again with the same key`,
+      causeOf(cause),
+    )
+  }
+}
+
+/** The result of a transaction with a key can't be stored. The transaction was rolled back. */
+export class KeyResultError extends ConcordatError {
+  readonly code = 'KEY_RESULT_INVALID'
+
+  constructor(what: string, advice: string) {
+    super(`the transaction was rolled back, because its result can't be stored with its key: ${what}; ${advice}`)
+  }
 }
 
 /** This `Concordat` is closed or closing, and takes no new transactions. */

@@ -28,6 +28,9 @@ export type { EmbeddedOptions } from './embedded.ts'
 export {
   ConcordatClosedError,
   CoordinatorUnavailableError,
+  KeyPendingError,
+  KeyResultError,
+  KeyReusedError,
   NestedTransactionError,
   OutcomeUnknownError,
   RequestRefusedError,
@@ -37,6 +40,7 @@ export {
   TransactionEndedError,
   UnsupportedTransactionError,
 } from './errors.ts'
+export type { KeyOptions } from './keys/options.ts'
 export { LockWaitReporter } from './lock-wait-reporter.ts'
 export type { CommonOptions, ConcordatOptions, OutcomeOptions } from './options.ts'
 export type { TransactionOutcome } from './outcomes.ts'

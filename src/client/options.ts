@@ -10,6 +10,7 @@ import {
 import { ISOLATION_LEVELS, type IsolationLevel } from '../databases/sql/index.ts'
 import type { TlsOptions } from '../protocol/wire/index.ts'
 import { DEFAULTS } from './defaults.ts'
+import { type CallKey, checkKeyOptions, type KeyOptions } from './keys/options.ts'
 import type { Tracer } from './tracing.ts'
 import type { TransactionOptions } from './transaction.ts'
 
@@ -43,6 +44,8 @@ export interface CommonOptions {
   readonly logger?: Logger
   /** An OpenTelemetry tracer. Each transaction becomes a span, with its PREPAREs, its decision and your drivers' spans inside. Default: none. */
   readonly tracer?: Tracer
+  /** Where and for how long idempotency keys are kept. With a deciding database, keys work without it. */
+  readonly keys?: KeyOptions
 }
 
 /** Options of a `Concordat` that uses a fleet of coordinators. */
@@ -125,6 +128,7 @@ export const COMMON_OPTIONS = {
   tracer: option.optional(
     option.methods<Tracer>('an OpenTelemetry tracer, for example trace.getTracer("shop")', ['startActiveSpan']),
   ),
+  keys: option.optional(checkKeyOptions),
 } satisfies option.ChecksOf<CommonOptions>
 
 export const checkClusterId = option.optional(
@@ -159,8 +163,8 @@ const TRANSACTION_OPTIONS = {
   signal: option.optional(option.methods<AbortSignal>('an AbortSignal', ['addEventListener'])),
   attempts: option.withDefault(option.whole(1, ATTEMPTS_MAX), 1),
   isolation: option.optional(checkIsolation),
-} satisfies option.ChecksOf<TransactionOptions>
-const TRANSACTION_KEYS = Object.keys(TRANSACTION_OPTIONS)
+} satisfies option.ChecksOf<Omit<TransactionOptions, keyof CallKey>>
+const TRANSACTION_KEYS = [...Object.keys(TRANSACTION_OPTIONS), 'key', 'fingerprint', 'keyHome']
 
 /** Checked options with every default filled in. */
 export type Settings = option.Checked<typeof COMMON_OPTIONS>

@@ -12,6 +12,7 @@ import { LockWaitReporter } from './lock-wait-reporter.ts'
 import { notAwaited } from './not-awaited.ts'
 import type { CheckedTransactionOptions } from './options.ts'
 import type { Outcomes } from './outcomes.ts'
+import { pause } from './pause.ts'
 import { markRetryable, mayRunAgain } from './retryable.ts'
 import type { Tracing } from './tracing.ts'
 import type { Transaction } from './transaction.ts'
@@ -146,17 +147,4 @@ export class TransactionRunner {
     if (this.#running.size === 0) return Promise.resolve()
     return new Promise((resolve) => this.#whenIdle.push(resolve))
   }
-}
-
-/** Resolves after `delayMs`, or as soon as `signal` fires. */
-function pause(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      clock.cancel(timer)
-      signal?.removeEventListener('abort', done)
-      resolve()
-    }
-    const timer = clock.after(delayMs, done)
-    signal?.addEventListener('abort', done, { once: true })
-  })
 }

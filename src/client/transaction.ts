@@ -110,4 +110,24 @@ export interface TransactionOptions {
    * Aborts the transaction if it fires before the commit request is sent. Later it has no effect.
    */
   readonly signal?: AbortSignal | undefined
+  /**
+   * An idempotency key of 1 to 1,024 characters. The transaction takes effect at most once: a repeated call returns the stored result
+   * without running the callback, and a concurrent one waits for the first. The result must be plain data of at most 256 KiB. A missing
+   * header, `undefined` or `null`, means no key. An array is refused: the type only accepts Node's headers.
+   *
+   * @example
+   * import type { IncomingMessage } from 'node:http'
+   *
+   * function book(request: IncomingMessage): Promise<{ seat: number }> {
+   *   return concordat.transaction({ key: request.headers['idempotency-key'] }, async () => {
+   *     await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
+   *     return { seat: 7 }
+   *   })
+   * }
+   */
+  readonly key?: string | readonly string[] | null | undefined
+  /** Identifies the request, for example its body. A call whose key was committed with another fingerprint throws KeyReusedError. */
+  readonly fingerprint?: string | undefined
+  /** The database that keeps this key, instead of `keys.home`. A key is unique only within its home, so a repeat must name the same one. */
+  readonly keyHome?: AnyResource<unknown> | undefined
 }

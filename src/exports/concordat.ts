@@ -18,6 +18,10 @@ export {
   currentTransaction,
   type DecidingDatabaseOptions,
   type EmbeddedOptions,
+  type KeyOptions,
+  KeyPendingError,
+  KeyResultError,
+  KeyReusedError,
   NestedTransactionError,
   type OutcomeOptions,
   OutcomeUnknownError,
@@ -39,7 +43,13 @@ export {
   type UnresolvedBranch,
   UnsupportedTransactionError,
 } from '../client/index.ts'
-export { BranchEscapedError, DecisionTablesError, type IsolationLevel, outside } from '../databases/sql/index.ts'
+export {
+  BranchEscapedError,
+  DecisionTablesError,
+  type IsolationLevel,
+  KeyTableError,
+  outside,
+} from '../databases/sql/index.ts'
 
 // Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
 

@@ -201,7 +201,7 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
     const { concordat, flights, book } = app.replica({ create: false })
     const error = await failure<Error>(book(1))
     expect(error).toMatchObject({ code: 'TXN_ABORTED', retryable: false, cause: { code: 'DECISION_TABLES_UNUSABLE' } })
-    expect(error.message).toContain(concordat.schema)
+    expect(error.message).toContain(concordat.schema.replace(concordat.keySchema(flights.resource), ''))
     await concordat.transaction(() => flights.query('INSERT INTO bookings (id) VALUES (2)'))
     for (const statement of concordat.schema.split(';\n').filter(Boolean)) await app.flights.query(statement)
     await book(3)

@@ -16,7 +16,7 @@ export interface DecidingDatabaseOptions extends CommonOptions {
    * database besides `decideIn`, no decision tables are needed.
    */
   readonly resources?: readonly AnyResource<unknown>[]
-  /** Whether to create missing decision tables. Otherwise run `concordat.schema` in a migration. Default false. */
+  /** Whether to create missing tables for decisions and keys. Otherwise run `concordat.schema` in a migration. Default false. */
   readonly create?: boolean
   /** The name of the decision table, with or without a schema. Two more begin with it. Default `concordat_decision`. */
   readonly table?: string

@@ -39,7 +39,7 @@ export interface ResolveReport {
   readonly inDoubt: readonly UnresolvedBranch[]
   /** The names of the databases whose branches could not be listed. */
   readonly unavailable: readonly string[]
-  /** The number of old decisions that it deleted. */
+  /** The number of old decisions and expired keys that it deleted. */
   readonly deleted: number
 }
 

@@ -1,8 +1,19 @@
 import { Inject } from '@nestjs/common'
+import { option } from '../../base/index.ts'
 import { outside } from '../../databases/sql/index.ts'
 import { Concordat, currentTransaction, type TransactionOptions } from '../index.ts'
 
-export interface GlobalTransactionOptions extends TransactionOptions {
+// biome-ignore lint/suspicious/noExplicitAny: the parameters are those of the application's method
+type OfCall<T> = (...args: any[]) => T
+
+export interface GlobalTransactionOptions extends Omit<TransactionOptions, 'key' | 'fingerprint'> {
+  /**
+   * Returns a call's idempotency key from the method's arguments. A call with a key needs a transaction of its own: within another one
+   * it throws NestedTransactionError, unless `propagation` is `requiresNew`.
+   */
+  readonly key?: OfCall<TransactionOptions['key']>
+  /** Returns a call's fingerprint from the method's arguments. */
+  readonly fingerprint?: OfCall<TransactionOptions['fingerprint']>
   /**
    * What happens when the caller runs in a transaction already. `required`: the method's work belongs to it.
    * `requiresNew`: the method has one of its own, which stays committed when the caller's is rolled back. Default
@@ -12,6 +23,13 @@ export interface GlobalTransactionOptions extends TransactionOptions {
 }
 
 type Method = (this: unknown, ...args: unknown[]) => unknown
+
+const ofCall = option.optional(
+  option.rule(
+    "a function of the method's arguments, because all calls would share a fixed value",
+    (value) => typeof value === 'function',
+  ),
+)
 
 const CONCORDAT = Symbol('concordat')
 
@@ -34,15 +52,24 @@ const CONCORDAT = Symbol('concordat')
  */
 export function GlobalTransaction({
   propagation = 'required',
-  ...options
+  key,
+  fingerprint,
+  ...fixed
 }: GlobalTransactionOptions = {}): MethodDecorator {
+  ofCall(key, 'key')
+  ofCall(fingerprint, 'fingerprint')
   return (target, _name, descriptor: PropertyDescriptor) => {
     Inject(Concordat)(target, CONCORDAT)
     const method = descriptor.value as Method
     const inTransaction = async function (this: { [CONCORDAT]: Concordat }, ...args: unknown[]): Promise<unknown> {
       const work = (): unknown => method.apply(this, args)
+      const options: TransactionOptions =
+        key === undefined
+          ? fixed
+          : { ...fixed, key: key.apply(this, args), fingerprint: fingerprint?.apply(this, args) }
       if (propagation === 'requiresNew') return outside(() => this[CONCORDAT].transaction(options, work))
-      return currentTransaction() === undefined ? this[CONCORDAT].transaction(options, work) : work()
+      const joins = currentTransaction() !== undefined && (options.key ?? undefined) === undefined
+      return joins ? work() : this[CONCORDAT].transaction(options, work)
     }
     keepMetadata(method, inTransaction)
     // Guards, interceptors and Swagger read the name of a handler.

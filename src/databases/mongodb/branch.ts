@@ -8,8 +8,11 @@ import {
   type BranchSession,
   CALL_MS_MAX,
   type CommitRow,
+  type CompleteKeyRow,
   type InsertResult,
+  type KeyRow,
   type PrepareResult,
+  type Reservation,
   type SettleResult,
 } from '../sql/index.ts'
 import type { CommandMonitor } from './command-monitor.ts'
@@ -17,6 +20,7 @@ import { insertCommitRow } from './decision-collections.ts'
 import {
   CODES,
   codeOf,
+  commandIn,
   commandsOf,
   forDriver,
   hasLabel,
@@ -25,6 +29,7 @@ import {
   TRANSACTION,
 } from './driver.ts'
 import { guardedSession } from './guarded-session.ts'
+import { reserveKey, storeResult } from './keys.ts'
 
 /** How long an abort waits for a running operation. Then it goes on in the background. */
 const ABORT_WAIT_MS = 500
@@ -51,6 +56,8 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
   #sealed: Promise<void> | undefined
   #hasCommitRow = false
   #hasEnded = false
+  /** Stores the result of the branch's idempotency key, once. A failure poisons the branch. */
+  #storeResult: (() => Promise<void>) | undefined
 
   constructor(gid: Gid, client: MongoClientShape<Session>, monitor: CommandMonitor) {
     this.gid = gid
@@ -86,10 +93,24 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
 
   async insertCommitRow(table: string, row: CommitRow): Promise<InsertResult> {
     await this.#settled()
+    if (this.#storeResult !== undefined && !this.#hasEnded) await this.#storeResult()
     const obstacle = this.#hasEnded ? new BranchEndedError(this.gid) : this.#obstacle()
     if (obstacle !== undefined) throw obstacle
     this.#hasCommitRow = true
     return insertCommitRow(commandsOf(this.#client, this.#own), table, row)
+  }
+
+  reserveKey(table: string, row: KeyRow): Promise<Reservation> {
+    return reserveKey(commandIn(this.#client, this.#own), table, row)
+  }
+
+  storeResult(table: string, row: CompleteKeyRow): void {
+    this.#storeResult = async () => {
+      this.#storeResult = undefined
+      // Without a transaction, the write would commit by itself.
+      if (this.#obstacle() !== undefined) return
+      await storeResult(commandIn(this.#client, this.#own), table, row).catch((error: Error) => this.#poison(error))
+    }
   }
 
   async commitOnePhase(waitMs = CALL_MS_MAX): Promise<void> {
@@ -97,6 +118,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
     this.#hasEnded = true
     try {
       await this.#settled()
+      if (this.#storeResult !== undefined) await this.#storeResult()
       const cause = this.#obstacle()
       if (cause !== undefined) throw new BranchAbortedError(this.gid, { cause })
       // A failed commitTransaction is no failure of the work: it may be repeated.

@@ -8,6 +8,8 @@ import {
   type DecisionStoreOptions,
   DriverMissingError,
   inBranch,
+  type KeyStore,
+  type KeyStoreOptions,
   LazyBeginOptions,
   type PreparedBranches,
   type Resource,
@@ -18,6 +20,7 @@ import { MongodbBranch } from './branch.ts'
 import { CommandMonitor } from './command-monitor.ts'
 import { MongodbDecisionStore } from './decision-store.ts'
 import { commandIn, type Document, type MongoClientShape, type MongoSessionShape } from './driver.ts'
+import { MongodbKeyStore } from './keys.ts'
 import { assertReplicaSet, explainAccess, hello, problemOf } from './server.ts'
 
 /** Options of `mongodb()`. */
@@ -120,6 +123,10 @@ class MongodbResource<Session extends MongoSessionShape> implements MongodbDatab
 
   decisionStore(options: DecisionStoreOptions): DecisionStore {
     return new MongodbDecisionStore(this.name, this.#client, options)
+  }
+
+  keyStore(options: KeyStoreOptions): KeyStore {
+    return new MongodbKeyStore(this.name, this.#client, options)
   }
 
   async check(): Promise<readonly SetupProblem[]> {

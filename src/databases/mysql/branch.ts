@@ -4,9 +4,12 @@ import type {
   BranchIdentity,
   BranchSession,
   CommitRow,
+  CompleteKeyRow,
   InsertResult,
+  KeyRow,
   PreparedSlotGate,
   PrepareResult,
+  Reservation,
   SettleResult,
   StatementQueue,
 } from '../sql/index.ts'
@@ -26,6 +29,7 @@ import type { BranchLocks } from './branch-locks.ts'
 import { insertCommitRow } from './decisions.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isRecoverable } from './errors.ts'
+import { type KeyServer, reserveKey, resultStatement, runTogether } from './keys.ts'
 import type { WitnessRow } from './witness.ts'
 import { endPrepared, isListed, xaRecover, xidLiteral } from './xa.ts'
 
@@ -42,7 +46,7 @@ export const MYSQL_STATEMENTS: StatementRules = {
   isRecoverable,
 }
 
-interface Own<Client> {
+interface Own<Client> extends KeyServer {
   readonly gid: Gid
   readonly identity: BranchIdentity
   readonly queue: StatementQueue
@@ -58,7 +62,6 @@ interface Own<Client> {
 
 interface Parts<Client> extends Own<Client> {
   readonly held: MysqlPooledSession<Client>
-  readonly hasServerSessionId: boolean
   readonly slots?: PreparedSlotGate | undefined
   /**
    * Whether to write the witness row at once. MariaDB identifies the holder of a share lock only for transactions that
@@ -94,6 +97,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   #hasRow = false
   /** Then the commit row is the evidence, and no witness row is needed. */
   #isDeciding = false
+  /** Stores the result of the branch's idempotency key. */
+  #result: string | undefined
 
   constructor(own: Own<unknown>) {
     this.#own = own
@@ -119,6 +124,14 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   insertCommitRow(held: MysqlPooledSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
     this.#isDeciding = true
     return insertCommitRow(held, table, row)
+  }
+
+  reserveKey(held: MysqlPooledSession<unknown>, table: string, row: KeyRow): Promise<Reservation> {
+    return reserveKey(held, this.#own, table, row)
+  }
+
+  storeResult(table: string, row: CompleteKeyRow): void {
+    this.#result = resultStatement(table, row)
   }
 
   async commitOnePhase(held: MysqlPooledSession<unknown>): Promise<undefined> {
@@ -169,8 +182,23 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   /** XA END and the next statement, in one round trip where the connection allows several statements in a string. */
   async #endThen(step: CrashPointStep, held: MysqlPooledSession<unknown>, statement: string): Promise<void> {
     const end = `XA END ${this.#xid}`
-    if (!held.allowsMultipleStatements) await held.run(end)
-    const text = held.allowsMultipleStatements ? `${end}; ${statement}` : statement
+    const result = this.#result
+    if (!held.allowsMultipleStatements)
+      await (result === undefined ? held.run(end) : this.#endAfter(step, held, [result, end]))
+    const text = held.allowsMultipleStatements
+      ? `${result === undefined ? '' : `${result}; `}${end}; ${statement}`
+      : statement
     await withCrashPoints(step, this.#own.identity.txid, this.#own.access.resource, () => held.run(text))
+  }
+
+  /** No COMMIT has been sent, so a failure is no unknown outcome. */
+  async #endAfter(
+    step: CrashPointStep,
+    held: MysqlPooledSession<unknown>,
+    statements: readonly string[],
+  ): Promise<void> {
+    await runTogether(held, this.#own, statements).catch((cause: unknown) => {
+      throw step === 'prepare' ? cause : new BranchAbortedError(this.#own.gid, { cause })
+    })
   }
 }

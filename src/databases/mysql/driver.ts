@@ -3,6 +3,7 @@ import type { Lendable, PooledSession, StatementQueue, Syntax } from '../sql/ind
 import { assertPool, CALL_MS_MAX, isRetryable, SessionUse, warnOfAbandonedWork } from '../sql/index.ts'
 import { Errno, errnoOf, isDenied, isReadOnly, isRefusal } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
+import { sendQueued } from './internals.ts'
 import {
   overridesFor,
   ownValue,
@@ -36,7 +37,10 @@ export interface MysqlPooledSession<Client> extends PooledSession {
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
   guarded(lendable: Lendable): Client
-  readonly run: Run
+  /** @param read converts the driver's result, instead of taking its rows */
+  readonly run: Run & ((sql: string, read: (result: unknown) => unknown) => Promise<unknown>)
+  /** Sends these statements, which `run` has just queued, without waiting for each other's answers. Does nothing if the driver can't. */
+  sendQueued(statements: readonly string[]): void
   /** Sends this statement before the session returns to its pool, to restore a setting. */
   beforeRelease(statement: string): void
 }
@@ -178,12 +182,12 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     return (this.#given === this.#core ? client : client.promise()) as Client
   }
 
-  readonly run: Run = async (sql) => {
+  readonly run = async <T = readonly Row[]>(sql: string, read = rowsOf as (result: unknown) => T): Promise<T> => {
     if (this.lost !== undefined) throw this.lost
     try {
       const result = await this.#send(sql)
       if (ROLLBACK.test(sql)) await this.#sender?.rolledBack(okPacketsIn(result))
-      return rowsOf(result)
+      return read(result)
     } catch (error) {
       if (errnoOf(error) === undefined || isReadOnly(error)) this.#lose(error as Error)
       this.#wasDenied ||= isDenied(error)
@@ -212,6 +216,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   async override({ apply, restore }: SessionOverrides): Promise<void> {
     this.#restore = [...restore, ...this.#restore]
     for (const statement of apply) await this.run(statement)
+  }
+
+  sendQueued(statements: readonly string[]): void {
+    sendQueued(this.#core, this.#watched.pool.core, statements)
   }
 
   beforeRelease(statement: string): void {

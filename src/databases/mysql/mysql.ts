@@ -20,6 +20,8 @@ import {
   examineInSession,
   hasServerSessionId,
   isSequelize,
+  type KeyStore,
+  type KeyStoreOptions,
   LazyBeginOptions,
   LOCK_QUERY_MS_MAX,
   type LockWaitSource,
@@ -31,6 +33,7 @@ import {
   type SequelizeShape,
   type SharedPool,
   SqlDecisionStore,
+  SqlKeyStore,
   StatementQueue,
   sessionAllocator,
   sharedPool,
@@ -52,6 +55,7 @@ import {
 import { MYSQL_ERRORS } from './errors.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { inspectMysql } from './in-doubt-report.ts'
+import { keySchema } from './keys.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
 import { surveyMysql } from './setup-check.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -268,6 +272,7 @@ export class MysqlResource<Client> implements Resource<Client> {
         slots: this.#gate,
         locks,
         whyNotPrepare,
+        isMariadb: server.isMariadb,
         writesRowFirst: server.isMariadb && isSerializable,
       })
     })
@@ -275,6 +280,11 @@ export class MysqlResource<Client> implements Resource<Client> {
 
   decisionStore(options: DecisionStoreOptions): DecisionStore {
     return new SqlDecisionStore(this.#access, ({ run }) => run, new MysqlDecisions(), options)
+  }
+
+  keyStore(options: KeyStoreOptions): KeyStore {
+    const dialect = new MysqlDecisions()
+    return new SqlKeyStore({ access: this.#access, queryIn: ({ run }) => run, dialect, schemaOf: keySchema }, options)
   }
 
   async #slots(held: HeldSession<Client>): Promise<PreparedSlots> {

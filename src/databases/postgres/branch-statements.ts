@@ -77,6 +77,12 @@ export class BranchStatements {
     return [...this.#resetRole, { text: this.#insertionsInto(table).withCommit, values: valuesOf(row) }]
   }
 
+  /** Adds the statement that stores a key's result before the last of `ending`. The application's own role may not write it. */
+  withResult(ending: readonly OwnStatement[], result: OwnStatement): readonly OwnStatement[] {
+    const resetRole = this.#resetRole.filter((statement) => !ending.includes(statement))
+    return [...ending.slice(0, -1), ...resetRole, result, ...ending.slice(-1)]
+  }
+
   #insertionsInto(table: string): CommitRowInsertions {
     if (this.#insertions?.table !== table) this.#insertions = commitRowInsertions(table)
     return this.#insertions

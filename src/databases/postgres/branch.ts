@@ -4,12 +4,15 @@ import type {
   Access,
   BranchSession,
   CommitRow,
+  CompleteKeyRow,
   DeferredCommitRow,
   InsertResult,
+  KeyRow,
   PreparedSlotGate,
   PreparedSlots,
   PrepareResult,
   RefusedInsert,
+  Reservation,
   SettleResult,
   StatementQueue,
 } from '../sql/index.ts'
@@ -32,6 +35,7 @@ import {
 } from './driver.ts'
 import { explainPrepare } from './errors.ts'
 import { evidenceToken, findPrepared } from './in-doubt.ts'
+import { reserveKey, resultStatement } from './keys.ts'
 import type { Opening } from './opening.ts'
 import { endPrepared } from './phase-two.ts'
 import { CACHE_POSITION, UNKNOWN_POSITION } from './wal-position.ts'
@@ -100,6 +104,8 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #gate: PreparedSlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
   #progress: Progress = { kind: 'working' }
+  /** Stores the result of the branch's idempotency key. */
+  #result: OwnStatement | undefined
 
   constructor({ access, gid, queue, opening, statements, slots, slotsOf, prepareObstacle }: Parts<unknown>) {
     this.#gate = slots
@@ -113,14 +119,12 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   prepare(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const { mayHaveWritten, affectsOthers } = this.#queue.work
-    const prepare = () => (mayHaveWritten || affectsOthers ? this.#prepareNow(held) : this.#prepareUnlessRead(held))
+    const prepare = () => (this.#mustPrepare ? this.#prepareNow(held) : this.#prepareUnlessRead(held))
     return this.#inTransaction(held, prepare, async (cause) => aborted(cause))
   }
 
   async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
-    const { mayHaveWritten, affectsOthers } = this.#queue.work
-    if (mayHaveWritten || affectsOthers) return false
+    if (this.#mustPrepare) return false
     const ask = async () => this.#identify(await this.#send(held, [IDENTIFY])).xid === undefined
     return this.#inTransaction(held, ask, async () => false)
   }
@@ -136,7 +140,8 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
       this.#progress = { kind: 'rowInserted' }
       return 'inserted'
     }
-    const insert = () => this.#send(held, statements).then(inserted, (error) => refusedCommitRow(table, error))
+    const insert = () =>
+      this.#send(held, this.#ending(statements)).then(inserted, (error) => refusedCommitRow(table, error))
     return this.#inTransaction(held, insert, (cause) => Promise.reject(cause))
   }
 
@@ -148,13 +153,25 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return this.#progress.deferred
   }
 
+  reserveKey(held: DriverSession<unknown>, table: string, row: KeyRow): Promise<Reservation> {
+    // A deferred BEGIN may be in flight, and shares the Sync.
+    const pipeline = this.#opening && held.pipeline
+    return reserveKey((statements) => pipeline?.run(statements) ?? this.#send(held, statements), table, row)
+  }
+
+  storeResult(table: string, row: CompleteKeyRow): void {
+    this.#result = resultStatement(this.#opening === undefined ? this.#gid : '', table, row)
+  }
+
   commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {
     const progress = this.#progress
     if (progress.kind === 'rowDeferred') return this.#commitWithRow(held, progress.deferred)
     if (this.#opening?.isSent === false) return Promise.resolve(undefined)
     const isKnown = this.#opening !== undefined || progress.kind === 'rowInserted'
     const send = () =>
-      progress.kind === 'rowInserted' ? held.run('COMMIT') : this.#send(held, isKnown ? [COMMIT] : [IDENTIFY, COMMIT])
+      progress.kind === 'rowInserted'
+        ? held.run('COMMIT')
+        : this.#send(held, this.#ending(isKnown ? [COMMIT] : [IDENTIFY, COMMIT]))
     const escaped = (): Error => new BranchOutcomeUnknownError(this.#gid, { cause: this.#queue.escape() })
     const commit = () =>
       withCrashPoints('one-phase', this.#gid, this.#resource, send).then((reply) => {
@@ -180,6 +197,16 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   async rollBack(held: DriverSession<unknown>): Promise<void> {
     if (this.#progress.kind === 'working') this.#queue.checkServer()
     if (held.lost === undefined && this.#opening?.isSent !== false) await held.run('ROLLBACK')
+  }
+
+  get #mustPrepare(): boolean {
+    const { mayHaveWritten, affectsOthers } = this.#queue.work
+    return mayHaveWritten || affectsOthers || this.#result !== undefined
+  }
+
+  /** The first round trip after the application's last statement also stores the result. */
+  #ending(statements: readonly OwnStatement[]): readonly OwnStatement[] {
+    return this.#result === undefined ? statements : this.#statements.withResult(statements, this.#result)
   }
 
   /** Calls `work` when the server has answered all statements of the application, unless one of them has ended the transaction. */
@@ -208,7 +235,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     if (pipeline === undefined || this.#opening?.isIntact !== true)
       return Promise.reject(new BranchAbortedError(this.#gid))
     const { table, row } = deferred
-    const commit = () => pipeline.run([...this.#statements.deferredCommitRow(table, row), COMMIT])
+    const commit = () => pipeline.run(this.#ending([...this.#statements.deferredCommitRow(table, row), COMMIT]))
     return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then(
       ({ command }) => (command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)),
       (error: unknown) => {
@@ -220,7 +247,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
-    const statements = this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots)
+    const statements = this.#ending(this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots))
     return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {
       if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
       return this.#voteOf(held, reply)

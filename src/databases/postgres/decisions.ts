@@ -11,7 +11,7 @@ const TIMELINE = `(SELECT concat(system_identifier, '-', left(pg_walfile_name(pg
   FROM pg_control_system())`
 
 /** A COMMIT must reach the disk, and a synchronous standby if there is one. Stricter settings stay. */
-const DURABLE = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
+export const DURABLE = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
   THEN set_config('synchronous_commit', 'on', true) END`
 
 /** Its own statements follow each other at once, so a session that is idle for longer belongs to a stalled process. */
@@ -97,7 +97,7 @@ const PROBLEMS: Readonly<Record<string, 'missing' | 'denied' | 'lockTimeout'>> =
 }
 
 /** The parameter is empty if the client knows that the transaction is still the branch's. */
-const IS_OURS = `$1::text IN ('', current_setting('concordat.branch', true))`
+export const IS_OURS = `$1::text IN ('', current_setting('concordat.branch', true))`
 
 /**
  * Precedes the insertion of a commit row. Selects whether the transaction is still the branch's (`ours`). Parameters: its marker, and how

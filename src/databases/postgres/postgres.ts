@@ -21,6 +21,8 @@ import {
   type DecisionStoreOptions,
   examineInSession,
   isSequelize,
+  type KeyStore,
+  type KeyStoreOptions,
   LazyBeginOptions,
   LOCK_QUERY_MS_MAX,
   type LockWaitSource,
@@ -32,6 +34,7 @@ import {
   type SequelizeShape,
   type SharedPool,
   SqlDecisionStore,
+  SqlKeyStore,
   StatementQueue,
   sessionAllocator,
   sharedPool,
@@ -47,6 +50,7 @@ import { autocommit } from './driver.ts'
 import { POSTGRES_ERRORS } from './errors.ts'
 import { PostgresInDoubt } from './in-doubt.ts'
 import { inspectPostgres } from './in-doubt-report.ts'
+import { keySchema } from './keys.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
 import { observePgPool, observeSql } from './observe-pool.ts'
 import { Opening, openingSql } from './opening.ts'
@@ -334,6 +338,14 @@ export class PostgresResource<Client> implements Resource<Client> {
       async (sql: string) =>
         (await run(sql)).rows
     return new SqlDecisionStore(access, queryIn, new PostgresDecisions(), options)
+  }
+
+  keyStore(options: KeyStoreOptions): KeyStore {
+    const queryIn = (session: DriverSession<Client>) => async (sql: string) => (await session.run(sql)).rows
+    return new SqlKeyStore(
+      { access: this.#access, queryIn, dialect: new PostgresDecisions(), schemaOf: keySchema },
+      options,
+    )
   }
 
   async #slots(session: DriverSession<Client>): Promise<PreparedSlots> {

@@ -5,6 +5,7 @@ import { type BranchEvent, type BranchState, nextBranchState, type Reply } from 
 import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
 import type { CommitRow, DecidingSession, DeferredCommitRow, InsertResult } from './decisions/decision-store.ts'
 import { BranchAbortedError, BranchEndedError } from './errors.ts'
+import type { CompleteKeyRow, KeyRow, Reservation } from './keys/key-store.ts'
 import type { PooledSession } from './pooled-session.ts'
 import type { SettleResult } from './prepared-branches.ts'
 import type {
@@ -143,6 +144,18 @@ export class BranchLifecycle<Client, Session extends PooledSession>
 
   deferCommitRow(table: string, row: CommitRow): DeferredCommitRow | undefined {
     return this.#parts.steps.deferCommitRow?.(table, row)
+  }
+
+  /** It counts as a statement, but not as a write: a callback that only locks must still commit after the other databases. */
+  reserveKey(table: string, row: KeyRow): Promise<Reservation> {
+    const { queue, steps, held } = this.#parts
+    assert(queue.statements === 0, 'a key is reserved before any savepoint')
+    const send = (): Promise<Reservation> => steps.reserveKey!(held, table, row)
+    return queue.run({ text: 'INSERT', send, commandsOf: () => ['SELECT'], isExtended: true })
+  }
+
+  storeResult(table: string, row: CompleteKeyRow): void {
+    this.#parts.steps.storeResult!(table, row)
   }
 
   async commitOnePhase(waitMs?: number): Promise<void> {

@@ -1,6 +1,7 @@
 import type { Gid } from '../../base/index.ts'
 import type { Lendable } from './ambient/statement-gate.ts'
 import type { CommitRow, DeferredCommitRow, InsertResult } from './decisions/decision-store.ts'
+import type { CompleteKeyRow, KeyRow, Reservation } from './keys/key-store.ts'
 import type { Access, PooledSession } from './pooled-session.ts'
 import type { SettleResult } from './prepared-branches.ts'
 import type { PreparedSlotGate } from './prepared-slot-gate.ts'
@@ -41,6 +42,10 @@ export interface BranchSteps<Session extends PooledSession> {
   insertCommitRow?(held: Session, table: string, row: CommitRow): Promise<InsertResult>
   /** See `DecisionStore`. */
   deferCommitRow?(table: string, row: CommitRow): DeferredCommitRow | undefined
+  /** See `KeyStore.reserve`. @throws what the driver threw */
+  reserveKey?(held: Session, table: string, row: KeyRow): Promise<Reservation>
+  /** See `KeyStore.store`. */
+  storeResult?(table: string, row: CompleteKeyRow): void
   /**
    * @returns an error if the result shows that the commit did not succeed
    * @throws what the driver threw: a refusal is an abort, anything else leaves the outcome unknown

@@ -91,6 +91,21 @@ export type {
   Observation,
 } from './inspection.ts'
 export { blocked, clockObservation, error, NOTHING_BLOCKED, ok, warning } from './inspection.ts'
+export {
+  type CompleteKeyRow,
+  canKeepKeys,
+  EXPIRED_KEYS_MAX,
+  KEY_VERSION,
+  type KeyedSession,
+  type KeyRow,
+  type KeyStore,
+  type KeyStoreOptions,
+  KeyTableError,
+  type Reservation,
+  reservationOf,
+  type StoredKey,
+} from './keys/key-store.ts'
+export { SqlKeyStore } from './keys/sql-key-store.ts'
 export type { LockWait, LockWaitSource } from './lock-waits.ts'
 export { LOCK_QUERY_MS_MAX, sessionNumbers } from './lock-waits.ts'
 export { once } from './once.ts'

@@ -1,6 +1,7 @@
 import type { Gid } from '../../base/index.ts'
 import type { DecidingSession, DecisionStore, DecisionStoreOptions } from './decisions/decision-store.ts'
 import type { DatabaseInspector } from './inspection.ts'
+import type { KeyedSession, KeyStore, KeyStoreOptions } from './keys/key-store.ts'
 import type { LockWaitSource } from './lock-waits.ts'
 import type { BranchIdentity, PreparedBranches, SettleResult } from './prepared-branches.ts'
 
@@ -37,6 +38,9 @@ export interface Resource<Session, Kind extends string = ResourceKind> {
 
   /** Absent if it can't be a deciding database. Connects at first use. */
   decisionStore?(options: DecisionStoreOptions): DecisionStore
+
+  /** Absent if it can't keep idempotency keys. Connects at first use. */
+  keyStore?(options: KeyStoreOptions): KeyStore
 
   /** Diagnostics for operators. Absent in simulated databases. */
   readonly inspection?: DatabaseInspector
@@ -92,7 +96,7 @@ export type PrepareResult =
 
 /** The database session that does the work of one branch, and ends it. An application's own resource may have any part of a capability. */
 export interface BranchSession<Session>
-  extends Partial<DecidingSession & GatedSession & LockingSession & VoteForecast & WatchedSession> {
+  extends Partial<DecidingSession & GatedSession & KeyedSession & LockingSession & VoteForecast & WatchedSession> {
   readonly gid: Gid
   /** The driver's own client, inside the branch. Using it after the branch has ended throws BranchEndedError. */
   readonly session: Session

@@ -218,7 +218,8 @@ export class PgPipeline implements Pipeline {
         this.#forgetPrepared(errorOf(message))
         this.#stream.destroy()
         prelude.ended(errorOf(message))
-        return false
+        // `query` may have started a batch.
+        return this.#batch !== undefined && this.#takesForBatch(this.#batch, 'end', message)
       default:
         return false
     }
