@@ -26,6 +26,9 @@ export interface CodeWorldOptions extends Pick<SagasOptions, 'concurrency'> {
   readonly define: (application: CodeApplication, world: CodeWorld) => () => Promise<unknown>
   /** The run ends when this holds. Default: every saga has ended or is stuck. */
   readonly until?: (world: CodeWorld) => boolean
+  readonly seed?: number
+  /** The class of another release. */
+  readonly Sagas?: typeof Sagas
 }
 
 /** Two simulated applications that run the sagas of a test. */
@@ -34,7 +37,7 @@ export class CodeWorld extends ApplicationWorld {
   readonly #processes: SimApplication['process'][] = []
 
   constructor(options: CodeWorldOptions) {
-    super({ seed: 1 })
+    super({ seed: options.seed ?? 1 })
     this.#options = options
     SimJournal.createTables(this.databases[0]!)
     this.databases[1]!.store.createTable('words')
@@ -69,7 +72,7 @@ export class CodeWorld extends ApplicationWorld {
     // A paused process keeps its sessions.
     journal.hasEnded = async () => !this.#processes.some((each) => each.alive && each.paused)
     this.#processes.push(process)
-    const sagas = new Sagas(
+    const sagas = new (this.#options.Sagas ?? Sagas)(
       concordat,
       { journal: resources[0], logger: quiet, concurrency },
       { clock: process.clock, random, journal },

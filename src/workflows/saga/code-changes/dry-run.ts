@@ -56,6 +56,7 @@ class DryRun implements Saga {
   readonly #receipts: Receipts
   readonly #order: ResultOrder
   readonly #events: ReadonlyMap<string, EventRow>
+  readonly #answers = new Map<string, Promise<EventRow>>()
   /** Why no new step may begin, if the saga is compensating or its function has returned. */
   readonly #refusal: string | undefined
   /** The compensations and confirmations that the function has yet to declare. */
@@ -125,9 +126,9 @@ class DryRun implements Saga {
   }
 
   async event<T>(name: string): Promise<Stored<T>> {
-    const event = await this.#resolvedEvent(wellFormed(name))
+    const event = this.#resolvedEvent(wellFormed(name))
     return (
-      event === undefined ? await this.#withoutResult(name, this.#receipts.isAdded(name)) : eventDataOf(event)
+      event === undefined ? await this.#withoutResult(name, this.#receipts.isAdded(name)) : eventDataOf(await event)
     ) as Stored<T>
   }
 
@@ -135,7 +136,7 @@ class DryRun implements Saga {
     return asEvent(
       this.#receipts,
       name,
-      async (event) => (await this.#resolvedEvent(event)) ?? this.#withoutResult(event, this.#receipts.isAdded(name)),
+      (event) => this.#resolvedEvent(event) ?? this.#withoutResult(event, this.#receipts.isAdded(name)),
     )
   }
 
@@ -165,14 +166,17 @@ class DryRun implements Saga {
     }
   }
 
-  async #resolvedEvent(asked: string): Promise<EventRow | undefined> {
+  /** A repeated request gets the same promise, as in a real run, so that it takes as many microtasks. */
+  #resolvedEvent(asked: string): Promise<EventRow> | undefined {
     const name = storedEvent(asked, this.#events, this.#code.options)
     this.#requests += 1
     const event = this.#events.get(name)
     // A loop may request the same event forever.
     const isLooping = this.#requests > this.#events.size + this.#steps + 100 * GUESSES_MAX
     if (event === undefined || event.state === 'awaited' || isLooping) return undefined
-    return this.#order.inTurn(eventOrderName(name), Promise.resolve(event))
+    if (!this.#answers.has(name))
+      this.#answers.set(name, this.#order.inTurn(eventOrderName(name), Promise.resolve(event)))
+    return this.#answers.get(name)
   }
 
   /** Handles a request that has no stored result. */

@@ -2,6 +2,7 @@ import { waitAtMost } from '../../../base/index.ts'
 import { supervised } from '../../../databases/sql/index.ts'
 import type { SagaEnd, SagaHistory } from '../journal/saga-rows.ts'
 import { toStoredJson } from '../json-values.ts'
+import type { ResultOrder } from '../replay/result-order.ts'
 import type { Slot } from '../runner/concurrency-slots.ts'
 import type { SagaRunParts } from '../runner/runner-parts.ts'
 import type { SagaCode } from '../saga.ts'
@@ -112,7 +113,7 @@ export class SagaRun {
         this.waits.restart()
         this.#rejections.restart()
         this.#function = new FunctionRun(parts)
-        return await this.#conclude(await this.#function.run())
+        return await this.#conclude(await this.#function.run(), this.#function.order)
       } catch (thrown) {
         await this.#function?.supersede()
         await saga.pacer.pauseAfter('the saga', thrown, failures)
@@ -120,14 +121,19 @@ export class SagaRun {
     }
   }
 
-  /** The function has ended. Records whether the saga completes or compensates, then does so. */
-  async #conclude(result: unknown): Promise<void> {
+  /**
+   * The function has ended. Records whether the saga completes or compensates, then does so. Confirmations and
+   * compensations are closures of the function, so a replay must take the same path to them.
+   */
+  async #conclude(result: unknown, order: ResultOrder): Promise<void> {
     const saga = this.#saga
     this.#rejections.isOver = true
+    const isOver = this.#compensator.pending(true).length === 0
+    if (!isOver) await saga.append(order.takeUnstored())
     if (saga.refusal === undefined) {
-      const isOver = this.#compensator.pending(true).length === 0
       if ((await saga.return(toStoredJson(result, `the result of ${saga.name}`), isOver)) && isOver) return
     }
+    await saga.append(order.takeUnstored())
     if (!saga.hasReturned && this.#history.row.state !== 'turning') await saga.change('turning', '', saga.reason)
     await this.#compensator.run()
   }

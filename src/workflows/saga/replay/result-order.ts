@@ -18,11 +18,12 @@ const OVERTAKES_MAX = 3
  * as in earlier runs. That order decides which branch wins a race, which refusal `Promise.all` throws, and which branch
  * gets the second use of a step's name.
  *
- * 1. While requests overlap, a result is delivered only after the function has reacted to the previous one.
- * 2. A result that overlapped another request is recorded before the function's next effect. A sequential saga records
- *    nothing.
- * 3. Recorded results come first, in their order. Among the others, steps precede events, as in releases that recorded
- *    no order.
+ * 1. A result is delivered only when the function has no microtask left to run, even if it is ready at once. The
+ *    function's path then depends only on the order of the results, and not on how soon each one was ready.
+ * 2. A result that overlapped another request at that moment is recorded before the function's next effect. A sequential
+ *    saga records nothing.
+ * 3. Recorded results come first, in their order. The others follow the rules of the releases that did not record them:
+ *    first a result that was ready before any other was requested, then steps, then events.
  */
 export class ResultOrder {
   readonly #clock: Clock
@@ -34,10 +35,9 @@ export class ResultOrder {
   #needed: number
   #delivered = 0
   #notes: number
-  readonly #deliveredNames = new Set<string>()
   /** Results that are waiting for their turn, oldest first. */
   readonly #ready = new Map<string, Signal>()
-  /** The names of the outstanding requests. */
+  /** The requests that have no result yet. */
   readonly #open = new Set<string>()
   #isDelivering = false
   #stall: Timer | undefined
@@ -53,15 +53,14 @@ export class ResultOrder {
     this.#needed = this.#order.length
   }
 
-  /** Resolves or rejects like `result`, but not before the turn of this step or event. */
+  /** Resolves or rejects like `result`, but not before the turn of this step or event. Call it once for each name. */
   async inTurn<T>(name: string, result: Promise<T>): Promise<T> {
     this.#open.add(name)
     try {
       return await result
     } finally {
-      const turn = this.#enter(name)
-      if (turn !== undefined) await turn
       this.#open.delete(name)
+      await this.#enter(name)
     }
   }
 
@@ -78,25 +77,25 @@ export class ResultOrder {
     return note
   }
 
-  #enter(name: string): Promise<void> | undefined {
-    if (this.#deliveredNames.has(name)) return undefined
-    if (this.#open.size === 1 && this.#delivered === this.#order.length && !this.#isDelivering)
-      return void this.#deliver(name)
-    const turn = this.#ready.get(name) ?? new Signal()
+  #enter(name: string): Promise<void> {
+    if (this.#open.size === 0 && this.#delivered + this.#ready.size === this.#order.length) this.#append(name)
+    const turn = new Signal()
     this.#ready.set(name, turn)
     this.#continue()
     return turn.fired
   }
 
+  #append(name: string): void {
+    if (this.#ordered.has(name)) return
+    this.#ordered.add(name)
+    this.#order.push(name)
+  }
+
   #deliver(name: string): void {
-    if (!this.#ordered.has(name)) {
-      this.#ordered.add(name)
-      this.#order.push(name)
-      if (this.#open.size > 1) this.#needed = this.#order.length
-    }
+    this.#append(name)
     this.#delivered += 1
-    this.#deliveredNames.add(name)
-    this.#ready.get(name)?.fire()
+    if (this.#open.size + this.#ready.size > 1) this.#needed = Math.max(this.#needed, this.#delivered)
+    this.#ready.get(name)!.fire()
     this.#ready.delete(name)
   }
 
