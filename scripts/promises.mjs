@@ -1,4 +1,4 @@
-// `npm run promises`: the tests of each promise (P1 to P10) and of each failure (F1 to F9, the rows of the table in
+// `npm run promises`: the tests of each promise (P1 to P11) and of each failure (F1 to F9, the rows of the table in
 // docs/internals/design.md). `npm run verdict` checks that they have passed.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

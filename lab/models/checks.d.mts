@@ -1,5 +1,5 @@
 export interface Check {
-  readonly model: 'fleet' | 'deciding'
+  readonly model: 'fleet' | 'deciding' | 'keys'
   readonly kind: 'design' | 'reachable' | 'variant' | 'limit'
   readonly name: string
   readonly variant?: string

@@ -1,5 +1,6 @@
 // The searches of the model, and the result that each must have. Names are those of options.pml, in kebab case.
 import { DECIDING_CHECKS } from './deciding/checks.mjs'
+import { KEY_CHECKS } from './keys/checks.mjs'
 import { fails, holds, long, variant } from './searches.mjs'
 
 const SAFETY = ['p1', 'p2', 'p5', 'p8', 'p9']
@@ -84,4 +85,5 @@ const LIMITS = [
 export const CHECKS = [
   ...[...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS].map((check) => ({ ...check, model: 'fleet' })),
   ...DECIDING_CHECKS.map((check) => ({ ...check, model: 'deciding' })),
+  ...KEY_CHECKS.map((check) => ({ ...check, model: 'keys' })),
 ]

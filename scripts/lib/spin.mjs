@@ -8,6 +8,7 @@ import { root } from './prepare.mjs'
 const MODELS = {
   fleet: { folder: join(root, 'lab/models'), main: 'commit.pml' },
   deciding: { folder: join(root, 'lab/models/deciding'), main: 'deciding.pml' },
+  keys: { folder: join(root, 'lab/models/keys'), main: 'keys.pml' },
 }
 const MEMORY_MB_MAX = 3500
 const PROGRESS_STATES_MIN = 1_000_000
