@@ -3,7 +3,7 @@ import type { TransactionOptions } from '../../src/client/index.ts'
 import { ISOLATION_LEVELS, outside } from '../../src/databases/sql/index.ts'
 import { Relay } from '../deciding-database/relay.support.ts'
 import { failure } from '../support/fixtures.support.ts'
-import { booked, type Driver, gate, idsIn, isPostgres, type Servers, type Shop } from './shop.support.ts'
+import { booked, type Driver, gate, idsIn, isPostgres, type Servers, type Shop, testSome } from './shop.support.ts'
 import { WireTap } from './wire-tap.support.ts'
 
 /** The SHA-256 of `a`, as which that key is sent. */
@@ -21,8 +21,8 @@ export function testDuplicates(servers: Servers, driver: Driver): void {
     return { results }
   }
 
-  test.for(ISOLATION_LEVELS.slice(1))(
-    'P11: duplicates wait for the first call, and one takes over if it fails: %s',
+  testSome(driver, ISOLATION_LEVELS.slice(1))(
+    'P11: duplicates wait for the first call, and one takes over if it fails',
     async (isolation) => {
       const shop = await servers.shop(driver)
       const call = { key: 'a', isolation }
@@ -38,8 +38,8 @@ export function testDuplicates(servers: Servers, driver: Driver): void {
     },
   )
 
-  test.for(ISOLATION_LEVELS)(
-    'P11: in a burst, each key takes effect once, and no call fails: %s',
+  testSome(driver, ISOLATION_LEVELS)(
+    'P11: in a burst, each key takes effect once, and no call fails',
     async (isolation) => {
       const shop = await servers.shop(driver)
       const replicas = await Promise.all([1, 2, 3].map(() => shop.replica('alone')))

@@ -1,6 +1,7 @@
 import { afterAll, describe } from 'vitest'
 import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
 import { testDuplicates } from './duplicates.contract.ts'
+import { testHomes } from './homes.contract.ts'
 import { testRepeats } from './repeats.contract.ts'
 import { testRoundTrips } from './round-trips.contract.ts'
 import { DRIVERS, Servers } from './shop.support.ts'
@@ -18,3 +19,5 @@ describeEach(DRIVERS, (driver) => tagsOf(driver, driver === 'pg'))('%s', (driver
     testTable(servers, driver)
   })
 })
+
+describe('with any driver', { tags: ['slow'] }, () => testHomes(servers))

@@ -1,28 +1,31 @@
 import { expect, test } from 'vitest'
 import { Relay } from '../deciding-database/relay.support.ts'
 import { failure } from '../support/fixtures.support.ts'
-import { booked, type Driver, idsIn, isPostgres, MODES, type Servers } from './shop.support.ts'
+import { booked, type Driver, idsIn, isPostgres, MODES, type Servers, testSome } from './shop.support.ts'
 
 /** Calls that follow each other. */
 export function testRepeats(servers: Servers, driver: Driver): void {
-  test.for(MODES)('P11: a repeated call returns the stored result without running the callback: %s', async (mode) => {
-    const shop = await servers.shop(driver)
-    const [one, other] = [await shop.replica(mode), await shop.replica(mode)]
-    const refused = one.book({ key: 'a', fingerprint: 'other' }, 9, () => Promise.reject(new Error('sold out')))
-    expect(await failure(refused)).toMatchObject({ message: 'sold out' })
-    expect(await shop.keys()).toBe(0)
+  testSome(driver, MODES)(
+    'P11: a repeated call returns the stored result without running the callback',
+    async (mode) => {
+      const shop = await servers.shop(driver)
+      const [one, other] = [await shop.replica(mode), await shop.replica(mode)]
+      const refused = one.book({ key: 'a', fingerprint: 'other' }, 9, () => Promise.reject(new Error('sold out')))
+      expect(await failure(refused)).toMatchObject({ message: 'sold out' })
+      expect(await shop.keys()).toBe(0)
 
-    const call = { key: 'a', fingerprint: 'Ann' }
-    const first = await one.book(call, 1)
-    expect([await one.book(call, 1), await other.book(call, 1)]).toEqual([first, first])
-    for (const fingerprint of ['Bob', '', undefined])
-      expect(await failure(other.book({ key: 'a', fingerprint }, 2))).toMatchObject({
-        code: 'KEY_REUSED',
-        retryable: false,
-      })
-    for (const key of [undefined, null]) await one.book({ key, fingerprint: 'Ann' }, 3)
-    expect([shop.runs, await shop.keys(), await shop.bookings()]).toEqual([4, 1, booked(mode, 1, 3, 3)])
-  })
+      const call = { key: 'a', fingerprint: 'Ann' }
+      const first = await one.book(call, 1)
+      expect([await one.book(call, 1), await other.book(call, 1)]).toEqual([first, first])
+      for (const fingerprint of ['Bob', '', undefined])
+        expect(await failure(other.book({ key: 'a', fingerprint }, 2))).toMatchObject({
+          code: 'KEY_REUSED',
+          retryable: false,
+        })
+      for (const key of [undefined, null]) await one.book({ key, fingerprint: 'Ann' }, 3)
+      expect([shop.runs, await shop.keys(), await shop.bookings()]).toEqual([4, 1, booked(mode, 1, 3, 3)])
+    },
+  )
 
   test('keys are compared byte by byte', async () => {
     const shop = await servers.shop(driver)
@@ -60,7 +63,7 @@ export function testRepeats(servers: Servers, driver: Driver): void {
     expect(await shop.bookings()).toEqual([[1], []])
   })
 
-  test.for(MODES)('the key is stored whatever the callback does with its home: %s', async (mode) => {
+  testSome(driver, MODES)('the key is stored whatever the callback does with its home', async (mode) => {
     const shop = await servers.shop(driver)
     const { concordat, flights, hotels } = await shop.replica(mode)
     const elsewhere = () => (mode === 'alone' ? undefined : hotels.book(1))
@@ -96,8 +99,8 @@ export function testRepeats(servers: Servers, driver: Driver): void {
     await call
   })
 
-  test.for(['deciding', 'embedded'] as const)(
-    'a repeated call waits until the other database has committed: %s',
+  testSome(driver, ['deciding', 'embedded'] as const)(
+    'a repeated call waits until the other database has committed',
     async (mode) => {
       const shop = await servers.shop(driver)
       const relay = await Relay.before(shop.hotelsPlace.url)

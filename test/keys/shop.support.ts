@@ -1,7 +1,8 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
-import { onTestFinished, vi } from 'vitest'
+import { onTestFinished, test, vi } from 'vitest'
+import { amount, SEED } from '../../lab/support/base/extent.ts'
 import {
   Concordat,
   type DecidingDatabaseOptions,
@@ -20,6 +21,16 @@ export type Driver = (typeof DRIVERS)[number]
 
 export function isPostgres(driver: Driver): boolean {
   return driver === 'pg without internals' || !isMysql(driver)
+}
+
+/** Tries one case, which the seed and the driver choose. The long run tries all. */
+export function testSome<Case>(driver: Driver, cases: readonly Case[]) {
+  const first = SEED + DRIVERS.indexOf(driver)
+  const chosen = Array.from({ length: amount(1, cases.length) }, (_, at) => ({
+    each: cases[(first + at) % cases.length]!,
+  }))
+  return (title: string, body: (each: Case) => Promise<void>): void =>
+    test.for(chosen)(`${title}: case %#`, ({ each }) => body(each))
 }
 
 export interface Database {

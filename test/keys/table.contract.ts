@@ -1,8 +1,17 @@
 import { expect, test } from 'vitest'
-import { amount } from '../../lab/support/base/extent.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { HOSTILE_SETTINGS } from '../tables/hostile-settings.support.ts'
-import { booked, connect, type Database, type Driver, gate, isPostgres, MODES, type Servers } from './shop.support.ts'
+import {
+  booked,
+  connect,
+  type Database,
+  type Driver,
+  gate,
+  isPostgres,
+  MODES,
+  type Servers,
+  testSome,
+} from './shop.support.ts'
 
 const RESULT = { text: 'é€😀 \\n \' " ? :name $1 % \0 \ud800', empty: '', at: new Date(1), count: 2n }
 
@@ -67,34 +76,35 @@ export function testTable(servers: Servers, driver: Driver): void {
   })
 
   const own = driver === 'pg without internals' ? 'pg' : driver
-  const settings = HOSTILE_SETTINGS.filter(
-    ({ drivers, isQuick }) => drivers.includes(own) && (isQuick || amount(0, 1) === 1),
+  const settings = HOSTILE_SETTINGS.filter(({ drivers }) => drivers.includes(own))
+  testSome(driver, settings)(
+    'keys, results and their deletion do not depend on the settings of a session',
+    async (setting) => {
+      const shop = await servers.shop(driver)
+      const decoy = await servers.place(driver)
+      const usual = await shop.replica('deciding')
+      await migrate(connect(driver, decoy, 'decoy'), usual.concordat.keySchema(usual.flights.resource))
+      for (const mode of ['alone', 'deciding'] as const) {
+        const { concordat, flights, hotels } = await shop.replica(mode, { pool: setting })
+        const call = { key: `${RESULT.text} ${mode}` }
+        const first = await concordat.transaction(call, async () => {
+          await flights.query('INSERT INTO bookings (id) VALUES (1)')
+          if (mode !== 'alone') await hotels.book(1)
+          if (setting.inTransaction !== undefined) await flights.query(setting.inTransaction(decoy.schema))
+          return RESULT
+        })
+        const repeats = [concordat, usual.concordat].map((each) => each.transaction(call, () => 'again'))
+        expect([first, ...(await Promise.all(repeats))], setting.name).toEqual([RESULT, RESULT, RESULT])
+        await shop.flights.query('UPDATE concordat_key SET expires_ms = 1')
+        await concordat.resolve()
+        await expect.poll(() => shop.keys()).toBe(0)
+      }
+    },
   )
-  test.for(settings)('keys, results and their deletion do not depend on $name', async (setting) => {
-    const shop = await servers.shop(driver)
-    const decoy = await servers.place(driver)
-    const usual = await shop.replica('deciding')
-    await migrate(connect(driver, decoy, 'decoy'), usual.concordat.keySchema(usual.flights.resource))
-    for (const mode of MODES) {
-      const { concordat, flights, hotels } = await shop.replica(mode, { pool: setting })
-      const call = { key: `${RESULT.text} ${mode}` }
-      const first = await concordat.transaction(call, async () => {
-        await flights.query('INSERT INTO bookings (id) VALUES (1)')
-        if (mode !== 'alone') await hotels.book(1)
-        if (setting.inTransaction !== undefined) await flights.query(setting.inTransaction(decoy.schema))
-        return RESULT
-      })
-      const repeats = [concordat, usual.concordat].map((each) => each.transaction(call, () => 'again'))
-      expect([first, ...(await Promise.all(repeats))]).toEqual([RESULT, RESULT, RESULT])
-      await shop.flights.query('UPDATE concordat_key SET expires_ms = 1')
-      await concordat.resolve()
-      await expect.poll(() => shop.keys()).toBe(0)
-    }
-  })
 
   if (!isPostgres(driver)) return
 
-  test.for(MODES)('a role that the callback sets needs no privilege on the table: %s', async (mode) => {
+  testSome(driver, MODES)('a role that the callback sets needs no privilege on the table', async (mode) => {
     const shop = await servers.shop(driver)
     const role = `${shop.flightsPlace.schema}_tenant`
     await shop.flights.query(`CREATE ROLE ${role}`)

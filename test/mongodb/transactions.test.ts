@@ -14,6 +14,7 @@ import { mongodb } from '../../src/databases/mongodb/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { inbox, outbox } from '../../src/exports/messages.ts'
 import { sagas } from '../../src/exports/saga.ts'
+import { testKeys } from './keys.contract.ts'
 import { both, connectMongodb, Shops } from './shop.support.ts'
 
 const shops = new Shops()
@@ -28,6 +29,8 @@ function collectWarnings(): readonly string[] {
 }
 
 describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
+  testKeys(shops)
+
   test('commits and rolls back together with PostgreSQL, with majority write concern', async () => {
     const { book, state, concordat, client, warnings } = await shops.open()
     const [concerns, emitted] = [new Set<string>(), collectWarnings()]

@@ -10,3 +10,10 @@ test('a decorated method keeps its name', () => {
   expect(descriptor.value).not.toBe(Trips.prototype.book)
   expect(descriptor.value.name).toBe('book')
 })
+
+test('a fixed key or fingerprint is refused, because every call would have it', () => {
+  for (const name of ['key', 'fingerprint'])
+    expect(() => GlobalTransaction({ [name]: 'order' })).toThrow(
+      `option ${name} must be a function of the method's arguments`,
+    )
+})
