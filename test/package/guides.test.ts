@@ -31,8 +31,8 @@ async function startServer(args: readonly string[], cwd: string, env: NodeJS.Pro
   const [port] = await freePorts(1)
   const process = TestProcess.node(args, { cwd, env: { ...env, PORT: String(port) } })
   await process.says(/listening/)
-  const post = async (body: object): Promise<number> =>
-    (await fetch(`http://127.0.0.1:${port}`, { method: 'POST', body: JSON.stringify(body) })).status
+  const post = async (body: object, headers = {}): Promise<number> =>
+    (await fetch(`http://127.0.0.1:${port}`, { method: 'POST', headers, body: JSON.stringify(body) })).status
   return { process, post }
 }
 
@@ -51,6 +51,8 @@ test('the transaction examples of the guides book in both databases or in neithe
   const replica = await startServer(['server.mjs'], cwd, env)
   expect(await replica.post({ guest: 'Bob', seat: 8, room: 101 })).toBe(409)
   expect(await replica.post({ guest: 'Bob', seat: 8, room: 102 })).toBe(201)
+  const withKey = (seat: number) => replica.post({ guest: 'Cy', seat, room: 103 }, { 'idempotency-key': 'a' })
+  expect([await withKey(20), await withKey(20), await withKey(21)]).toEqual([201, 201, 422])
   expect(await replica.process.kill('SIGTERM')).toBe(0)
 })
 
