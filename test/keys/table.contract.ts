@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { outside } from '../../src/databases/sql/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { HOSTILE_SETTINGS } from '../tables/hostile-settings.support.ts'
 import {
@@ -27,8 +28,12 @@ export function testTable(servers: Servers, driver: Driver): void {
     const error = await failure<Error>(book({ key: 'a' }, 1))
     expect(error).toMatchObject({ code: 'KEY_TABLE_UNUSABLE', retryable: false })
     expect(error.message).toContain(concordat.keySchema(flights.resource))
-    for (const _twice of [1, 2]) await migrate(shop.flights, concordat.schema)
-    expect(await book({ key: 'a' }, 1)).toBe(await book({ key: 'a' }, 1))
+    await migrate(shop.flights, concordat.schema)
+    // A deploy may repeat the migration while calls run.
+    const first = await book({ key: 'a' }, 1, () =>
+      outside(() => migrate(shop.flights, concordat.keySchema(flights.resource))),
+    )
+    expect(await book({ key: 'a' }, 1)).toBe(first)
 
     await shop.flights.query('UPDATE concordat_key SET version = 2')
     expect(await failure(book({ key: 'a' }, 1))).toMatchObject({
@@ -52,7 +57,7 @@ export function testTable(servers: Servers, driver: Driver): void {
     expect(Number(hours)).toBe(24)
     await concordat.close()
 
-    const old = Array.from({ length: 600 }, (_, id) => `('${id}', 1, '${kept}', 0, 1)`).join(', ')
+    const old = Array.from({ length: 600 }, (_, id) => `('${id}', 1, '${kept}', 0, ${id})`).join(', ')
     await shop.flights.query(`INSERT INTO concordat_key (id, version, txid, asked, expires_ms) VALUES ${old}`)
     for (const { query } of [shop.flights, shop.hotels])
       await query(`UPDATE concordat_key SET expires_ms = 1 WHERE txid <> '${kept}'`)

@@ -20,11 +20,10 @@ const COLUMNS = 'id, version, fingerprint, txid, asked, expires_ms'
 /** Serialization failure, deadlock, and the application's own `lock_timeout`. */
 const CONFLICTS: ReadonlySet<string | undefined> = new Set(['40001', '40P01', '55P03'])
 
+/** The constraint is only an index for the clean-up. CREATE INDEX would wait for every running call, even with IF NOT EXISTS. */
 export function keySchema(table: string): readonly string[] {
-  const [name, index] = [quoted('postgres', table), quoted('postgres', `${table.split('.').at(-1)}_expiry`)]
   return [
-    `CREATE TABLE IF NOT EXISTS ${name} (id text COLLATE "C" PRIMARY KEY, version integer NOT NULL, fingerprint text, txid uuid NOT NULL, asked bigint NOT NULL, expires_ms bigint NOT NULL, participants text, result text)`,
-    `CREATE INDEX IF NOT EXISTS ${index} ON ${name} (expires_ms)`,
+    `CREATE TABLE IF NOT EXISTS ${quoted('postgres', table)} (id text COLLATE "C" PRIMARY KEY, version integer NOT NULL, fingerprint text, txid uuid NOT NULL, asked bigint NOT NULL, expires_ms bigint NOT NULL, participants text, result text, UNIQUE (expires_ms, txid))`,
   ]
 }
 
