@@ -27,6 +27,7 @@ import { benchPeerLocks } from './peer-locks.ts'
 import { NAMES } from './peers/contenders.ts'
 import { benchPeers } from './peers.ts'
 import { benchRaft } from './raft.ts'
+import { benchRecovery } from './recovery.ts'
 import { benchRestart } from './restart.ts'
 import { benchRoundTrips } from './round-trips.ts'
 import { benchSagas } from './sagas.ts'
@@ -55,6 +56,7 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   failover: benchFailover,
   logs: benchLogs,
   'in-doubt': benchInDoubt,
+  recovery: benchRecovery,
   'catch-up': benchCatchUp,
   restart: benchRestart,
   sim: benchSim,
@@ -70,7 +72,7 @@ const ONLY_NAMED = ['one-database', 'sagas', 'peers', 'peers-mariadb', 'peer-loc
 const TAKEN_BY = {
   only: ['peers', 'peers-mariadb', 'peer-locks'],
   node: ['peers', 'peers-mariadb'],
-  callers: ['costs', 'one-database-costs'],
+  callers: ['costs', 'one-database-costs', 'recovery'],
   'warm-up': ['costs', 'one-database-costs', 'one-database', 'peers', 'peers-mariadb'],
 }
 
@@ -88,7 +90,7 @@ Without a name, all benchmarks run except those that install other systems: ${ON
 
   --seconds <n>        measuring time for each figure (default: 5)
   --transactions <n>   transactions in the memory and restart benchmarks (default: 1000000)
-  --kills <n>          kills in the failover, logs and in-doubt benchmarks (default: ${KILLS})
+  --kills <n>          kills in the failover, logs, in-doubt and recovery benchmarks (default: ${KILLS})
   --warm-up <n>        transactions before measuring, in ${TAKEN_BY['warm-up'].join(', ')} (default: ${WARM_UP})
   --callers <n>        callers in ${TAKEN_BY.callers.join(', ')}, from 1 to ${CALLERS} (default: ${CALLERS})
   --only <a,b>         contenders in ${TAKEN_BY.only.join(', ')}: ${NAMES.join(', ')}
