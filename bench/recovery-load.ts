@@ -61,7 +61,11 @@ export function open({ decidingUrl, preparingUrl, callers, replica }: RecoveryOp
 function preparing(url: string, sessions: number) {
   if (url.startsWith('postgres')) {
     const resource = postgres(openPool(url, sessions), { name: 'right' })
-    return { resource, query: (sql: string): Promise<unknown> => resource.query(sql), credit: (id: number) => resource.query(credit(id)) }
+    return {
+      resource,
+      query: (sql: string): Promise<unknown> => resource.query(sql),
+      credit: (id: number) => resource.query(credit(id)),
+    }
   }
   const resource = mysql(mysql2.createPool({ uri: url, connectionLimit: sessions }), { name: 'right' })
   const query = (sql: string, values: number[] = []): Promise<unknown> => resource.query(sql, values)

@@ -258,7 +258,7 @@ export function decisionStoreContract<Session>(
       const page = (after: IssuerId | undefined) => store.transact((tables) => tables.endedClaims(after, 20, 2))
       expect([await page(undefined), await page(b.issuer)]).toEqual([[a, b], [c]])
       await put(store, { ...b, beforeMs: 11 })
-      for (const claim of [a, b]) await store.transact((tables) => tables.deleteClaim(claim))
+      await store.transact((tables) => tables.deleteClaims([a, b]))
       expect(await page(undefined)).toEqual([{ ...b, beforeMs: 11 }, c])
     })
   })

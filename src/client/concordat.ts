@@ -155,6 +155,7 @@ export class Concordat {
       deadlockDetection,
       isStrict: settings.strict,
       decideIn: deciding?.settings.decideIn.name,
+      statementRuns: deciding?.needsClaims ? (name, ms) => deciding.recovery.statementRuns(name, ms) : undefined,
       tracing,
       clusterId: (waitMs, cancellation) =>
         this.#clusterId ?? detached(() => this.#askClusterId(waitMs, cancellation.signal)),
@@ -329,7 +330,8 @@ export class Concordat {
   }
 
   /**
-   * With a deciding database: the age of the oldest branch that recovery could not end, or 0. Export it as a metric. A fleet has its own.
+   * With a deciding database: the age of the oldest branch that recovery could not end, or 0. While it can't look for branches in some
+   * database, at least the time since which it can't. Export it as a metric. A fleet has its own.
    *
    * @throws UnsupportedTransactionError
    */

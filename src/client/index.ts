@@ -23,6 +23,7 @@ export { RunningReporter } from './connection/running-reporter.ts'
 export type { UnresolvedBranch } from './deciding-database/branch-resolver.ts'
 export { Decisions, type Verdict } from './deciding-database/decisions.ts'
 export { DECIDING_CLUSTER, DEFAULT_DECISION_TABLE, type DecidingDatabaseOptions } from './deciding-database/options.ts'
+export type { RecoveryProblem } from './deciding-database/problems.ts'
 export { RECOVERY_CHANNEL, type RecoveryStatus, type ResolveReport } from './deciding-database/recovery.ts'
 export type { EmbeddedOptions } from './embedded.ts'
 export {

@@ -6,6 +6,7 @@ import { Ambient } from './ambient.ts'
 import type { Committer } from './commit/committer.ts'
 import type { Escapes } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
+import { StatementWatch, type StatementWatchParts } from './deciding-database/statement-watch.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, TransactionAbortedError } from './errors.ts'
 import { LockWaitReporter } from './lock-wait-reporter.ts'
@@ -33,6 +34,8 @@ export interface TransactionRunnerParts {
   readonly isStrict: boolean
   /** The name of the deciding database, if there is one. */
   readonly decideIn: string | undefined
+  /** Defined if this process recovers abandoned branches itself. */
+  readonly statementRuns: StatementWatchParts['statementRuns'] | undefined
   readonly tracing: Tracing
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
@@ -42,15 +45,17 @@ export interface TransactionRunnerParts {
 export class TransactionRunner {
   readonly #parts: TransactionRunnerParts
   readonly #running = new ChurnMap<Txid, ActiveTransaction>()
-  readonly #lockWaits: LockWaitReporter | undefined
+  readonly #lockWaits: LockWaitReporter | StatementWatch | undefined
   readonly #reporter: RunningReporter
   #whenIdle: (() => void)[] = []
   #isClosing = false
 
   constructor(parts: TransactionRunnerParts) {
-    const { coordinators, clock, deadlockDetection } = parts
+    const { coordinators, clock, deadlockDetection, statementRuns } = parts
     this.#parts = parts
-    if (deadlockDetection && coordinators.waiting !== undefined) {
+    if (statementRuns !== undefined) {
+      this.#lockWaits = new StatementWatch({ clock, running: this.#running, statementRuns })
+    } else if (deadlockDetection && coordinators.waiting !== undefined) {
       this.#lockWaits = new LockWaitReporter({ coordinators, clock, running: this.#running })
     }
     this.#reporter = new RunningReporter({ coordinators, clock, running: this.#running })

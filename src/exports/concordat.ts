@@ -25,6 +25,7 @@ export {
   NestedTransactionError,
   type OutcomeOptions,
   OutcomeUnknownError,
+  type RecoveryProblem,
   RequestRefusedError,
   type ResolveReport,
   type Service,

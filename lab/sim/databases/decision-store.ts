@@ -136,8 +136,10 @@ class SimDecisionTables implements DecisionTables {
       .slice(0, limit)
   }
 
-  async deleteClaim(claim: StoredClaim): Promise<void> {
-    await this.#update(CLAIM_TABLE, keyOf(claim), (row) => (row?.beforeMs === claim.beforeMs ? undefined : row))
+  async deleteClaims(claims: readonly StoredClaim[]): Promise<void> {
+    for (const claim of claims) {
+      await this.#update(CLAIM_TABLE, keyOf(claim), (row) => (row?.beforeMs === claim.beforeMs ? undefined : row))
+    }
   }
 
   async adoptClaims(history: History): Promise<void> {

@@ -89,15 +89,19 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
     edit(CLEANER, RAISE, ''),
     edit(
       CLEANER,
-      'deleted += ended.length',
-      `if (newest) await store.transact(async (tables) => ${RAISE})\n      deleted += ended.length`,
+      'this.deleted += ended.length',
+      `if (newest) await store.transact(async (tables) => ${RAISE})\n      this.deleted += ended.length`,
     ),
   ),
   variant(
     'list-before-read',
     'the cleaner lists the branches before it reads the commit rows',
-    edit(CLEANER, 'const listings = await this.#list()\n      const ended = rows', 'const ended = rows'),
-    edit(CLEANER, 'const rows = await', 'const listings = await this.#list()\n      const rows = await'),
+    edit(CLEANER, 'const listings = await this.#list(rows)\n      const ended = rows', 'const ended = rows'),
+    edit(
+      CLEANER,
+      'const rows = await',
+      'const listings = await this.#list([{ others: this.#parts.answering().map(({ name }) => name) }])\n      const rows = await',
+    ),
   ),
   variant(
     'delete-by-age',

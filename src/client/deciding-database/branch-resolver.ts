@@ -1,21 +1,25 @@
-import { type BranchId, type Clock, type Logger, type Txid, toError, warn } from '../../base/index.ts'
-import type { AnyResource, PreparedBranch } from '../../databases/sql/index.ts'
+import type { BranchId, Clock, Gid, Logger, Txid } from '../../base/index.ts'
+import type { AnyResource } from '../../databases/sql/index.ts'
 import { untilOrphanMs } from '../../protocol/index.ts'
-import type { Decisions, Verdict } from './decisions.ts'
-import { DECIDING_CLUSTER } from './options.ts'
+import type { Verdict } from './decisions.ts'
+import type { Sighting } from './grace-period.ts'
+import type { InquiryQueue } from './inquiry-queue.ts'
+import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems.ts'
 
-/**
- * How long a branch is left alone after its PREPARE. It only has to cover the time until the commit row is inserted (see `DeferredRows`):
- * from then on that row protects the transaction.
- */
-export const GRACE_MS = 500
+/** The shortest pause before something that has failed is tried again. */
+export const RETRY_MS = 1_000
+/** Twice the default `timeoutMs`, after which the deciding database ends the session of a stalled process. */
+const STALLED_MS = 60_000
 
 export interface BranchResolverParts {
-  readonly decisions: Decisions
-  readonly resources: readonly AnyResource<unknown>[]
+  readonly resource: AnyResource<unknown>
+  /** The name of the deciding database. */
+  readonly decideIn: string
+  readonly inquiries: InquiryQueue
   readonly clock: Clock
   readonly logger: Logger
-  readonly isClosed: () => boolean
+  /** Called when the obstacles or the branches in doubt may have changed. */
+  readonly onChange: () => void
 }
 
 /** A prepared branch that recovery could not end. */
@@ -27,142 +31,130 @@ export interface UnresolvedBranch {
   readonly ageMs: number
   /**
    * - `running`: its application is still committing it, or has stalled.
-   * - `unavailable`: a database did not answer.
+   * - `unavailable`: a database did not answer, or refused.
    * - `foreign`: it belongs to other decision tables. If no application uses those, an operator must end it.
    * - `otherHistory`: the deciding database has failed over or was restored since. An operator must end it.
    */
   readonly reason: 'running' | 'unavailable' | 'foreign' | 'otherHistory'
 }
 
-/** The result of one scan. */
-export interface Scan {
-  readonly committed: number
-  readonly rolledBack: number
-  readonly inDoubt: readonly UnresolvedBranch[]
-  /** The databases whose branches could not be listed. */
-  readonly unavailable: readonly string[]
-  /** Whether it left branches alone because of the grace time. */
-  readonly hasYoungBranches: boolean
-}
+/** Why an attempt left a branch prepared. */
+type Cause =
+  | { readonly reason: 'running' | 'foreign' | 'otherHistory' }
+  | { readonly reason: 'unavailable'; readonly step: 'inquiry' | 'finishing'; readonly failure: Failure }
 
-interface Found extends PreparedBranch {
-  readonly resource: AnyResource<unknown>
-  readonly ageMs: number
-}
-
-type Result = 'committed' | 'rolledBack' | 'gone' | UnresolvedBranch['reason']
-
-/** Ends the prepared branches of dead applications. Every process does this, and repeats are harmless. */
-export class BranchResolver {
-  readonly #parts: BranchResolverParts
-  readonly #startedMs: number
-  /** By database and gid: when a branch was first listed. XA does not report how long it has been prepared. */
-  readonly #seenMs = new Map<string, ReadonlyMap<string, number>>()
-  /** What the last scan left. */
-  #left = new Map<Txid, UnresolvedBranch['reason']>()
-  readonly #reported = new Set<Txid>()
-
-  constructor(parts: BranchResolverParts) {
-    this.#parts = parts
-    this.#startedMs = parts.clock.wallMs()
-  }
-
-  /** Never rejects. */
-  async scan(): Promise<Scan> {
-    const { resources, isClosed } = this.#parts
-    const listings = await Promise.all(resources.map((resource) => this.#list(resource)))
-    const found = listings.flatMap((branches) => branches ?? [])
-    const old = found.filter(({ ageMs }) => ageMs >= GRACE_MS)
-    // Those that were left last time come last, because an inquiry about a stalled transaction waits for its lock timeout.
-    const txids = [...new Set(old.map(({ txid }) => txid))].sort(
-      (a, b) => Number(this.#left.has(a)) - Number(this.#left.has(b)),
-    )
-    const results: (readonly [Found, Result])[] = []
-    let canAsk = true
-    for (const txid of txids) {
-      const verdict: Verdict | undefined = canAsk && !isClosed() ? await this.#inquire(txid) : undefined
-      canAsk = verdict !== undefined
-      const branches = old.filter((branch) => branch.txid === txid)
-      results.push(
-        ...(await Promise.all(branches.map(async (each) => [each, await this.#settle(each, verdict)] as const))),
-      )
-    }
-    const inDoubt = results.flatMap(([{ resource, txid, branch, ageMs }, reason]) =>
-      reason === 'committed' || reason === 'rolledBack' || reason === 'gone'
-        ? []
-        : { resource: resource.name, txid, branch, ageMs, reason },
-    )
-    this.#remember(inDoubt)
-    return {
-      committed: results.filter(([, result]) => result === 'committed').length,
-      rolledBack: results.filter(([, result]) => result === 'rolledBack').length,
-      inDoubt,
-      unavailable: resources.filter((_, index) => listings[index] === undefined).map(({ name }) => name),
-      hasYoungBranches: old.length < found.length,
-    }
-  }
-
-  async #list(resource: AnyResource<unknown>): Promise<readonly Found[] | undefined> {
-    const { clock, logger } = this.#parts
-    try {
-      const branches = await resource.inDoubt.list(DECIDING_CLUSTER)
-      const [nowMs, before] = [clock.monotonicMs(), this.#seenMs.get(resource.name)]
-      const seenMs = new Map(branches.map(({ gid }) => [gid, before?.get(gid) ?? nowMs]))
-      this.#seenMs.set(resource.name, seenMs)
-      return branches.map((each) => ({
-        ...each,
-        resource,
-        ageMs: Math.max(each.ageMs ?? 0, nowMs - seenMs.get(each.gid)!),
-      }))
-    } catch (thrown) {
-      logger.warn({ resource: resource.name, err: toError(thrown) }, 'the prepared branches could not be listed')
-      return undefined
-    }
-  }
-
-  async #inquire(txid: Txid): Promise<Verdict | undefined> {
-    try {
-      return await this.#parts.decisions.inquire(txid)
-    } catch (thrown) {
-      this.#parts.logger.warn({ txid, err: toError(thrown) }, 'the deciding database could not be asked for an outcome')
-      return undefined
-    }
-  }
-
-  async #settle(branch: Found, verdict: Verdict | undefined): Promise<Result> {
-    if (verdict === undefined) return 'unavailable'
-    if (verdict === 'undecided') return 'running'
-    if (verdict === 'foreign' || verdict === 'otherHistory') return verdict
-    const { name, inDoubt } = branch.resource
-    const what = { txid: branch.txid, resource: name, outcome: verdict }
-    try {
-      const { kind } = await (verdict === 'committed' ? inDoubt.commit(branch) : inDoubt.abort(branch))
-      // `busy`: MariaDB lets no other session end a branch while its own is connected.
-      if (kind !== 'done') return kind === 'busy' ? 'running' : 'gone'
-      this.#parts.logger.info(what, 'ended a branch that its application had left prepared')
-      return verdict === 'committed' ? 'committed' : 'rolledBack'
-    } catch (thrown) {
-      this.#parts.logger.warn({ ...what, err: toError(thrown) }, 'a prepared branch could not be ended')
-      return 'unavailable'
-    }
-  }
-
-  #remember(inDoubt: readonly UnresolvedBranch[]): void {
-    const { clock, logger } = this.#parts
-    this.#left = new Map(inDoubt.map(({ txid, reason }) => [txid, reason]))
-    for (const txid of this.#reported) if (!this.#left.has(txid)) this.#reported.delete(txid)
-    for (const { txid, resource, ageMs, reason } of inDoubt) {
-      const sighting = { txid, preparedMs: ageMs, nowMs: clock.wallMs(), startedMs: this.#startedMs }
-      const needsOperator = reason === 'otherHistory' || (reason === 'foreign' && untilOrphanMs(sighting) === 0)
-      if (!needsOperator || this.#reported.has(txid)) continue
-      this.#reported.add(txid)
-      const message = `transaction ${txid} is prepared in "${resource}" and keeps its locks until an operator ends it: ${WHY[reason]}. See docs/guides/deciding-database.md`
-      warn(logger, { txid, resource, reason }, message)
-    }
-  }
+interface LeftBranch {
+  readonly branch: Sighting
+  readonly cause: Cause
+  readonly inquiries: number
+  readonly attemptedMs: number
 }
 
 const WHY = {
   foreign: 'it was not begun against these decision tables, which may have been restored, copied or recreated',
   otherHistory: 'the deciding database has failed over or was restored since it began, so its decision may be lost',
 } as const
+
+/** Ends the branches that dead applications left prepared in one database. Every process does this, and repeats are harmless. */
+export class BranchResolver {
+  /** The number of branches that it has ended. */
+  readonly ended = { committed: 0, rolledBack: 0 }
+  readonly #parts: BranchResolverParts
+  readonly #startedMs: number
+  /** A branch stays here while it is attempted again. */
+  readonly #left = new Map<Gid, LeftBranch>()
+  readonly #attempts = new Map<Gid, Promise<void>>()
+
+  constructor(parts: BranchResolverParts) {
+    this.#parts = parts
+    this.#startedMs = parts.clock.wallMs()
+  }
+
+  get inDoubt(): readonly UnresolvedBranch[] {
+    const { resource, clock } = this.#parts
+    const nowMs = clock.monotonicMs()
+    return [...this.#left.values()].map(({ branch: { txid, branch, preparedMs }, cause: { reason } }) => {
+      return { resource: resource.name, txid, branch, ageMs: nowMs - preparedMs, reason }
+    })
+  }
+
+  get obstacles(): readonly Obstacle[] {
+    return [...this.#left.values()].flatMap((left) => this.#obstacleOf(left) ?? [])
+  }
+
+  /** Forgets the branches that have ended elsewhere. */
+  keepOnly(listed: readonly Sighting[]): void {
+    if (this.#left.size === 0) return
+    const gids = new Set(listed.map(({ gid }) => gid))
+    for (const gid of this.#left.keys()) if (!gids.has(gid)) this.#left.delete(gid)
+  }
+
+  /** Begins to end a branch, unless an attempt is running, or has failed within the last `pauseMs`. */
+  attempt(branch: Sighting, pauseMs: number): void {
+    const { gid } = branch
+    const before = this.#left.get(gid)
+    const isPaused = before !== undefined && this.#parts.clock.monotonicMs() - before.attemptedMs < pauseMs
+    if (isPaused || this.#attempts.has(gid)) return
+    const attempt = this.#attempt(branch, before).then(() => {
+      this.#attempts.delete(gid)
+      if (this.#attempts.size === 0 || before?.cause.reason !== this.#left.get(gid)?.cause.reason)
+        this.#parts.onChange()
+    })
+    this.#attempts.set(gid, attempt)
+  }
+
+  /** Resolves when the attempts that are running now have ended. */
+  async idle(): Promise<void> {
+    await Promise.all(this.#attempts.values())
+  }
+
+  async #attempt(branch: Sighting, before: LeftBranch | undefined): Promise<void> {
+    const { inquiries: queue, clock } = this.#parts
+    const asked = before?.inquiries ?? 0
+    const failed = (step: 'inquiry' | 'finishing', thrown: unknown): Cause => {
+      const earlier = before?.cause.reason === 'unavailable' ? before.cause.failure : undefined
+      return { reason: 'unavailable', step, failure: failedAgain(earlier, thrown, clock.monotonicMs()) }
+    }
+    const answer = await queue.ask(branch.txid, asked)
+    const cause =
+      'error' in answer
+        ? failed('inquiry', answer.error)
+        : await this.#finish(branch, answer.verdict).catch((thrown) => failed('finishing', thrown))
+    const inquiries = 'error' in answer && !answer.wasAsked ? asked : asked + 1
+    if (cause === undefined) this.#left.delete(branch.gid)
+    else this.#left.set(branch.gid, { branch, cause, inquiries, attemptedMs: clock.monotonicMs() })
+  }
+
+  /** @returns undefined if the branch has ended */
+  async #finish(branch: Sighting, verdict: Verdict): Promise<Cause | undefined> {
+    if (verdict === 'undecided') return { reason: 'running' }
+    if (verdict === 'foreign' || verdict === 'otherHistory') return { reason: verdict }
+    const { resource, logger } = this.#parts
+    const { name, inDoubt } = resource
+    const { kind } = await (verdict === 'committed' ? inDoubt.commit(branch) : inDoubt.abort(branch))
+    // `busy`: MariaDB lets no other session end a branch while its own is connected.
+    if (kind !== 'done') return kind === 'busy' ? { reason: 'running' } : undefined
+    this.ended[verdict === 'committed' ? 'committed' : 'rolledBack'] += 1
+    const details = { txid: branch.txid, resource: name, outcome: verdict }
+    logger.info(details, 'ended a branch that its application had left prepared')
+    return undefined
+  }
+
+  #obstacleOf({ branch: { txid, preparedMs }, cause, attemptedMs }: LeftBranch): Obstacle | undefined {
+    const { resource, decideIn, clock } = this.#parts
+    const { name } = resource
+    if (cause.reason === 'unavailable')
+      return obstacleOf(cause.step, cause.step === 'inquiry' ? decideIn : name, cause.failure)
+    const ageMs = attemptedMs - preparedMs
+    const start = `transaction ${txid} is prepared in "${name}" and keeps its locks`
+    const shared = { resource: name, txid, needsOperator: true }
+    if (cause.reason === 'running') {
+      const message = `${start}, because its application has been committing it for more than a minute. If that process hangs or its machine is gone, end its sessions in "${decideIn}" and "${name}"`
+      return ageMs < STALLED_MS ? undefined : { ...shared, kind: 'stalled', message }
+    }
+    const sighting = { txid, preparedMs: ageMs, nowMs: clock.wallMs(), startedMs: this.#startedMs }
+    if (cause.reason === 'foreign' && untilOrphanMs(sighting) > 0) return undefined
+    const message = `${start} until an operator ends it: ${WHY[cause.reason]}. See docs/guides/deciding-database.md`
+    return { ...shared, kind: 'undecidable', message }
+  }
+}

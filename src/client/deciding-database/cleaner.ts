@@ -1,66 +1,88 @@
-import { type Clock, type IssuerId, issuerOf, type Txid, txidTimeMs } from '../../base/index.ts'
-import type { AnyResource, DecisionStore, PreparedBranch } from '../../databases/sql/index.ts'
-import { DECIDING_CLUSTER } from './options.ts'
+import { type Clock, type IssuerId, issuerOf, sleep, type Txid, txidTimeMs } from '../../base/index.ts'
+import type { AnyResource, DecisionRow, DecisionStore, PreparedBranch } from '../../databases/sql/index.ts'
+import { DECIDING_CLUSTER, type DecidingSettings } from './options.ts'
 
 const BATCH_ROWS = 1_000
 /** Claims are kept longer than commit rows, because without its claim a transaction is `unknown` instead of `forgotten`. */
 const CLAIMS_KEPT_TIMES = 24
+/** Cleaners lock the same rows and wait only briefly. After so many lock timeouts without progress, the holder is not a cleaner. */
+const LOCK_TIMEOUTS_MAX = 5
+const LOCK_RETRY_MS = 200
 
 export interface CleanerParts {
+  readonly settings: Pick<DecidingSettings, 'resources' | 'keepMs'>
   readonly store: DecisionStore
-  readonly resources: readonly AnyResource<unknown>[]
-  readonly keepMs: number
   readonly clock: Clock
+  readonly random: () => number
+  /** The databases that are worth waiting for. */
+  readonly answering: () => readonly AnyResource<unknown>[]
   readonly isClosed: () => boolean
+}
+
+/** A database in which this process can't look for the branches of expired commit rows. Times are of the wall clock. */
+export interface Unverified {
+  readonly resource: string
+  readonly why: 'unknown' | 'standby'
+  /** When the oldest of these transactions began. */
+  readonly oldestMs: number
+  readonly seenMs: number
 }
 
 /** The prepared branches by database. A database is missing if this process does not know it, or can't list its branches. */
 type Listings = ReadonlyMap<string, readonly PreparedBranch[]>
 
 /**
- * Deletes the rows that no branch needs any more. Several cleaners may run at the same time, and safety depends on no clock.
+ * One deletion of the rows that no branch needs any more. Several cleaners may run at the same time, and safety depends on no clock.
  *
  * A commit row became visible after all its branches were prepared. So a branch that a LATER listing lacks has ended. Abort rows stay:
  * each one fences a process that may have stalled between PREPARE and its insert, for any length of time.
  */
 export class Cleaner {
+  /** The number of deleted commit rows. */
+  deleted = 0
   readonly #parts: CleanerParts
+  readonly #unverified = new Map<string, Unverified>()
+  /** The databases that are not asked again. */
+  readonly #unlisted = new Map<string, 'standby' | 'failed'>()
+  /** The first row of the deletion that last met a lock, and how often that happened. */
+  #contention: { readonly key: unknown; readonly count: number } | undefined
 
   constructor(parts: CleanerParts) {
     this.#parts = parts
   }
 
-  /** @returns the number of deleted commit rows */
-  async cleanUp(): Promise<number> {
-    const { clock, keepMs } = this.#parts
-    const nowMs = Math.floor(clock.wallMs())
-    const deleted = await this.#deleteCommitRows(nowMs - keepMs)
-    await this.#deleteClaims(nowMs - CLAIMS_KEPT_TIMES * keepMs)
-    return deleted
+  get unverified(): readonly Unverified[] {
+    return [...this.#unverified.values()]
   }
 
-  async #deleteCommitRows(beforeMs: number): Promise<number> {
+  async cleanUp(): Promise<void> {
+    const { clock, settings } = this.#parts
+    const nowMs = Math.floor(clock.wallMs())
+    await this.#deleteCommitRows(nowMs - settings.keepMs)
+    await this.#deleteClaims(nowMs - CLAIMS_KEPT_TIMES * settings.keepMs)
+  }
+
+  async #deleteCommitRows(beforeMs: number): Promise<void> {
     const { store, isClosed } = this.#parts
-    let deleted = 0
     let after: Txid | undefined
     while (!isClosed()) {
       const rows = await store.transact((tables) => tables.commitRows(after, beforeMs, BATCH_ROWS))
-      if (rows.length === 0) break
-      const listings = await this.#list()
+      const listings = await this.#list(rows)
       const ended = rows.filter(({ txid, others }) => listsNone(listings, others, (branch) => branch.txid === txid))
       const newest = ended.at(-1)
       if (newest !== undefined) {
-        await store.transact(async (tables) => {
+        const deletion = store.transact(async (tables) => {
           // No later than the deletion, so that a reader who misses a row finds out that it may have existed.
           await tables.raiseWatermark(txidTimeMs(newest.txid) + 1)
           await tables.deleteCommitRows(ended.map(({ txid }) => txid))
         })
+        if (await this.#meetsLock(deletion, ended[0]?.txid)) continue
       }
-      deleted += ended.length
+      this.deleted += ended.length
+      this.#noteUnverified(rows)
       if (rows.length < BATCH_ROWS) break
       after = rows.at(-1)?.txid
     }
-    return deleted
   }
 
   /** To delete a claim is always safe. But a prepared branch without one would wait for an operator. */
@@ -69,27 +91,57 @@ export class Cleaner {
     let after: IssuerId | undefined
     while (!isClosed()) {
       const claims = await store.transact((tables) => tables.endedClaims(after, beforeMs, BATCH_ROWS))
-      if (claims.length === 0) break
-      const listings = await this.#list()
+      const listings = await this.#list(claims)
       const ended = claims.filter(({ issuer, others }) =>
         listsNone(listings, others, ({ txid }) => issuerOf(txid) === issuer),
       )
-      await store.transact(async (tables) => {
-        for (const claim of ended) await tables.deleteClaim(claim)
-      })
+      const deletion = ended.length > 0 && store.transact((tables) => tables.deleteClaims(ended))
+      if (deletion && (await this.#meetsLock(deletion, ended[0]?.issuer))) continue
       if (claims.length < BATCH_ROWS) break
       after = claims.at(-1)?.issuer
     }
   }
 
-  async #list(): Promise<Listings> {
+  /** @returns whether to read the batch again, because another cleaner is probably deleting it */
+  async #meetsLock(deletion: Promise<void>, key: unknown): Promise<boolean> {
+    const { store, clock, random } = this.#parts
+    try {
+      await deletion
+      return false
+    } catch (thrown) {
+      const count = this.#contention?.key === key ? this.#contention!.count + 1 : 1
+      if (store.isLockTimeout?.(thrown) !== true || count >= LOCK_TIMEOUTS_MAX) throw thrown
+      this.#contention = { key, count }
+      await sleep(clock, LOCK_RETRY_MS * count * random())
+      return true
+    }
+  }
+
+  /** Lists only the databases that these rows name. */
+  async #list(rows: readonly Pick<DecisionRow, 'others'>[]): Promise<Listings> {
+    const names = new Set(rows.flatMap(({ others }) => others))
     const listings = new Map<string, readonly PreparedBranch[]>()
     const list = async ({ name, inDoubt }: AnyResource<unknown>): Promise<void> => {
-      const branches = await inDoubt.listOnPrimary?.(DECIDING_CLUSTER)
-      if (branches !== undefined) listings.set(name, branches)
+      const branches = await inDoubt.listOnPrimary?.(DECIDING_CLUSTER).catch(() => 'failed' as const)
+      if (branches === undefined || branches === 'failed') this.#unlisted.set(name, branches ?? 'standby')
+      else listings.set(name, branches)
     }
-    await Promise.allSettled(this.#parts.resources.map(list))
+    const named = this.#parts.answering().filter(({ name }) => names.has(name) && !this.#unlisted.has(name))
+    await Promise.all(named.map(list))
     return listings
+  }
+
+  /** The rows arrive oldest first. A database that fails is reported by its scanner. */
+  #noteUnverified(rows: readonly DecisionRow[]): void {
+    const { settings, clock } = this.#parts
+    const known = new Set(settings.resources.map(({ name }) => name))
+    for (const { txid, others } of rows) {
+      for (const resource of others) {
+        const why = known.has(resource) ? this.#unlisted.get(resource) : 'unknown'
+        if (why === undefined || why === 'failed' || this.#unverified.has(resource)) continue
+        this.#unverified.set(resource, { resource, why, oldestMs: txidTimeMs(txid), seenMs: clock.wallMs() })
+      }
+    }
   }
 }
 

@@ -25,7 +25,6 @@ import type {
   OutcomeSource,
   Refusal,
   Reply,
-  WaitingTransaction,
 } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { Decisions, isSame, type Verdict } from './decisions.ts'
@@ -151,10 +150,6 @@ export class DecisionClient implements OutcomeSource {
       if (!mayRepeat || clock.monotonicMs() + RETRY_MS >= dueMs) return reply
       await sleep(clock, RETRY_MS)
     }
-  }
-
-  waiting(transactions: readonly WaitingTransaction[]): void {
-    if (transactions.length > 0 && this.needsClaims) this.recovery.statementWaits()
   }
 
   async close(): Promise<void> {

@@ -1,33 +1,25 @@
 import { channel } from 'node:diagnostics_channel'
-import { type Clock, type Logger, sleep, type Timer, toError } from '../../base/index.ts'
-import { type DecisionStore, detached } from '../../databases/sql/index.ts'
-import { BranchResolver, GRACE_MS, type Scan, type UnresolvedBranch } from './branch-resolver.ts'
-import { Cleaner } from './cleaner.ts'
+import { type Clock, type Logger, type Timer, waitAtMost } from '../../base/index.ts'
+import { type AnyResource, type DecisionStore, detached, PoolWatch } from '../../databases/sql/index.ts'
+import type { UnresolvedBranch } from './branch-resolver.ts'
+import { CleanUps } from './clean-ups.ts'
+import { DatabaseScanner, SILENT_MS } from './database-scanner.ts'
 import type { Decisions } from './decisions.ts'
-import { DECIDING_CLUSTER, type DecidingSettings } from './options.ts'
+import { InquiryQueue } from './inquiry-queue.ts'
+import type { DecidingSettings } from './options.ts'
+import { type Obstacle, ObstacleLog, problemsOf, type RecoveryProblem } from './problems.ts'
+import { busyPauseMs, busyTransactions, isWaiting, SCANS, waitingPauseMs } from './scan-schedule.ts'
 
-/** After the first transaction of a short-lived process. */
-const FIRST_SCAN_MS = 200
-const SCAN_MS = 5_000
-/** A process that has begun this many transactions since its last round scans sooner: a listing is little beside them. */
-const BUSY_TRANSACTIONS = 10
-const BUSY_SCAN_MS = 1_000
-/** Longer than `pg` keeps an idle connection, so that a script which forgot to close its pools still exits. */
-const IDLE_SCAN_MS = 15_000
-/** The shortest pause between scans while statements wait for locks. */
-const URGENT_SCAN_MS = 250
-const CLEAN_UP_MS = 60_000
-/** Cleaners lock the same rows and wait only briefly, so only this many lock timeouts in a row are a problem. */
-const LOCK_TIMEOUTS_MAX = 5
-
-/** Publishes a `RecoveryStatus` after each round. */
+/** Publishes a `RecoveryStatus` after each scan. */
 export const RECOVERY_CHANNEL = 'concordat:recovery'
-const rounds = channel(RECOVERY_CHANNEL)
+const statuses = channel(RECOVERY_CHANNEL)
 
 export interface RecoveryStatus {
   /** The name of the deciding database. */
   readonly decideIn: string
   readonly oldestInDoubtMs: number
+  /** Those that need an operator. */
+  readonly problems: readonly RecoveryProblem[]
 }
 
 /** The result of `Concordat.resolve()`. */
@@ -41,6 +33,8 @@ export interface ResolveReport {
   readonly unavailable: readonly string[]
   /** The number of old decisions and expired keys that it deleted. */
   readonly deleted: number
+  /** What prevented it from finishing its work. */
+  readonly problems: readonly RecoveryProblem[]
 }
 
 export interface RecoveryParts {
@@ -55,76 +49,129 @@ export interface RecoveryParts {
 /** Decides when a process looks for abandoned branches, and when it deletes old rows. No timer of it keeps the process alive. */
 export class Recovery {
   readonly #parts: RecoveryParts
-  readonly #resolver: BranchResolver
-  readonly #cleaner: Cleaner
+  /** None if the application has a single database, which prepares nothing. */
+  readonly #scanners: readonly DatabaseScanner[]
+  readonly #cleanUps: CleanUps
+  readonly #log: ObstacleLog
+  readonly #busyTransactions: number
+  readonly #unobserve: readonly ((() => void) | undefined)[]
+  /** One for all databases, so that the pools of an idle script are empty at the same time, and it exits. */
   #timer: Timer | undefined
   #dueMs = Number.POSITIVE_INFINITY
-  /** Rounds run one at a time. */
-  #round: Promise<unknown> | undefined
   #cleanUp: Promise<unknown> | undefined
   #cleanUpDueMs: number
-  #lockTimeouts = 0
-  #scannedMs = Number.NEGATIVE_INFINITY
-  #inDoubt: readonly UnresolvedBranch[] = []
-  #hasRunTransactions = false
-  #transactionsSinceRound = 0
+  #transactions = 0
+  #transactionsAtTimer = 0
   #isClosed = false
 
   constructor(parts: RecoveryParts) {
-    const { settings, store, decisions, clock, logger } = parts
-    const { resources, keepMs } = settings
+    const { settings, decisions, clock, logger } = parts
+    const { decideIn, resources, keepMs } = settings
     const isClosed = (): boolean => this.#isClosed
+    const inquiries = new InquiryQueue(decisions, isClosed)
+    const shared = { decideIn: decideIn.name, inquiries, clock, logger, onChange: () => this.#onChange() }
+    const scanned = resources.length > 1 ? resources : []
+    const answering = (): readonly AnyResource<unknown>[] =>
+      resources.filter((_, index) => this.#scanners[index]?.isAnswering !== false)
     this.#parts = parts
-    this.#resolver = new BranchResolver({ decisions, resources, clock, logger, isClosed })
-    this.#cleaner = new Cleaner({ store, resources, keepMs, clock, isClosed })
-    this.#cleanUpDueMs = clock.monotonicMs() + Math.min(SCAN_MS, keepMs)
-    this.#schedule(FIRST_SCAN_MS)
+    this.#scanners = scanned.map((resource) => new DatabaseScanner({ ...shared, resource }))
+    this.#cleanUps = new CleanUps({ ...parts, answering, isClosed })
+    this.#log = new ObstacleLog(clock, logger)
+    this.#busyTransactions = busyTransactions(resources.length)
+    this.#unobserve = scanned.map((resource) => Recovery.#observe(resource, new WeakRef(this)))
+    this.#cleanUpDueMs = clock.monotonicMs() + Math.min(SCANS.activeMs, keepMs)
+    this.#schedule(SCANS.firstMs)
   }
 
-  /** The age of the oldest branch that the last round left prepared; 0 if there was none. */
+  /** The age of the oldest branch that recovery left prepared. Where it can't look for branches, the time since which it can't. */
   get oldestInDoubtMs(): number {
-    const sinceMs = this.#parts.clock.monotonicMs() - this.#scannedMs
-    return this.#inDoubt.reduce((oldestMs, { ageMs }) => Math.max(oldestMs, Math.round(ageMs + sinceMs)), 0)
+    const nowMs = this.#parts.clock.monotonicMs()
+    const ages = [
+      ...this.#inDoubt.map(({ ageMs }) => ageMs),
+      ...this.#scanners.map(({ failingSinceMs = nowMs }) => nowMs - failingSinceMs),
+    ]
+    return Math.round(ages.reduce((a, b) => Math.max(a, b), this.#cleanUps.oldestUnverifiedMs))
   }
 
   transactionBegan(): void {
-    const count = ++this.#transactionsSinceRound
-    this.#hasRunTransactions = true
-    if (count === 1) this.#schedule(SCAN_MS)
-    if (count === BUSY_TRANSACTIONS) this.#scheduleAfterLastRound(BUSY_SCAN_MS)
+    const count = ++this.#transactions
+    if (count === this.#transactionsAtTimer + 1) this.#schedule(Math.min(SCANS.activeMs, this.#cleanUps.everyMs))
+    if (count % this.#busyTransactions === 0) this.#requestScans()
   }
 
-  /** A statement waits for a lock, which may be that of an abandoned branch. */
-  statementWaits(): void {
-    this.#scheduleAfterLastRound(URGENT_SCAN_MS)
+  /** A statement has been running for `runningMs`. It may be waiting for the lock of an abandoned branch. */
+  statementRuns(database: string, runningMs: number): void {
+    const scanner = this.#scanners.find(({ resource }) => resource.name === database)
+    if (scanner === undefined || !isWaiting(runningMs, scanner.roundTripMs)) return
+    scanner.request(waitingPauseMs(scanner.resource.kind))
+    this.#requestScans()
   }
 
   async resolve(): Promise<ResolveReport> {
-    await this.#round
-    const { committed, rolledBack, inDoubt, unavailable } = await this.#startRound()
-    return { committed, rolledBack, inDoubt, unavailable, deleted: await this.#deleteOldRows() }
+    const [committed, rolledBack] = [this.#ended('committed'), this.#ended('rolledBack')]
+    const scans = Promise.all(this.#scanners.map((scanner) => scanner.resolve()))
+    try {
+      // A job may be stopped before a silent database times out.
+      const isLate = (await waitAtMost(this.#parts.clock, SILENT_MS + 1, scans)) === undefined
+      const early = isLate ? await this.#cleanUps.run().catch(() => 0) : 0
+      await scans
+      const found = {
+        committed: this.#ended('committed') - committed,
+        rolledBack: this.#ended('rolledBack') - rolledBack,
+        inDoubt: this.#inDoubt,
+        unavailable: this.#scanners
+          .filter((each) => each.failingSinceMs !== undefined)
+          .map((each) => each.resource.name),
+      }
+      return { ...found, deleted: early + (await this.#cleanUps.run()), problems: problemsOf(this.#obstacles) }
+    } finally {
+      this.#onChange()
+    }
   }
 
   /** Resolves when the running statements have ended. */
   async close(): Promise<void> {
     this.#isClosed = true
     if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
-    await Promise.all([this.#round, this.#cleanUp])
+    for (const unobserve of this.#unobserve) unobserve?.()
+    await Promise.all([...this.#scanners.map((scanner) => scanner.close()), this.#cleanUp])
   }
 
-  get #hasOtherDatabases(): boolean {
-    return this.#parts.settings.resources.length > 1
+  get #inDoubt(): readonly UnresolvedBranch[] {
+    return this.#scanners.flatMap(({ resolver }) => resolver.inDoubt)
   }
 
-  #scheduleAfterLastRound(pauseMs: number): void {
-    this.#schedule(Math.max(0, this.#scannedMs + pauseMs - this.#parts.clock.monotonicMs()))
+  get #obstacles(): readonly Obstacle[] {
+    return [...this.#scanners, this.#cleanUps].flatMap(({ obstacles }) => obstacles)
   }
 
-  /** Starts a round after `delayMs`, unless one is due earlier. A running round schedules the next one itself. */
+  #ended(how: 'committed' | 'rolledBack'): number {
+    return this.#scanners.reduce((count, { resolver }) => count + resolver.ended[how], 0)
+  }
+
+  #requestScans(): void {
+    for (const scanner of this.#scanners) scanner.request(busyPauseMs(scanner.resource.kind, this.#scanners.length))
+  }
+
+  #onChange(): void {
+    if (this.#isClosed) return
+    const obstacles = this.#obstacles
+    this.#log.note(obstacles)
+    if (this.#inDoubt.some(({ reason }) => reason === 'running' || reason === 'unavailable'))
+      this.#schedule(SCANS.activeMs)
+    if (!statuses.hasSubscribers) return
+    statuses.publish({
+      decideIn: this.#parts.settings.decideIn.name,
+      oldestInDoubtMs: this.oldestInDoubtMs,
+      problems: problemsOf(obstacles.filter(({ needsOperator }) => needsOperator)),
+    } satisfies RecoveryStatus)
+  }
+
+  /** Scans all databases after `delayMs`, unless that is due earlier. */
   #schedule(delayMs: number): void {
     const { clock } = this.#parts
     const dueMs = clock.monotonicMs() + delayMs
-    if (this.#isClosed || this.#round !== undefined || dueMs >= this.#dueMs) return
+    if (this.#isClosed || dueMs >= this.#dueMs) return
     if (this.#timer !== undefined) clock.cancel(this.#timer)
     this.#dueMs = dueMs
     this.#timer = Recovery.#after(clock, delayMs, new WeakRef(this))
@@ -140,88 +187,27 @@ export class Recovery {
     )
   }
 
+  /** Statements outside of transactions. The reference is weak for the same reason. */
+  static #observe(resource: AnyResource<unknown>, weak: WeakRef<Recovery>): (() => void) | undefined {
+    const { name } = resource
+    return PoolWatch.of(resource)?.statements.observe((runningMs) => weak.deref()?.statementRuns(name, runningMs))
+  }
+
   #onTimer(): void {
-    const nowMs = this.#parts.clock.monotonicMs()
-    if (this.#round === undefined) void this.#startRound()
+    const { clock, random } = this.#parts
+    const nowMs = clock.monotonicMs()
+    const isIdle = this.#transactions === this.#transactionsAtTimer
+    this.#transactionsAtTimer = this.#transactions
+    this.#dueMs = Number.POSITIVE_INFINITY
+    this.#schedule((isIdle ? SCANS.idleMs : SCANS.activeMs) * (1 - random() / 5))
+    for (const scanner of this.#scanners) scanner.scan()
+    if (this.#scanners.length === 0) this.#onChange()
     // A process that only loads the application, such as a build, must not create the tables.
-    if (!this.#hasRunTransactions || nowMs < this.#cleanUpDueMs) return
-    this.#cleanUpDueMs = nowMs + this.#cleanUpEveryMs
-    this.#cleanUp ??= this.#cleanUpInTurn().finally(() => {
+    if (this.#transactions === 0 || nowMs < this.#cleanUpDueMs) return
+    this.#cleanUpDueMs = nowMs + this.#cleanUps.everyMs
+    this.#cleanUp ??= this.#cleanUps.runInTurn().then(() => {
       this.#cleanUp = undefined
+      this.#onChange()
     })
-  }
-
-  #startRound(): Promise<Scan> {
-    const { clock, random, settings } = this.#parts
-    const round = this.#scanTwice().then((scan) => {
-      if (this.#round === round) this.#round = undefined
-      this.#dueMs = Number.POSITIVE_INFINITY
-      this.#scannedMs = clock.monotonicMs()
-      // A database that does not answer still has the branches that it had.
-      this.#inDoubt = [...scan.inDoubt, ...this.#inDoubt.filter(({ resource }) => scan.unavailable.includes(resource))]
-      rounds.publish({
-        decideIn: settings.decideIn.name,
-        oldestInDoubtMs: this.oldestInDoubtMs,
-      } satisfies RecoveryStatus)
-      const isQuiet =
-        this.#transactionsSinceRound === 0 &&
-        this.#inDoubt.every(({ reason }) => reason === 'foreign' || reason === 'otherHistory')
-      this.#transactionsSinceRound = 0
-      this.#schedule((isQuiet ? IDLE_SCAN_MS : SCAN_MS) * (1 - random() / 5))
-      return scan
-    })
-    this.#round = round
-    return round
-  }
-
-  /** Under load every listing has young branches, so only one further scan waits for them. */
-  async #scanTwice(): Promise<Scan> {
-    if (!this.#hasOtherDatabases) return NOTHING
-    const first = await this.#resolver.scan()
-    if (!first.hasYoungBranches) return first
-    await sleep(this.#parts.clock, GRACE_MS + 1)
-    if (this.#isClosed) return first
-    const second = await this.#resolver.scan()
-    return {
-      ...second,
-      committed: first.committed + second.committed,
-      rolledBack: first.rolledBack + second.rolledBack,
-    }
-  }
-
-  get #cleanUpEveryMs(): number {
-    return Math.min(CLEAN_UP_MS, this.#parts.settings.keepMs)
-  }
-
-  /** Taking turns only saves work. */
-  async #cleanUpInTurn(): Promise<void> {
-    const { store, logger } = this.#parts
-    try {
-      const everyMs = this.#cleanUpEveryMs
-      if (!this.#hasOtherDatabases || (await store.transact((tables) => tables.takeTurn(everyMs))))
-        await this.#deleteOldRows()
-      this.#lockTimeouts = 0
-    } catch (thrown) {
-      if (store.isLockTimeout?.(thrown) === true && ++this.#lockTimeouts < LOCK_TIMEOUTS_MAX) return
-      logger.warn({ err: toError(thrown) }, 'old decisions could not be deleted')
-    }
-  }
-
-  async #deleteOldRows(): Promise<number> {
-    const { settings, clock, logger } = this.#parts
-    const deleted = this.#hasOtherDatabases ? await this.#cleaner.cleanUp() : 0
-    // Witness rows: also a transaction in a single MySQL database writes one.
-    const beforeMs = Math.floor(clock.wallMs()) - settings.keepMs
-    for (const { name, inDoubt } of settings.resources) {
-      if (this.#isClosed) break
-      await inDoubt
-        .forgetEvidence(DECIDING_CLUSTER, beforeMs)
-        .catch((thrown) =>
-          logger.warn({ resource: name, err: toError(thrown) }, 'old witness rows could not be deleted'),
-        )
-    }
-    return deleted
   }
 }
-
-const NOTHING: Scan = { committed: 0, rolledBack: 0, inDoubt: [], unavailable: [], hasYoungBranches: false }

@@ -5,7 +5,6 @@ import {
   type MeterProvider,
   metrics,
   type ObservableCallback,
-  type ObservableGauge,
   ROOT_CONTEXT,
   TraceFlags,
   type TracerProvider,
@@ -47,24 +46,31 @@ export function instrument({ tracerProvider = trace, meterProvider = metrics }: 
   }
 }
 
-/** The gauge exists only in processes with a deciding database. */
+/** The gauges exist only in processes with a deciding database. */
 function observeRecovery(provider: MeterProvider): () => void {
-  const latest = new Map<string, number>()
-  let gauge: ObservableGauge | undefined
-  const report: ObservableCallback = (result) => {
-    for (const [name, ms] of latest) result.observe(ms / 1_000, { 'concordat.participant': name })
-  }
-  const onRound = (message: unknown): void => {
-    const { decideIn, oldestInDoubtMs } = message as RecoveryStatus
-    latest.set(decideIn, oldestInDoubtMs)
-    if (gauge !== undefined) return
-    gauge = provider.getMeter('concordat').createObservableGauge('concordat.client.in_doubt.oldest_age', { unit: 's' })
+  const latest = new Map<string, RecoveryStatus>()
+  let stops: readonly (() => void)[] | undefined
+  const observe = (name: string, unit: string, read: (status: RecoveryStatus) => number): (() => void) => {
+    const gauge = provider.getMeter('concordat').createObservableGauge(name, { unit })
+    const report: ObservableCallback = (result) => {
+      for (const [decideIn, status] of latest) result.observe(read(status), { 'concordat.participant': decideIn })
+    }
     gauge.addCallback(report)
+    return () => gauge.removeCallback(report)
   }
-  subscribe(RECOVERY_CHANNEL, onRound)
+  const onStatus = (message: unknown): void => {
+    const status = message as RecoveryStatus
+    latest.set(status.decideIn, status)
+    stops ??= [
+      observe('concordat.client.in_doubt.oldest_age', 's', ({ oldestInDoubtMs }) => oldestInDoubtMs / 1_000),
+      // An older copy of this package publishes no problems.
+      observe('concordat.client.recovery.problems', '{problem}', ({ problems = [] }) => problems.length),
+    ]
+  }
+  subscribe(RECOVERY_CHANNEL, onStatus)
   return () => {
-    unsubscribe(RECOVERY_CHANNEL, onRound)
-    gauge?.removeCallback(report)
+    unsubscribe(RECOVERY_CHANNEL, onStatus)
+    for (const stop of stops ?? []) stop()
   }
 }
 

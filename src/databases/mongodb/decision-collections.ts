@@ -1,4 +1,5 @@
 import { type IssuerId, makeTxid, type Txid } from '../../base/index.ts'
+import type { Claim } from '../../protocol/index.ts'
 import {
   type CommitRow,
   type DecisionRow,
@@ -139,8 +140,9 @@ export class DecisionCollections implements DecisionTables {
     return (await this.#find(this.#names.claim, filter, limit)).map(claimOf)
   }
 
-  async deleteClaim({ issuer, fromMs, beforeMs }: StoredClaim): Promise<void> {
-    await this.#delete(this.#names.claim, { _id: claimId(issuer, fromMs), beforeMs })
+  async deleteClaims(claims: readonly Claim[]): Promise<void> {
+    const $or = claims.map(({ issuer, fromMs, beforeMs }) => ({ _id: claimId(issuer, fromMs), beforeMs }))
+    await this.#delete(this.#names.claim, { $or })
   }
 
   async adoptClaims(history: History): Promise<void> {

@@ -60,6 +60,10 @@ export class MongodbDecisionStore implements DecisionStore {
     }
   }
 
+  isLockTimeout(error: unknown): boolean {
+    return codeOf(toError(error).cause) === CODES.writeConflict
+  }
+
   insertCommitRow(branch: DecidingSession, row: CommitRow): Promise<InsertResult> {
     return branch.insertCommitRow(`${this.#names.database}.${this.#names.decision}`, row)
   }

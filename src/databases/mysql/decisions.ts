@@ -1,4 +1,5 @@
-import type { CommitRow, DecisionDialect, InsertResult, Query, TableNames } from '../sql/index.ts'
+import type { Claim } from '../../protocol/index.ts'
+import type { CommitRow, DecisionDialect, InsertResult, Query, TableNames, TablesProblem } from '../sql/index.ts'
 import { formatNames } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { errnoOf, isDenied, isInaccessible } from './errors.ts'
@@ -13,7 +14,8 @@ const HAS_MOVED = 'server_id <> @@server_id'
 
 const ASCII = 'CHARACTER SET ascii COLLATE ascii_bin'
 const DUPLICATE_KEY = 1062
-const LOCK_TIMEOUT = 1205
+/** A lock timeout, and a deadlock. Inquiries that wait for the same key deadlock when its holder rolls back. */
+const LOCKED = [1205, 1213]
 /** Its own statements follow each other at once, so a session that is idle for longer belongs to a stalled process. */
 const IDLE_S_MAX = 5
 
@@ -41,7 +43,7 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
     `CREATE TABLE IF NOT EXISTS ${meta} (one INT PRIMARY KEY, version INT NOT NULL, id CHAR(36) ${ASCII} NOT NULL, watermark_ms BIGINT NOT NULL, cleaned_ms BIGINT NOT NULL, server_id BIGINT NOT NULL DEFAULT -1, moves BIGINT NOT NULL DEFAULT 0) ENGINE=InnoDB`,
   ]
 
-  async locate(query: Query, table: string): Promise<string | undefined> {
+  async locate(query: Query, { meta: table }: TableNames): Promise<string | undefined> {
     const [row] = await query('SELECT VERSION() AS version, DATABASE() AS name LIMIT 1')
     this.#timeline = /mariadb/i.test(String(row?.version)) ? '@@server_id' : '@@server_uuid'
     try {
@@ -93,10 +95,15 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
     return `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM (${old}) AS old_rows STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON txid = ${key} WHERE committed`
   }
 
-  problemOf(error: unknown): 'missing' | 'denied' | 'lockTimeout' | undefined {
+  deleteClaims(table: string, claims: readonly Claim[]): string {
+    const old = claims.map(({ issuer, fromMs, beforeMs }) => `SELECT ${issuer} AS i, ${fromMs} AS f, ${beforeMs} AS b`)
+    return `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM (${old.join(' UNION ALL ')}) AS old_rows STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON issuer = i AND from_ms = f WHERE before_ms = b`
+  }
+
+  problemOf(error: unknown): TablesProblem | undefined {
     if (isDenied(error)) return 'denied'
     if (isInaccessible(error)) return 'missing'
-    return errnoOf(error) === LOCK_TIMEOUT ? 'lockTimeout' : undefined
+    return LOCKED.includes(errnoOf(error) ?? 0) ? 'lockTimeout' : undefined
   }
 }
 

@@ -1,7 +1,9 @@
-import type { DecisionDialect, Query, RefusedInsert, TableNames } from '../sql/index.ts'
+import type { Claim } from '../../protocol/index.ts'
+import type { DecisionDialect, Query, RefusedInsert, TableNames, TablesProblem } from '../sql/index.ts'
 import { HIDDEN_TIMELINE } from '../sql/index.ts'
 import { literal } from './driver.ts'
 import { isRefusal, sqlStateOf } from './errors.ts'
+import { assertAllVisible, HiddenRowsError, hasRowSecurity } from './row-security.ts'
 
 /** Cheap enough for every commit row. A copy of a server has another start time. */
 const SERVER = `concat((extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint, '-',
@@ -24,6 +26,8 @@ export class PostgresDecisions implements DecisionDialect {
   readonly randomId = 'gen_random_uuid()'
   /** Some managed servers don't reveal it. */
   #timeline = TIMELINE
+  /** As of the last `locate`. */
+  #hasRowSecurity = false
 
   readonly schema = ({ decision, claim, meta }: TableNames): readonly string[] => [
     `CREATE TABLE IF NOT EXISTS ${decision} (txid uuid PRIMARY KEY, committed boolean NOT NULL, others text, asked bigint NOT NULL)`,
@@ -31,11 +35,14 @@ export class PostgresDecisions implements DecisionDialect {
     `CREATE TABLE IF NOT EXISTS ${meta} (one integer PRIMARY KEY, version integer NOT NULL, id uuid NOT NULL, watermark_ms bigint NOT NULL, cleaned_ms bigint NOT NULL)`,
   ]
 
-  async locate(query: Query, table: string): Promise<string | undefined> {
+  async locate(query: Query, names: TableNames): Promise<string | undefined> {
     await this.#probeTimeline(query)
-    const [row] = await query(
-      `SELECT relnamespace::regnamespace::text AS name FROM pg_class WHERE oid = to_regclass('${table}')`,
-    )
+    const tables = Object.values(names)
+    const [row] =
+      await query(`SELECT relnamespace::regnamespace::text AS name, (${hasRowSecurity(tables)})::int AS secured
+      FROM pg_class WHERE oid = to_regclass('${names.meta}')`)
+    this.#hasRowSecurity = Number(row?.secured) === 1
+    if (this.#hasRowSecurity) await assertAllVisible(query, tables)
     return row === undefined ? undefined : String(row.name)
   }
 
@@ -46,10 +53,14 @@ export class PostgresDecisions implements DecisionDialect {
     await query(['SET TRANSACTION ISOLATION LEVEL READ COMMITTED', lock, ...statements].join(';\n'))
   }
 
-  async begin(query: Query): Promise<void> {
+  async begin(query: Query, _session: unknown, names: TableNames): Promise<void> {
+    const [tables, isSecured] = [Object.values(names), this.#hasRowSecurity]
+    // With `off`, a statement fails instead of being filtered. The lock keeps the policies as they are.
+    const visibility = isSecured ? `LOCK ${tables.join(', ')} IN ACCESS SHARE MODE` : 'SET LOCAL row_security = off'
     // READ WRITE fails on a standby, which must decide nothing.
     await query(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS};
-      SET LOCAL idle_in_transaction_session_timeout = ${IDLE_MS_MAX}; SELECT ${DURABLE}`)
+      SET LOCAL idle_in_transaction_session_timeout = ${IDLE_MS_MAX}; ${visibility}; SELECT ${DURABLE}`)
+    if (isSecured) await assertAllVisible(query, tables)
   }
 
   /** TRUNCATE and a logical restore give the decision table another file. */
@@ -70,8 +81,13 @@ export class PostgresDecisions implements DecisionDialect {
     return `DELETE FROM ${table} WHERE txid = ANY ('{${txids.join(',')}}'::uuid[]) AND committed`
   }
 
-  problemOf(error: unknown): 'missing' | 'denied' | 'lockTimeout' | undefined {
-    return PROBLEMS[sqlStateOf(error ?? {}) ?? '']
+  deleteClaims(table: string, claims: readonly Claim[]): string {
+    const old = claims.map(({ issuer, fromMs, beforeMs }) => `(${issuer}, ${fromMs}, ${beforeMs})`)
+    return `DELETE FROM ${table} WHERE (issuer, from_ms, before_ms) IN (VALUES ${old.join(', ')})`
+  }
+
+  problemOf(error: unknown): TablesProblem | undefined {
+    return error instanceof HiddenRowsError ? 'hidden' : PROBLEMS[sqlStateOf(error ?? {}) ?? '']
   }
 
   async #probeTimeline(query: Query): Promise<void> {
@@ -90,7 +106,7 @@ function fileOf(table: string): string {
   return `pg_relation_filenode(${literal(table)})`
 }
 
-const PROBLEMS: Readonly<Record<string, 'missing' | 'denied' | 'lockTimeout'>> = {
+const PROBLEMS: Readonly<Record<string, TablesProblem>> = {
   '42P01': 'missing',
   '42501': 'denied',
   '55P03': 'lockTimeout',

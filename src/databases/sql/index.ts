@@ -64,6 +64,7 @@ export {
   parseNames,
   type Query,
   type TableNames,
+  type TablesProblem,
 } from './decisions/sql-decision-tables.ts'
 export { mayUseInternals, versionOf } from './driver-internals.ts'
 export {

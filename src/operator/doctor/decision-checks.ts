@@ -48,7 +48,7 @@ async function tryWrites({ store }: Deployment): Promise<void> {
     await tables.lock(txid)
     await tables.deleteCommitRows([txid])
     await tables.putClaim(claim)
-    await tables.deleteClaim(claim)
+    await tables.deleteClaims([claim])
     await tables.raiseWatermark(0)
     hasWritten = true
     throw new Error('roll back')

@@ -1,10 +1,11 @@
 import type { Txid } from '../../../base/index.ts'
-import type { Method, PoolWatch, RawUse } from '../../sql/index.ts'
+import type { Method, RawUse } from '../../sql/index.ts'
 import {
   ambience,
   ambientTransaction,
   checkRawStatement,
   inTrackedScope,
+  PoolWatch,
   rawUse,
   refuseRawPool,
   setTracker,
@@ -108,9 +109,15 @@ export class RawSqlWatch {
       use?.runsIn(() => sessionOf(query))
       if (use !== undefined) onAnswer(query, () => use.end())
     }
+    this.#follow(query)
     if (this.#sql.options.max === 1) this.tracker.note(sentText(query))
     // Its fragments may have been made in the transaction.
     else if (ambience() !== undefined) sentText(query)
+  }
+
+  #follow(query: object): void {
+    const end = PoolWatch.of(this.#sql)?.statements.begin()
+    if (end !== undefined) onAnswer(query, end)
   }
 
   #take(take: (taking: Taking) => Promise<unknown>): Promise<unknown> {
@@ -178,6 +185,7 @@ export class RawSqlWatch {
       const refusal = mayRefuse ? checkRawStatement(this.resource!, tracker, text) : undefined
       if (refusal !== undefined) return answerWith(query, () => Promise.reject(refusal))
       tracker.note(text)
+      this.#follow(query)
       use?.runsIn(() => sessionOf(query))
     })
   }

@@ -3,6 +3,7 @@ import { BranchStatementRefusedError } from '../errors.ts'
 import type { Syntax } from '../split-statements.ts'
 import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
 import { ambientTransaction } from './context.ts'
+import { PoolWatch } from './pool-watch.ts'
 import type { Method } from './proxies.ts'
 import { checkRawStatement, resourceOfPool } from './raw-pool.ts'
 import type { Lendable } from './statement-gate.ts'
@@ -91,7 +92,7 @@ export class ConnectionWatch<Connection extends object> {
     }
   }
 
-  #called(method: string, args: readonly unknown[], send: () => unknown): unknown {
+  #called(method: string, args: readonly unknown[], send: (changed?: readonly unknown[]) => unknown): unknown {
     if (this.#isPassing) return send()
     const wrapped = wrappedCall.getStore()
     if (wrapped?.watch === this && wrapped.author === 'concordat') return send()
@@ -100,7 +101,9 @@ export class ConnectionWatch<Connection extends object> {
     if (tx !== undefined && branch?.queue.gid.includes(tx.txid)) return this.#driver.divert(branch, method, args)
     const text = textOf(args[0])
     const refusal = branch === undefined ? this.#checkUnlent(text) : checkLent(branch, tx, text)
-    return refusal === undefined ? send() : this.#driver.refuse(this.#connection, refusal, args)
+    if (refusal !== undefined) return this.#driver.refuse(this.#connection, refusal, args)
+    const statements = branch === undefined ? PoolWatch.of(this.#pool)?.statements : undefined
+    return statements === undefined ? send() : statements.follow(args, send)
   }
 
   #checkUnlent(text: string | undefined): Error | undefined {

@@ -1,5 +1,6 @@
 import { systemClock, waitAtMost } from '../../../base/index.ts'
 import { detached } from './context.ts'
+import { RunningStatements } from './running-statements.ts'
 import type { TransactionTracker } from './transaction-tracker.ts'
 
 /** Limits how long tasks delay the pool's other users: a task may wait for a lock whose holder needs the pool. */
@@ -29,6 +30,8 @@ const watches = new WeakMap<object, PoolWatch>()
 export class PoolWatch {
   /** The transactions that ORMs and the application have begun themselves, and not ended. */
   readonly open = new Set<TransactionTracker>()
+  /** For recovery with a deciding database. Does not need `start`. */
+  readonly statements = new RunningStatements()
   /** Whether a PostgreSQL session has reported a `client_encoding` other than UTF-8. */
   sawOtherEncoding = false
   readonly #driver: WatchedDriver
@@ -48,7 +51,7 @@ export class PoolWatch {
     return watch
   }
 
-  /** Undefined for a resource that was not made of an application's pool. */
+  /** Also finds the watch of a pool. Undefined for a resource that was not made of an application's pool. */
   static of(resource: object): PoolWatch | undefined {
     return watches.get(resource)
   }

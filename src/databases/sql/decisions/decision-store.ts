@@ -103,8 +103,8 @@ export interface DecisionTables {
   putClaim(claim: StoredClaim): Promise<void>
   /** Up to `limit` claims that end before `beforeMs`, ordered by issuer, and with an issuer above `after`. */
   endedClaims(after: IssuerId | undefined, beforeMs: number, limit: number): Promise<readonly StoredClaim[]>
-  /** Deletes the claim unless it has been extended. */
-  deleteClaim(claim: StoredClaim): Promise<void>
+  /** Deletes those of the claims that have not been extended, in one round trip. There is at least one. */
+  deleteClaims(claims: readonly Claim[]): Promise<void>
   /** Records every claim as made in `history`. */
   adoptClaims(history: History): Promise<void>
 }

@@ -40,12 +40,15 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
   }
 
   async transact<T>(work: (tables: DecisionTables) => Promise<T>): Promise<T> {
+    const wasOpen = this.#isOpen
     const done = await withSession(this.#access, CALL_MS_MAX, (session) => this.#transact(session, work)).catch(
-      (error) => {
+      async (error) => {
         const { cause } = toError(error)
         const unusable = cause instanceof DecisionTablesError ? cause : this.#unusable(cause)
         // The tables may be created again meanwhile.
         if (unusable !== undefined) this.#isOpen = false
+        // Row-level security may have been enabled. Opening the tables again examines its policies.
+        if (wasOpen && this.#dialect.problemOf(cause) === 'denied') return { result: await this.transact(work) }
         throw unusable ?? error
       },
     )
@@ -75,7 +78,7 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
     const names = this.#isOpen ? this.#names : await this.#open(query)
     if (names === undefined) return undefined
     try {
-      await this.#dialect.begin(query, session)
+      await this.#dialect.begin(query, session, names)
       const result = await work(new SqlDecisionTables(this.#access.resource, query, this.#dialect, names))
       // With MySQL's `completion_type = CHAIN` a plain COMMIT would begin another transaction.
       await query('COMMIT AND NO CHAIN')
@@ -101,7 +104,7 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
   /** The row of the meta table is created last, so it proves that the others exist. */
   async #find(query: Query): Promise<TableNames | undefined> {
     const { table } = this.#options
-    const schema = await this.#dialect.locate(query, quoted(this.#dialect.kind, `${table}_meta`))
+    const schema = await this.#dialect.locate(query, this.#namesOf(table, ''))
     if (schema === undefined) return undefined
     const names = this.#namesOf(table.split('.').at(-1)!, `${schema}.`)
     return (await query(`SELECT 1 FROM ${names.meta} LIMIT 1`)).length > 0 ? names : undefined
@@ -122,6 +125,7 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
   #unusable(cause: unknown): DecisionTablesError | undefined {
     const problem = this.#dialect.problemOf(cause)
     if (problem === 'missing') return this.#missing(toError(cause).message, cause)
+    if (problem === 'hidden') return new DecisionTablesError(this.#access.resource, toError(cause).message)
     if (problem !== 'denied') return undefined
     const advice = `Let a user with the privilege create them, and grant SELECT, INSERT, UPDATE and DELETE on all three:\n${this.schema}`
     return new DecisionTablesError(this.#access.resource, `${toError(cause).message}. ${advice}`, { cause })

@@ -1,4 +1,5 @@
 import { type IssuerId, makeTxid, type Txid } from '../../../base/index.ts'
+import type { Claim } from '../../../protocol/index.ts'
 import { nowOf, quoted, type SqlKind } from '../tables/dialect.ts'
 import {
   type DecisionRow,
@@ -24,6 +25,8 @@ export interface TableNames {
   readonly meta: string
 }
 
+export type TablesProblem = 'missing' | 'denied' | 'hidden' | 'lockTimeout'
+
 /** What differs between SQL databases. */
 export interface DecisionDialect<Session = never> {
   readonly kind: SqlKind
@@ -31,11 +34,11 @@ export interface DecisionDialect<Session = never> {
   readonly randomId: string
   /** CREATE TABLE statements that can be repeated. */
   readonly schema: (names: TableNames) => readonly string[]
-  /** The quoted schema in which a session finds the table; undefined if it does not exist. Called outside of transactions. */
-  locate(query: Query, table: string): Promise<string | undefined>
+  /** The quoted schema in which a session finds the meta table; undefined if it does not exist. Called outside of transactions. */
+  locate(query: Query, names: TableNames): Promise<string | undefined>
   create(query: Query, statements: readonly string[]): Promise<void>
-  /** Begins a transaction with a short lock timeout and a durable commit. */
-  begin(query: Query, session: Session): Promise<void>
+  /** Begins a transaction with a short lock timeout and a durable commit. A statement in it fails if rows may be hidden. */
+  begin(query: Query, session: Session, names: TableNames): Promise<void>
   /** A SELECT list for the meta table with the columns `server`, `tables` and `timeline` of a `StoreState`. */
   identity(names: TableNames): string
   /** For servers whose own timeline can return. Runs when `identity` has a column `has_moved` that is 1. */
@@ -45,7 +48,8 @@ export interface DecisionDialect<Session = never> {
   /** The table in an INSERT, and the name by which the assignments of `onConflict` refer to the existing row. */
   aliased(table: string): { readonly into: string; readonly existing: string }
   deleteCommitRows(table: string, txids: readonly Txid[]): string
-  problemOf(error: unknown): 'missing' | 'denied' | 'lockTimeout' | undefined
+  deleteClaims(table: string, claims: readonly Claim[]): string
+  problemOf(error: unknown): TablesProblem | undefined
 }
 
 /** The statements of one transaction on the decision tables. */
@@ -144,9 +148,8 @@ export class SqlDecisionTables implements DecisionTables {
     return this.#claims(`issuer > ${after ?? -1} AND before_ms < ${beforeMs} ORDER BY issuer LIMIT ${limit}`)
   }
 
-  async deleteClaim({ issuer, fromMs, beforeMs }: StoredClaim): Promise<void> {
-    const key = `issuer = ${issuer} AND from_ms = ${fromMs}`
-    await this.#query(`DELETE FROM ${this.#names.claim} WHERE ${key} AND before_ms = ${beforeMs}`)
+  async deleteClaims(claims: readonly Claim[]): Promise<void> {
+    await this.#query(this.#dialect.deleteClaims(this.#names.claim, claims))
   }
 
   async adoptClaims(history: History): Promise<void> {

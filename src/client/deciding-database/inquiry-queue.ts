@@ -1,0 +1,73 @@
+import { type Deferred, deferred, type Txid, toError } from '../../base/index.ts'
+import type { Decisions, Verdict } from './decisions.ts'
+
+/** An inquiry takes about nine round trips, and a dead replica leaves a transaction for each of its callers. */
+const CONCURRENCY = 4
+
+/** `wasAsked` is false if it was given up because another inquiry failed. */
+export type Answer = { readonly verdict: Verdict } | { readonly error: Error; readonly wasAsked: boolean }
+
+interface Inquiry extends Deferred<Answer> {
+  readonly txid: Txid
+  readonly attempts: number
+}
+
+/**
+ * The inquiries of all databases' resolvers. Repeated ones come last and run one at a time, because an inquiry about a stalled transaction
+ * holds a session until its lock timeout.
+ */
+export class InquiryQueue {
+  readonly #decisions: Pick<Decisions, 'inquire'>
+  readonly #isClosed: () => boolean
+  /** Waiting or running. */
+  readonly #inquiries = new Map<Txid, Inquiry>()
+  /** In the order of their attempts. */
+  readonly #waiting: Inquiry[] = []
+
+  constructor(decisions: Pick<Decisions, 'inquire'>, isClosed: () => boolean) {
+    this.#decisions = decisions
+    this.#isClosed = isClosed
+  }
+
+  /** Never rejects. @param attempts how often the caller has asked about this transaction before */
+  ask(txid: Txid, attempts: number): Promise<Answer> {
+    const known = this.#inquiries.get(txid)
+    if (known !== undefined) return known.promise
+    const inquiry = { ...deferred<Answer>(), txid, attempts }
+    this.#inquiries.set(txid, inquiry)
+    this.#waiting.splice(this.#waiting.findLastIndex((other) => other.attempts <= attempts) + 1, 0, inquiry)
+    // After the caller has added the rest of its listing.
+    void Promise.resolve().then(() => this.#startNext())
+    return inquiry.promise
+  }
+
+  #startNext(): void {
+    if (this.#isClosed()) return this.#giveUp(new Error('the client has been closed'))
+    for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
+      const running = this.#inquiries.size - this.#waiting.length
+      if (running >= (next.attempts === 0 ? CONCURRENCY : 1)) return
+      void this.#run(this.#waiting.shift()!)
+    }
+  }
+
+  async #run(inquiry: Inquiry): Promise<void> {
+    try {
+      this.#answer(inquiry, { verdict: await this.#decisions.inquire(inquiry.txid) })
+    } catch (thrown) {
+      const error = toError(thrown)
+      this.#answer(inquiry, { error, wasAsked: true })
+      // If the deciding database is silent, each of them would wait for its own timeout.
+      this.#giveUp(error)
+    }
+    this.#startNext()
+  }
+
+  #giveUp(error: Error): void {
+    for (const inquiry of this.#waiting.splice(0)) this.#answer(inquiry, { error, wasAsked: false })
+  }
+
+  #answer({ txid, resolve }: Inquiry, answer: Answer): void {
+    this.#inquiries.delete(txid)
+    resolve(answer)
+  }
+}

@@ -1,0 +1,73 @@
+import { EventEmitter } from 'node:events'
+import { type Clock, systemClock, type Timer } from '../../../base/index.ts'
+import { detached } from './context.ts'
+import type { Method } from './proxies.ts'
+
+const LOOK_MS = 50
+/** A driver may never report the end of a statement whose connection was lost. */
+const FOLLOWED_MS_MAX = 60_000
+
+/** The application's statements in a pool that run outside of branches. It follows them only while it has an observer. */
+export class RunningStatements {
+  readonly #clock: Clock
+  readonly #observers = new Set<(runningMs: number) => void>()
+  /** Oldest first. */
+  readonly #running = new Set<{ readonly sinceMs: number }>()
+  #timer: Timer | undefined
+
+  constructor(clock: Clock = systemClock) {
+    this.#clock = clock
+  }
+
+  /** While statements run, repeatedly calls `observer` with the age of the oldest. @returns ends the observation */
+  observe(observer: (runningMs: number) => void): () => void {
+    this.#observers.add(observer)
+    return () => void this.#observers.delete(observer)
+  }
+
+  /** @returns what to call when the statement has ended; undefined if it is not followed */
+  begin(): (() => void) | undefined {
+    if (this.#observers.size === 0) return undefined
+    const statement = { sinceMs: this.#clock.monotonicMs() }
+    this.#running.add(statement)
+    this.#timer ??= detached(() => this.#clock.every(LOOK_MS, () => this.#look()))
+    return () => void this.#running.delete(statement)
+  }
+
+  /** Makes a call of `pg` or `mysql2`, which answers through a callback, a promise or an emitter. */
+  follow(args: readonly unknown[], send: (args: readonly unknown[]) => unknown): unknown {
+    const end = this.begin()
+    if (end === undefined) return send(args)
+    try {
+      const callback = args.at(-1)
+      if (typeof callback === 'function') return send([...args.slice(0, -1), endingFirst(end, callback as Method)])
+      const result = send(args)
+      if (result instanceof EventEmitter) return result.once('end', end)
+      // A new promise, so that a rejection which the application does not handle stays unhandled.
+      if (result instanceof Promise) return result.finally(end)
+      end()
+      return result
+    } catch (error) {
+      end()
+      throw error
+    }
+  }
+
+  #look(): void {
+    const nowMs = this.#clock.monotonicMs()
+    for (const statement of this.#running) {
+      const runningMs = nowMs - statement.sinceMs
+      if (runningMs > FOLLOWED_MS_MAX) this.#running.delete(statement)
+      else return this.#observers.forEach((observer) => void observer(runningMs))
+    }
+    if (this.#timer !== undefined) this.#clock.cancel(this.#timer)
+    this.#timer = undefined
+  }
+}
+
+function endingFirst(end: () => void, callback: Method): Method {
+  return function (this: unknown, ...answer: unknown[]): unknown {
+    end()
+    return callback.apply(this, answer)
+  }
+}
