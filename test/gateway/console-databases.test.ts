@@ -210,7 +210,7 @@ test('the command refuses what it can’t serve, and never repeats a password', 
   for (const [args, words] of [
     [[url, '--port', `${port}`], 'another program listens there'],
     [[url, `http://127.0.0.1:${closed}`], 'argument number 2 is not a database URL'],
-    [[url.replace('postgres', 'mongodb')], 'supports only PostgreSQL, MariaDB and MySQL'],
+    [[`${url.replace('postgres', 'mongodb')}?nonsense=1`], 'shop" is not valid'],
     [[`http://127.0.0.1:${closed}`, '--read-only'], '--read-only needs the URL of a database'],
   ] as const) {
     const { code, stderr } = await concordat(['console', ...args], { env: {} })

@@ -10,6 +10,7 @@ const SOURCES = [
   'src/databases/sql/inspection.ts',
   'src/databases/postgres/doctor-checks.ts',
   'src/databases/mysql/doctor-checks.ts',
+  'src/databases/mongodb/doctor-checks.ts',
   ...readdirSync(join(root, 'src/operator/doctor'))
     .filter((name) => name.endsWith('-checks.ts'))
     .map((name) => `src/operator/doctor/${name}`),

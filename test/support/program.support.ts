@@ -50,7 +50,7 @@ export function quickProgram(): readonly string[] {
       minifyWhitespace: true,
       lineLimit: 160,
       legalComments: 'none',
-      external: ['lmdb', 'pg-native', 'postgres'],
+      external: ['lmdb', 'mongodb', 'pg-native', 'postgres'],
       // Scripts with a code cache have no import().
       supported: { 'dynamic-import': false },
       define: { 'import.meta.url': 'moduleUrl' },

@@ -85,7 +85,7 @@ export interface InDoubtResource {
    * `service`: has a URL; `participant`: connects to the coordinators; `unconfigured`: a database missing in
    * `resources`.
    */
-  readonly kind: ResourceKind | 'service' | 'participant' | 'unconfigured'
+  readonly kind: ResourceKind | 'mongodb' | 'service' | 'participant' | 'unconfigured'
   /** Prepared branches of this cluster, and orphans of others. */
   readonly inDoubt: number
   readonly slots: InDoubtReport['slots']

@@ -10,7 +10,7 @@ import {
   type StoredClaim,
   type StoreState,
 } from '../sql/index.ts'
-import { CODES, type Commands, codeOf, type Document } from './driver.ts'
+import { CODES, type Commands, codeOf, type Document, type MongoClientShape } from './driver.ts'
 import { hello, processOf, timelineOf } from './server.ts'
 
 /** The version of the documents' format. A release refuses any other. */
@@ -27,8 +27,9 @@ export interface CollectionNames {
   readonly meta: string
 }
 
-/** @param namespace `database.collection` */
-export function namesOf(namespace: string): CollectionNames {
+/** @param table `database.collection`, or a collection in the default database of `client` */
+export function namesOf(table: string, client?: MongoClientShape): CollectionNames {
+  const namespace = table.includes('.') ? table : `${client?.db().databaseName}.${table}`
   const [database = '', decision = ''] = namespace.split('.')
   return { database, decision, claim: `${decision}_claim`, meta: `${decision}_meta` }
 }
@@ -180,7 +181,7 @@ function claimId(issuer: number, fromMs: number): Document {
   return { issuer, fromMs }
 }
 
-function decisionOf({ _id, committed, others }: Document): DecisionRow {
+export function decisionOf({ _id, committed, others }: Document): DecisionRow {
   return { txid: _id as Txid, isCommitted: committed === true, others: others as readonly string[] }
 }
 

@@ -33,13 +33,15 @@ export class MongodbDecisionStore implements DecisionStore {
   readonly #client: MongoClientShape
   readonly #names: CollectionNames
   readonly #mayCreate: boolean
+  readonly #ifMissing: string | undefined
   #isOpen = false
 
-  constructor(resource: string, client: MongoClientShape, { table, create }: DecisionStoreOptions) {
+  constructor(resource: string, client: MongoClientShape, { table, create, ifMissing }: DecisionStoreOptions) {
     this.#resource = resource
     this.#client = client
-    this.#names = namesOf(table.includes('.') ? table : `${client.db().databaseName}.${table}`)
+    this.#names = namesOf(table, client)
     this.#mayCreate = create
+    this.#ifMissing = ifMissing
   }
 
   /** For `mongosh`. */
@@ -105,7 +107,8 @@ export class MongodbDecisionStore implements DecisionStore {
     this.#isOpen = uuid !== undefined
     if (uuid !== undefined) return uuid
     const { database, decision } = this.#names
-    const advice = `Set the option create to true, or run these statements in mongosh:\n${this.schema}`
+    const advice =
+      this.#ifMissing ?? `Set the option create to true, or run these statements in mongosh:\n${this.schema}`
     throw new DecisionTablesError(this.#resource, `${database}.${decision} does not exist, or is incomplete. ${advice}`)
   }
 

@@ -1,4 +1,5 @@
 /** MongoDB as the deciding database. */
 
 export type { MongoClientShape, MongoSessionShape } from './driver.ts'
+export { mongodbFromUrl, type OperatedMongodb } from './from-url.ts'
 export { type MongodbDatabase, type MongodbOptions, mongodb } from './mongodb.ts'

@@ -89,7 +89,7 @@ const NOTHING_PREPARED: PreparedBranches = {
   close: async () => {},
 }
 
-class MongodbResource<Session extends MongoSessionShape> implements MongodbDatabase<Session> {
+export class MongodbResource<Session extends MongoSessionShape> implements MongodbDatabase<Session> {
   readonly kind = 'mongodb'
   readonly name: string
   readonly inDoubt = NOTHING_PREPARED

@@ -2,12 +2,14 @@ import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
 import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, statementHead } from '../sql/index.ts'
 import { blockedBy, type PreparedLock, type Waiter } from './blocked-sessions.ts'
 import type { Row, Run } from './driver.ts'
+import { mayActAs } from './privileges.ts'
 import { elementsOf } from './result-values.ts'
 
 const SLOTS = `SELECT current_setting('max_prepared_transactions')::int AS max,
   pg_has_role(current_user, 'pg_read_all_stats', 'USAGE') AS sees_all`
 
-const PREPARED = `SELECT gid, owner, database = current_database() AS here, transaction::text AS xid,
+const PREPARED = `SELECT gid, owner, current_user AS username, coalesce(${mayActAs('current_user', 'owner')}, current_setting('is_superuser') = 'on') AS may_end,
+  database = current_database() AS here, transaction::text AS xid,
   (extract(epoch FROM clock_timestamp() - prepared) * 1000)::float8 AS age, age(transaction)::float8 AS xids,
   (SELECT coalesce(max(greatest(age(backend_xid), age(backend_xmin))), 0) FROM pg_stat_activity
     WHERE pid <> pg_backend_pid() AND (datname = current_database() OR datname IS NULL))::float8 AS sessions_xids,
@@ -80,8 +82,22 @@ export async function inspectPostgres(run: Run, cluster: ClusterId | undefined):
     unattributed: NOTHING_BLOCKED,
     foreign: { here: here.length - branches.length, elsewhere: prepared.length - here.length },
     slots: { max: Number(server.max), used: prepared.length },
+    refusal: refusalOf(here.filter(({ gid }) => parseGid(String(gid))?.cluster === cluster && cluster !== undefined)),
     notes: server.sees_all === true ? [] : [NOT_ALL_SEEN],
   }
+}
+
+/** A younger branch is probably ended by its own application. */
+const ABANDONED_MS = 5_000
+
+/** As after credentials have rotated to another user. */
+function refusalOf(prepared: readonly Row[]): string | undefined {
+  const refused = prepared.find(({ may_end, age }) => may_end === false && Number(age) >= ABANDONED_MS)
+  if (refused === undefined) return undefined
+  const { owner, username } = refused
+  return owner === null
+    ? 'the user that prepared a branch has been dropped, so only a superuser may end it'
+    : `user ${username} may not end the branches that ${owner} prepared. If recovery runs as ${username}: GRANT ${owner} TO ${username}`
 }
 
 const NOT_ALL_SEEN =

@@ -32,6 +32,8 @@ export interface InDoubtReport {
   }
   /** Slots for prepared transactions on the whole server; undefined when there is no limit. */
   readonly slots: { readonly max: number; readonly used: number } | undefined
+  /** Why this user can't end some of the branches that have been prepared for a while, and what to do. */
+  readonly refusal?: string | undefined
   /** What could not be checked, and why. */
   readonly notes: readonly string[]
 }

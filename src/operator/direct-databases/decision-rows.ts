@@ -1,39 +1,63 @@
 import { makeTxid, type Txid } from '../../base/index.ts'
-import { type DecisionRow, parseNames, quoted } from '../../databases/sql/index.ts'
+import type { OperatedMongodb } from '../../databases/mongodb/index.ts'
+import { type DecisionRow, type DecisionStore, parseNames, quoted } from '../../databases/sql/index.ts'
 import type { UrlDatabase } from '../../workflows/sql-tables/index.ts'
 
 /** The first nine hexadecimal digits of a txid identify a period of this length. */
 export const PERIOD_MS = 4_096
+/** With the hyphen among them. */
+const PREFIX_LENGTH = 10
+
+export type DecisionReader = Pick<OperatedMongodb, 'newestDecisions' | 'countCommits'>
 
 /** Reads the decision table for display. The rows must not be acted on: `Decisions` has the rules. */
 export class DecisionRows {
-  readonly #database: UrlDatabase
+  readonly #reader: DecisionReader
+  readonly #store: DecisionStore
   readonly #table: string
 
-  constructor(database: UrlDatabase, table: string) {
-    this.#database = database
-    this.#table = quoted(database.kind, table)
+  constructor(reader: DecisionReader, store: DecisionStore, table: string) {
+    this.#reader = reader
+    this.#store = store
+    this.#table = table
   }
 
   /** The rows of the transactions that began last. Abort rows have no index, so finding them scans the table. */
   async newest(onlyAborted: boolean, limit: number): Promise<readonly DecisionRow[]> {
-    const { kind, send } = this.#database
-    const { rows } = await send(`SELECT txid, CASE WHEN committed THEN 1 ELSE 0 END, ${quoted(kind, 'others')}
-      FROM ${this.#table} ${onlyAborted ? 'WHERE NOT committed' : ''} ORDER BY txid DESC LIMIT ${limit}`)
-    return rows.map(([txid, committed, others]) => ({
-      txid: String(txid) as Txid,
-      isCommitted: Number(committed) === 1,
-      others: parseNames(others),
-    }))
+    await this.#assertReadable()
+    return this.#reader.newestDecisions(this.#table, onlyAborted, limit)
   }
 
   /** The number of commit rows in each period from that of `fromMs` on, by the start of the period. */
   async commitsByPeriod(fromMs: number): Promise<ReadonlyMap<number, number>> {
-    const first = makeTxid(fromMs - (fromMs % PERIOD_MS), new Uint8Array(10))
-    const { rows } = await this.#database.send(`SELECT prefix, count(*) FROM (
-      SELECT LEFT(CONCAT(txid), 10) AS prefix FROM ${this.#table} WHERE txid >= '${first}' AND committed
-    ) found GROUP BY prefix`)
-    const startOf = (prefix: unknown): number => Number.parseInt(String(prefix).replace('-', ''), 16) * PERIOD_MS
-    return new Map(rows.map(([prefix, count]) => [startOf(prefix), Number(count)]))
+    await this.#assertReadable()
+    const counts = await this.#reader.countCommits(this.#table, fromMs - (fromMs % PERIOD_MS), PREFIX_LENGTH)
+    return new Map(counts.map(([prefix, count]) => [Number.parseInt(prefix.replace('-', ''), 16) * PERIOD_MS, count]))
+  }
+
+  /** A missing collection, and a table with row-level security, would look empty. */
+  async #assertReadable(): Promise<void> {
+    await this.#store.transact((tables) => tables.commitRows(undefined, 0, 1))
+  }
+}
+
+export function sqlDecisionReader({ kind, send }: UrlDatabase): DecisionReader {
+  return {
+    async newestDecisions(table, onlyAborted, limit) {
+      const { rows } = await send(`SELECT txid, CASE WHEN committed THEN 1 ELSE 0 END, ${quoted(kind, 'others')}
+        FROM ${quoted(kind, table)} ${onlyAborted ? 'WHERE NOT committed' : ''} ORDER BY txid DESC LIMIT ${limit}`)
+      return rows.map(([txid, committed, others]) => ({
+        txid: String(txid) as Txid,
+        isCommitted: Number(committed) === 1,
+        others: parseNames(others),
+      }))
+    },
+    async countCommits(table, fromMs, length) {
+      const { rows } = await send(`SELECT prefix, count(*) FROM (
+        SELECT LEFT(CONCAT(txid), ${length}) AS prefix FROM ${quoted(kind, table)}
+        WHERE txid >= '${makeTxid(fromMs, new Uint8Array(10))}' AND committed
+      ) found GROUP BY prefix`)
+      return rows.map(([prefix, count]) => [String(prefix), Number(count)])
+    },
   }
 }

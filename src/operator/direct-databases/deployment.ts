@@ -3,10 +3,17 @@ import { DECIDING_CLUSTER, DEFAULT_DECISION_TABLE, Decisions, type Verdict } fro
 import { withCommittedSiblings } from '../../coordinator/admin/index.ts'
 import type { InDoubtBranch, InDoubtResource } from '../../coordinator/admin-api/index.ts'
 import { resourceFromUrl } from '../../databases/from-url.ts'
-import { type DecisionStore, type Resource, ResourceUnavailableError, tableOptions } from '../../databases/sql/index.ts'
+import type { OperatedMongodb } from '../../databases/mongodb/index.ts'
+import {
+  type AnyResource,
+  type DecisionStore,
+  type Resource,
+  ResourceUnavailableError,
+  tableOptions,
+} from '../../databases/sql/index.ts'
 import { type Knowledge, untilOrphanMs } from '../../protocol/index.ts'
 import { DirectDatabases } from './direct-databases.ts'
-import { readNamedUrls } from './named-urls.ts'
+import { isMongodbUrl, type NamedUrl, readNamedUrls } from './named-urls.ts'
 
 export interface DeploymentOptions {
   /** `NAME=URL` or `URL`, like each of `resources`. */
@@ -42,18 +49,25 @@ const IF_MISSING = 'Check --decide-in and --table. An application with a single 
 
 /** The databases of an application that uses `decideIn`, as an operator reaches them. */
 export class Deployment {
-  readonly deciding: Resource<unknown>
+  readonly deciding: Resource<unknown> | OperatedMongodb
   readonly others: readonly Resource<unknown>[]
   readonly options: DeploymentOptions
+  readonly table: string
   /** Never creates the tables. */
   readonly store: DecisionStore
   readonly decisions: Decisions
   readonly databases: DirectDatabases
 
-  private constructor([deciding, ...others]: readonly Resource<unknown>[], table: string, options: DeploymentOptions) {
-    this.deciding = deciding!
+  private constructor(
+    deciding: Deployment['deciding'],
+    others: readonly Resource<unknown>[],
+    table: string,
+    options: DeploymentOptions,
+  ) {
+    this.deciding = deciding
     this.others = others
     this.options = options
+    this.table = table
     this.store = storeOf(this.deciding, table, options.waitMs)
     this.decisions = new Decisions(this.store, options.synchronousFailover)
     // The deciding database is last, because it rarely owns a branch that several databases of a MySQL server list.
@@ -63,10 +77,10 @@ export class Deployment {
   /** Connections are opened on first use. @throws ConfigError, InvalidOptionsError, DriverMissingError */
   static async open(options: DeploymentOptions): Promise<Deployment> {
     const table = tableOptions(DEFAULT_DECISION_TABLE).table(options.table, '--table')
-    const opening = readNamedUrls(options.decideIn, options.resources).map(({ name, url }) =>
-      resourceFromUrl(url, { name, witness: true }),
-    )
-    return new Deployment(await Promise.all(opening), table, options)
+    const [first, ...rest] = readNamedUrls(options.decideIn, options.resources)
+    const openSql = ({ name, url }: NamedUrl) => resourceFromUrl(url, { name, witness: true })
+    const deciding = isMongodbUrl(first!.url) ? await openMongodb(first!, options.waitMs) : await openSql(first!)
+    return new Deployment(deciding, await Promise.all(rest.map(openSql)), table, options)
   }
 
   /** @param cluster from a gid. @throws ConfigError if it is a fleet's */
@@ -113,6 +127,12 @@ export class Deployment {
   }
 }
 
+async function openMongodb({ name, url }: NamedUrl, waitMs: number): Promise<OperatedMongodb> {
+  const { mongodbFromUrl } = await import('../../databases/mongodb/index.ts')
+  // Less than `waitMs`, so that the driver's error, which has the cause, comes first.
+  return mongodbFromUrl(url, name, Math.ceil(waitMs * 0.8))
+}
+
 function withVerdict({ orphan: _, ...branch }: InDoubtBranch, verdict: DeploymentBranch['verdict']): DeploymentBranch {
   const { txid, ageMs, committedSiblings = [] } = branch
   const isContradicted = verdict !== 'committed' && committedSiblings.length > 0
@@ -128,7 +148,7 @@ function knowledgeOf(verdict: DeploymentBranch['verdict']): Knowledge {
 }
 
 /** The database's store, with a time limit for each transaction. */
-function storeOf(database: Resource<unknown>, table: string, waitMs: number): DecisionStore {
+function storeOf(database: AnyResource<unknown>, table: string, waitMs: number): DecisionStore {
   const store = database.decisionStore!({ table, create: false, ifMissing: IF_MISSING })
   const late = (): Error => new ResourceUnavailableError(database.name, `no answer within ${waitMs} ms`)
   return {

@@ -5,7 +5,7 @@ import { SettleBusyError, SettleNotPreparedError, SettleUnfinishedError } from '
 import { databaseLocationOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
 import { reportOf } from '../../coordinator/participants/index.ts'
 import { resourceFromUrl } from '../../databases/from-url.ts'
-import type { BranchInDoubt, InDoubtReport, Resource } from '../../databases/sql/index.ts'
+import type { AnyResource, BranchInDoubt, InDoubtReport } from '../../databases/sql/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import { untilOrphanMs } from '../../protocol/index.ts'
 
@@ -20,7 +20,7 @@ export interface DirectAnswer {
 }
 
 /** A database. `open` names it `host:port/database`. */
-type Database = Pick<Resource<unknown>, 'name' | 'kind' | 'inDoubt' | 'inspection'>
+type Database = Pick<AnyResource<unknown>, 'name' | 'kind' | 'inDoubt' | 'inspection'>
 
 interface DatabaseReport {
   readonly database: Database
@@ -152,7 +152,7 @@ function distinctBranches(
 
 /** @param notForeign branches that the report counts as foreign, but the answer does not */
 function describeDatabase(
-  { database: { name, kind }, report: { slots, foreign, unattributed, notes }, error }: DatabaseReport,
+  { database: { name, kind }, report: { slots, foreign, unattributed, notes, refusal }, error }: DatabaseReport,
   branches: readonly InDoubtBranch[],
   notForeign: readonly BranchInDoubt[],
 ): InDoubtResource {
@@ -166,7 +166,7 @@ function describeDatabase(
     unattributed,
     notes: foreign.elsewhere === 0 ? notes : [...notes, elsewhere],
     error,
-    resolverError: undefined,
+    resolverError: refusal,
   }
 }
 

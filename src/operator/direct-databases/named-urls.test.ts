@@ -19,9 +19,17 @@ test('a list is split, and may repeat the deciding database', () => {
   ])
 })
 
+test('a MongoDB may have several hosts', () => {
+  expect(named('mongodb://app:secret@127.0.0.1:3,127.0.0.1:4/trips?replicaSet=a', HOTELS)[0]).toBe(
+    '127.0.0.1:3,127.0.0.1:4/trips at 127.0.0.1:3,127.0.0.1:4/trips',
+  )
+})
+
 test.each([
-  ['mongodb+srv://app:secret@127.0.0.1/trips', [], /--decide-in is a MongoDB URL/],
-  [FLIGHTS, ['cars=mongodb://app:secret@127.0.0.1:3,127.0.0.1:4/cars'], /--resources number 1 is a MongoDB URL/],
+  ['mongodb://app:se@cret@127.0.0.1/trips', [], /--decide-in is not a valid MongoDB URL/],
+  ['mongodb://app:se/cret@127.0.0.1/trips', [], /--decide-in is not a valid MongoDB URL/],
+  ['mongodb://app:cret?x@127.0.0.1/trips', [], /--decide-in is not a valid MongoDB URL/],
+  [FLIGHTS, ['cars=mongodb://app:secret@127.0.0.1:3,127.0.0.1:4/cars'], /"cars" is a MongoDB, .* only be the deciding/],
   [FLIGHTS, [HOTELS, 'app:secret@127.0.0.1/cars'], /--resources number 2 is not a database URL/],
   ['', [], /--decide-in is not a database URL/],
   [`${FLIGHTS},${HOTELS}`, [], /takes one database/],

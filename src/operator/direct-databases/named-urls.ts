@@ -13,6 +13,8 @@ export interface NamedUrl {
 const NAMED_URL = /^(?:(?<name>[^=:]+)=)?(?<url>(?<scheme>[\w+]+):\/\/.*)$/s
 /** Without this, the second URL of a list would be read as the end of the first one's password. */
 const SEPARATOR = /[,\s]+(?=(?:[^=:,\s]+=)?[\w+]+:\/\/)/
+/** It may name several hosts, so it is no `URL`. */
+const MONGODB_URL = /^[\w+]+:\/\/(?:[^@/?]*@)?(?<location>[^@/?]+(?:\/[^@/?]*)?)(?:\?[^@]*)?$/
 const SCHEMES = ['postgres', 'postgresql', 'mysql', 'mariadb']
 
 /**
@@ -24,7 +26,7 @@ const SCHEMES = ['postgres', 'postgresql', 'mysql', 'mariadb']
 export function readNamedUrls(decideIn: string, resources: readonly string[]): readonly NamedUrl[] {
   if (SEPARATOR.test(decideIn.trim()))
     throw new ConfigError('--decide-in takes one database; give the others with --resources')
-  return distinct([
+  return onlyFirstMayBeMongodb([
     readNamedUrl(decideIn, '--decide-in'),
     ...resources
       .flatMap((text) => text.trim().split(SEPARATOR))
@@ -32,10 +34,26 @@ export function readNamedUrls(decideIn: string, resources: readonly string[]): r
   ])
 }
 
-/** Reads URLs that are a command's arguments, and adds them to `earlier`. @throws ConfigError */
+/**
+ * Reads URLs that are a command's arguments, and adds them to `earlier`, the result of `readNamedUrls`.
+ *
+ * @throws ConfigError
+ */
 export function readUrlArguments(given: readonly string[], earlier: readonly NamedUrl[]): readonly NamedUrl[] {
   const urls = given.flatMap((text) => text.trim().split(SEPARATOR))
-  return distinct([...earlier, ...urls.map((text, at) => readNamedUrl(text, `argument number ${at + 1}`))])
+  const added = urls.map((text, at) => readNamedUrl(text, `argument number ${at + 1}`))
+  return onlyFirstMayBeMongodb([...earlier, ...added.filter(({ url }) => isMongodbUrl(url)), ...added])
+}
+
+export function isMongodbUrl(url: string): boolean {
+  return /^mongodb(?:\+srv)?:/.test(url)
+}
+
+function onlyFirstMayBeMongodb(given: readonly NamedUrl[]): readonly NamedUrl[] {
+  const databases = distinct(given)
+  const other = databases.slice(1).find(({ url }) => isMongodbUrl(url))
+  if (other === undefined) return databases
+  throw new ConfigError(`"${other.name}" is a MongoDB, which can't prepare, so it can only be the deciding database`)
 }
 
 function distinct(given: readonly NamedUrl[]): readonly NamedUrl[] {
@@ -58,12 +76,15 @@ function hasName({ name, location }: NamedUrl): boolean {
 
 function readNamedUrl(text: string, flag: string): NamedUrl {
   const { name, url: given = '', scheme = '' } = NAMED_URL.exec(text.trim())?.groups ?? {}
-  if (scheme.startsWith('mongodb'))
-    throw new ConfigError(
-      `${flag} is a MongoDB URL, and this command supports only PostgreSQL, MariaDB and MySQL. Call resolve() and outcome() in the application instead`,
-    )
+  if (isMongodbUrl(given)) {
+    const location = MONGODB_URL.exec(given)?.groups?.location
+    if (location === undefined)
+      throw new ConfigError(`${flag} is not a valid MongoDB URL; percent-encode @ / ? in the user and the password`)
+    return { name: name ?? location, url: given, location }
+  }
   const url = SCHEMES.includes(scheme) ? readDatabaseUrl(given) : undefined
-  if (url === undefined) throw new ConfigError(`${flag} is not a database URL; use NAME=postgres://… or NAME=mysql://…`)
+  if (url === undefined)
+    throw new ConfigError(`${flag} is not a database URL; use NAME=postgres://…, NAME=mysql://… or NAME=mongodb://…`)
   const location = databaseLocationOf(url)
   return { name: name ?? location, url, location }
 }

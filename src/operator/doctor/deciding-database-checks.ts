@@ -1,4 +1,4 @@
-import type { Observation, Resource } from '../../databases/sql/index.ts'
+import type { AnyResource, Observation } from '../../databases/sql/index.ts'
 import type { Deployment } from '../direct-databases/index.ts'
 import { type Finding, Findings } from './finding.ts'
 
@@ -13,7 +13,7 @@ export async function checkDatabases(deployment: Deployment): Promise<readonly F
 }
 
 async function checkDatabase(
-  database: Resource<unknown>,
+  database: AnyResource<unknown>,
   { deciding, options }: Deployment,
 ): Promise<readonly Finding[]> {
   const isDeciding = database === deciding

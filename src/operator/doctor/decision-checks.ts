@@ -94,13 +94,20 @@ async function checkBranches(findings: Findings, deployment: Deployment): Promis
       `Prepared branches keep their locks, and these tables can’t decide them: ${some(waiting.map(describe))}.`,
       `See concordat in-doubt. Unless they belong to another application: ${OPERATING}`,
     )
+  const refusing = resources.filter(({ resolverError }) => resolverError !== undefined)
+  for (const { name, resolverError } of refusing)
+    findings.error(
+      'recoveryRefused',
+      `Branches keep their locks in ${name}: ${resolverError}.`,
+      'Or end them as a user that may: concordat settle TXID.',
+    )
   if (old.length > 0)
     findings.warning(
       'longInDoubt',
       `Branches have been prepared for more than a minute: ${some(old.map(describe))}.`,
       'Check that an application process with these databases runs, or end them: concordat settle TXID.',
     )
-  if (waiting.length + old.length === 0 && resources.every(({ error }) => error === undefined))
+  if (waiting.length + refusing.length + old.length === 0 && resources.every(({ error }) => error === undefined))
     findings.ok('inDoubt', 'No branch waits for an operator, or has been in doubt for long.')
 }
 

@@ -3,6 +3,7 @@ import { ConfigError, type Logger, systemClock } from '../../base/index.ts'
 import { Authorizer } from '../../coordinator/access/index.ts'
 import type { AskOptions } from '../../coordinator/admin-api/index.ts'
 import { ROLES } from '../../coordinator/config/index.ts'
+import { isMongodbUrl } from '../direct-databases/index.ts'
 import { consoleRoutes } from './console/console-routes.ts'
 import { operatorRoutes } from './console/operator-routes.ts'
 import { renderRefusal, renderSignIn } from './console/render.tsx'
@@ -53,8 +54,12 @@ export async function serveConsole(options: ConsoleOptions): Promise<RunningCons
   const signIns = new SignInStore(clock, 'concordat-console', home)
   signIns.admit(code, access.callerOf({ address: HOST }, code))
 
-  const databases = await ApplicationDatabases.open(urls, clock)
+  const databases = await ApplicationDatabases.open(
+    urls.filter(({ url }) => !isMongodbUrl(url)),
+    clock,
+  )
   const deciding = new DecidingSource(databases, options, clock)
+  if (fleet === undefined) await deciding.open()
   const { addresses = [], ask = {} } = fleet ?? {}
   const members = addresses.map((address) => ({ address }))
   const observer =
@@ -66,7 +71,8 @@ export async function serveConsole(options: ConsoleOptions): Promise<RunningCons
     routes: [
       ...signInRoutes(signIns, false, renderSignIn()),
       ...consoleRoutes({
-        subject: () => (observer === undefined ? databases.names.join(', ') : (observer.cluster ?? 'fleet')),
+        subject: () =>
+          observer === undefined ? urls.map((each) => each.name).join(', ') : (observer.cluster ?? 'fleet'),
         transactions: observer === undefined ? deciding : fleetSource(observer),
         databases,
         signIns,

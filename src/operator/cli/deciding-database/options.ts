@@ -20,7 +20,10 @@ const EXCLUDE_DECIDE_IN = ['coordinators', 'config', 'database', 'acknowledge', 
 /** Adds `--decide-in` and its companions. URLs are checked later, because Commander's errors would repeat their passwords. */
 export function addDecidingOptions(command: Command): Command {
   const options = [
-    new Option('--decide-in <url>', 'the deciding database: postgres://… or mysql://…, with or without NAME='),
+    new Option(
+      '--decide-in <url>',
+      'the deciding database: postgres://…, mysql://… or mongodb://…, with or without NAME=',
+    ),
     new Option(
       '--resources <name=url>',
       "another database, with the application's name for it; repeat it for each",

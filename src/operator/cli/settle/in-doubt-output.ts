@@ -94,7 +94,7 @@ export function printBranchesAndResources<Branch extends InDoubtBranch>(
 }
 
 function isDatabase({ kind }: InDoubtResource): boolean {
-  return kind === 'postgres' || kind === 'mysql'
+  return kind === 'postgres' || kind === 'mysql' || kind === 'mongodb'
 }
 
 /** Lists what needs an operator, until the operator acknowledges it. */

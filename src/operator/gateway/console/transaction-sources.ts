@@ -1,5 +1,6 @@
 import { type Clock, type Txid, toError } from '../../../base/index.ts'
-import { Deployment, type DeploymentOptions, type NamedUrl } from '../../direct-databases/index.ts'
+import { DEFAULT_DECISION_TABLE } from '../../../client/index.ts'
+import { Deployment, type DeploymentOptions, isMongodbUrl, type NamedUrl } from '../../direct-databases/index.ts'
 import { oldestOf } from './model/aged.ts'
 import {
   decidingInDoubt,
@@ -72,7 +73,7 @@ export class DecidingSource implements TransactionSource {
   readonly #databases: ApplicationDatabases
   readonly #options: DecidingSourceOptions
   readonly #clock: Clock
-  #observer: Promise<DecidingObserver | Error> | undefined
+  #opened: Opened | undefined
 
   constructor(databases: ApplicationDatabases, options: DecidingSourceOptions, clock: Clock) {
     this.#databases = databases
@@ -110,31 +111,50 @@ export class DecidingSource implements TransactionSource {
     return { ...decidingInDoubt(await found.inDoubt.get(), showsSessions), staleSinceMs: found.inDoubt.staleSinceMs }
   }
 
+  /** Opens a MongoDB now, so that a missing driver or a wrong URL ends the command. @throws DriverMissingError, ConfigError */
+  async open(): Promise<void> {
+    const found = this.#mongodb && (await this.#find())
+    if (found instanceof Error) throw found
+  }
+
   async close(): Promise<void> {
-    const observer = await this.#observer
-    if (observer instanceof DecidingObserver) await observer.close()
+    await closeObserver(this.#opened?.observer)
+  }
+
+  /** It can only be the deciding database. */
+  get #mongodb(): NamedUrl | undefined {
+    return this.#options.urls.find(({ url }) => isMongodbUrl(url))
+  }
+
+  async #find(): Promise<DecidingObserver | Error> {
+    const found = await this.#findTable()
+    if (found instanceof Error) return found
+    const before = this.#opened
+    if (before?.found.database === found.database && before.found.table === found.table) return before.observer
+    void closeObserver(before?.observer)
+    this.#opened = { found, observer: this.#open(found).catch(toError) }
+    return this.#opened.observer
   }
 
   /** With the wrong table, every branch would look like another application's. So this does not guess among several. */
-  async #find(): Promise<DecidingObserver | Error> {
-    const { decideIn, table } = this.#options
+  async #findTable(): Promise<DecisionTable | Error> {
+    const { urls, decideIn, table } = this.#options
+    const given = (database: string): DecisionTable => ({ database, table: table ?? DEFAULT_DECISION_TABLE })
+    if (this.#mongodb !== undefined) return given(this.#mongodb.name)
     const { decisionTables, unread } = await this.#databases.find()
     const candidates = decisionTables.filter(
       (each) => each.database === (decideIn ?? each.database) && (table === undefined || isNamed(each.table, table)),
     )
-    const missing = unread.find(({ name }) => name === (decideIn ?? name))
     if (candidates.length > 1) {
       const found = candidates.map((each) => `${each.table} in ${each.database}`).join(', ')
       return new Error(`There are several decision tables (${found}). Choose one with --decide-in and --table.`)
     }
-    // Only now, because a database that was down at first may have another table.
-    if (this.#observer !== undefined) return this.#observer
-    if (candidates[0] === undefined)
-      return new Error(
-        missing === undefined ? NO_DECISION_TABLE : `Transactions are not shown while ${missing.name} can’t be read.`,
-      )
-    this.#observer = this.#open(candidates[0]).catch(toError)
-    return this.#observer
+    const found = candidates[0] ?? this.#opened?.found
+    if (found !== undefined) return found
+    const missing = unread.find(({ name }) => name === (decideIn ?? name))
+    if (missing !== undefined) return new Error(`Transactions are not shown while ${missing.name} can’t be read.`)
+    // The catalog hides a table from a user without privileges. The branches that wait for it must still be shown.
+    return decideIn !== undefined && urls.length > 1 ? given(decideIn) : new Error(NO_DECISION_TABLE)
   }
 
   async #open(found: DecisionTable): Promise<DecidingObserver> {
@@ -147,8 +167,18 @@ export class DecidingSource implements TransactionSource {
       synchronousFailover,
       waitMs: ANSWER_MS_MAX,
     })
-    return new DecidingObserver(deployment, found, this.#clock)
+    return new DecidingObserver(deployment, this.#databases.connectionTo(found.database), this.#clock)
   }
+}
+
+interface Opened {
+  readonly found: DecisionTable
+  readonly observer: Promise<DecidingObserver | Error>
+}
+
+async function closeObserver(opening: Opened['observer'] | undefined): Promise<void> {
+  const observer = await opening
+  if (observer instanceof DecidingObserver) await observer.close()
 }
 
 /** A table in the default schema is found without it, but may be given with it. */

@@ -14,7 +14,7 @@ import { countInDoubt, resourceRows } from './rows.ts'
 type Survey = DeploymentAnswer & { readonly atMs: number }
 
 export const NO_DECISION_TABLE =
-  'No decision table was found in these databases. To see transactions, add the URL of the deciding database, or use --coordinators for a fleet.'
+  'No decision table was found in these databases, or this user has no privileges on it. To see transactions, add the URL of the deciding database, or use --coordinators for a fleet.'
 
 export const NO_TRANSACTIONS: TransactionSummary = {
   findings: [],
@@ -114,7 +114,7 @@ export function decidingInDoubt(survey: Survey | Error, showsSessions: boolean):
     ...nothing,
     error: undefined,
     caveat: tablesError !== undefined ? tablesCaveat : notGiven.length > 0 ? notGivenAdvice(notGiven) : undefined,
-    ...sortedCards(branches, (branch) => cardOf(branch, atMs, showsSessions)),
+    ...sortedCards(branches, (branch) => cardOf(branch, survey, atMs, showsSessions)),
     more: branchCount - branches.length,
     unseen,
   }
@@ -143,18 +143,25 @@ const VERDICTS: Readonly<Record<DeploymentBranch['verdict'], readonly [BranchCar
   unavailable: ['unsure', 'Nothing, until the decision tables can be read.'],
 }
 
-function cardOf(branch: DeploymentBranch, atMs: number, showsSessions: boolean): BranchCard {
+function cardOf(
+  branch: DeploymentBranch,
+  { resources }: DeploymentAnswer,
+  atMs: number,
+  showsSessions: boolean,
+): BranchCard {
   const { verdict, guarded, txid, committedSiblings = [] } = branch
   const isContradicted = verdict !== 'committed' && verdict !== 'unavailable' && committedSiblings.length > 0
   const contradiction = 'Nothing. Another of its branches has committed, although it has no commit row.'
   const [decision, next] = isContradicted ? (['lost', contradiction] as const) : VERDICTS[verdict]
+  const refusal = resources.find(({ name }) => name === branch.resource)?.resolverError
   const text = guarded
     ? 'Not safe: the tables can’t be relied on for it. This command shows the evidence, and changes nothing by itself.'
     : 'Safe: this command ends it as the tables say.'
   return {
     ...branchCard(branch, undefined, { atMs, isCurrent: true, showsSessions }),
     decision,
-    next,
+    next: refusal === undefined ? next : next.replace(` ${SOON}`, ''),
+    obstacle: refusal === undefined ? undefined : { reason: refusal, remedy: undefined },
     byHand: { isSafe: !guarded, text, command: `concordat settle ${txid} --decide-in URL --resources NAME=URL` },
   }
 }
@@ -209,7 +216,7 @@ export function decidingTransaction(
       error: explain(name, found),
     }
   const { verdict, row, prepared } = found
-  const held = prepared.branches.map((branch) => cardOf(branch, nowMs, showsSessions))
+  const held = prepared.branches.map((branch) => cardOf(branch, prepared, nowMs, showsSessions))
   const databases = row?.isCommitted === true ? [name, ...row.others] : []
   return {
     ...base,

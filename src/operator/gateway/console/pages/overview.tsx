@@ -139,6 +139,7 @@ function Tile({ label, value, path, isAlarming, children }: TileProps) {
 }
 
 const KINDS: Readonly<Record<string, string>> = {
+  mongodb: 'MongoDB',
   postgres: 'PostgreSQL',
   mysql: 'MySQL or MariaDB',
   service: 'HTTP service',

@@ -19,7 +19,6 @@ export interface ObservedOutbox {
 export interface DecisionTable {
   readonly database: string
   readonly table: string
-  readonly connection: UrlDatabase
 }
 
 /** A database that could not be read. */
@@ -86,6 +85,11 @@ export class ApplicationDatabases {
     return this.#opened.map(({ name }) => name)
   }
 
+  /** For slow reads. */
+  connectionTo(database: string): UrlDatabase | undefined {
+    return this.#opened.find(({ name }) => name === database)?.pools.scans
+  }
+
   async find(): Promise<FoundTables> {
     const all = await Promise.all(
       this.#opened.map(async (opened) => ({ ...opened, found: await opened.tables.get(SEARCH_WAIT_MS) })),
@@ -97,11 +101,7 @@ export class ApplicationDatabases {
     return {
       journals: each('saga', (opened, table) => this.#journalOf(opened, table)),
       outboxes: each('outbox', (opened, table) => this.#outboxOf(opened, table)),
-      decisionTables: each('decision', ({ name, pools }, table) => ({
-        database: name,
-        table,
-        connection: pools.scans,
-      })),
+      decisionTables: each('decision', ({ name }, table) => ({ database: name, table })),
       unread: all.flatMap(({ name, found }) => (found instanceof Error ? [{ name, error: found.message }] : [])),
     }
   }

@@ -1,9 +1,15 @@
 import { BRANCHES_MAX, type Clock, type Txid, toError } from '../../../../base/index.ts'
 import type { Verdict } from '../../../../client/index.ts'
 import type { DecisionRow } from '../../../../databases/sql/index.ts'
-import { DecisionRows, type Deployment, type DeploymentAnswer, PERIOD_MS } from '../../../direct-databases/index.ts'
+import type { UrlDatabase } from '../../../../workflows/sql-tables/index.ts'
+import {
+  DecisionRows,
+  type Deployment,
+  type DeploymentAnswer,
+  PERIOD_MS,
+  sqlDecisionReader,
+} from '../../../direct-databases/index.ts'
 import type { Sample } from '../model/charts.ts'
-import type { DecisionTable } from './application-databases.ts'
 import { HISTORY_MS } from './fleet-history.ts'
 import { SharedRead } from './shared-read.ts'
 
@@ -34,9 +40,11 @@ export class DecidingObserver {
   #countedMs = 0
   #oldest: readonly Sample[] = []
 
-  constructor(deployment: Deployment, { database, table, connection }: DecisionTable, clock: Clock) {
-    const rows = new DecisionRows(connection, table)
-    this.name = database
+  /** @param connection to the deciding database, unless that is MongoDB */
+  constructor(deployment: Deployment, connection: UrlDatabase | undefined, clock: Clock) {
+    const { deciding, store, table } = deployment
+    const rows = new DecisionRows(deciding.kind === 'mongodb' ? deciding : sqlDecisionReader(connection!), store, table)
+    this.name = deciding.name
     // A survey is slow while a database hangs, and then an operator needs it most.
     this.inDoubt = new SharedRead(clock, () => this.#survey(), 500, 3_000)
     this.recent = new SharedRead(clock, () => rows.newest(false, ROWS_LISTED_MAX))
