@@ -6,7 +6,7 @@ import type {
   PreparedBranches,
   SettleResult,
 } from '../../../src/databases/sql/index.ts'
-import { ResourceUnavailableError } from '../../../src/databases/sql/index.ts'
+import { ResourceMisconfiguredError, ResourceUnavailableError } from '../../../src/databases/sql/index.ts'
 import { CLUSTER } from './coordinator.ts'
 
 /** A database whose lists, answers and evidence the test determines. */
@@ -25,6 +25,9 @@ export class FakeDatabase implements PreparedBranches {
   hangs = false
   /** Branches that a session still holds. */
   readonly busy = new Set<Gid>()
+
+  /** Branches that another user prepared. */
+  readonly denied = new Set<Gid>()
 
   /** @param age `unknown`: the database does not record times */
   prepare(txid: Txid, branch: number, age: number | 'unknown' = 60_000, isPromised = true, cluster = CLUSTER): Gid {
@@ -70,6 +73,7 @@ export class FakeDatabase implements PreparedBranches {
     await Promise.resolve()
     this.#atOnce--
     const gid = gidOf(identity)
+    if (this.denied.has(gid)) throw new ResourceMisconfiguredError('fake', 'the user may not do this')
     if (this.busy.has(gid)) return { kind: 'busy' }
     if (!this.prepared.delete(gid)) return { kind: 'unknownGid' }
     this.done.push(`${verb} ${gid}`)

@@ -9,6 +9,7 @@ import {
   resendDelayMs,
   type Timer,
   toError,
+  warn,
   withinTime,
 } from '../../base/index.ts'
 import { type PreparedBranch, ResourceUnavailableError } from '../../databases/sql/index.ts'
@@ -33,6 +34,8 @@ export interface InDoubtScannerParts {
 
 /** Scan times are rounded up to this, so that a hundred lost connections cause only a few scans. */
 const QUANTUM_MS = 100
+/** A failure that lasts longer than a restart or an ordinary failover needs an operator. */
+const TRANSIENT_MS_MAX = 30_000
 
 /**
  * Scans one participant for branches that their application does not finish. Each participant has its own scanner, so
@@ -49,7 +52,7 @@ export class InDoubtScanner {
   #inDoubtCount: number | undefined
   /** The age of the oldest branch, and when it had that age. */
   #oldest = { ageMs: 0, atMs: 0 }
-  #error: { readonly message: string; readonly sinceMs: number } | undefined
+  #error: { readonly message: string; readonly sinceMs: number; readonly isReported: boolean } | undefined
   #lastScanMs: number | undefined
   #lastForgottenMs = Number.NEGATIVE_INFINITY
   #failures = 0
@@ -296,13 +299,20 @@ export class InDoubtScanner {
     this.#failures = 0
   }
 
+  /** An embedded coordinator has no status page, so what needs an operator is reported once without a logger too. */
   #failed(error: Error): void {
     const { logger, clock } = this.#parts
-    this.#failures++
-    const code = error instanceof ConcordatError ? error.code : undefined
-    if (this.#error?.message !== error.message)
-      logger.warn({ resource: this.name, code, err: error }, 'the resolver cannot settle branches here')
-    this.#error = { message: error.message, sinceMs: this.#error?.sinceMs ?? clock.monotonicMs() }
+    const [before, nowMs] = [this.#error, clock.monotonicMs()]
+    const sinceMs = before?.sinceMs ?? nowMs
+    const known = error instanceof ConcordatError ? error : undefined
+    const details = { resource: this.name, code: known?.code, err: error }
+    const mustReport =
+      before?.isReported !== true && (known?.retryable === false || nowMs - sinceMs >= TRANSIENT_MS_MAX)
+    if (mustReport) warn(logger, details, `the resolver cannot settle branches in "${this.name}": ${error.message}`)
+    else if (before?.message !== error.message) logger.warn(details, 'the resolver cannot settle branches here')
+    // A branch that this user may not end is no reason to look less often for the others.
+    this.#failures = known?.retryable === false && this.#inDoubtCount !== undefined ? 0 : this.#failures + 1
+    this.#error = { message: error.message, sinceMs, isReported: mustReport || before?.isReported === true }
   }
 }
 

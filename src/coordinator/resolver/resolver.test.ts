@@ -247,6 +247,19 @@ test('a database that does not answer counts as down after the call timeout', as
   expect(resolver.status().resources[0]?.error).toBeUndefined()
 })
 
+test('a branch that this user may not end is reported, and delays no other one in its database', async () => {
+  const { bench, flights, resolver } = await world()
+  flights.denied.add(flights.prepare(newTxid(), 0))
+  for (let round = 0; round < 5; round++) {
+    await bench.clock.advance(20_000)
+    const gid = flights.prepare(newTxid(), 0)
+    resolver.scan()
+    await bench.clock.advance(100)
+    expect(flights.done.at(-1)).toBe(`abort ${gid}`)
+  }
+  expect(resolver.status().resources[0]?.error).toContain('may not do this')
+})
+
 test('a committed branch that is not prepared any more is acknowledged by evidence, asked with its token', async () => {
   const { bench, flights, hotels } = await world()
   const txid = newTxid()
