@@ -52,7 +52,14 @@ import { TxidSource } from './txid-source.ts'
 /** How long `ping` waits. Supervisors ask every few seconds. */
 const PING_MS = 2_000
 
-const NOTHING_RESOLVED: ResolveReport = { committed: 0, rolledBack: 0, inDoubt: [], unavailable: [], deleted: 0 }
+const NOTHING_RESOLVED: ResolveReport = {
+  committed: 0,
+  rolledBack: 0,
+  inDoubt: [],
+  unavailable: [],
+  deleted: 0,
+  problems: [],
+}
 
 /** The seams that the simulator and tests replace. */
 export interface ConcordatSeams {
@@ -167,7 +174,7 @@ export class Concordat {
       clock,
       random,
       uncommitted: (txid) => this.uncommitted(txid, []),
-      onWait: () => deciding?.recovery.statementWaits(),
+      onWait: () => deciding?.recovery.requestScans(),
     })
   }
 

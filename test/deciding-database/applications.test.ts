@@ -97,6 +97,8 @@ test('concordat/otel exports the age of the oldest branch in doubt', async () =>
   )!.dataPoints
   expect(point).toMatchObject({ attributes: { 'concordat.participant': 'flights' } })
   expect(point!.value).toBeGreaterThan(0)
+  const problems = metrics.find(({ descriptor }) => descriptor.name === 'concordat.client.recovery.problems')
+  expect(problems?.dataPoints).toMatchObject([{ value: 1 }])
 })
 
 test('a running application moves to a fleet in a rolling deploy, and neither mode touches the other’s branches', {

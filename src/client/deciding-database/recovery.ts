@@ -96,7 +96,7 @@ export class Recovery {
   transactionBegan(): void {
     const count = ++this.#transactions
     if (count === this.#transactionsAtTimer + 1) this.#schedule(Math.min(SCANS.activeMs, this.#cleanUps.everyMs))
-    if (count % this.#busyTransactions === 0) this.#requestScans()
+    if (count % this.#busyTransactions === 0) this.requestScans()
   }
 
   /** A statement has been running for `runningMs`. It may be waiting for the lock of an abandoned branch. */
@@ -104,7 +104,12 @@ export class Recovery {
     const scanner = this.#scanners.find(({ resource }) => resource.name === database)
     if (scanner === undefined || !isWaiting(runningMs, scanner.roundTripMs)) return
     scanner.request(waitingPauseMs(scanner.resource.kind))
-    this.#requestScans()
+    this.requestScans()
+  }
+
+  /** The process is busy, or waits for a branch that may be abandoned. */
+  requestScans(): void {
+    for (const scanner of this.#scanners) scanner.request(busyPauseMs(scanner.resource.kind, this.#scanners.length))
   }
 
   async resolve(): Promise<ResolveReport> {
@@ -147,10 +152,6 @@ export class Recovery {
 
   #ended(how: 'committed' | 'rolledBack'): number {
     return this.#scanners.reduce((count, { resolver }) => count + resolver.ended[how], 0)
-  }
-
-  #requestScans(): void {
-    for (const scanner of this.#scanners) scanner.request(busyPauseMs(scanner.resource.kind, this.#scanners.length))
   }
 
   #onChange(): void {

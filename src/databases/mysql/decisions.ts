@@ -43,7 +43,7 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
     `CREATE TABLE IF NOT EXISTS ${meta} (one INT PRIMARY KEY, version INT NOT NULL, id CHAR(36) ${ASCII} NOT NULL, watermark_ms BIGINT NOT NULL, cleaned_ms BIGINT NOT NULL, server_id BIGINT NOT NULL DEFAULT -1, moves BIGINT NOT NULL DEFAULT 0) ENGINE=InnoDB`,
   ]
 
-  async locate(query: Query, { meta: table }: TableNames): Promise<string | undefined> {
+  async locate(query: Query, table: string): Promise<string | undefined> {
     const [row] = await query('SELECT VERSION() AS version, DATABASE() AS name LIMIT 1')
     this.#timeline = /mariadb/i.test(String(row?.version)) ? '@@server_id' : '@@server_uuid'
     try {

@@ -19,7 +19,7 @@ export class HiddenRowsError extends Error {
 
 /** SQL for "row-level security applies to this user in one of the tables". */
 export function hasRowSecurity(tables: readonly string[]): string {
-  return tables.map((table) => `row_security_active(to_regclass(${literal(table)}))`).join(' OR ')
+  return tables.map((table) => `row_security_active(to_regclass(${literal(table)}))`).join(' OR ') || 'false'
 }
 
 /**

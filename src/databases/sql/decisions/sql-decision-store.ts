@@ -104,7 +104,8 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
   /** The row of the meta table is created last, so it proves that the others exist. */
   async #find(query: Query): Promise<TableNames | undefined> {
     const { table } = this.#options
-    const schema = await this.#dialect.locate(query, this.#namesOf(table, ''))
+    const given = this.#namesOf(table, '')
+    const schema = await this.#dialect.locate(query, given.meta, given)
     if (schema === undefined) return undefined
     const names = this.#namesOf(table.split('.').at(-1)!, `${schema}.`)
     return (await query(`SELECT 1 FROM ${names.meta} LIMIT 1`)).length > 0 ? names : undefined
@@ -127,7 +128,8 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
     if (problem === 'missing') return this.#missing(toError(cause).message, cause)
     if (problem === 'hidden') return new DecisionTablesError(this.#access.resource, toError(cause).message)
     if (problem !== 'denied') return undefined
-    const advice = `Let a user with the privilege create them, and grant SELECT, INSERT, UPDATE and DELETE on all three:\n${this.schema}`
+    const creation = `. If they do not exist, let a user with the privilege create them:\n${this.schema}`
+    const advice = `Grant SELECT, INSERT, UPDATE and DELETE on all three to this user${this.#options.ifMissing === undefined ? creation : ''}`
     return new DecisionTablesError(this.#access.resource, `${toError(cause).message}. ${advice}`, { cause })
   }
 

@@ -34,11 +34,15 @@ export interface DecisionDialect<Session = never> {
   readonly randomId: string
   /** CREATE TABLE statements that can be repeated. */
   readonly schema: (names: TableNames) => readonly string[]
-  /** The quoted schema in which a session finds the meta table; undefined if it does not exist. Called outside of transactions. */
-  locate(query: Query, names: TableNames): Promise<string | undefined>
+  /**
+   * The quoted schema in which a session finds the table; undefined if it does not exist. Called outside of transactions.
+   *
+   * @param visible the tables of which the user must see every row
+   */
+  locate(query: Query, table: string, visible?: TableNames): Promise<string | undefined>
   create(query: Query, statements: readonly string[]): Promise<void>
-  /** Begins a transaction with a short lock timeout and a durable commit. A statement in it fails if rows may be hidden. */
-  begin(query: Query, session: Session, names: TableNames): Promise<void>
+  /** Begins a transaction with a short lock timeout and a durable commit. A statement in it fails if rows of `visible` may be hidden. */
+  begin(query: Query, session: Session, visible?: TableNames): Promise<void>
   /** A SELECT list for the meta table with the columns `server`, `tables` and `timeline` of a `StoreState`. */
   identity(names: TableNames): string
   /** For servers whose own timeline can return. Runs when `identity` has a column `has_moved` that is 1. */
