@@ -1,6 +1,8 @@
 // A young transaction sends its commit row together with COMMIT, if `pg` reaches the deciding database.
-import { afterAll, expect, test } from 'vitest'
-import { systemClock } from '../../src/base/index.ts'
+import { tracingChannel } from 'node:diagnostics_channel'
+import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { needsOf } from '../../lab/support/base/tags.ts'
+import { type Clock, systemClock } from '../../src/base/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { Servers } from './deployment.support.ts'
 import { Relay } from './relay.support.ts'
@@ -147,4 +149,37 @@ test('an old transaction, and every one after a stall, inserts its row while the
   )
   await whileVoting(() => replica.book(3), inserted)
   await expectSettled(app, [0, 1, 2, 3])
+})
+
+test('with MariaDB deciding, a replica that has stalled during a vote prepares only after its insert', {
+  tags: ['slow', ...needsOf('MariaDB')],
+}, async () => {
+  const app = await servers.deployment('MariaDB')
+  const [toFlights, toHotels] = [await Relay.before(app.flightsUrl), await Relay.before(app.hotelsUrl)]
+  const time = { nowMs: 0, sweeps: 0 }
+  const after: Clock['after'] = (ms, task) => systemClock.after(ms, () => void [task(), ms === 100 && time.sweeps++])
+  const clock = { ...systemClock, after, monotonicMs: () => time.nowMs }
+  const replica = app.replica({ flightsUrl: toFlights.url, hotelsUrl: toHotels.url, clock, timeoutMs: 600_000 })
+  replica.hotels.resource.inDoubt.list = async () => []
+  const voting = toHotels.hold('PREPARE TRANSACTION')
+  const first = replica.book(1)
+  const prepare = await voting
+  time.nowMs += 400
+  time.sweeps = 0
+  await expect.poll(() => time.sweeps).toBeGreaterThan(0)
+  await prepare.deliver()
+  await first
+
+  const steps: string[] = []
+  const onStep = (step: unknown): void => void steps.push((step as { name: string }).name)
+  tracingChannel('concordat:step').start.subscribe(onStep)
+  onTestFinished(() => void tracingChannel('concordat:step').start.unsubscribe(onStep))
+  const inserting = toFlights.hold("true, 'hotels', 0")
+  const second = replica.book(2)
+  const insert = await inserting
+  expect(steps).not.toContain('concordat.prepare')
+  await insert.deliver()
+  await second
+  expect(steps).toContain('concordat.prepare')
+  await expectSettled(app, [1, 2])
 })

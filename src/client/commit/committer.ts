@@ -135,6 +135,7 @@ export class Committer {
     hit('client.prepare.before', txid)
     // The row goes first, because it protects the prepared branches from other processes' recovery.
     const row = deciding?.vote(this.#decisionWaitMs(tx))
+    if (row !== undefined && deciding?.votesFirst) await tx.unlessAborted(row).finally(() => void deciding.endVote())
     const others = databasesIn(tx.branches).filter((branch) => branch !== last)
     const votes = this.#prepareDatabases(txid, others, row)
     try {

@@ -23,12 +23,15 @@ interface Deferred {
  *
  * 1. If the votes are late, the row is inserted without them.
  * 2. A process that has stalled while it deferred rows defers no more.
+ *
+ * Some databases need a round trip before the insert, which leaves the same gap. Their rows are watched here too: see `hasStalledInVote`.
  */
 export class DeferredRows {
   readonly #clock: Clock
   readonly #waiting = new ChurnMap<Txid, Deferred>()
   #isSweepDue = false
   #hasStalled = false
+  #hasStalledInVote = false
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -36,6 +39,11 @@ export class DeferredRows {
 
   allows(ageMs: number): boolean {
     return ageMs < DEFERRING_AGE_MS_MAX && !this.#hasStalled
+  }
+
+  /** Whether the process has stalled while branches were voting. A freeze between two requests does not count. */
+  get hasStalledInVote(): boolean {
+    return this.#hasStalledInVote
   }
 
   /** Calls `insert` unless `delete` is called soon. */
@@ -57,7 +65,9 @@ export class DeferredRows {
   #sweep(dueMs: number): void {
     const nowMs = this.#clock.monotonicMs()
     this.#isSweepDue = false
-    this.#hasStalled ||= nowMs - dueMs > STALL_MS
+    const isLate = nowMs - dueMs > STALL_MS
+    this.#hasStalled ||= isLate
+    this.#hasStalledInVote ||= isLate && this.#waiting.size > 0
     for (const txid of [...this.#waiting.keys()]) {
       const { sinceMs, insert } = this.#waiting.get(txid)!
       if (nowMs - sinceMs < SWEEP_MS) break
