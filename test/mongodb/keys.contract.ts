@@ -15,7 +15,7 @@ function alone({ ordersUrl }: Shop, options: object = {}): Concordat {
 
 export function testKeys(shops: Shops): void {
   test('P11: with its key in MongoDB, a transaction takes effect once, and duplicates wait', async () => {
-    const shop = await shops.open({ strict: true })
+    const shop = await shops.open()
     const { concordat, order, stay } = shop
     const book = (call: TransactionOptions, more: () => unknown) =>
       concordat.transaction(call, async ({ txid }) => {
