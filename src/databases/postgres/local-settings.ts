@@ -1,5 +1,5 @@
 import type { BranchSettings, Call, LocalSettings } from '../sql/index.ts'
-import { BLANK, START, warnOnce } from '../sql/index.ts'
+import { BLANK, markStarts, START, warnOnce } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 
 const MAY_SET = /\bset_config\b|\blocal\b|(?:^|;)\s*set\b/i
@@ -7,7 +7,7 @@ const MAY_SET = /\bset_config\b|\blocal\b|(?:^|;)\s*set\b/i
 const PART = String.raw`(?:"[^"]+"|[\w$]+)`
 const SETTING = String.raw`(time\s+zone|session\s+authorization|xml\s+option|${PART}(?:\.${PART})*)`
 const SET_LOCAL = String.raw`\bset\b${BLANK}local\b${BLANK}${SETTING}`
-const SET_SESSION = String.raw`${START}set\s+(?!${BLANK}local\b)(?:session\s+(?!authorization))?${SETTING}`
+const SET_SESSION = String.raw`${START}set(?!${BLANK}local\b)\s+(?:session\s+(?!authorization))?${SETTING}`
 const CHANGE = new RegExp(String.raw`${SET_LOCAL}|${SET_SESSION}|\bset_config\s*\(`, 'gi')
 
 /** The settings that the special forms of SET change. Changing the session's user resets the role, too. */
@@ -125,7 +125,7 @@ function textOf(call: Pick<Call<never>, 'text' | 'withValues'>): string {
 
 function changesIn(call: Pick<Call<never>, 'text' | 'withValues'>): readonly Change[] {
   if (call.text === undefined || !MAY_SET.test(call.text)) return []
-  const text = textOf(call)
+  const text = markStarts(textOf(call))
   return [...text.matchAll(CHANGE)].map(({ 0: match, 1: local, 2: session, index }) => {
     if ((local ?? session) !== undefined) return { name: local ?? session, isLocal: local !== undefined }
     const [name = '', , isLocal = ''] = argumentsAt(text, index + match.length)

@@ -2,7 +2,7 @@ import { toError } from '../../base/index.ts'
 import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
 import { type Syntax, splitStatements } from './split-statements.ts'
-import { BLANK, START } from './sql-text.ts'
+import { BLANK, markStarts, START } from './sql-text.ts'
 import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-state.ts'
 
 /** How to classify the statements of one kind of database. */
@@ -32,7 +32,7 @@ const READING_COMMANDS = new Set(['SELECT', 'SHOW', 'SET', 'SAVEPOINT', 'RELEASE
 const SAVEPOINT_COMMANDS = new Set(['SAVEPOINT', 'RELEASE', 'ROLLBACK'])
 
 const NAME = '("[^"]*"|`[^`]*`|[\\w$]+)'
-const SET = new RegExp(`(?<!\\bto\\s+|\\brelease\\s+)\\bsavepoint\\s+${NAME}`, 'i')
+const SET = new RegExp(`\\bsavepoint(?<!\\b(?:to|release)\\s+savepoint)\\s+${NAME}`, 'i')
 const RELEASE = new RegExp(`\\brelease\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 const ROLLBACK_TO = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 
@@ -50,7 +50,7 @@ const CHANGES = new RegExp(
     String.raw`${START}(?:reset|listen|use|prepare|load|update\s+(?:pg_catalog\.)?pg_settings)\b`,
     String.raw`\bset_config\s*\((?![^()]*,\s*true\s*\))`,
     String.raw`\b(?:pg_(?:try_)?advisory_lock(?:_shared)?|get_lock)\s*\(`,
-    String.raw`\b(?:create(?:\s+or\s+replace)?|into)\s+(?:(?:local|global)\s+)?temp(?:orary)?\s(?![\s\S]*\bon\s+commit\s+drop\b)`,
+    String.raw`\b(?:create(?:\s+or\s+replace)?|into)\s+(?:(?:local|global)\s+)?temp(?:orary)?\s(?!(?:(?!\btemp(?:orary)?\s)[\s\S])*\bon\s+commit\s+drop\b)`,
     String.raw`\bwith\s+hold\b`,
     String.raw`@\S{1,80}\s*:=|\binto\s*@`,
   ].join('|'),
@@ -113,7 +113,7 @@ export class BranchWork {
     const { binding, changing } = this.#rules
     if (binding !== undefined) this.#affectsOthers ||= text === undefined || binding.test(text)
     if (text === undefined) return undefined
-    this.#changesSession ||= changesSession(text) || changing?.test(text) === true
+    this.#changesSession ||= changesSession(text, changing)
     return this.endingIn(text)
   }
 
@@ -164,9 +164,14 @@ export function savepointEvent(text: string): Extract<WorkEvent, { name: string 
   return set === undefined ? { kind: 'release', name: nameIn(RELEASE, text) ?? '' } : { kind: 'savepoint', name: set }
 }
 
-/** Whether SQL may change its session for the next user. A function that does so inside is not seen. */
-export function changesSession(text: string): boolean {
-  return CHANGES.test(text)
+/**
+ * Whether SQL may change its session for the next user. A function that does so inside is not seen.
+ *
+ * @param changing see `StatementRules`
+ */
+export function changesSession(text: string, changing?: RegExp): boolean {
+  const marked = markStarts(text)
+  return CHANGES.test(marked) || changing?.test(marked) === true
 }
 
 /** Quotes and case are ignored. If two names differ only in these, a branch may abort unnecessarily. */

@@ -26,6 +26,11 @@ test.each([
   'SET @seats = 1',
   'select id into @id from t',
   'use other',
+  "select ';--'; /* a */ -- b\n SET x = 1",
+  "select ';/*'; -- b\r SET x = 1",
+  '/* a /* nested */ comment */ RESET ALL',
+  `/*${' long'.repeat(1_000)} */ SET x = 1`,
+  'create temp table x (id int); create temp table y (id int) on commit drop',
   'SET@seats=1',
   'SET/**/NAMES latin1',
   'USE`other`',
@@ -48,6 +53,7 @@ test.each([
   'select pg_advisory_xact_lock(1)',
   'create temp table x (id int) on commit drop',
   '/* tag */ update t /* all rows */ set x = 1',
+  '-- tag\n update t -- all rows\n set x = 1',
   'select listen, use, temp from reset',
 ])('%j does not', (text) => {
   expect(changesSession(text)).toBe(false)

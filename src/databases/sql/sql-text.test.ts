@@ -1,6 +1,11 @@
 import { runInNewContext } from 'node:vm'
+import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { LEADING, statementHead } from './sql-text.ts'
+import { amount, SEED } from '../../../lab/support/base/extent.ts'
+import { MYSQL_STATEMENTS } from '../mysql/branch.ts'
+import { PostgresSettings } from '../postgres/local-settings.ts'
+import { changesSession, savepointEvent } from './branch-work.ts'
+import { LEADING, markStarts, START, statementHead } from './sql-text.ts'
 
 test('a statement is shown up to the first thing that may be a value', () => {
   expect(statementHead("update seats set taken_by = 'Ann' where id = 7")).toBe('update seats set taken_by = …')
@@ -36,8 +41,40 @@ test('a comment before a statement ends at its own end, not at that of a later o
   expect(ends.test('/* MySQL /* does not */ end')).toBe(true)
 })
 
-test('many comments before a statement cause no exponential backtracking', () => {
-  const given = { pattern: new RegExp(`${LEADING}end\\b`), text: `${'/* note */\n'.repeat(100)}select 1` }
-  // 2^100 steps would never end, and Vitest can't interrupt synchronous code.
-  expect(runInNewContext('pattern.test(text)', given, { timeout: 120_000 })).toBe(false)
+test('every start of a statement that a backtracking search finds is marked', () => {
+  const comment = String.raw`/\*(?:(?!\*/|/\*)[\s\S])*(?:\*/|/(?=\*)[\s\S]*?\*/)`
+  const reference = new RegExp(String.raw`(?:^|;)(?:\s|;|--[^\n]*\n|#[^\n]*\n|${comment})*set`)
+  const part = fc.constantFrom(';', '--', '-', '#', '/*', '*/', '/', '*', '\n', ' ', 'x', "'")
+  const property = fc.property(fc.array(part, { maxLength: 12 }), (parts) => {
+    const text = `${parts.join('')}set`
+    return !reference.test(text) || new RegExp(`${START}set`).test(markStarts(text))
+  })
+  fc.assert(property, { seed: SEED, numRuns: amount(10_000, 2_000_000) })
+})
+
+// With quadratic time each of these would take minutes.
+test.each([
+  ';--',
+  ';--\n',
+  ';/*',
+  ';',
+  ' ',
+  '/* note */\n',
+  '/* /* */ ',
+  '/* /* */ */',
+  ';set --',
+  ';set /*',
+  '/*/**/set global ',
+  '/*/**/set statement ',
+  'into temp ',
+])('1 MB of %j is classified in linear time', (part) => {
+  const text = `${part.repeat(1_000_000 / part.length)}x on commit drop local`
+  const classify = (): void => {
+    changesSession(text, MYSQL_STATEMENTS.changing)
+    new RegExp(`${LEADING}end\\b`).test(text)
+    new PostgresSettings(() => Promise.reject()).note({ text }, {})
+    savepointEvent(text)
+  }
+  // Vitest can't interrupt synchronous code.
+  expect(() => runInNewContext('classify()', { classify }, { timeout: 120_000 })).not.toThrow()
 })

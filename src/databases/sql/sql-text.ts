@@ -1,17 +1,52 @@
+// Every pattern here takes linear time, because SQL may contain a user's text.
+
+/** A block comment with others inside, as PostgreSQL allows. */
+function nestedComment(depth: number): string {
+  return String.raw`/\*(?:(?!\*/|/\*)[\s\S]${depth === 0 ? '' : `|${nestedComment(depth - 1)}`})*\*/`
+}
+
+const blank = (comment: string): string => String.raw`(?:[\s;]|(?:--|#)[^\n]*\n|${comment})*`
+
+/** Matches white space and comments at the start of a string, by the rules of MySQL or of PostgreSQL. */
+export const LEADING = `^(?:${blank(String.raw`/\*(?:(?!\*/)[\s\S])*\*/`)}|${blank(nestedComment(8))})`
+
+/** Matches white space and a few short comments between two words. */
+export const BLANK = String.raw`\s*(?:(?:(?:--|#)[^\n]{0,200}\n|/\*(?:(?!\*/|/\*)[\s\S]){0,200}\*/)\s*){0,4}`
+
+/** Matches the beginning of any statement in a result of `markStarts`. */
+export const START = String.raw`(?:^|;)\s*`
+
+const MAY_HAVE_COMMENT = /#|--|\/\*/
+const SPACE = /\s/
+
 /**
- * A block comment ends at its first closing delimiter. One that contains another opening delimiter may end at any:
- * PostgreSQL nests comments, MySQL does not.
+ * Inserts a semicolon wherever a statement may begin behind comments. It ignores quotes, because a DO block or a routine has its
+ * statements in a string. So a semicolon or a comment may be none, and all readings are followed at once.
  */
-const COMMENT = String.raw`/\*(?:(?!\*/|/\*)[\s\S])*(?:\*/|/(?=\*)[\s\S]*?\*/)`
-
-/** Matches white space and comments. */
-export const BLANK = String.raw`(?:\s|;|--[^\n]*\n|#[^\n]*\n|${COMMENT})*`
-
-/** Matches white space and comments at the start of a string. */
-export const LEADING = `^${BLANK}`
-
-/** Matches the beginning of any statement in a string. */
-export const START = `(?:^|;)${BLANK}`
+export function markStarts(text: string): string {
+  if (!MAY_HAVE_COMMENT.test(text)) return text
+  let [marked, copied] = ['', 0]
+  let [isAtStart, isInLine, isNested] = [true, false, false]
+  /** Where the content of the open block comment begins. One that contains another may end at any delimiter. */
+  let contentAt = Number.POSITIVE_INFINITY
+  for (let at = 0; at < text.length; at++) {
+    const character = text[at]!
+    const closes = character === '/' && text[at - 1] === '*' && at > contentAt
+    if (closes && !isNested) contentAt = Number.POSITIVE_INFINITY
+    let isNextAtStart = character === ';' || closes || (isInLine && (character === '\n' || character === '\r'))
+    isInLine &&= character !== '\n'
+    const opens = character === '/' && text[at + 1] === '*'
+    isNested ||= opens && at >= contentAt
+    if (isAtStart) {
+      if (opens) contentAt = Math.min(contentAt, at + 2)
+      else if (character === '#' || text.startsWith('--', at)) isInLine = true
+      else if (SPACE.test(character)) isNextAtStart = true
+      else if (character !== ';') [marked, copied] = [`${marked}${text.slice(copied, at)};`, at]
+    }
+    isAtStart = isNextAtStart
+  }
+  return marked + text.slice(copied)
+}
 
 const CHARACTERS_MAX = 120
 

@@ -22,7 +22,7 @@ const ROLLBACK = /^(?:\w+\.)?(?:rollback|abort)\b/i
 
 /** A query without locks or unknown functions, which a rollback does not affect. */
 const PLAIN_READ =
-  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|(?<!\b(?:count|sum|min|max|avg|coalesce|lower|upper|now|cast|exists|any|select|from|join|on|as|in|where|and|or|not)\s*)\(|;\s*\S))/i
+  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|\((?<!\b(?:count|sum|min|max|avg|coalesce|lower|upper|now|cast|exists|any|select|from|join|on|as|in|where|and|or|not)\s*\()|;\s*\S))/i
 
 /** A statement of the application. */
 export interface Statement<T> {
