@@ -221,6 +221,17 @@ test('doctor checks both kinds of servers, the user’s privileges, and every pa
   expect((await limited.problems())['error tablesUnusable']).toContain('permission denied')
   await app.flights.query('GRANT DELETE ON ALL TABLES IN SCHEMA public TO app')
   expect(await limited.problems()).toHaveProperty(['warning timelineHidden'])
+
+  const asApp = operatorOf({ ...app, hotelsUrl: app.hotelsUrl.replace('postgres@', 'app@') })
+  const ofWitness = async () => Object.keys(await asApp.problems()).filter((problem) => problem.includes('witness'))
+  await app.hotels.query('GRANT SELECT, INSERT ON concordat_witness TO app')
+  expect(await ofWitness()).toEqual(['warning witnessUnusable'])
+  await app.hotels.query('GRANT DELETE ON concordat_witness TO app; REVOKE INSERT ON concordat_witness FROM app')
+  expect(await ofWitness()).toEqual(['warning witnessUnusable'])
+  await app.hotels.query('GRANT INSERT ON concordat_witness TO app')
+  expect(await ofWitness()).toEqual([])
+  await app.hotels.query('DROP TABLE concordat_witness; REVOKE CREATE ON SCHEMA public FROM PUBLIC')
+  expect(await ofWitness(), 'they are off by default').toEqual([])
 })
 
 test('the witness rows of a real application in MariaDB raise no false alarm', {

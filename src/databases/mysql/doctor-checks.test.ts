@@ -213,6 +213,9 @@ eachProduct(
       }
       expect((await admin.query('select * from concordat_witness'))[0], 'nothing was written').toEqual([])
       await admin.query('drop table concordat_witness')
+      expect(worse(await examine(good, 'reader')), 'it may create the table').toEqual([])
+      await admin.query('revoke create on app.concordat_witness from reader')
+      expect(worse(await examine(good, 'reader'))).toEqual(['warning witnessOff'])
       await admin.end()
     })
 

@@ -264,12 +264,17 @@ async function binlogStatus(run: Run): Promise<Row | undefined> {
 
 const GRANTEE = `CONCAT('''', REPLACE(CURRENT_USER(), '@', '''@'''), '''')`
 /**
- * Whether the user may create tables in its default database. Privileges of roles are not visible here, so they count
+ * Whether the user may create the table. Privileges of roles are not visible here, so they count
  * as granted.
  */
-const MAY_CREATE = `SELECT 1 FROM information_schema.user_privileges WHERE privilege_type = 'CREATE' AND grantee = ${GRANTEE}
+const mayCreate = (
+  table: string,
+  database: string,
+): string => `SELECT 1 FROM information_schema.user_privileges WHERE privilege_type = 'CREATE' AND grantee = ${GRANTEE}
   UNION SELECT 1 FROM information_schema.schema_privileges
-    WHERE privilege_type = 'CREATE' AND grantee = ${GRANTEE} AND DATABASE() LIKE table_schema
+    WHERE privilege_type = 'CREATE' AND grantee = ${GRANTEE} AND ${database} LIKE table_schema
+  UNION SELECT 1 FROM information_schema.table_privileges
+    WHERE privilege_type = 'CREATE' AND grantee = ${GRANTEE} AND table_schema = ${database} AND table_name = '${table}'
   UNION SELECT 1 FROM DUAL WHERE COALESCE(CURRENT_ROLE(), 'NONE') <> 'NONE'`
 
 const RIGHTS = 'SELECT, INSERT, UPDATE, DELETE and CREATE'
@@ -288,7 +293,8 @@ export async function examineWitness(run: Run, witness: Witness | undefined): Pr
       await witness.table.tryAll(run)
       return ok('witness', `Witness rows are on; their table ${name} exists.`)
     }
-    if (witness.isRequired || (await run(MAY_CREATE)).length > 0)
+    const [table, database] = name.split('.').reverse()
+    if ((await run(mayCreate(table!, database === undefined ? 'DATABASE()' : `'${database}'`))).length > 0)
       return ok(
         'witness',
         `Witness rows are on; their table ${name} does not exist yet, and is created when it is needed.`,

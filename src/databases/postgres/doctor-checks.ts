@@ -209,16 +209,53 @@ export async function examineWitness(run: Run, witness: PostgresWitness | undefi
   try {
     if (await witness.exists(run)) {
       await witness.tryDeletion(run)
-      return [ok('witness', `Witness rows are on; their table ${name} exists.`)]
+      return witnessAccess(name, await witness.access(run, `ARRAY(${CONNECTED})`))
     }
     if (await witness.mayCreate(run))
       return [
         ok('witness', `Witness rows are on; their table ${name} does not exist yet, and is created when it is needed.`),
       ]
-    return [error('witnessUnusable', `Witness rows are on, and this user may not create their table ${name}.`, advice)]
+    const why = `Witness rows are on, and this user may not create their table ${name}.`
+    return [{ ...error('witnessUnusable', why, advice), isOptional: true }]
   } catch (refusal) {
     if (sqlStateOf(refusal) === undefined) throw refusal
     const why = `Witness rows are on, and this user can't use their table ${name} (${toError(refusal).message}): branches that a failover loses are not found, and old rows stay.`
     return [error('witnessUnusable', why, advice)]
   }
+}
+
+/** Only connected users can be checked, because the configuration does not name those of the applications. */
+function witnessAccess(
+  name: string,
+  { isFiltered, mayInsert, unable }: Awaited<ReturnType<PostgresWitness['access']>>,
+): readonly Observation[] {
+  const grant = (users: string): string => `GRANT INSERT ON ${name} TO ${users}; they also need USAGE on its schema.`
+  const users = unable.join(', ')
+  return [
+    isFiltered
+      ? error(
+          'witnessUnusable',
+          `Row-level security on ${name} may hide witness rows from this user, and missing rows are reported as lost commits.`,
+          `ALTER TABLE ${name} DISABLE ROW LEVEL SECURITY;`,
+        )
+      : ok('witness', `Witness rows are on; their table ${name} exists.`),
+    ...(mayInsert
+      ? []
+      : [
+          ok(
+            'witnessReadOnly',
+            `This user may not insert into ${name}, which only applications need.`,
+            `If applications connect as this user: ${grant('it')}`,
+          ),
+        ]),
+    ...(unable.length === 0
+      ? []
+      : [
+          warning(
+            'witnessNotWritable',
+            `These connected users may not insert into ${name}, so their transactions fail with witness rows: ${users}.`,
+            `If they are applications: ${grant(users)}`,
+          ),
+        ]),
+  ]
 }

@@ -3,6 +3,7 @@ import type { SetupProblem, WitnessRows } from '../sql/index.ts'
 import { newestWitnessRows, ResourceMisconfiguredError } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { isReadOnly, isRefusal } from './errors.ts'
+import { elementsOf } from './result-values.ts'
 
 const DEFAULT_TABLE = 'concordat_witness'
 
@@ -66,6 +67,21 @@ export class PostgresWitness {
 
   async exists(run: Run): Promise<boolean> {
     return (await run(`SELECT to_regclass('${this.#table}') IS NOT NULL AS found`)).rows[0]?.found === true
+  }
+
+  /** Whether row-level security hides rows from this user, and those of `users` (an SQL array) and this one who can't insert. */
+  async access(
+    run: Run,
+    users: string,
+  ): Promise<{ readonly isFiltered: boolean; readonly mayInsert: boolean; readonly unable: readonly string[] }> {
+    const [schema] = this.name.split('.')
+    const mayInsert = (user: string): string =>
+      `(has_schema_privilege(${user}, '${schema}', 'USAGE') AND has_column_privilege(${user}, '${this.#table}', 'gid', 'INSERT'))`
+    const { rows } =
+      await run(`SELECT row_security_active('${this.#table}') AS filtered, ${mayInsert('current_user')} AS own,
+      ARRAY(SELECT name FROM unnest(${users}) AS name WHERE NOT ${mayInsert('name')} ORDER BY 1) AS unable`)
+    const { filtered, own, unable } = rows[0] ?? {}
+    return { isFiltered: filtered === true, mayInsert: own === true, unable: elementsOf(unable) }
   }
 
   async mayCreate(run: Run): Promise<boolean> {

@@ -2,8 +2,8 @@ import type { AnyResource, Observation } from '../../databases/sql/index.ts'
 import type { Deployment } from '../direct-databases/index.ts'
 import { type Finding, Findings } from './finding.ts'
 
-/** No process detects deadlocks in this mode, and `checkDecisions` reads the witness rows. */
-const IRRELEVANT = /^(victimsLinger|witness)/
+/** No process detects deadlocks in this mode. */
+const IRRELEVANT = /^victimsLinger/
 const OF_PREPARE = /^(preparedTransactions|slots)/
 
 /** Checks the servers of an application with a deciding database: the checks for a fleet, where they apply. */
@@ -23,6 +23,7 @@ async function checkDatabase(
     if (IRRELEVANT.test(what)) continue
     if (what === 'refused' || what === 'unreachable')
       findings.add(level, what, message, 'Check its URL, the user’s privileges, and that this machine can reach it.')
+    else if (what.startsWith('witness')) addForWitness(findings, observation, isDeciding)
     else if (isDeciding) addForDeciding(findings, observation, options.synchronousFailover)
     else findings.add(level, what, message, advice)
   }
@@ -44,4 +45,17 @@ function addForDeciding(findings: Findings, observation: Observation, synchronou
   } else {
     findings.add(level, what, message, advice)
   }
+}
+
+/** In this mode the applications both write and delete witness rows. The command can't know whether they have turned them on. */
+function addForWitness(
+  findings: Findings,
+  { what, message, advice, isOptional }: Observation,
+  isDeciding: boolean,
+): void {
+  if (isDeciding || what === 'witness' || isOptional) return
+  const privileges =
+    'If the applications use witness rows and this user, it needs SELECT, INSERT and DELETE on their table, and UPDATE in MySQL.'
+  if (what === 'witnessNotWritable') findings.warning(what, message, advice!)
+  else findings.warning(what === 'witnessOff' ? what : 'witnessUnusable', message, `${privileges} ${advice}`)
 }
