@@ -167,9 +167,16 @@ export class SqlDecisionTables implements DecisionTables {
     )
     return rows.map(({ txid, committed, others }) => ({
       txid: String(txid) as Txid,
-      isCommitted: Number(committed) === 1,
+      isCommitted: this.#flagOf(committed),
       others: parseNames(others),
     }))
+  }
+
+  /** P1: an unknown value must not turn a commit row into an abort row. */
+  #flagOf(value: unknown): boolean {
+    if (value === true || value === 1) return true
+    if (value === false || value === 0) return false
+    throw new DecisionTablesError(this.#resource, `the column committed has the unknown value ${String(value)}`)
   }
 
   async #claims(where: string): Promise<readonly StoredClaim[]> {
