@@ -6,8 +6,8 @@ export class CuttingProxy {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #stallAt: string | undefined
-  /** Gives clients other session numbers than the server's, as proxies do that share sessions. */
-  renumbers = false
+  /** Gives clients other session numbers than the server's, as proxies do that share sessions: 7, or this one. */
+  renumbers: boolean | number = false
   /** What the server answers to a statement is replaced by an error with this number, whatever it did. */
   #lieAt: { readonly text: string; readonly errno: number } | undefined
   #cutAt: { readonly text: string; readonly isForwarded: boolean } | undefined
@@ -82,7 +82,7 @@ export class CuttingProxy {
     })
     target.on('data', (chunk) => {
       if (isDoomed) return end()
-      if (this.renumbers) renumber(chunk)
+      if (this.renumbers) renumber(chunk, this.renumbers === true ? 7 : this.renumbers)
       client.write(errno === undefined ? chunk : errorPacket(errno))
       errno = undefined
     })
@@ -97,10 +97,10 @@ function errorPacket(errno: number): Buffer {
 }
 
 /** PostgreSQL's BackendKeyData, or the number behind the version in MySQL's first packet. */
-function renumber(chunk: Buffer): void {
+function renumber(chunk: Buffer, id: number): void {
   const key = chunk.indexOf('K\0\0\0\f', 0, 'latin1')
-  if (key >= 0) chunk.writeUInt32BE(7, key + 5)
-  else if (isMysqlGreeting(chunk)) chunk.writeUInt32LE(7, chunk.indexOf(0, 5) + 1)
+  if (key >= 0) chunk.writeUInt32BE(id, key + 5)
+  else if (isMysqlGreeting(chunk)) chunk.writeUInt32LE(id, chunk.indexOf(0, 5) + 1)
 }
 
 /** One whole packet, the first of its connection, of protocol version 10. */

@@ -21,6 +21,7 @@ const DRIVER_SUITES = [
   'test/ambient/wrapped-pools.test.ts',
   'test/deciding-database/stores.test.ts',
   'test/deciding-database/transactions.test.ts',
+  'test/interruptions/',
   'test/mongodb/store.test.ts',
   'test/mongodb/transactions.test.ts',
   'test/versions/',

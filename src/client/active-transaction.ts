@@ -31,6 +31,8 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   readonly enlisted: EnlistedBranch[] = []
   /** See `beforePrepare` in commit-order.ts. */
   readonly prepareHooks: (() => Promise<void>)[] = []
+  /** Resolves when the error of the deadline names the prepared branches that were in the way. */
+  explaining: Promise<void> | undefined
   readonly #committed: (() => void)[] = []
   readonly #numbers = new BranchNumbers(this.parts.numbers)
   #calls: OutgoingCalls | undefined
@@ -120,7 +122,10 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     const unopened = databasesIn(this.branches).find(({ session }) => session === undefined)?.resource
     const where = unopened && ` while it waited for a session of "${unopened.name}"`
     const pool = unopened?.poolState && ` (${unopened.poolState})`
-    this.interrupt(this.abortedError('deadline', [what, where, pool].join(''), true, undefined, unopened?.name))
+    const error = this.abortedError('deadline', [what, where, pool].join(''), true, undefined, unopened?.name)
+    const waits = databasesIn(this.branches).flatMap(({ session }) => session?.describeWait?.() ?? [])
+    if (waits.length > 0) this.explaining = Promise.all(waits).then((found) => addClauses(error, what, found))
+    this.interrupt(error)
   }
 
   /** The branches in which statements may still run, for the deadlock detection. */
@@ -224,6 +229,13 @@ function refusedQuietly(error: Error): Promise<never> {
   const refused = Promise.reject(error)
   refused.catch(() => {})
   return refused
+}
+
+/** The error must exist at once, because it is the reason of `tx.signal`. */
+function addClauses(error: Error, after: string, clauses: readonly (string | undefined)[]): void {
+  const longer = [after, ...clauses.filter((clause) => clause !== undefined)].join(', and ')
+  error.stack = error.stack?.replace(after, () => longer) ?? ''
+  error.message = error.message.replace(after, () => longer)
 }
 
 function tooMany(): TooManyBranchesError {

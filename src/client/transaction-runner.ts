@@ -141,6 +141,7 @@ export class TransactionRunner {
       const namesRunningCall = error instanceof TransactionAbortedError && error.reason === 'notAwaited'
       ambient.close(namesRunningCall || tx.isBusy)
       await committer.rollBack(tx)
+      if (tx.explaining !== undefined) await tx.explaining
       const failure = escapes.errorOf(tx, error)
       if (!tx.isDeciding || error instanceof TransactionAbortedError) outcomes.remember(tx.txid, { kind: 'aborted' })
       markRetryable(failure, tx.branches)

@@ -1,11 +1,6 @@
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { programOf } from '../../scripts/lib/needs.mjs'
-import { DatabaseProcess } from '../../src/demo/local-databases/database-process.ts'
-import { freePorts } from '../../src/demo/local-databases/index.ts'
-import { workspace } from '../../src/demo/local-databases/workspace.ts'
+import { afterAll, describe, expect, test } from 'vitest'
 import { failure } from '../support/fixtures.support.ts'
+import { startPgBouncer } from '../support/pgbouncer.support.ts'
 import type { Statement } from './application.support.ts'
 import { type Deployment, Servers } from './deployment.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
@@ -16,33 +11,8 @@ const SERVER_CONNECTIONS = 3
 const servers = new Servers()
 afterAll(() => servers.close())
 
-/** Starts PgBouncer in transaction mode before the deciding database. Each transaction gets the next server connection. */
 async function throughPgBouncer({ flightsUrl }: Deployment): Promise<{ readonly flights: string }> {
-  const [url, folder, [port]] = [new URL(flightsUrl), workspace().folder(), await freePorts(1)]
-  const configuration = `[databases]
-${url.pathname.slice(1)} = host=127.0.0.1 port=${url.port} user=postgres
-[pgbouncer]
-listen_addr = 127.0.0.1
-listen_port = ${port}
-unix_socket_dir =
-auth_type = any
-pool_mode = transaction
-default_pool_size = ${SERVER_CONNECTIONS}
-server_round_robin = 1
-query_wait_timeout = 0
-`
-  writeFileSync(join(folder, 'pgbouncer.ini'), configuration, { mode: 0o644 })
-  const pooler = await DatabaseProcess.start({
-    program: programOf('pgbouncer'),
-    args: ['pgbouncer.ini'],
-    folder,
-    readyText: 'process up',
-    stopSignal: 'SIGTERM',
-    orphanSignal: 'KILL',
-  })
-  onTestFinished(() => pooler.kill())
-  url.port = String(port)
-  return { flights: url.href }
+  return { flights: await startPgBouncer(flightsUrl, SERVER_CONNECTIONS) }
 }
 
 describe('PostgreSQL decides behind PgBouncer, with max_prepared_transactions = 0', {

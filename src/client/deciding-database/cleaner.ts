@@ -122,7 +122,9 @@ export class Cleaner {
     const names = new Set(rows.flatMap(({ others }) => others))
     const listings = new Map<string, readonly PreparedBranch[]>()
     const list = async ({ name, inDoubt }: AnyResource<unknown>): Promise<void> => {
-      const branches = await inDoubt.listOnPrimary?.(DECIDING_CLUSTER).catch(() => 'failed' as const)
+      const branches = await inDoubt
+        .listOnPrimary?.(DECIDING_CLUSTER, { isDurable: true })
+        .catch(() => 'failed' as const)
       if (branches === undefined || branches === 'failed') this.#unlisted.set(name, branches ?? 'standby')
       else listings.set(name, branches)
     }

@@ -1,6 +1,6 @@
 import type { Gid } from '../../base/index.ts'
 import type { DriverSession, PostgresPool, PostgresSession } from '../postgres/index.ts'
-import { POSTGRES_ERRORS, POSTGRES_STATEMENTS, postgresDriver, sqlStateOf } from '../postgres/index.ts'
+import { commitDurably, POSTGRES_ERRORS, POSTGRES_STATEMENTS, postgresDriver, sqlStateOf } from '../postgres/index.ts'
 import { BranchEscapedError } from '../sql/index.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
@@ -38,7 +38,10 @@ class PostgresLocalSession<Client> implements LocalSession<Client> {
   async commit(gid: Gid, last = 'SELECT'): Promise<void> {
     try {
       // One query string: if its first statement fails, the other two do not run.
-      await this.held.run(`SELECT 1 / (current_setting('concordat.branch', true) = '${gid}')::int; ${last}; COMMIT`)
+      await commitDurably(
+        this.held,
+        `SELECT 1 / (current_setting('concordat.branch', true) = '${gid}')::int; ${last}; COMMIT`,
+      )
     } catch (error) {
       if (sqlStateOf(error) === DIVISION_BY_ZERO) throw new BranchEscapedError(gid, { cause: error })
       throw error

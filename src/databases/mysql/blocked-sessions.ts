@@ -8,6 +8,8 @@ export interface InnodbBlocking extends Blocked {
   readonly prepared: number
   /** Connected sessions that prepared one of them. In MariaDB no other session can end that branch meanwhile. */
   readonly owners: readonly number[]
+  /** The ids of all blocked sessions. */
+  readonly waiters: readonly string[]
 }
 
 /** ER_SPECIFIC_ACCESS_DENIED_ERROR, and ER_TABLEACCESS_DENIED_ERROR for performance_schema. */
@@ -55,7 +57,7 @@ export async function innodbBlocking(run: Run, isMariadb: boolean): Promise<Inno
       all.reduce((sum, { tables }) => sum + tables, 0),
     )
     const owners = all.flatMap(({ thread }) => (thread === 0 ? [] : [thread]))
-    return { ...found, tableCount, prepared: prepared.size, owners }
+    return { ...found, tableCount, prepared: prepared.size, owners, waiters: sessions.map(({ id }) => String(id)) }
   } catch (error) {
     if (DENIED.has(errnoOf(error) ?? 0)) return undefined
     throw error

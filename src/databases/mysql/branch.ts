@@ -1,6 +1,7 @@
 import { type Gid, toError } from '../../base/index.ts'
 import type {
   Access,
+  BlockerSearch,
   BranchIdentity,
   BranchSession,
   CommitRow,
@@ -62,6 +63,7 @@ interface Own<Client> extends KeyServer {
 
 interface Parts<Client> extends Own<Client> {
   readonly held: MysqlPooledSession<Client>
+  readonly blockers: BlockerSearch
   readonly slots?: PreparedSlotGate | undefined
   /**
    * Whether to write the witness row at once. MariaDB identifies the holder of a share lock only for transactions that
@@ -72,13 +74,24 @@ interface Parts<Client> extends Own<Client> {
 
 /** A branch in MySQL or MariaDB: XA START … XA END, XA PREPARE … XA COMMIT. */
 export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchSession<Client>> {
-  const { gid, queue, access, held, hasServerSessionId, slots } = parts
+  const { gid, queue, access, held, hasServerSessionId, slots, blockers } = parts
   const lendable = held.lend(queue)
   const guard = (): Client => held.guarded(lendable)
   const steps = new MysqlSteps(parts)
   // After a failure the row is tried again at the commit.
   if (parts.writesRowFirst) await steps.writeWitness(held)
-  const lifecycle = new BranchLifecycle({ gid, queue, access, held, hasServerSessionId, slots, guard, lendable, steps })
+  const lifecycle = new BranchLifecycle({
+    gid,
+    queue,
+    access,
+    held,
+    hasServerSessionId,
+    slots,
+    blockers,
+    guard,
+    lendable,
+    steps,
+  })
   return Object.assign(lifecycle, { unpreparedLocks: parts.locks })
 }
 

@@ -146,10 +146,11 @@ class CallbackCall {
     }
     const command = this.#command
     if (statements.every((statement) => /^select\b/i.test(statement)))
-      command.on(
-        'removeListener',
-        (event) => event === 'result' && command.listenerCount(event) === 0 && stopCounting(),
-      )
+      command.on('removeListener', (event) => {
+        if (event !== 'result' || command.listenerCount(event) > 0 || finish === undefined) return
+        sender.queue.work.hasStreamed = true
+        stopCounting()
+      })
     const ended = (error?: unknown): void => {
       if (error !== undefined) sender.queue.work.poison(error)
       sender.stream = undefined

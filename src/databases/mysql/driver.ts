@@ -1,9 +1,18 @@
-import { systemClock, withinTime } from '../../base/index.ts'
-import type { Lendable, PooledSession, StatementQueue, Syntax } from '../sql/index.ts'
-import { assertPool, CALL_MS_MAX, isRetryable, SessionUse, warnOfAbandonedWork } from '../sql/index.ts'
-import { Errno, errnoOf, isDenied, isReadOnly, isRefusal } from './errors.ts'
+import { type Clock, systemClock, withinTime } from '../../base/index.ts'
+import type { ApplicationSession, Lendable, StatementQueue, Syntax } from '../sql/index.ts'
+import {
+  assertPool,
+  CALL_MS_MAX,
+  isRetryable,
+  mayCancel,
+  releaseAfter,
+  SessionUse,
+  warnOfAbandonedWork,
+} from '../sql/index.ts'
+import { Errno, errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
-import { sendQueued } from './internals.ts'
+import { destroySocket, sendQueued } from './internals.ts'
+import { IDENTIFY_SESSION, type Killer } from './killer.ts'
 import {
   overridesFor,
   ownValue,
@@ -26,13 +35,11 @@ import { SENDER, StatementSender } from './statements/statement-sender.ts'
 import { type WatchedPool, WatchedSession, watchPool } from './watched-session.ts'
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
-export interface MysqlPooledSession<Client> extends PooledSession {
+export interface MysqlPooledSession<Client> extends ApplicationSession {
   /** Whether the pool has the option `multipleStatements`. */
   readonly allowsMultipleStatements: boolean
   /** Changes with the session's SQL mode. */
   readonly syntax: Syntax
-  /** The driver's callback connection. */
-  readonly connection: object
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
@@ -59,7 +66,7 @@ const ROLLBACK = /^(?:XA )?ROLLBACK\b/
 const DISCARDS_MAX = 100
 
 /** Adapts a mysql2 pool, with promises or with callbacks. @throws DriverMissingError when it is neither */
-export function mysqlDriver<Client>(pool: unknown): MysqlDriver<Client> {
+export function mysqlDriver<Client>(pool: unknown, clock = systemClock): MysqlDriver<Client> {
   assertPool('mysql', pool)
   const watched = watchPool((isPromisePool(pool) ? pool.pool : pool) as object)
   // The pool's first session shows whether its sessions need another isolation level.
@@ -72,10 +79,10 @@ export function mysqlDriver<Client>(pool: unknown): MysqlDriver<Client> {
   const acquire = async (): Promise<MysqlPooledSession<Client>> => {
     for (let discards = 1; ; discards++) {
       const given = await (isPromisePool(pool) ? pool.getConnection() : takeCore(pool as CorePoolShape))
-      const session = new Mysql2Session<Client>(given, watched)
+      const session = new Mysql2Session<Client>(given, watched, clock)
       if (session.isReady && isolation?.apply.length === 0) return session
       try {
-        await withinTime(systemClock, CALL_MS_MAX, setUp(session), () => new Error('the session did not answer'))
+        await withinTime(clock, CALL_MS_MAX, setUp(session), () => new Error('the session did not answer'))
         return session
       } catch (error) {
         session.discard()
@@ -85,18 +92,6 @@ export function mysqlDriver<Client>(pool: unknown): MysqlDriver<Client> {
     }
   }
   return { acquire }
-}
-
-/** See `PoolWatch.autocommit`. */
-export async function autocommit<T>(driver: MysqlDriver<unknown>, send: (client: object) => Promise<T>): Promise<T> {
-  const session = await driver.acquire()
-  const result = await send(session.connection).catch((error: unknown) => {
-    if (isRefusal(error) && !isReadOnly(error)) session.release()
-    else session.discard()
-    throw error
-  })
-  session.release()
-  return result
 }
 
 export function isPromisePool(pool: unknown): pool is PromisePoolShape {
@@ -118,14 +113,23 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   readonly #given: PromiseConnectionShape | CoreConnectionShape
   readonly #core: CoreConnectionShape
   readonly #watched: WatchedSession
+  readonly #killer: Killer
+  readonly #clock: Clock
   readonly #use = new SessionUse()
+  /** Concordat's latest statement, until the server has answered it. Empty if its text is unknown. */
+  #unanswered: string | undefined
+  /** The result of `interrupt`. */
+  #interruption: Promise<boolean> | undefined
+  #isDiscarded = false
   #lost: Error | undefined
   #sender: StatementSender | undefined
   /** Whether a privilege was missing. The session is then closed, because only a new one sees a later GRANT. */
   #wasDenied = false
   #restore: readonly string[] = []
 
-  constructor(given: PromiseConnectionShape | CoreConnectionShape, pool: WatchedPool) {
+  constructor(given: PromiseConnectionShape | CoreConnectionShape, pool: WatchedPool, clock: Clock) {
+    this.#killer = pool.killer
+    this.#clock = clock
     this.#given = given
     this.#core = 'connection' in given ? given.connection : given
     this.#core.on('error', this.#lose)
@@ -135,12 +139,8 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   /** Whether `clean` has nothing to do. */
   get isReady(): boolean {
-    const { status } = this.#watched
-    return status.isClean && status.hasAutocommit === true
-  }
-
-  get connection(): object {
-    return this.#core
+    const { status, identity } = this.#watched
+    return identity !== undefined && status.isClean && status.hasAutocommit === true
   }
 
   get syntax(): Syntax {
@@ -170,6 +170,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       engines: watched.pool.engines,
       run: (sql) => this.#send(sql).then(rowsOf),
       pass: (method, args) => watched.pass('application', method, args),
+      interrupt: () => this.interrupt(),
     })
     Reflect.set(this.#core, SENDER, this.#sender)
     this.#use.begin()
@@ -197,9 +198,23 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     }
   }
 
+  async sendFirst<T>(send: (client: object) => Promise<T>): Promise<T> {
+    this.#unanswered = ''
+    const result = await send(this.#core)
+    this.#unanswered = undefined
+    return result
+  }
+
+  /** P10: only a rollback in the same session reports a write to a non-transactional table. */
+  interrupt(): Promise<boolean> {
+    this.#interruption ??= this.#kill('QUERY')
+    return this.#interruption
+  }
+
   /** P10: rolls back what an earlier user has abandoned. That comes first, because UNLOCK TABLES and SET autocommit would commit it. */
   async clean(): Promise<void> {
     const { status, watch } = this.#watched
+    this.#watched.identity ??= this.#killer.identify(this.#core, (await this.run(IDENTIFY_SESSION))[0])
     if (status.isInTransaction === undefined) await this.run(READ_STATUS)
     if (status.isInTransaction !== false || watch.tracker.isOpen === true) {
       warnOfAbandonedWork()
@@ -227,15 +242,11 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   release(): void {
-    if (this.#wasDenied) return this.discard()
+    if (this.#wasDenied || this.#isDiscarded || this.#interruption !== undefined) return this.discard()
     if (this.#restore.length > 0) {
       const restoring = this.#restore.map((statement) => this.run(statement))
       this.#restore = []
-      Promise.all(restoring).then(
-        () => this.release(),
-        () => this.discard(),
-      )
-      return
+      return releaseAfter(this, this.#clock, Promise.all(restoring))
     }
     this.#use.end()
     this.#watched.isHeld = false
@@ -246,10 +257,26 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   discard(): void {
+    if (this.#isDiscarded) return
+    this.#isDiscarded = true
     this.#use.end()
-    this.#sender?.closed()
-    // The listener stays, because a late error of a closed connection must not end the process.
-    this.#core.destroy()
+    const sender = this.#sender
+    sender?.closed()
+    this.#lose(new Error('the session was closed'))
+    const close = (): void => {
+      // The listener stays, because a late error of a closed connection must not end the process.
+      this.#core.destroy()
+      destroySocket(this.#core)
+    }
+    const isBusy = this.#unanswered !== undefined || sender?.queue.isBusy === true || sender?.stream !== undefined
+    // The session keeps its place in the pool meanwhile, so that the server has no more sessions than the pool.
+    if (isBusy && mayCancel(this.#unanswered)) void this.#kill('CONNECTION').then(close)
+    else close()
+  }
+
+  async #kill(what: 'QUERY' | 'CONNECTION'): Promise<boolean> {
+    const { identity } = this.#watched
+    return identity !== undefined && (await this.#killer.kill(what, identity, this.#core, this.#clock))
   }
 
   #send(sql: string): Promise<unknown> {
@@ -258,10 +285,12 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       : { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }
     return new Promise((resolve, reject) => {
       const answer = (error: unknown, result: unknown): void => {
+        if (this.#unanswered === sql) this.#unanswered = undefined
         if (error) return reject(error)
         for (const packet of okPacketsIn(result)) this.#watched.status.answered(packet)
         resolve(result)
       }
+      this.#unanswered = sql
       this.#watched.pass('concordat', 'query', [query, [], answer])
     })
   }

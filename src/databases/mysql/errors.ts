@@ -48,6 +48,9 @@ const BEFORE_COMMIT: ReadonlySet<number> = new Set([
   ...READ_ONLY,
 ])
 
+/** The states of an XA transaction that exists. `lc_messages` translates only the sentence around them. */
+const OPEN_STATE = /ACTIVE|IDLE|PREPARED|ROLLBACK ONLY/
+
 /** The server's error number, or undefined when the connection failed. */
 export function errnoOf(error: unknown): number | undefined {
   const { errno, sqlState, fatal } = (error ?? {}) as { errno?: unknown; sqlState?: unknown; fatal?: unknown }
@@ -77,8 +80,18 @@ export function failsOnlyStatement(error: unknown): boolean {
 export function provesNoCommit(error: unknown): boolean {
   const errno = errnoOf(error)
   // A branch that no longer exists was ended by a statement of the application, and may be committed.
-  if (errno === Errno.wrongState) return !toError(error).message.includes('NON-EXISTING')
+  if (errno === Errno.wrongState) return OPEN_STATE.test(toError(error).message)
   return errno !== undefined && BEFORE_COMMIT.has(errno)
+}
+
+/** Whether the driver has given up on a statement because of its option `timeout`. The server still runs it. */
+export function isStillRunning(error: unknown): boolean {
+  return (error as { code?: unknown } | undefined)?.code === 'PROTOCOL_SEQUENCE_TIMEOUT'
+}
+
+/** Whether the session may return to its pool after this error of a statement outside a transaction. */
+export function keepsSession(error: unknown): boolean {
+  return isRefusal(error) && !isReadOnly(error)
 }
 
 export function isReadOnly(error: unknown): boolean {

@@ -1,10 +1,10 @@
-import type { ClusterId } from '../../base/index.ts'
-import type { PreparedBranch } from '../sql/index.ts'
+import { type Clock, type ClusterId, parseGid, txidTimeMs } from '../../base/index.ts'
+import type { Blocker, PreparedBranch } from '../sql/index.ts'
 import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../sql/index.ts'
 import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocked-sessions.ts'
 import { isMariadb } from './setup-check.ts'
 import type { Run } from './shapes.ts'
-import { ownBranches, xaRecover } from './xa.ts'
+import { gidOf, ownBranches, xaRecover } from './xa.ts'
 
 /**
  * The prepared branches of `cluster` on this server, and what they block.
@@ -22,7 +22,12 @@ export async function inspectMysql(run: Run, cluster: ClusterId | undefined): Pr
   const onMariadb = await isMariadb(run)
   const blocking = await innodbBlocking(run, onMariadb)
   const isCertain = rows.length === 1 && listed.length === 1 && blocking?.prepared === 1
-  const { prepared: _, owners: __, ...found } = blocking ?? { ...NOTHING_BLOCKED, prepared: 0, owners: [] }
+  const {
+    prepared: _,
+    owners: __,
+    waiters: ___,
+    ...found
+  } = blocking ?? { ...NOTHING_BLOCKED, prepared: 0, owners: [], waiters: [] }
   const own: Blocked = isCertain ? found : NOTHING_BLOCKED
   const all = listed.map((branch) => ({ ...branch, ...own, owner: undefined, vacuum: undefined }))
   return {
@@ -32,6 +37,19 @@ export async function inspectMysql(run: Run, cluster: ClusterId | undefined): Pr
     unattributed: isCertain ? NOTHING_BLOCKED : found,
     notes: notesOf(blocking, onMariadb, await metadataWaiters(run)),
   }
+}
+
+/** The prepared transactions of this server. XA keeps no time, so a branch has the age of its transaction. */
+export async function mysqlBlockers(run: Run, clock: Clock): Promise<readonly Blocker[]> {
+  const rows = await xaRecover(run)
+  if (rows.length === 0) return []
+  const sessions = (await innodbBlocking(run, await isMariadb(run)))?.waiters
+  return rows.map((row) => {
+    const gid = gidOf(row) ?? ''
+    const txid = parseGid(gid)?.txid
+    if (txid === undefined) return { gid: JSON.stringify(String(row.data)), ageMs: Number.MAX_SAFE_INTEGER, sessions }
+    return { gid, ageMs: clock.wallMs() - txidTimeMs(txid), sessions }
+  })
 }
 
 function notesOf(blocking: InnodbBlocking | undefined, onMariadb: boolean, waiters: readonly number[]): string[] {

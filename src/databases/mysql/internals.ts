@@ -1,6 +1,7 @@
 // This file has all use of the private members of mysql2.
 import { EventEmitter } from 'node:events'
 import { type Method, mayUseInternals, type Own, UnsafeCallError, versionOf, writeBatch } from '../sql/index.ts'
+import type { CoreConnectionShape } from './shapes.ts'
 
 const TESTED_VERSIONS = [3, 11, 27] as const
 
@@ -46,6 +47,28 @@ export function sendQueued(core: object, pool: object, statements: readonly stri
       return handler
     }
   }
+}
+
+/** Opens a connection outside of any pool, with the settings of `connection`. Undefined if that is not possible. */
+export function connectLike(connection: CoreConnectionShape): CoreConnectionShape | undefined {
+  const config = connection.config as { readonly stream?: unknown } | undefined
+  // An open stream can't be used twice.
+  if (config === undefined || typeof config.stream === 'object') return undefined
+  let type = Object.getPrototypeOf(connection) as object
+  // The class of a pool's connections extends the plain one.
+  while ('release' in type) type = Object.getPrototypeOf(type) as object
+  try {
+    const copy: object = Object.create(Object.getPrototypeOf(config), Object.getOwnPropertyDescriptors(config))
+    return Reflect.construct(type.constructor, [{ config: copy }])
+  } catch {
+    return undefined
+  }
+}
+
+/** The driver's `destroy` waits for the server, which may be gone, and leaves running commands without an answer. */
+export function destroySocket(connection: CoreConnectionShape): void {
+  const { stream } = connection as { readonly stream?: { destroy?(error: Error): void } }
+  stream?.destroy?.(Object.assign(new Error('the session was closed'), { retryable: true }))
 }
 
 /** Members for a view of a connection. A method of the driver's prototype that is called on the view would bypass the branch through them. */

@@ -11,6 +11,8 @@ import type {
 import {
   type Access,
   assertUsable,
+  autocommit,
+  BlockerSearch,
   beginInSession,
   CALL_MS_MAX,
   checkInSession,
@@ -45,16 +47,10 @@ import { MYSQL_STATEMENTS, mysqlBranch } from './branch.ts'
 import { BranchLocks, ServerLocks } from './branch-locks.ts'
 import { MysqlDecisions } from './decisions.ts'
 import { examineMysql, examineWitness } from './doctor-checks.ts'
-import {
-  autocommit,
-  type MysqlPooledSession as HeldSession,
-  isPromisePool,
-  type MysqlDriver,
-  mysqlDriver,
-} from './driver.ts'
-import { MYSQL_ERRORS } from './errors.ts'
+import { type MysqlPooledSession as HeldSession, isPromisePool, type MysqlDriver, mysqlDriver } from './driver.ts'
+import { keepsSession, MYSQL_ERRORS } from './errors.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
-import { inspectMysql } from './in-doubt-report.ts'
+import { inspectMysql, mysqlBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
 import { surveyMysql } from './setup-check.ts'
@@ -154,7 +150,8 @@ export function mysql(pool: MysqlPool | SequelizeShape, options: MysqlOptions): 
 }
 
 function overPool<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool> {
-  const driver = mysqlDriver<MysqlSession<Pool>>(pool)
+  const { clock = systemClock } = options
+  const driver = mysqlDriver<MysqlSession<Pool>>(pool, clock)
   const resource = new MysqlResource<MysqlSession<Pool>>(
     options,
     driver,
@@ -163,10 +160,10 @@ function overPool<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): My
   )
   const core = isPromisePool(pool) ? (pool.pool as object) : pool
   watchRawPool<CoreConnectionShape>(core, options.name, 'getConnection', ({ threadId }) => threadId?.toString())
-  const access = { resource: options.name, driver, errors: MYSQL_ERRORS, clock: systemClock }
+  const access = { resource: options.name, driver, errors: MYSQL_ERRORS, clock }
   PoolWatch.ofPool(core, {
     inSession: (work) => withSession(access, CALL_MS_MAX, ({ run }) => work(run)),
-    autocommit: (send) => autocommit(driver, send),
+    autocommit: (send) => autocommit(access, keepsSession, send),
     observe: (watch) => observeMysqlPool(core, watch),
   }).attach(resource)
   const ambient = ambientMysqlPool(pool, resource)
@@ -183,6 +180,7 @@ export class MysqlResource<Client> implements Resource<Client> {
   readonly lockWaits: LockWaitSource
   readonly #access: Access<HeldSession<Client>>
   readonly #witness: Witness | undefined
+  readonly #blockers: BlockerSearch
   readonly #gate: PreparedSlotGate | undefined
   readonly #preparedMax: number | undefined
   /** Once: the first branch surveys the server, in its own session before it begins. */
@@ -211,6 +209,9 @@ export class MysqlResource<Client> implements Resource<Client> {
     this.#witness = witness === false ? undefined : new Witness(name, witness, clock)
     const access = this.#access
     this.inDoubt = new MysqlInDoubt(access, this.#witness, close)
+    this.#blockers = new BlockerSearch(name, clock, () =>
+      withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => mysqlBlockers(run, clock)),
+    )
     this.inspection = {
       inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectMysql(run, cluster)),
       examine: () =>
@@ -270,6 +271,7 @@ export class MysqlResource<Client> implements Resource<Client> {
         witness,
         onNoWitness: () => this.#witness?.invalidate(),
         slots: this.#gate,
+        blockers: this.#blockers,
         locks,
         whyNotPrepare,
         isMariadb: server.isMariadb,

@@ -30,6 +30,7 @@ export interface CoreConnectionShape {
   pause(): void
   resume(): void
   release(): void
+  end(callback: () => void): void
   destroy(): void
   on(event: string | symbol, listener: (error: Error) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown

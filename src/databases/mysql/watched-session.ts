@@ -10,6 +10,7 @@ import {
 } from '../sql/index.ts'
 import { executeArgs, type QueryMethod, sendInTurn } from './commands.ts'
 import { type HoldWrites, writeBatching } from './internals.ts'
+import { Killer, type SessionIdentity } from './killer.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { isOkPacket, SessionStatus } from './statements/session-status.ts'
 import { commandsOf, sqlOf } from './statements/statement-text.ts'
@@ -25,6 +26,7 @@ export interface WatchedPool {
   readonly core: object
   readonly engines: TableEngines
   readonly holdWrites: HoldWrites | undefined
+  readonly killer: Killer
 }
 
 const pools = new WeakMap<object, WatchedPool>()
@@ -33,7 +35,7 @@ const pools = new WeakMap<object, WatchedPool>()
 export function watchPool(core: Partial<EventEmitter>): WatchedPool {
   const known = pools.get(core)
   if (known !== undefined) return known
-  const pool: WatchedPool = { core, engines: new TableEngines(), holdWrites: writeBatching(core) }
+  const pool: WatchedPool = { core, engines: new TableEngines(), holdWrites: writeBatching(core), killer: new Killer() }
   pools.set(core, pool)
   // First, because the application's listeners may keep a connection's `query`.
   core.prependListener?.('connection', (connection) => {
@@ -50,6 +52,8 @@ export class WatchedSession {
   readonly watch: ConnectionWatch<CoreConnectionShape>
   /** Whether Concordat has the session, and reports the server's answers to `status`. */
   isHeld = false
+  /** Undefined until Concordat has used the session. */
+  identity: SessionIdentity | undefined
   readonly #connection: CoreConnectionShape & Record<string, Method>
   readonly #prepared = new WeakSet<object>()
   #sent = 0

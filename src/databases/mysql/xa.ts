@@ -82,7 +82,7 @@ export function isListed(rows: readonly RecoverRow[], gid: Gid): boolean {
   return rows.some((row) => gidOf(row) === gid)
 }
 
-function gidOf({ formatID, gtrid_length: length, data }: RecoverRow): string | undefined {
+export function gidOf({ formatID, gtrid_length: length, data }: RecoverRow): string | undefined {
   if (Number(formatID) !== FORMAT_ID) return undefined
   const text = typeof data === 'string' ? data : data.toString('latin1')
   return `${text.slice(0, Number(length))}_${text.slice(Number(length))}`

@@ -57,7 +57,7 @@ export function blockedBy(held: readonly PreparedLock[], waiters: readonly Waite
 }
 
 /** Sessions that wait for one of these locks, and sessions that wait for those. */
-function sessionsBehind(held: readonly PreparedLock[], waiters: readonly Waiter[]): readonly BlockedSession[] {
+export function sessionsBehind(held: readonly PreparedLock[], waiters: readonly Waiter[]): readonly BlockedSession[] {
   const found = new Map<number, BlockedSession>()
   for (const waiter of waiters) {
     if (waiter.blockers.includes(0) && held.some((lock) => blocks(lock, waiter)))

@@ -2,7 +2,8 @@ import type { Gid } from '../../base/index.ts'
 import { type CommitRow, formatNames, type StatementRules } from '../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from './decisions.ts'
 import { literal, type OwnStatement } from './driver.ts'
-import type { ServerProfile } from './setup-check.ts'
+import { CHECK_CONNECTION, type ServerProfile } from './setup-check.ts'
+import { PROBE } from './standby-wait.ts'
 import { postgresRules } from './statement-rules.ts'
 import { WITH_CACHED_POSITION, WITH_POSITION } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
@@ -14,9 +15,15 @@ export const IDENTIFY: OwnStatement = { text: `SELECT pg_current_xact_id_if_assi
 /** Assigns an xid to a branch that wrote nothing, so that it can be prepared and its outcome determined later. */
 const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
 
-/** All databases of the server share its slots for prepared transactions. */
+/**
+ * All databases of the server share its slots for prepared transactions. The view pg_prepared_xacts would lock pg_authid and pg_database
+ * until the branch ends, and a VACUUM FULL that waits for those blocks every login.
+ */
 export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
-  (SELECT count(*) FROM pg_prepared_xacts)::int AS used`
+  (SELECT count(*) FROM pg_prepared_xact())::int AS used`
+
+const BEFORE_ROW = `${BEFORE_COMMIT_ROW}, ${PROBE.always}`
+const COMMIT: OwnStatement = { text: 'COMMIT' }
 
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
@@ -25,8 +32,13 @@ export class BranchStatements {
   readonly witness: PostgresWitness | undefined
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
+  /** A one-phase commit that selects a probe. The second form also selects what `IDENTIFY` does. */
+  readonly commit: readonly OwnStatement[]
+  readonly identifyAndCommit: readonly OwnStatement[]
+  /** The end of the SELECT before PREPARE. */
   readonly #withPosition: string
   readonly #identify: OwnStatement
+  readonly #beforeDecision: OwnStatement
   /**
    * Resets a role that the application set (SET LOCAL ROLE). Deferred triggers fire before that, because until PostgreSQL 18 they run as
    * the role that is current when they fire.
@@ -39,13 +51,19 @@ export class BranchStatements {
     this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
-    this.#withPosition = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
+    this.#withPosition = `, ${PROBE.beforePrepare}${this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition}`
+    // A COMMIT is never cancelled, but its deferred constraints may wait for a lock. Unlike a cancel request, the check spares a wait
+    // for a standby.
+    const check = profile.checksConnection ? `, ${CHECK_CONNECTION} AS checks` : ''
+    this.commit = [{ text: `SELECT ${PROBE.beforeCommit}${check}` }, COMMIT]
+    this.identifyAndCommit = [{ text: `${IDENTIFY.text}, ${PROBE.beforeCommit}${check}` }, COMMIT]
+    this.#beforeDecision = { text: `SELECT ${PROBE.always}${check}` }
     this.#identify = { text: `${IDENTIFY.text}${this.#withPosition}` }
     this.#resetRole = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = ${literal(profile.role)}` }]
   }
 
   /**
-   * Selects what `IDENTIFY` does and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
+   * Selects what `IDENTIFY` does, a probe and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
    * only it may end it.
    *
    * @param countsSlots whether to select `SLOTS` too
@@ -66,15 +84,16 @@ export class BranchStatements {
   /** See `BEFORE_COMMIT_ROW`. The application's own role may not write the row. */
   insertCommitRow(marker: Gid | '', table: string, row: CommitRow): readonly OwnStatement[] {
     return [
-      { text: BEFORE_COMMIT_ROW, values: [marker, String(row.idleMsMax)] },
+      { text: BEFORE_ROW, values: [marker, String(row.idleMsMax)] },
       ...this.#resetRole,
       { text: this.#insertionsInto(table).alone, values: [marker, ...valuesOf(row)] },
     ]
   }
 
-  /** The same in a transaction that is known to be the branch's, and that commits next. */
-  deferredCommitRow(table: string, row: CommitRow): readonly OwnStatement[] {
-    return [...this.#resetRole, { text: this.#insertionsInto(table).withCommit, values: valuesOf(row) }]
+  /** The same in a transaction that is known to be the branch's, followed by its COMMIT. */
+  commitWithRow(table: string, row: CommitRow): readonly OwnStatement[] {
+    const insert = { text: this.#insertionsInto(table).withCommit, values: valuesOf(row) }
+    return [this.#beforeDecision, ...this.#resetRole, insert, COMMIT]
   }
 
   /** Adds the statement that stores a key's result before the last of `ending`. The application's own role may not write it. */

@@ -2,6 +2,7 @@ import { assert, type Gid } from '../../base/index.ts'
 import { withWitnessMark } from '../../protocol/index.ts'
 import type {
   Access,
+  BlockerSearch,
   BranchSession,
   CommitRow,
   CompleteKeyRow,
@@ -38,9 +39,9 @@ import { evidenceToken, findPrepared } from './in-doubt.ts'
 import { reserveKey, resultStatement } from './keys.ts'
 import type { Opening } from './opening.ts'
 import { endPrepared } from './phase-two.ts'
+import { confirmWait, readDurably, readProbe } from './standby-wait.ts'
 import { CACHE_POSITION, UNKNOWN_POSITION } from './wal-position.ts'
 
-const COMMIT: OwnStatement = { text: 'COMMIT' }
 const READ_ONLY: PrepareResult = { kind: 'readOnly' }
 
 interface Parts<Client> {
@@ -55,6 +56,7 @@ interface Parts<Client> {
   /** Reads what `SLOTS` selects. */
   readonly slotsOf: (row: Readonly<Record<string, unknown>>) => PreparedSlots
   readonly prepareObstacle: (held: DriverSession<unknown>) => Promise<string | undefined> | undefined
+  readonly blockers: BlockerSearch
   readonly phaseTwo: PostgresDriver<Client> | undefined
 }
 
@@ -66,12 +68,15 @@ interface DeferredRow {
 
 /** What Concordat has sent since the application's last statement. After `working`, an end of the transaction may be its own. */
 type Progress =
-  | { readonly kind: 'working' | 'ending' | 'rowInserted' }
+  | { readonly kind: 'working' | 'ending' }
+  /** `sync` is the probe of the session; see standby-wait.ts. */
+  | { readonly kind: 'rowInserted'; readonly sync: unknown }
+  | { readonly kind: 'prepared'; readonly sync: unknown; readonly session: DriverSession<unknown> }
   | { readonly kind: 'rowDeferred'; readonly deferred: DeferredRow }
 
 /** A branch in PostgreSQL: BEGIN … PREPARE TRANSACTION … COMMIT PREPARED. */
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
-  const { gid, queue, access, held, statements, slots, phaseTwo } = parts
+  const { gid, queue, access, held, statements, slots, phaseTwo, blockers } = parts
   const lendable = held.lend(queue)
   const steps = new PostgresSteps(parts)
   return new BranchLifecycle({
@@ -85,6 +90,7 @@ export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Clie
     hasServerSessionId: statements.profile.hasServerSessionId,
     slots,
     phaseTwo,
+    blockers,
   })
 }
 
@@ -135,9 +141,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
     const statements = this.#statements.insertCommitRow(this.#opening === undefined ? this.#gid : '', table, row)
-    const inserted = ({ rows: [{ ours } = {}] }: PostgresResult): InsertResult => {
+    const inserted = ({ rows: [{ ours, sync } = {}] }: PostgresResult): InsertResult => {
       if (ours !== true) throw this.#queue.escape()
-      this.#progress = { kind: 'rowInserted' }
+      this.#progress = { kind: 'rowInserted', sync }
       return 'inserted'
     }
     const insert = () =>
@@ -168,15 +174,15 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     if (progress.kind === 'rowDeferred') return this.#commitWithRow(held, progress.deferred)
     if (this.#opening?.isSent === false) return Promise.resolve(undefined)
     const isKnown = this.#opening !== undefined || progress.kind === 'rowInserted'
+    const statements = isKnown ? this.#statements.commit : this.#statements.identifyAndCommit
     const send = () =>
-      progress.kind === 'rowInserted'
-        ? held.run('COMMIT')
-        : this.#send(held, this.#ending(isKnown ? [COMMIT] : [IDENTIFY, COMMIT]))
+      progress.kind === 'rowInserted' ? held.run('COMMIT') : this.#send(held, this.#ending(statements))
+    const { cancelledWaits } = held
     const escaped = (): Error => new BranchOutcomeUnknownError(this.#gid, { cause: this.#queue.escape() })
     const commit = () =>
       withCrashPoints('one-phase', this.#gid, this.#resource, send).then((reply) => {
         if (!isKnown && !this.#identify(reply).isOurs) return escaped()
-        return reply.command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)
+        return this.#committed(held, cancelledWaits, reply, progress.kind === 'rowInserted' ? progress.sync : undefined)
       })
     return progress.kind === 'rowInserted'
       ? commit()
@@ -184,14 +190,18 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async find(session: DriverSession<unknown>): Promise<PrepareResult | undefined> {
-    const found = await findPrepared(session.run, this.#gid)
+    const found = await readDurably(session, () => findPrepared(session.run, this.#gid))
     if (found === undefined) return undefined
     const place = (await session.run(`SELECT 1${this.#statements.profile.withPosition}`)).rows[0]?.place
     return this.#voteCommit(found.xid, place)
   }
 
   finish(session: DriverSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
-    return endPrepared(session.run, verb, this.#gid, this.#resource)
+    const progress = this.#progress
+    const end = (sync: unknown) => endPrepared(session, verb, this.#gid, this.#resource, sync)
+    // Another session may have another level of messages, which matters only if there is a standby.
+    const isKnown = progress.kind === 'prepared' && (progress.session === session || progress.sync === null)
+    return isKnown ? end(progress.sync) : readProbe(session).then(end)
   }
 
   async rollBack(held: DriverSession<unknown>): Promise<void> {
@@ -230,14 +240,24 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return pipeline?.isIdle === true ? pipeline.run(statements) : held.run(asOneString(statements))
   }
 
-  #commitWithRow({ pipeline }: DriverSession<unknown>, deferred: DeferredRow): Promise<Error | undefined> {
+  #committed(
+    held: DriverSession<unknown>,
+    cancelledWaits: number | undefined,
+    { command, rows }: PostgresResult,
+    sync = rows[0]?.sync,
+  ): Error | Promise<undefined> | undefined {
+    return command === 'COMMIT' ? confirmWait(held, cancelledWaits, sync) : new BranchAbortedError(this.#gid)
+  }
+
+  #commitWithRow(held: DriverSession<unknown>, deferred: DeferredRow): Promise<Error | undefined> {
+    const { pipeline, cancelledWaits } = held
     // The connection is closing.
     if (pipeline === undefined || this.#opening?.isIntact !== true)
       return Promise.reject(new BranchAbortedError(this.#gid))
     const { table, row } = deferred
-    const commit = () => pipeline.run(this.#ending([...this.#statements.deferredCommitRow(table, row), COMMIT]))
+    const commit = () => pipeline.run(this.#ending(this.#statements.commitWithRow(table, row)))
     return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then(
-      ({ command }) => (command === 'COMMIT' ? undefined : new BranchAbortedError(this.#gid)),
+      (reply) => this.#committed(held, cancelledWaits, reply),
       (error: unknown) => {
         deferred.refusal = refusedCommitRow(table, error)
         throw error
@@ -248,9 +268,12 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
     const statements = this.#ending(this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots))
+    const { cancelledWaits } = held
     return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {
       if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
-      return this.#voteOf(held, reply)
+      const sync = reply.rows[0]?.sync
+      this.#progress = { kind: 'prepared', sync, session: held }
+      return confirmWait(held, cancelledWaits, sync)?.then(() => this.#voteOf(held, reply)) ?? this.#voteOf(held, reply)
     })
   }
 
@@ -301,7 +324,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async #dropPrepared(held: DriverSession<unknown>): Promise<boolean> {
-    const result = await endPrepared(held.run, 'ROLLBACK', this.#gid, this.#resource).catch(() => undefined)
+    const result = await this.finish(held, 'ROLLBACK').catch(() => undefined)
     return result?.kind === 'done'
   }
 }

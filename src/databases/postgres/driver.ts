@@ -1,5 +1,4 @@
-import type { Lendable, PooledSession, StatementQueue } from '../sql/index.ts'
-import { isReadOnly, isSurvived } from './errors.ts'
+import type { ApplicationSession, Lendable, StatementQueue } from '../sql/index.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -39,14 +38,16 @@ export interface Pipeline {
 }
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
-export interface DriverSession<Client> extends PooledSession {
+export interface DriverSession<Client> extends ApplicationSession {
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
   guarded(lendable: Lendable): Client
   readonly run: Run
-  /** Lets `send` pass one statement to the driver's own client, as the session's first. It is repeated if it met abandoned work. */
-  sendFirst<T>(send: (client: object) => Promise<T>): Promise<T>
+  /** How often the connection was warned of a cancelled wait for a standby. Undefined if the driver hides warnings. */
+  readonly cancelledWaits: number | undefined
+  /** Whether `discard` can stop a running statement. */
+  readonly canCancel: boolean
   /** The status in the server's last ReadyForQuery. Undefined if the driver does not tell. */
   readonly isInTransaction?: boolean | undefined
   /** Absent if the driver can't do it. */
@@ -57,18 +58,6 @@ export interface DriverSession<Client> extends PooledSession {
 export interface PostgresDriver<Client> {
   /** Takes a session out of the pool. */
   acquire(): Promise<DriverSession<Client>>
-}
-
-/** See `PoolWatch.autocommit`. */
-export async function autocommit<T>(driver: PostgresDriver<unknown>, send: (client: object) => Promise<T>): Promise<T> {
-  const session = await driver.acquire()
-  const result = await session.sendFirst(send).catch((error: unknown) => {
-    if (isSurvived(error) && !isReadOnly(error)) session.release()
-    else session.discard()
-    throw error
-  })
-  session.release()
-  return result
 }
 
 /** The name of a schema may contain `$1`. */

@@ -98,3 +98,8 @@ export function explainAccess(resource: string, thrown: unknown): Error {
 }
 
 export const POSTGRES_ERRORS: ErrorClassifier = { isRefusal, provesNoCommit: isRefusal, explainAccess }
+
+/** Whether the session may return to its pool after this error of a statement outside a transaction. */
+export function keepsSession(error: unknown): boolean {
+  return isSurvived(error) && !isReadOnly(error)
+}

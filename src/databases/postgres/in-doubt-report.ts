@@ -1,6 +1,6 @@
 import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
-import { type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, statementHead } from '../sql/index.ts'
-import { blockedBy, type PreparedLock, type Waiter } from './blocked-sessions.ts'
+import { type Blocker, type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, statementHead } from '../sql/index.ts'
+import { blockedBy, type PreparedLock, sessionsBehind, type Waiter } from './blocked-sessions.ts'
 import type { Row, Run } from './driver.ts'
 import { mayActAs } from './privileges.ts'
 import { elementsOf } from './result-values.ts'
@@ -98,6 +98,19 @@ function refusalOf(prepared: readonly Row[]): string | undefined {
   return owner === null
     ? 'the user that prepared a branch has been dropped, so only a superuser may end it'
     : `user ${username} may not end the branches that ${owner} prepared. If recovery runs as ${username}: GRANT ${owner} TO ${username}`
+}
+
+/** The prepared transactions of this database, with all sessions that they block. */
+export async function postgresBlockers(run: Run): Promise<readonly Blocker[]> {
+  const prepared = (await run(PREPARED)).rows.filter((row) => row.here === true)
+  if (prepared.length === 0) return []
+  const waiters = (await run(WAITING)).rows.map(toWaiter)
+  const wanted = new Set(waiters.map(({ tag }) => tag))
+  const held = heldBy(prepared, (await run(HELD)).rows).filter(({ tag }) => wanted.has(tag))
+  return prepared.map(({ gid, age, xid }) => {
+    const own = held.filter((lock) => lock.xid === xid)
+    return { gid: String(gid), ageMs: Number(age), sessions: sessionsBehind(own, waiters).map(({ id }) => String(id)) }
+  })
 }
 
 const NOT_ALL_SEEN =

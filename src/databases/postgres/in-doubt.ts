@@ -14,6 +14,7 @@ import type { DriverSession, Row, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import { endPrepared } from './phase-two.ts'
 import { firstRowIfAllowed } from './privileges.ts'
+import { readDurably, readProbe } from './standby-wait.ts'
 import { isOfThisServer, WITH_POSITION, WITH_START_TIME } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
 
@@ -43,18 +44,19 @@ export class PostgresInDoubt implements PreparedBranches {
     return this.#run(async (run) => ownBranches((await run(PREPARED)).rows, cluster))
   }
 
-  listOnPrimary(cluster: ClusterId): Promise<readonly PreparedBranch[] | undefined> {
-    return this.#run(async (run) => {
+  listOnPrimary(cluster: ClusterId, { isDurable = false } = {}): Promise<readonly PreparedBranch[] | undefined> {
+    const list = async (run: Run): Promise<readonly PreparedBranch[] | undefined> => {
       // In one statement, because a pooler may send the next one to another server.
       const { rows } = await run(
         `SELECT pg_is_in_recovery() AS standby, gid, age FROM (SELECT) AS one LEFT JOIN (${PREPARED}) AS prepared ON true`,
       )
       return rows[0]?.standby === false ? ownBranches(rows, cluster) : undefined
-    })
+    }
+    return isDurable ? this.#readDurably(list) : this.#run(list)
   }
 
   find({ cluster, txid, branch }: BranchIdentity): Promise<{ readonly evidence: string } | undefined> {
-    return this.#run(async (run) => {
+    return this.#readDurably(async (run) => {
       const found = await findPrepared(run, makeGid(cluster, txid, branch))
       if (found === undefined) return undefined
       const row =
@@ -76,13 +78,14 @@ export class PostgresInDoubt implements PreparedBranches {
     const unmarked = withoutWitnessMark(token)
     const match = /^(\d{1,20})(?:@(.*))?$/.exec(unmarked ?? token ?? '')
     if (match === null) return 'none'
-    const read = async (run: Run): Promise<Evidence> => {
+    const read = async (run: Run): Promise<Evidence | undefined> => {
       const status = await xactStatus(run, match[1]!, match[2])
-      if (status !== 'none' || unmarked === undefined) return status
+      if (status !== 'none') return status
+      if (unmarked === undefined) return undefined
       // The row exists even if the server's history is unknown, because it was committed together with the branch.
-      return (await this.#witness?.provesCommit(run, makeGid(cluster, txid, branch))) === true ? 'committed' : 'none'
+      return (await this.#witness?.provesCommit(run, makeGid(cluster, txid, branch))) === true ? 'committed' : undefined
     }
-    return withCrashPoints('evidence', txid, this.#access.resource, () => this.#run(read))
+    return (await withCrashPoints('evidence', txid, this.#access.resource, () => this.#readDurably(read))) ?? 'none'
   }
 
   async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
@@ -106,7 +109,13 @@ export class PostgresInDoubt implements PreparedBranches {
   }
 
   #settle(verb: PhaseTwoVerb, { cluster, txid, branch }: BranchIdentity): Promise<SettleResult> {
-    return this.#run((run) => endPrepared(run, verb, makeGid(cluster, txid, branch), this.#access.resource))
+    return withSession(this.#access, this.#callMs, async (session) =>
+      endPrepared(session, verb, makeGid(cluster, txid, branch), this.#access.resource, await readProbe(session)),
+    )
+  }
+
+  #readDurably<T>(read: (run: Run) => Promise<T | undefined>): Promise<T | undefined> {
+    return withSession(this.#access, this.#callMs, (session) => readDurably(session, () => read(session.run)))
   }
 
   #run<T>(work: (run: Run) => Promise<T>): Promise<T> {

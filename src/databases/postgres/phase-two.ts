@@ -1,25 +1,33 @@
 import type { Gid } from '../../base/index.ts'
 import type { PhaseTwoVerb, SettleResult } from '../sql/index.ts'
 import { phaseTwoStep, withCrashPoints } from '../sql/index.ts'
-import { literal, type Run } from './driver.ts'
+import { type DriverSession, literal, type Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
+import { confirmWait } from './standby-wait.ts'
+
+const DONE: SettleResult = { kind: 'done' }
 
 /**
  * COMMIT PREPARED or ROLLBACK PREPARED.
  *
  * @param resource the name under which the coordinators know the database
+ * @param sync the session's probe; see standby-wait.ts
  * @throws what the driver threw when the answer is neither success, 42704 (unknown) nor 55000 (busy)
  */
-export function endPrepared(run: Run, verb: PhaseTwoVerb, gid: Gid, resource: string): Promise<SettleResult> {
+export function endPrepared(
+  session: DriverSession<unknown>,
+  verb: PhaseTwoVerb,
+  gid: Gid,
+  resource: string,
+  sync: unknown,
+): Promise<SettleResult> {
+  const { run, cancelledWaits } = session
+  const done = () => confirmWait(session, cancelledWaits, sync)?.then(() => DONE) ?? DONE
   // A gid has only [A-Za-z0-9_-]: it needs no escaping. The statement takes no parameters.
   const end = () => withCrashPoints(phaseTwoStep(verb), gid, resource, () => run(`${verb} PREPARED '${gid}'`))
   return end().then(done, (error) =>
     sqlStateOf(error) === '42501' ? asOwner(run, gid, end, error).then(done, refused) : refused(error),
   )
-}
-
-function done(): SettleResult {
-  return { kind: 'done' }
 }
 
 function refused(error: unknown): SettleResult {

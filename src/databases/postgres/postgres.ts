@@ -13,6 +13,8 @@ import {
   admissionLimit,
   assertPool,
   assertUsable,
+  autocommit,
+  BlockerSearch,
   beginInSession,
   CALL_MS_MAX,
   checkInSession,
@@ -46,10 +48,9 @@ import { BranchStatements, SLOTS } from './branch-statements.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
 import type { DriverSession, PostgresDriver } from './driver.ts'
-import { autocommit } from './driver.ts'
-import { POSTGRES_ERRORS } from './errors.ts'
+import { keepsSession, POSTGRES_ERRORS } from './errors.ts'
 import { PostgresInDoubt } from './in-doubt.ts'
-import { inspectPostgres } from './in-doubt-report.ts'
+import { inspectPostgres, postgresBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
 import { observePgPool, observeSql } from './observe-pool.ts'
@@ -61,6 +62,7 @@ import { ambientSql } from './postgres-js/ambient-sql.ts'
 import { assertReservable, postgresJsDriver } from './postgres-js/driver.ts'
 import { RawSqlWatch } from './postgres-js/raw-pool.ts'
 import { readServerProfile, surveyPostgres } from './setup-check.ts'
+import { commitDurably } from './standby-wait.ts'
 import { PostgresWitness } from './witness.ts'
 
 /** Options of `postgres()`. */
@@ -163,11 +165,12 @@ export function postgres(pool: PostgresPool | SequelizeShape, options: PostgresO
 }
 
 function overPool<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool> {
-  const driver = postgresDriver<PostgresSession<Pool>>(pool)
-  const access = { resource: options.name, driver, errors: POSTGRES_ERRORS, clock: systemClock }
+  const { clock = systemClock } = options
+  const driver = postgresDriver<PostgresSession<Pool>>(pool, clock)
+  const access = { resource: options.name, driver, errors: POSTGRES_ERRORS, clock }
   const watch = PoolWatch.ofPool(pool, {
     inSession: (work) => withSession(access, CALL_MS_MAX, ({ run }) => work(async (sql) => (await run(sql)).rows)),
-    autocommit: (send) => autocommit(driver, send),
+    autocommit: (send) => autocommit(access, keepsSession, send),
     observe: (each) => (isPg(pool) ? observePgPool(pool, each) : observeSql(pool, each)),
   })
   const resource = new PostgresResource<PostgresSession<Pool>>(
@@ -190,11 +193,11 @@ function overPool<Pool extends PostgresPool>(pool: Pool, options: PostgresOption
 }
 
 /** The driver behind `pool`. @throws DriverMissingError when it is of neither kind */
-export function postgresDriver<Client>(pool: PostgresPool): PostgresDriver<Client> {
+export function postgresDriver<Client>(pool: PostgresPool, clock = systemClock): PostgresDriver<Client> {
   assertPool('postgres', pool)
-  if (isPg(pool)) return pgDriver(pool as PgPoolShape)
+  if (isPg(pool)) return pgDriver(pool as PgPoolShape, clock)
   assertReservable(pool)
-  return postgresJsDriver(pool)
+  return postgresJsDriver(pool, clock)
 }
 
 /** postgres.js's sql is a function; a pg Pool is an object with connect(). */
@@ -211,6 +214,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly lockWaits: LockWaitSource
   readonly #access: Access<DriverSession<Client>>
   readonly #phaseTwo: PostgresDriver<Client> | undefined
+  readonly #blockers: BlockerSearch
   readonly #gate: PreparedSlotGate | undefined
   readonly #preparedMax: number
   readonly #witness: PostgresWitness | undefined
@@ -238,10 +242,14 @@ export class PostgresResource<Client> implements Resource<Client> {
     this.#gate = admission ? new PreparedSlotGate(name, clock) : undefined
     this.#preparedMax = preparedMax ?? Number.POSITIVE_INFINITY
     this.#access = { resource: name, driver, errors: POSTGRES_ERRORS, clock, pool }
-    this.#phaseTwo = settle === undefined ? undefined : postgresDriver(settle)
+    this.#phaseTwo = settle === undefined ? undefined : postgresDriver(settle, clock)
     this.#witness = PostgresWitness.of(name, witness)
     const access = this.#access
-    this.inDoubt = new PostgresInDoubt({ ...access, driver: this.#phaseTwo ?? driver }, this.#witness, close)
+    const direct = { ...access, driver: this.#phaseTwo ?? driver }
+    this.inDoubt = new PostgresInDoubt(direct, this.#witness, close)
+    this.#blockers = new BlockerSearch(name, clock, () =>
+      withSession(direct, LOCK_QUERY_MS_MAX, ({ run }) => postgresBlockers(run)),
+    )
     this.inspection = {
       inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster)),
       examine: () =>
@@ -312,8 +320,12 @@ export class PostgresResource<Client> implements Resource<Client> {
       slotsOf: this.#slotsOf,
       prepareObstacle: this.#prepareObstacle,
       phaseTwo: this.#phaseTwo,
+      blockers: this.#blockers,
     })
-    return defers ? branch : held.run(openingSql(gid, isolation)).then(() => branch)
+    if (defers) return branch
+    return held
+      .run(openingSql(gid, isolation, !held.canCancel && statements.profile.checksConnection))
+      .then(() => branch)
   }
 
   /** Asks again each time, because the operator may have changed the setting. */
@@ -333,10 +345,8 @@ export class PostgresResource<Client> implements Resource<Client> {
 
   decisionStore(options: DecisionStoreOptions): DecisionStore {
     const access = { ...this.#access, driver: this.#phaseTwo ?? this.#access.driver }
-    const queryIn =
-      ({ run }: DriverSession<Client>) =>
-      async (sql: string) =>
-        (await run(sql)).rows
+    const queryIn = (session: DriverSession<Client>) => async (sql: string) =>
+      sql.startsWith('COMMIT') ? commitDurably(session, sql).then(() => []) : (await session.run(sql)).rows
     return new SqlDecisionStore(access, queryIn, new PostgresDecisions(), options)
   }
 

@@ -2,7 +2,7 @@ import type { SetupProblem } from '../sql/index.ts'
 import { hasServerSessionId } from '../sql/index.ts'
 import type { DriverSession, Run } from './driver.ts'
 import { PREPARED_OFF } from './errors.ts'
-import { unprivilegedCoordinators } from './privileges.ts'
+import { firstRowIfAllowed, unprivilegedCoordinators } from './privileges.ts'
 import { exposesPosition, WITH_POSITION, WITH_START_TIME } from './wal-position.ts'
 
 /** pg_current_xact_id_if_assigned and xid8 came with PostgreSQL 13. */
@@ -48,7 +48,16 @@ export interface ServerProfile {
   readonly hasBackslashEscapes: boolean
   /** See WITH_POSITION and WITH_START_TIME. */
   readonly withPosition: string
+  /** Whether the server accepts `CHECK_CONNECTION`: from version 14, except on Windows. */
+  readonly checksConnection: boolean
 }
+
+/** Until the end of the transaction, the server stops a statement within this time if its client has closed the connection. */
+export const CONNECTION_CHECK = ['client_connection_check_interval', 500] as const
+export const CHECK_CONNECTION = `set_config('${CONNECTION_CHECK[0]}', '${CONNECTION_CHECK[1]}', true)`
+
+/** An error would appear in the log of every PostgreSQL 13. */
+const TRY_CHECK = `SELECT ${CHECK_CONNECTION} AS checks WHERE current_setting('${CONNECTION_CHECK[0]}', true) IS NOT NULL`
 
 const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role,
   current_setting('standard_conforming_strings') AS standard`
@@ -60,6 +69,7 @@ export async function readServerProfile(resource: string, session: DriverSession
     hasServerSessionId: hasServerSessionId(session, id),
     role: String(role),
     hasBackslashEscapes: standard === 'off',
+    checksConnection: (await firstRowIfAllowed(run, TRY_CHECK)) !== undefined,
   }
   const warning = await unprivilegedCoordinators(run)
   if (warning !== undefined) {

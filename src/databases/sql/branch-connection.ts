@@ -2,9 +2,12 @@ import { settleWithin, silentLogger, toError, waitAtMost, warn, withinTime } fro
 import type { Failure, Reply } from './branch-state.ts'
 import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError, escapeIn } from './errors.ts'
-import { type PooledSession, withSession } from './pooled-session.ts'
+import { CANCEL_MS_MAX, type PooledSession, withSession } from './pooled-session.ts'
 import type { SettleResult } from './prepared-branches.ts'
 import type { PrepareResult } from './resource.ts'
+
+/** How long an abort waits for a running statement, before it has the server stop it. */
+const ABORT_WAIT_MS = 500
 
 /** Timeout for looking a branch up through another session, after its own was lost. */
 const LOOKUP_MS_MAX = 5_000
@@ -12,8 +15,8 @@ const LOOKUP_MS_MAX = 5_000
 /** After this time without an answer to a commit or a rollback, the session counts as lost. */
 const END_MS_MAX = 30_000
 
-/** How long a session that can't be closed stays out of its pool: more than twice the timeout of a cancel request. */
-const RETIRE_MS = 5_000
+/** The same for a rollback that the driver may have queued behind a stream, which may wait for a lock. */
+const BEHIND_STREAM_MS_MAX = 2_000
 
 /**
  * The session of a branch. Sends the commands that end the branch, and classifies their replies. After an unknown reply the
@@ -119,13 +122,25 @@ export class BranchConnection<Session extends PooledSession> {
     }
   }
 
+  /** Rolls back although `running` may never end, as when it waits for a row lock. */
+  async rollBackAfter(running: Promise<unknown>): Promise<void> {
+    const { gid, queue, access } = this.#parts
+    const endsWithin = async (ms: number): Promise<boolean> =>
+      (await waitAtMost(access.clock, ms, Promise.allSettled([running]))) !== undefined
+    if (await endsWithin(ABORT_WAIT_MS)) return this.rollBack()
+    queue.stop(new BranchEndedError(gid))
+    if ((await this.#held?.interrupt?.()) === true && (await endsWithin(CANCEL_MS_MAX))) return this.rollBack()
+    this.discard()
+  }
+
   /** Rolls an unprepared branch back. If that fails, the session is closed, and the server does it. */
   async rollBack(): Promise<void> {
     const held = this.#held
     if (held === undefined) return
-    this.#parts.queue.work.rollbacks += 1
+    const { queue, steps } = this.#parts
+    queue.work.rollbacks += 1
     try {
-      await this.#withTimeout(this.#parts.steps.rollBack(held))
+      await this.#withTimeout(steps.rollBack(held), queue.work.hasStreamed ? BEHIND_STREAM_MS_MAX : END_MS_MAX)
       if (this.#held === held) this.release()
     } catch {
       if (this.#held === held) this.discard()
@@ -134,10 +149,8 @@ export class BranchConnection<Session extends PooledSession> {
 
   release(): void {
     this.#letGo((held) => {
-      if (held.lost !== undefined) held.discard()
-      else if (!this.closesAtEnd) this.#giveBack(held)
-      else if (held.closesBadly !== true) held.discard()
-      else this.#parts.access.clock.after(RETIRE_MS, () => this.#giveBack(held))
+      if (held.lost !== undefined || this.closesAtEnd) held.discard()
+      else this.#giveBack(held)
     })
   }
 
@@ -189,7 +202,7 @@ export class BranchConnection<Session extends PooledSession> {
   }
 
   /** P8: a socket to a dead host reports nothing for many minutes, and would occupy its slot in the pool. */
-  #withTimeout<T>(answer: Promise<T>, ms = END_MS_MAX): Promise<T> {
+  #withTimeout<T>(answer: Promise<T>, ms: number): Promise<T> {
     return withinTime(this.#parts.access.clock, ms, answer, () => new Error(`no answer within ${ms} ms`))
   }
 }

@@ -17,12 +17,6 @@ import type {
   WatchedSession,
 } from './resource.ts'
 
-/**
- * How long an abort waits for a running statement. One that waits for a row lock may never end. Then its session is
- * closed, and the server rolls back as soon as it notices.
- */
-const ABORT_WAIT_MS = 500
-
 /** How long an abort waits for the answer to a PREPARE in flight. */
 const PREPARE_WAIT_MS = 2_000
 
@@ -86,6 +80,14 @@ export class BranchLifecycle<Client, Session extends PooledSession>
 
   closeAtEnd(): void {
     this.#connection.closesAtEnd = true
+  }
+
+  describeWait(): Promise<string | undefined> | undefined {
+    const { blockers, queue, held } = this.#parts
+    const { kind } = this.#state
+    // Deferred constraints may wait in Concordat's own statements.
+    if (!queue.isBusy && kind !== 'preparing' && kind !== 'inserting') return undefined
+    return blockers?.describe(() => (this.#connection.held === held && !queue.isStopped ? this.sessionId : undefined))
   }
 
   seal(): void {
@@ -242,14 +244,9 @@ export class BranchLifecycle<Client, Session extends PooledSession>
   }
 
   async #rollBack(): Promise<SettleResult> {
-    const { queue, access } = this.#parts
-    const running = this.#state.kind === 'inserting' ? this.#state.insert : queue.end()
+    const running = this.#state.kind === 'inserting' ? this.#state.insert : this.#parts.queue.end()
     this.#apply({ kind: 'rollBack' })
-    const isIdle =
-      running === undefined ||
-      (await waitAtMost(access.clock, ABORT_WAIT_MS, Promise.allSettled([running]))) !== undefined
-    if (isIdle) await this.#connection.rollBack()
-    else this.#connection.discard()
+    await (running === undefined ? this.#connection.rollBack() : this.#connection.rollBackAfter(running))
     return { kind: 'done' }
   }
 

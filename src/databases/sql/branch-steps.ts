@@ -1,5 +1,6 @@
 import type { Gid } from '../../base/index.ts'
 import type { Lendable } from './ambient/statement-gate.ts'
+import type { BlockerSearch } from './blockers.ts'
 import type { CommitRow, DeferredCommitRow, InsertResult } from './decisions/decision-store.ts'
 import type { CompleteKeyRow, KeyRow, Reservation } from './keys/key-store.ts'
 import type { Access, PooledSession } from './pooled-session.ts'
@@ -80,6 +81,7 @@ export interface BranchParts<Client, Session extends PooledSession> {
   readonly steps: BranchSteps<Session>
   /** Whether the driver's session id is the server's own, rather than a proxy's. */
   readonly hasServerSessionId: boolean
+  readonly blockers?: BlockerSearch
   /** Counts the branches of this process that are prepared. */
   readonly slots?: Pick<PreparedSlotGate, 'increment' | 'decrement'> | undefined
   /** A separate source of sessions for phase two. If set, the branch's own session is released after PREPARE. */

@@ -68,7 +68,7 @@ export class BranchWork {
   errors = 0
   /** The number of partial and full rollbacks. */
   rollbacks = 0
-  /** Whether `pg` was given a cursor, a stream or a query object. */
+  /** Whether the driver was given a cursor, a stream or a query object that the queue does not wait for. */
   hasStreamed = false
 
   constructor(rules: StatementRules) {

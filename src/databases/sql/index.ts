@@ -33,6 +33,7 @@ export {
   trackerOf,
 } from './ambient/transaction-tracker.ts'
 export { stopIntercepting } from './ambient/unhandled-rejections.ts'
+export { type Blocker, BlockerSearch } from './blockers.ts'
 export { BranchLifecycle } from './branch-lifecycle.ts'
 export type { BranchSteps, PhaseTwoVerb } from './branch-steps.ts'
 export type { StatementRules } from './branch-work.ts'
@@ -112,13 +113,18 @@ export { LOCK_QUERY_MS_MAX, sessionNumbers } from './lock-waits.ts'
 export { once } from './once.ts'
 export {
   type Access,
+  type ApplicationSession,
   assertUsable,
+  autocommit,
   CALL_MS_MAX,
+  CANCEL_MS_MAX,
   checkInSession,
   type ErrorClassifier,
   examineInSession,
   hasServerSessionId,
+  mayCancel,
   type PooledSession,
+  releaseAfter,
   withSession,
   withSessionTimeout,
 } from './pooled-session.ts'

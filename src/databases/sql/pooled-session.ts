@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/index.ts'
-import { withinTime } from '../../base/index.ts'
+import { settleWithin, withinTime } from '../../base/index.ts'
 import { ResourceMisconfiguredError } from './errors.ts'
 import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
@@ -8,14 +8,18 @@ import type { SharedPool } from './session-allocator.ts'
 /** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
 export const CALL_MS_MAX = 15_000
 
+/** How long it may take to stop a statement on the server, before its connection is closed anyway. */
+export const CANCEL_MS_MAX = 2_000
+
+/** The limit of a statement of sagas or messages outside a transaction. Some read a whole table. */
+const AUTOCOMMIT_MS_MAX = 60_000
+
 /** One session from a database's pool, in any driver. */
 export interface PooledSession {
   /** The server's id of the session, if the driver knows it. */
   readonly id: string | undefined
   /** Why the connection was lost, if it was. A lost session can only be discarded. */
   readonly lost: Error | undefined
-  /** True when a connection that the server closes makes the pool's next session fail. */
-  readonly closesBadly?: boolean
   /** Returns the session to its pool. */
   release(): void
   /**
@@ -23,8 +27,63 @@ export interface PooledSession {
    * them.
    */
   renew?(): void
-  /** Closes the connection. It never returns to its pool. */
+  /**
+   * Closes the connection, which never returns to its pool. A server does not notice that while a statement waits for a lock, so it is
+   * first asked to stop the statement. A COMMIT is left alone: it would become visible before a synchronous standby has it.
+   */
   discard(): void
+  /**
+   * Stops the running statement, but keeps the session for its rollback. Afterwards it can only be closed. Absent if a rollback reports
+   * nothing of interest.
+   *
+   * @returns whether the server has accepted the request. Never rejects
+   */
+  interrupt?(): Promise<boolean>
+}
+
+/** A session whose driver the application's own code can use. */
+export interface ApplicationSession extends PooledSession {
+  /** Lets `send` pass one statement to the driver's own client, as the session's first. It is repeated if it met abandoned work. */
+  sendFirst<T>(send: (client: object) => Promise<T>): Promise<T>
+}
+
+/** Whether one of Concordat's own statements may be cancelled; see `PooledSession.discard`. */
+export function mayCancel(sql: string | undefined): boolean {
+  return !/\bCOMMIT\b/.test(sql ?? '')
+}
+
+function noAnswer(ms: number): Error {
+  return Object.assign(new Error(`no answer within ${ms} ms`), { retryable: true })
+}
+
+/** See `PoolWatch.autocommit`. @param keepsSession whether the session is usable after an error */
+export async function autocommit<T>(
+  { driver, clock }: Access<ApplicationSession>,
+  keepsSession: (error: unknown) => boolean,
+  send: (client: object) => Promise<T>,
+): Promise<T> {
+  const session = await driver.acquire()
+  let result: T
+  try {
+    result = await withinTime(clock, AUTOCOMMIT_MS_MAX, session.sendFirst(send), () => noAnswer(AUTOCOMMIT_MS_MAX))
+  } catch (error) {
+    if (keepsSession(error)) session.release()
+    else session.discard()
+    throw error
+  }
+  session.release()
+  return result
+}
+
+/** Returns the session to its pool when `resetting` has succeeded, and closes it otherwise. */
+export function releaseAfter(session: PooledSession, clock: Clock, resetting: Promise<unknown>): void {
+  settleWithin(
+    clock,
+    CALL_MS_MAX,
+    resetting,
+    () => session.release(),
+    () => session.discard(),
+  )
 }
 
 /** How to interpret a database's errors. */
@@ -54,17 +113,12 @@ export async function checkInSession<Session extends PooledSession>(
   access: Access<Session>,
   survey: (session: Session) => Promise<readonly SetupProblem[]>,
 ): Promise<readonly SetupProblem[]> {
-  let session: Session | undefined
+  const { resource, driver, errors, clock } = access
+  const acquire = () => driver.acquire().catch((error) => Promise.reject(errors.explainAccess(resource, error)))
   try {
-    session = await access.driver.acquire().catch((error): never => {
-      throw access.errors.explainAccess(access.resource, error)
-    })
-    const findings = await survey(session)
-    session.release()
-    return findings
+    return await withSessionTimeout(clock, acquire, CALL_MS_MAX, (session) => runAndRelease(session, errors, survey))
   } catch (error) {
-    session?.discard()
-    const isRefused = access.errors.isRefusal(error) || error instanceof ResourceMisconfiguredError
+    const isRefused = errors.isRefusal(error) || error instanceof ResourceMisconfiguredError
     const what = isRefused ? 'refused' : 'unreachable'
     return [{ severity: 'fatal', what, message: (error as Error).message }]
   }

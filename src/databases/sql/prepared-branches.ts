@@ -36,8 +36,15 @@ export interface PreparedBranch {
 export interface PreparedBranches {
   /** All prepared branches of `cluster`, or of every cluster. Foreign prepared transactions are not listed. */
   list(cluster?: ClusterId): Promise<readonly PreparedBranch[]>
-  /** The same, but undefined on a standby or a replica, whose list may lack branches. */
-  listOnPrimary?(cluster: ClusterId): Promise<readonly PreparedBranch[] | undefined>
+  /**
+   * The same, but undefined on a standby or a replica, whose list may lack branches.
+   *
+   * @param options `isDurable`: waits until a synchronous standby has the end of every branch that is not listed
+   */
+  listOnPrimary?(
+    cluster: ClusterId,
+    options?: { readonly isDurable?: boolean },
+  ): Promise<readonly PreparedBranch[] | undefined>
   /**
    * The branch if it is prepared, with the evidence that `prepare` would have returned. Without this method, callers
    * use `list`, which returns no evidence.

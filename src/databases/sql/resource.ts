@@ -149,10 +149,12 @@ export interface WatchedSession {
   /** The number of the running statement, from 1. */
   readonly underWay: number | undefined
   /**
-   * When the branch ends, closes the session or holds it for a few seconds instead of returning it to the pool. A
+   * When the branch ends, closes the session instead of returning it to the pool. A
    * coordinator was asked to cancel the running statement, and a late cancellation must not hit another transaction.
    */
   closeAtEnd(): void
+  /** Names the prepared branches that its running statement waits for, as a clause for an error message. Never rejects. */
+  describeWait(): Promise<string | undefined> | undefined
 }
 
 /** A session that knows of explicit locks. They may protect data in another database, so it commits after the other branches. */

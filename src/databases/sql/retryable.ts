@@ -53,7 +53,7 @@ const MONGODB = new Set(['TransientTransactionError', 'RetryableError'])
 
 /** Messages for a failed or lost connection, from drivers that set no code. */
 const DISCONNECTED_MESSAGE =
-  /connection (?:terminated|lost|ended)|(?:connection|client) (?:has encountered|was closed)|in closed state|timeout exceeded when trying to connect|query read timeout|timeout expired/i
+  /connection (?:terminated|lost|ended)|(?:connection|client) (?:has encountered|was closed)|in closed state|server closed the connection|timeout exceeded when trying to connect|query read timeout|timeout expired/i
 
 interface Described {
   readonly name?: unknown

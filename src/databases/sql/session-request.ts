@@ -1,8 +1,8 @@
-import type { Txid } from '../../base/index.ts'
+import { settleWithin, type Txid } from '../../base/index.ts'
 import { surroundingTxid } from './ambient/context.ts'
 import type { Cancellable } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
-import type { Access, PooledSession } from './pooled-session.ts'
+import { type Access, CALL_MS_MAX, type PooledSession } from './pooled-session.ts'
 import { type SharedPool, sessionAllocator } from './session-allocator.ts'
 
 /**
@@ -92,8 +92,8 @@ class SessionRequest<Session extends PooledSession, T> {
     }
     try {
       const opened = this.#open(held)
-      if (opened instanceof Promise) opened.then(this.#resolve, (error) => this.#refuse(held, error))
-      else this.#resolve(opened)
+      if (!(opened instanceof Promise)) return this.#resolve(opened)
+      settleWithin(this.#access.clock, CALL_MS_MAX, opened, this.#resolve, (error) => this.#refuse(held, error))
     } catch (error) {
       this.#refuse(held, error)
     }

@@ -120,6 +120,10 @@ export class StatementQueue {
     return this.#parts.opening?.failure !== undefined
   }
 
+  get isStopped(): boolean {
+    return this.#lost !== undefined
+  }
+
   /** Whether a statement of the application is running, or waits for its turn. */
   get isBusy(): boolean {
     return this.#pending > 0
@@ -160,6 +164,8 @@ export class StatementQueue {
       if (this.#observers !== undefined) for (const observer of this.#observers) observer(text)
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
       this.#succeeded(commandsOf(result), text, sender)
+      // An interrupted SLEEP() or GET_LOCK() of MySQL returns as usual.
+      if (this.#lost !== undefined) throw this.#lost
       return result
     } catch (thrown) {
       const error = opening?.failure ?? thrown
@@ -238,8 +244,13 @@ export class StatementQueue {
 
   /** The connection is gone, and its driver would send further statements over another one. */
   lose(error: Error): void {
-    this.#lost ??= error
     this.work.poison(error)
+    this.stop(error)
+  }
+
+  /** Sends nothing more, not even the statements that wait for their turn. */
+  stop(error: Error): void {
+    this.#lost ??= error
     // The running statement may be a cursor whose loop waits for one of these.
     for (const { refuse } of [...this.#waiting]) refuse(error)
   }

@@ -6,7 +6,7 @@ import {
   splitStatements,
   UnsafeCallError,
 } from '../../sql/index.ts'
-import { Errno, errnoOf, failsOnlyStatement } from '../errors.ts'
+import { Errno, errnoOf, failsOnlyStatement, isStillRunning } from '../errors.ts'
 import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
@@ -37,6 +37,8 @@ interface Parts {
   readonly run: Run
   /** Calls the driver for the application. */
   readonly pass: (method: string, args: readonly unknown[]) => unknown
+  /** Stops the running statement. */
+  readonly interrupt: () => Promise<unknown>
 }
 
 /**
@@ -88,6 +90,10 @@ export class StatementSender {
 
   /** An error has no status flags, so the server is asked for them. @throws `error` */
   async failed(statements: readonly string[], error: unknown): Promise<never> {
+    if (isStillRunning(error)) {
+      this.stop(error)
+      await this.#parts.interrupt()
+    }
     const cannotCommit = statements.every(isPlain)
     if (errnoOf(error) === undefined || (cannotCommit && failsOnlyStatement(error))) throw error
     const { run, status } = this.#parts

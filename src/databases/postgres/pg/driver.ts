@@ -1,19 +1,35 @@
-import { type Deferred, deferred, systemClock, toError, withinTime } from '../../../base/index.ts'
+import {
+  type Clock,
+  type Deferred,
+  deferred,
+  silentLogger,
+  systemClock,
+  toError,
+  waitAtMost,
+  warn,
+  withinTime,
+} from '../../../base/index.ts'
 import {
   CALL_MS_MAX,
+  CANCEL_MS_MAX,
   ConnectionWatch,
+  detached,
   type Lendable,
+  mayCancel,
   SessionUse,
   type StatementQueue,
   warnOfAbandonedWork,
 } from '../../sql/index.ts'
-import type { DriverSession, PostgresDriver, Run } from '../driver.ts'
+import { requestCancel } from '../cancel-request.ts'
+import type { DriverSession, PostgresDriver, PostgresResult, Row, Run } from '../driver.ts'
 import { isReadOnly, isSurvived, noteSurvived, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
-import { OWN_TYPES } from '../result-values.ts'
+import { OWN_TYPES, reparsed } from '../result-values.ts'
+import { WAIT_ROUTINE } from '../standby-wait.ts'
 import { guardPgClient, mayLackSync, PG_CLIENTS, passQuery } from './guarded-client.ts'
 import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
+import { canCancel, cancelTarget, destroySocket, mayBeBusy } from './socket.ts'
 
 /** These need no parsers, so they go as a string: `pg` copies a configuration property by property, which is slow. */
 const WITHOUT_ROWS = /^(?:BEGIN|COMMIT|ROLLBACK)\b/
@@ -23,15 +39,18 @@ const REPLACED_MAX = 100
 
 const watchedPools = new WeakSet<object>()
 
+/** See `DriverSession.cancelledWaits`. */
+const cancelledWaits = new WeakMap<object, number>()
+
 /** Adapts a `pg` pool. */
-export function pgDriver<Client>(pool: PgPoolShape): PostgresDriver<Client> {
+export function pgDriver<Client>(pool: PgPoolShape, clock = systemClock): PostgresDriver<Client> {
   if (!watchedPools.has(pool)) {
     watchedPools.add(pool)
     // First, because the application's listeners may keep a client's `query`.
     pool.prependListener?.('connect', (client) => ConnectionWatch.start(client, pool, PG_CLIENTS).tracker.end())
     pool.prependListener?.('acquire', (client) => ConnectionWatch.start(client, pool, PG_CLIENTS))
   }
-  return { acquire: () => acquire(pool) }
+  return { acquire: () => acquire(pool, clock) }
 }
 
 /**
@@ -39,13 +58,13 @@ export function pgDriver<Client>(pool: PgPoolShape): PostgresDriver<Client> {
  * server that is shutting down ends a new session in the packet that opened it. With `await`, that error would find no
  * listener and crash the process.
  */
-function acquire<Client>(pool: PgPoolShape, replaced = 0): Promise<PgSession<Client>> {
+function acquire<Client>(pool: PgPoolShape, clock: Clock, replaced = 0): Promise<PgSession<Client>> {
   let request: Deferred<PgSession<Client>> | undefined = deferred()
   const { promise } = request
   try {
     pool.connect((error, client) => {
       if (client === undefined) request?.reject(toError(error))
-      else if (request !== undefined) new PgSession<Client>(client, pool).whenClean(request, replaced)
+      else if (request !== undefined) new PgSession<Client>(client, pool, clock).whenClean(request, replaced)
       // A new connection keeps this callback for its whole life, and would keep its first branch with it.
       request = undefined
     })
@@ -56,12 +75,13 @@ function acquire<Client>(pool: PgPoolShape, replaced = 0): Promise<PgSession<Cli
 }
 
 /**
- * Apart from `pipeline`, it uses only what `pg` documents: `query` with a string or a configuration, `release`, and the event `error`. Tracing
+ * Apart from `pipeline` and `discard`, it uses only what `pg` documents: `query` with a string or a configuration, `release`, and the event `error`. Tracing
  * libraries wrap `query` and copy what they are given, so a custom query object would not reach the driver intact.
  */
 class PgSession<Client> implements DriverSession<Client> {
   readonly #client: PgClientShape
   readonly #pool: PgPoolShape
+  readonly #clock: Clock
   readonly #watch: ConnectionWatch<PgClientShape>
   readonly #onError = (error: Error): void => {
     this.#lost ??= error
@@ -69,9 +89,13 @@ class PgSession<Client> implements DriverSession<Client> {
   readonly #use = new SessionUse()
   #lost: Error | undefined
   #queue: StatementQueue | undefined
+  /** Concordat's latest statement, until the server has answered it. */
+  #unanswered: string | undefined
+  #isDiscarded = false
 
-  constructor(client: PgClientShape, pool: PgPoolShape) {
+  constructor(client: PgClientShape, pool: PgPoolShape, clock: Clock) {
     this.#client = client
+    this.#clock = clock
     this.#pool = pool
     this.#watch = ConnectionWatch.start(client, pool, PG_CLIENTS)
     // A checked-out client has no other listener: without one, a lost connection would end the process.
@@ -88,9 +112,9 @@ class PgSession<Client> implements DriverSession<Client> {
     // The rollback also undoes what the pool's `acquire` listeners have set, so they must run again.
     const again = (): void => {
       this.release()
-      acquire<Client>(this.#pool, replaced + 1).then(resolve, reject)
+      acquire<Client>(this.#pool, this.#clock, replaced + 1).then(resolve, reject)
     }
-    withinTime(systemClock, CALL_MS_MAX, this.run('ROLLBACK'), () => new Error('the session did not answer'))
+    withinTime(this.#clock, CALL_MS_MAX, this.run('ROLLBACK'), () => new Error('the session did not answer'))
       .then(
         () => (isAbandoned && replaced < REPLACED_MAX ? again() : resolve(this)),
         (error: Error) => {
@@ -111,6 +135,18 @@ class PgSession<Client> implements DriverSession<Client> {
 
   get lost(): Error | undefined {
     return this.#lost
+  }
+
+  /** pg-native prints warnings, and does not pass them on. */
+  get cancelledWaits(): number | undefined {
+    const client = this.#client
+    if (client.native !== undefined) return undefined
+    if (!cancelledWaits.has(client)) countCancelledWaits(client)
+    return cancelledWaits.get(client)
+  }
+
+  get canCancel(): boolean {
+    return canCancel(this.#client)
   }
 
   get pipeline(): PgPipeline | undefined {
@@ -137,19 +173,25 @@ class PgSession<Client> implements DriverSession<Client> {
         this.#lost ??= new Error('the session is not ready after a failed query')
       if (this.#lost !== undefined) return reject(this.#lost)
       const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }
+      this.#unanswered = sql
       passQuery(this.#client, 'concordat', query, (error: Error | null, result: PgResultShape | PgResultShape[]) => {
         if (error) return this.#failed(error, reject)
-        const results = Array.isArray(result) ? result : [result]
-        resolve({ command: results.at(-1)?.command ?? '', rows: results[0]?.rows ?? [] })
+        this.#unanswered = undefined
+        try {
+          resolve(this.#resultOf(Array.isArray(result) ? result : [result]))
+        } catch (unrecognized) {
+          reject(unrecognized)
+        }
       })
     })
   }
 
   sendFirst<T>(send: (client: object) => Promise<T>): Promise<T> {
-    return send(this.#client)
+    return send(this.#client).catch((error: Error) => new Promise<T>((_, reject) => this.#failed(error, reject)))
   }
 
   release(): void {
+    if (this.#isDiscarded) return
     if (isReadOnly(this.#queue?.work.poisonedBy) || this.#queue?.hasFailedToOpen === true) return this.discard()
     this.#use.end()
     this.#watch.branch = undefined
@@ -159,16 +201,59 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 
   discard(): void {
+    if (this.#isDiscarded) return
+    this.#isDiscarded = true
     this.#use.end()
-    PgPipeline.abandon(this.#client)
-    // Our listener stays on: a late error of a closed connection must not end the process.
-    this.#client.release(this.#lost ?? true)
+    const [client, lost] = [this.#client, this.#lost]
+    const unanswered = PgPipeline.of(client, this.#pool)?.unanswered ?? this.#unanswered
+    const isBusy = unanswered !== undefined || mayBeBusy(client)
+    this.#lost ??= new Error('the session was closed')
+    const close = (): void => {
+      if (isBusy) destroySocket(client)
+      else this.#clock.after(CANCEL_MS_MAX, () => destroySocket(client))
+      // Our listener stays on: a late error of a closed connection must not end the process.
+      client.release(lost ?? true)
+    }
+    if (!isBusy || !mayCancel(unanswered) || !canCancel(client)) return close()
+    // The session keeps its place in the pool meanwhile, so that the server has no more sessions than the pool.
+    detached(() => waitAtMost(this.#clock, CANCEL_MS_MAX, requestCancel(cancelTarget(client, this.#pool), this.#clock)))
+      .then(close)
+      .catch((error) => warn(silentLogger, {}, `a pool failed to take a session back: ${toError(error).message}`))
   }
 
-  /** A translated severity may mean PANIC. An empty query shows whether the session has survived. */
-  #failed(error: Error, reject: (error: Error) => void): void {
-    if (sqlStateOf(error) === undefined) this.#lost ??= error
-    if (this.#lost !== undefined || isSurvived(error)) return reject(error)
-    passQuery(this.#client, 'concordat', ';', (failure: unknown) => reject(failure ? error : noteSurvived(error)))
+  #resultOf(results: readonly PgResultShape[]): PostgresResult {
+    const { rows = [], fields = [] } = results[0] ?? {}
+    const client = this.#client
+    // pg-native ignores the option `types`.
+    const own = (row: Row): Row =>
+      Object.fromEntries(
+        fields.map(({ name, dataTypeID: type }) => [name, reparsed(type, row[name], client.getTypeParser!(type))]),
+      )
+    return { command: results.at(-1)?.command ?? '', rows: client.native === undefined ? rows : rows.map(own) }
   }
+
+  /**
+   * A translated severity may mean PANIC, and pg-native gives a lost connection the fields of the previous error. An empty query shows
+   * whether the session has survived.
+   */
+  #failed(error: Error, reject: (error: Error) => void): void {
+    const isNative = this.#client.native !== undefined
+    if (sqlStateOf(error) === undefined) this.#lost ??= error
+    if (this.#lost === undefined && !isNative && isSurvived(error)) return this.#survived(error, reject)
+    const gone = (): void => reject(isNative ? Object.assign(error, { severity: 'FATAL' }) : error)
+    if (this.#lost !== undefined) return gone()
+    passQuery(this.#client, 'concordat', ';', (failure: unknown) => (failure ? gone() : this.#survived(error, reject)))
+  }
+
+  #survived(error: Error, reject: (error: Error) => void): void {
+    this.#unanswered = undefined
+    reject(noteSurvived(error))
+  }
+}
+
+function countCancelledWaits(client: PgClientShape): void {
+  cancelledWaits.set(client, 0)
+  client.on('notice', ({ routine }) => {
+    if (routine === WAIT_ROUTINE) cancelledWaits.set(client, cancelledWaits.get(client)! + 1)
+  })
 }

@@ -7,7 +7,7 @@ import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
 import { encodeStatements } from './extended-messages.ts'
 import type { PgClientShape } from './shapes.ts'
 
-// This file has all use of the private members of `pg`. Without a pipeline, the adapter uses only what `pg` documents.
+// This file and socket.ts have all use of the private members of `pg`. Without a pipeline, the adapter uses only what `pg` documents.
 
 const TESTED_VERSIONS = [8, 11, 23] as const
 
@@ -79,6 +79,8 @@ const pipelines = new WeakMap<object, PgPipeline | undefined>()
  */
 export class PgPipeline implements Pipeline {
   ends = 0
+  /** The last statement of the latest batch, until the server has answered it. */
+  unanswered: string | undefined
   readonly #client: ClientInternals
   readonly #stream: Connection['stream']
   readonly #pool: object
@@ -115,12 +117,6 @@ export class PgPipeline implements Pipeline {
     return new PgPipeline(client, connection as Connection, pool)
   }
 
-  /** Closes the socket if a batch waits for its answer. The client would say goodbye and wait, perhaps for a dead host. */
-  static abandon(client: PgClientShape): void {
-    const pipeline = pipelines.get(client)
-    if (pipeline !== undefined && pipeline.#batch !== undefined) pipeline.#stream.destroy()
-  }
-
   get isIdle(): boolean {
     const isFree = this.#batch === undefined && this.#prelude === undefined
     return isFree && this.#client.readyForQuery === true && this.#stream.writable
@@ -131,6 +127,7 @@ export class PgPipeline implements Pipeline {
       const first = statements[0]!
       const columns = columnsByText.get(first.text)
       const bytes = encodeStatements(statements, this.#reusable, { describes: columns === undefined, syncs: true })
+      this.unanswered = statements.at(-1)!.text
       const timer = this.#startQueryTimeout(reject)
       this.#batch = { resolve, reject, first, timer, rows: [], columns: columns ?? [], command: undefined }
       writeBatch.hold(this.#stream)
@@ -247,6 +244,7 @@ export class PgPipeline implements Pipeline {
         batch.error = message as Error
         return true
       case 'readyForQuery':
+        this.unanswered = undefined
         this.#endBatch(batch)
         if (batch.error !== undefined) batch.reject(noteSurvived(batch.error))
         else batch.resolve({ command: batch.command?.split(' ', 1)[0] ?? '', rows: batch.rows })

@@ -3,6 +3,7 @@ export interface PgPoolShape {
   connect(callback: (error: Error | undefined, client: PgClientShape | undefined) => void): void
   prependListener?(event: 'connect' | 'acquire', listener: (client: PgClientShape) => void): unknown
   end(): Promise<void>
+  readonly options?: { readonly stream?: unknown }
 }
 
 /** The parts of a `pg` client. */
@@ -12,11 +13,15 @@ export interface PgClientShape {
   query(...args: readonly unknown[]): unknown
   release(error?: Error | boolean): void
   on(event: 'error', listener: (error: Error) => void): unknown
+  on(event: 'notice', listener: (notice: { readonly routine?: string }) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   /** Passed to a submittable's `handleError`. */
   readonly connection?: { readonly stream?: unknown }
   /** `I`, `T` or `E`. Older versions lack it. */
   getTransactionStatus?(): string | null
+  getTypeParser?(type: number): (text: string) => unknown
+  /** Only in pg-native. */
+  readonly native?: unknown
   /** The backend's pid. */
   readonly processID?: number | null
 }
@@ -24,6 +29,7 @@ export interface PgClientShape {
 export interface PgResultShape {
   readonly command: string
   readonly rows: Record<string, unknown>[]
+  readonly fields?: readonly { readonly name: string; readonly dataTypeID: number }[]
 }
 
 /** A query object that sends itself: pg-cursor, pg-query-stream, pg's own Query. */

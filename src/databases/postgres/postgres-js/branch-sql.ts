@@ -3,10 +3,10 @@ import type { AmbientTransaction, Call, Method, StatementQueue } from '../../sql
 import { bindCallback, keepContext, POSTGRES_SYNTAX, splitStatements } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
 import { resumeAfter } from './internals.ts'
-import { isVersion3, type JsReservedShape } from './shapes.ts'
+import { isVersion3, type JsQueryShape, type JsReservedShape } from './shapes.ts'
 
 /** The code of the driver's error for a statement during a COPY. */
-export const COPY_IN_PROGRESS = 'COPY_IN_PROGRESS'
+const COPY_IN_PROGRESS = 'COPY_IN_PROGRESS'
 
 const SEVERAL = /;\s*\S/
 const MAY_END = /\b(?:commit|end|abort|rollback|prepare)\b/i
@@ -30,6 +30,8 @@ export class BranchSql {
   readonly queue: StatementQueue
   /** The numbers of the open cursors. */
   readonly cursors = new Set<number>()
+  /** The application's query that the server may be running. A COPY goes on after its query has resolved. */
+  running: JsQueryShape | undefined
   readonly #run: Run
   /** The stream of the latest COPY. */
   #copy: Stream | undefined
@@ -41,14 +43,16 @@ export class BranchSql {
   }
 
   /** Sends a query of the application, which was made with `sql`. */
-  async send(query: PromiseLike<unknown>, text: string): Promise<unknown> {
+  async send(query: JsQueryShape, text: string): Promise<unknown> {
     let result: unknown
+    this.running = query
     try {
       result = await query
       if (result instanceof Stream) this.#copy = inThisContext(result)
       if (result instanceof Readable && isVersion3(this.sql)) resumeAfter(result)
       return result
     } finally {
+      if (!(result instanceof Stream)) this.running = undefined
       if (SEVERAL.test(text) && MAY_END.test(text)) await this.#assertInBranch(text, result instanceof Stream)
     }
   }

@@ -1,3 +1,4 @@
+import { systemClock } from '../../../base/index.ts'
 import { DriverMissingError, unsupportedPool } from '../../sql/index.ts'
 import type { PostgresDriver } from '../driver.ts'
 import { assertNoPoolTransaction } from './abandoned-work.ts'
@@ -8,13 +9,13 @@ import { JsSession } from './session.ts'
 import { isVersion3, type JsFunction, type JsSqlShape, type JsTransform } from './shapes.ts'
 
 /** Adapts a `sql` function of the `postgres` package (postgres.js). */
-export function postgresJsDriver<Client>(sql: JsSqlShape): PostgresDriver<Client> {
+export function postgresJsDriver<Client>(sql: JsSqlShape, clock = systemClock): PostgresDriver<Client> {
   const reservations = JsReservations.of(sql)
   const { tracker } = RawSqlWatch.of(sql)
   return {
     async acquire() {
       if (tracker.isOpen === true) await assertNoPoolTransaction(sql as unknown as JsFunction, tracker)
-      return new JsSession<Client>(Object.assign(await reservations.take(), { [OWN_SESSION]: true }), sql)
+      return new JsSession<Client>(Object.assign(await reservations.take(), { [OWN_SESSION]: true }), sql, clock)
     },
   }
 }

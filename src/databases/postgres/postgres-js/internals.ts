@@ -1,5 +1,5 @@
 /**
- * All use of the private members of postgres.js. A query reaches its branch without them.
+ * All use of the private members of postgres.js, together with connection.ts. A query reaches its branch without them.
  *
  * Only in tested versions (`isTested`):
  * - Version 4: closing a session's connection without the server's help.
@@ -7,6 +7,7 @@
  *
  * Wherever the shape is known, because the public API has no equivalent:
  * - Version 3: detecting and surviving lost connections. With another shape, Concordat refuses to start.
+ * - Cancelling a statement, seeing warnings, and closing a socket of version 3. With another shape, the session is only closed.
  * - Version 4: seeing that an idle session was lost. With another shape, the next statement fails with an unknown outcome.
  * - Seeing the queries of the original function. With another shape it warns, and `strict` refuses the wrapped function.
  * - Reading a fragment of the original function. With another shape it refuses the query.
@@ -16,7 +17,6 @@ import type { Readable } from 'node:stream'
 import { DriverMissingError, type Method, mayUseInternals, type UsedSession } from '../../sql/index.ts'
 import { isRefusal } from '../errors.ts'
 import type { JsFunction, JsQueryShape, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
-import { isVersion3 } from './shapes.ts'
 import { versionOfSql } from './version.ts'
 
 interface Query extends Record<'handler' | 'handle' | 'resolve' | 'reject', Method> {
@@ -33,7 +33,6 @@ interface Query extends Record<'handler' | 'handle' | 'resolve' | 'reject', Meth
   readonly parts?: readonly object[]
   readonly untransformed?: boolean
   readonly ownParsers?: object | null
-  readonly connection?: { readonly closed: Error | null; destroy?(): void }
 }
 
 interface Internals {
@@ -218,63 +217,4 @@ export function resumeAfter(copy: Readable): void {
       // The connection has closed.
     }
   })
-}
-
-/** The connection of a reserved session. It is known once a query was sent. */
-export interface JsConnection {
-  query(text: string): JsQueryShape
-  /** @returns false if only the server can close it */
-  close(): boolean
-  closedBy(): Error | undefined
-  /** @throws DriverMissingError if a loss would go unnoticed. Call it after a query */
-  assertWatched(): void
-  unwatch(): void
-}
-
-/** @param lost called at once if version 3 loses the connection */
-export function connectionOf(session: JsFunction, pool: object, lost: (error: Error) => void): JsConnection {
-  if (isVersion3(session)) return version3Connection(session, lost)
-  return version4Connection(session, internalsOf(pool))
-}
-
-/** Finds the connection in the same way as the driver's own `begin`. */
-function version3Connection(session: JsFunction, lost: (error: Error) => void): JsConnection {
-  let connection: { onclose: typeof lost | null; terminate(): void } | undefined
-  const onexecute = (found: NonNullable<typeof connection>): boolean => {
-    connection = Object.assign(found, { onclose: lost })
-    return true
-  }
-  return {
-    query: (text) => session.unsafe(text, [], { onexecute }),
-    close() {
-      connection?.terminate()
-      return connection !== undefined
-    },
-    closedBy: () => undefined,
-    assertWatched() {
-      if (connection === undefined) throw new DriverMissingError('this postgres.js 3 does not report lost connections')
-    },
-    unwatch() {
-      if (connection !== undefined) connection.onclose = null
-    },
-  }
-}
-
-function version4Connection(session: JsFunction, { isTested }: Internals): JsConnection {
-  let sent: Pick<Query, 'connection'> = {}
-  return {
-    query(text) {
-      const query = session.unsafe(text)
-      if (sent.connection === undefined) sent = query as typeof sent
-      return query
-    },
-    close() {
-      if (!isTested || sent.connection?.destroy === undefined) return false
-      sent.connection.destroy()
-      return true
-    },
-    closedBy: () => (sent.connection?.closed instanceof Error ? sent.connection.closed : undefined),
-    assertWatched() {},
-    unwatch() {},
-  }
 }

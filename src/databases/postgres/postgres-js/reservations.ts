@@ -30,12 +30,19 @@ export class JsReservations {
   /** The original method. The application's is watched (raw-pool.ts), and these calls must not count as raw uses. */
   readonly #reserve: () => Promise<JsReservedShape>
   readonly #waiters = new Set<Waiter>()
+  #isEnding = false
 
   private constructor(sql: JsSqlShape) {
     this.#sql = sql
     this.#reserve = sql.reserve.bind(sql)
+    if (!isVersion3(sql)) return
     // The driver reassigns the closed connection after this call, and loses the reservation then.
-    if (isVersion3(sql)) onConnectionClosed(sql, () => queueMicrotask(() => this.#askAgain()))
+    onConnectionClosed(sql, () => queueMicrotask(() => this.#askAgain()))
+    const { end } = sql
+    sql.end = (...args) => {
+      this.#isEnding = true
+      return end.apply(sql, args)
+    }
   }
 
   /** One instance per pool, however many participants use it. */
@@ -53,11 +60,19 @@ export class JsReservations {
     })
   }
 
+  /** If `sql.end()` waits for a session, version 3 closes it only after its next answer. */
+  release(session: JsReservedShape): void {
+    if (!this.#isEnding) return session.release()
+    session.unsafe(';').catch(() => {})
+    // After the driver has taken the query, and before its answer.
+    queueMicrotask(() => session.release())
+  }
+
   async #ask(): Promise<void> {
     try {
       const session = await this.#reserve()
       const waiter = this.#next()
-      if (waiter === undefined) session.release()
+      if (waiter === undefined) this.release(session)
       else waiter.resolve(session)
     } catch (error) {
       if (this.#isStaleError(error)) this.#askAgain()

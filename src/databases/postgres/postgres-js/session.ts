@@ -1,21 +1,30 @@
-import type { Lendable, StatementQueue } from '../../sql/index.ts'
+import { type Clock, waitAtMost } from '../../../base/index.ts'
+import {
+  CANCEL_MS_MAX,
+  detached,
+  type Lendable,
+  mayCancel,
+  releaseAfter,
+  type StatementQueue,
+} from '../../sql/index.ts'
+import { requestCancel } from '../cancel-request.ts'
 import type { DriverSession, PostgresResult, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { type JsListResult, namedRows } from '../result-values.ts'
 import { behindGuard, runFirst } from './abandoned-work.ts'
-import { BranchSql, COPY_IN_PROGRESS } from './branch-sql.ts'
+import { BranchSql } from './branch-sql.ts'
+import { connectionOf, type JsConnection } from './connection.ts'
 import { guardSql } from './guarded-sql.ts'
-import { connectionOf, type JsConnection } from './internals.ts'
-import { isVersion3, type JsReservedShape, type JsSqlShape } from './shapes.ts'
+import { JsReservations } from './reservations.ts'
+import { isVersion3, type JsQueryShape, type JsReservedShape, type JsSqlShape } from './shapes.ts'
 
 /** DISCARD ALL without DEALLOCATE, because the driver keeps using its prepared statements. */
 const RENEW =
   'SET SESSION AUTHORIZATION DEFAULT; RESET ALL; CLOSE ALL; UNLISTEN *; SELECT pg_advisory_unlock_all(); ' +
   'DISCARD PLANS; DISCARD TEMP; DISCARD SEQUENCES'
 
-/** Returns no row, because version 3 would count it in the first result of the replacing connection. */
-const TERMINATE = 'SELECT 1 WHERE pg_terminate_backend(pg_backend_pid()) IS NULL'
+const TERMINATE = 'SELECT pg_terminate_backend(pg_backend_pid())'
 
 const TERMINATE_MS_MAX = 1_000
 
@@ -25,18 +34,22 @@ const TERMINATE_MS_MAX = 1_000
  * sent afterwards.
  */
 export class JsSession<Client> implements DriverSession<Client> {
-  /** Version 3 keeps the error with which a server closed a connection, and throws it at the next reservation. */
-  readonly closesBadly: boolean
+  readonly canCancel = true
   readonly #sql: JsReservedShape
   readonly #pool: JsSqlShape
+  readonly #clock: Clock
   readonly #connection: JsConnection
   #state: 'unused' | 'used' | 'returned' = 'unused'
   #lost: Error | undefined
   #branch: BranchSql | undefined
   #id: string | undefined
+  /** The statement of `sendFirst`. */
+  #first: Promise<unknown> | undefined
+  /** Concordat's latest statement, until the server has answered it. */
+  #unanswered: { readonly query: JsQueryShape; readonly text: string } | undefined
 
-  constructor(sql: JsReservedShape, pool: JsSqlShape) {
-    this.closesBadly = isVersion3(sql)
+  constructor(sql: JsReservedShape, pool: JsSqlShape, clock: Clock) {
+    this.#clock = clock
     this.#sql = sql
     this.#pool = pool
     this.#connection = connectionOf(sql, pool, (error) => this.#lose(error))
@@ -48,6 +61,10 @@ export class JsSession<Client> implements DriverSession<Client> {
 
   get lost(): Error | undefined {
     return this.#lost ?? this.#connection.closedBy()
+  }
+
+  get cancelledWaits(): number | undefined {
+    return this.#connection.cancelledWaits()
   }
 
   lend(queue: StatementQueue): Lendable {
@@ -67,38 +84,44 @@ export class JsSession<Client> implements DriverSession<Client> {
 
   sendFirst<T>(send: (client: object) => Promise<T>): Promise<T> {
     this.#state = 'used'
-    return behindGuard(this.run, () => send(this.#sql))
+    const sending = behindGuard(this.run, () => send(this.#sql))
+    this.#first = sending
+    return sending
   }
 
   release(): void {
+    if (this.#state === 'returned') return
     if (this.#lost !== undefined || isReadOnly(this.#branch?.queue.work.poisonedBy)) return this.discard()
     this.#state = 'returned'
     this.#connection.unwatch()
-    this.#sql.release()
+    JsReservations.of(this.#pool).release(this.#sql)
   }
 
   /** RESET returns to the pool's settings, because they are startup parameters of the connection. */
   renew(): void {
-    this.#send(RENEW).then(
-      () => this.release(),
-      () => this.discard(),
-    )
+    releaseAfter(this, this.#clock, this.#send(RENEW))
   }
 
   discard(): void {
-    if (this.#state !== 'returned') this.#close()
+    if (this.#state === 'returned') return
+    const isUsed = this.#state === 'used'
     this.#state = 'returned'
     this.#lose(new Error('the session was closed'))
+    if (isUsed) detached(() => this.#cancelAndClose()).catch(() => {})
+    else JsReservations.of(this.#pool).release(this.#sql)
   }
 
   /** Both versions take a closed connection back by themselves. */
-  #close(): void {
-    if (isVersion3(this.#sql)) {
-      if (this.#lost === undefined) void this.#terminate(TERMINATE)
-      // The driver sends no statement during a COPY that the application has left open.
-      else if ((this.#lost as { code?: unknown }).code === COPY_IN_PROGRESS) this.#connection.close()
-    } else if (this.#connection.close() === true || this.#state === 'unused') this.#sql.release()
-    else void this.#closeThroughServer()
+  async #cancelAndClose(): Promise<void> {
+    const running = [this.#branch?.running, this.#unanswered?.query, this.#first].filter((query) => query !== undefined)
+    const target = running.length > 0 && mayCancel(this.#unanswered?.text) ? this.#connection.cancelTarget() : undefined
+    // Version 3 would pass a partial answer on to its next socket.
+    if (target !== undefined)
+      await waitAtMost(this.#clock, CANCEL_MS_MAX, Promise.allSettled([requestCancel(target, this.#clock), ...running]))
+    const isClosed = this.#connection.close()
+    if (isVersion3(this.#sql)) return
+    if (isClosed) this.#sql.release()
+    else await this.#closeThroughServer()
   }
 
   /** For version 4. It closes a connection that does not answer a cancelled query within its `cancel_timeout`. */
@@ -122,23 +145,32 @@ export class JsSession<Client> implements DriverSession<Client> {
 
   async #send(text: string): Promise<PostgresResult> {
     if (this.#lost !== undefined) throw this.#lost
-    const { transform } = this.#pool.options
+    const { transform, parsers } = this.#pool.options
+    const hasValues = Boolean(transform?.row?.from)
+    let query: JsQueryShape | undefined
     try {
       this.#branch?.assertNotCopying()
-      const query = this.#connection.query(text)
+      query = this.#connection.query(text)
+      this.#unanswered = { query, text }
       // If the application transforms whole rows, values pass unchanged, but bytes do not.
-      const result = await (transform?.row?.from ? query.values() : query.raw())
+      const result = await (hasValues ? query.values() : query.raw())
       this.#connection.assertWatched()
       const results = isList(result) ? result : [result as JsResult]
       const [first] = results
       this.#id = results.at(-1)?.state?.pid?.toString()
+      const parserOf = (type: number) => (text: string) => {
+        const value = parsers?.[type] === undefined ? text : parsers[type](text)
+        return transform?.value?.from === undefined ? value : transform.value.from(value, { name: '', type })
+      }
       return {
         command: results.at(-1)?.command ?? '',
-        rows: first === undefined ? [] : namedRows(first, transform?.column?.from),
+        rows: first === undefined ? [] : namedRows(first, transform?.column?.from, hasValues ? parserOf : undefined),
       }
     } catch (error) {
       if (sqlStateOf(error) === undefined) this.#lose(error as Error)
       throw error
+    } finally {
+      if (this.#unanswered?.query === query) this.#unanswered = undefined
     }
   }
 

@@ -1,9 +1,19 @@
+import type { Duplex } from 'node:stream'
+
 /** The public members of postgres.js's `sql` that this adapter uses. */
 export interface JsSqlShape {
   readonly options: {
     /** The maximum number of connections. */
     readonly max: number
     readonly fetch_types?: boolean
+    readonly host?: readonly string[]
+    readonly port?: readonly number[]
+    readonly path?: string | false
+    readonly ssl?: boolean | string | object
+    readonly sslnegotiation?: string | null
+    readonly socket?: (options: object, host: string, port: number) => Duplex | Promise<Duplex>
+    /** By type OID. */
+    readonly parsers?: Readonly<Record<number, ((text: string) => unknown) | undefined>>
     readonly transform?: JsTransform | undefined
   }
   /** The callback of a cursor returns it to stop. */

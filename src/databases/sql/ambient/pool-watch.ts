@@ -71,7 +71,7 @@ export class PoolWatch {
     return detached(() => this.#driver.inSession(work))
   }
 
-  /** Lets `send` pass one statement to the driver's own client, in a session without abandoned work. Has no time limit. */
+  /** Lets `send` pass one statement to the driver's own client, in a session without abandoned work. */
   get autocommit(): WatchedDriver['autocommit'] {
     return this.#driver.autocommit
   }

@@ -1,0 +1,61 @@
+import type { Socket } from 'node:net'
+import type { ConnectionOptions } from 'node:tls'
+import type { CancelTarget } from '../cancel-request.ts'
+import type { PgPoolShape } from './shapes.ts'
+
+/** The private members with which a statement is stopped. pg-native has none, and its own `cancel` would block the process. */
+interface ClientInternals {
+  readonly connection?: {
+    readonly stream?: Partial<Socket>
+    readonly ssl?: boolean | ConnectionOptions
+    readonly sslNegotiation?: string
+  }
+  readonly host: string
+  readonly port: number
+  readonly processID: number
+  readonly secretKey?: unknown
+  readonly readyForQuery?: unknown
+}
+
+export function canCancel(client: object): boolean {
+  return typeof (client as ClientInternals).secretKey === 'number'
+}
+
+/** Call it only if `canCancel`. */
+export function cancelTarget(client: object, pool: PgPoolShape): CancelTarget {
+  const {
+    connection: { stream, ssl, sslNegotiation } = {},
+    host,
+    port,
+    processID,
+    secretKey,
+  } = client as ClientInternals
+  const make = pool.options?.stream
+  const path = host.startsWith('/') ? `${host}/.s.PGSQL.${port}` : undefined
+  const open = (): Socket => {
+    const made = (make as (options: object) => Socket)({ ssl })
+    if (path === undefined) made.connect(port, host)
+    else made.connect(path)
+    return made
+  }
+  return {
+    pid: processID,
+    secret: secretKey as number,
+    host: path ?? host,
+    port,
+    address: stream?.remoteAddress,
+    open: typeof make === 'function' ? open : undefined,
+    tls: typeof ssl === 'object' ? ssl : ssl ? {} : undefined,
+    negotiation: sslNegotiation === 'direct' ? 'direct' : 'required',
+  }
+}
+
+/** False only if the server has answered all queries of the client. */
+export function mayBeBusy(client: object): boolean {
+  return (client as ClientInternals).readyForQuery !== true
+}
+
+/** The client's own `end` waits for the server, which may be gone. */
+export function destroySocket(client: object): void {
+  ;(client as ClientInternals).connection?.stream?.destroy?.()
+}
