@@ -2,7 +2,10 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { both, type Shop, Shops } from './shop.support.ts'
+import { newIdentity } from '../../lab/contracts/resource.contract.ts'
+import { mongodb } from '../../src/databases/mongodb/index.ts'
+import { failure } from '../support/fixtures.support.ts'
+import { both, connectMongodb, type Shop, Shops } from './shop.support.ts'
 
 const shops = new Shops()
 afterAll(() => shops.close())
@@ -32,6 +35,25 @@ function abortOpenTransactions({ server }: Shop): Promise<unknown> {
 }
 
 describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
+  test.each([1, 10])('an abort stops a running operation, and no other (maxPoolSize: %i)', async (maxPoolSize) => {
+    const { server, ordersUrl, collection, client: other, orders } = await shops.open()
+    await collection.insertOne({ _id: 1 })
+    await other.db().command({ createUser: 'app', pwd: 'secret', roles: [] })
+    const client = connectMongodb(ordersUrl, { maxPoolSize, auth: { username: 'app', password: 'secret' } })
+    const bystander = await orders.begin(newIdentity())
+    await collection.insertOne({ _id: 2 }, { session: bystander.session })
+    const branch = await mongodb(client, { name: 'orders' }).begin(newIdentity())
+    const filter = { $where: 'sleep(600000)' }
+    const finding = failure(client.db().collection('bookings').findOne(filter, { session: branch.session }))
+    const running = async () => (await server.admin({ currentOp: 1, 'command.find': 'bookings' })).inprog.length
+    await expect.poll(running).toBe(1)
+    await branch.abort()
+    await finding
+    await expect.poll(running).toBe(0)
+    await bystander.commitOnePhase()
+    expect(await collection.countDocuments()).toBe(2)
+  })
+
   test('D2: after kill -9 before the decision, the branch is rolled back when the server has ended the transaction', async () => {
     const shop = await shops.open()
     await dieAt('client.prepare.voted', shop)

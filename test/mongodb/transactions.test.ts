@@ -132,7 +132,7 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
       await sent
     })
     await expect(booking).rejects.toMatchObject({ reason: 'notAwaited', participant: 'orders' })
-    await running
+    await running?.catch(() => {})
     await expect.poll(() => book(2)).toBeDefined()
     expect(await state()).toEqual(both(1, 2))
   })

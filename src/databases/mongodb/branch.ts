@@ -30,8 +30,9 @@ import {
 } from './driver.ts'
 import { guardedSession } from './guarded-session.ts'
 import { reserveKey, storeResult } from './keys.ts'
+import { killSession } from './kill-session.ts'
 
-/** How long an abort waits for a running operation. Then it goes on in the background. */
+/** How long an abort waits for a running operation. Then the server is asked to stop it, and the abort goes on in the background. */
 const ABORT_WAIT_MS = 500
 const COMMIT_RETRY_MS = 50
 /** Answers to commitTransaction that a committed transaction never gets, even if the command was repeated. */
@@ -97,7 +98,8 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
     const obstacle = this.#hasEnded ? new BranchEndedError(this.gid) : this.#obstacle()
     if (obstacle !== undefined) throw obstacle
     this.#hasCommitRow = true
-    return insertCommitRow(commandsOf(this.#client, this.#own), table, row)
+    // The transaction's deadline limits these commands.
+    return insertCommitRow(commandsOf(this.#client, this.#own, 0), table, row)
   }
 
   reserveKey(table: string, row: KeyRow): Promise<Reservation> {
@@ -139,6 +141,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
       // Until the first command is answered, the driver would send no abortTransaction, and the server would keep the locks.
       const released = this.#settled().then(() => this.#release())
       await waitAtMost(systemClock, this.isBusy ? ABORT_WAIT_MS : CALL_MS_MAX, released)
+      if (this.isBusy) void killSession(this.#client, this.#own)
     }
     return { kind: 'done' }
   }

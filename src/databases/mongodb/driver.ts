@@ -1,6 +1,9 @@
+import { CALL_MS_MAX } from '../sql/index.ts'
+
 /** The part of the driver's `ClientSession` that this adapter uses. */
 export interface MongoSessionShape {
   readonly id: object | undefined
+  readonly serverSession?: { isDirty: boolean }
   inTransaction(): boolean
   startTransaction(options?: object): void
   commitTransaction(): Promise<unknown>
@@ -40,9 +43,11 @@ export const CODES = {
   duplicateKey: 11_000,
 } as const
 
-export function commandIn(client: MongoClientShape, session?: MongoSessionShape): Command {
+/** @param timeoutMs the driver closes the connection after it, from version 6.11 on. 0 for none */
+export function commandIn(client: MongoClientShape, session?: MongoSessionShape, timeoutMs = CALL_MS_MAX): Command {
+  const options = timeoutMs === 0 ? { ...COMMAND, session } : { ...COMMAND, session, timeoutMS: timeoutMs }
   return async (database, command) => {
-    const reply = (await client.db(database).command(command, { ...COMMAND, session })) as Document
+    const reply = (await client.db(database).command(command, options)) as Document
     const failure = writeErrorOf(reply)
     if (failure !== undefined) throw failure
     return reply
@@ -56,8 +61,8 @@ export interface Commands {
   readonly outside: Command
 }
 
-export function commandsOf(client: MongoClientShape, session: MongoSessionShape): Commands {
-  return { command: commandIn(client, session), outside: commandIn(client) }
+export function commandsOf(client: MongoClientShape, session: MongoSessionShape, timeoutMs?: number): Commands {
+  return { command: commandIn(client, session, timeoutMs), outside: commandIn(client, undefined, timeoutMs) }
 }
 
 /** A write command succeeds even if its writes fail. */
