@@ -116,7 +116,7 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   other(
     'believe-standby',
     'the cleaner believes the empty list of a standby',
-    edit(CLEANER, 'inDoubt.listOnPrimary?.(', 'inDoubt.list('),
+    edit(CLEANER, '.listOnPrimary?.(DECIDING_CLUSTER, { isDurable: true })', '.list(DECIDING_CLUSTER)'),
   ),
   variant(
     'prepare-unclaimed',
