@@ -87,7 +87,8 @@ export function testHomes(servers: Servers): void {
       await admin.query(`ALTER SYSTEM SET synchronous_standby_names = '${name}'`)
       await admin.query('SELECT pg_reload_conf()')
     }
-    const waiting = () => admin.query(`SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
+    const waiting = () =>
+      admin.query(`SELECT pid, backend_xid AS xid FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
     await concordat.transaction({ key: 'a' }, () => 'first')
 
     // The setting takes effect a moment later. Until then, repeats return at once.
@@ -98,6 +99,10 @@ export function testHomes(servers: Servers): void {
     })()
     await expect.poll(waiting).toHaveLength(1)
     isBlocked = true
+    // After a cancelled wait, the call must wait in another transaction.
+    const [{ pid, xid } = {}] = await waiting()
+    await admin.query(`SELECT pg_cancel_backend(${pid})`)
+    await expect.poll(async () => (await waiting()).filter((each) => each.xid !== xid)).toHaveLength(1)
     await requireStandby('')
     await repeats
   })

@@ -48,6 +48,7 @@ test('the transaction examples of the guides book in both databases or in neithe
   expect(await run('book-with-drizzle.mjs')).toBe('booked\n')
   expect(await run('embedded.mjs')).toBe('booked\n')
 
+  await testPool({ connectionString: env.FLIGHTS_URL }).query(await run('print-schema.mjs'))
   const replica = await startServer(['server.mjs'], cwd, env)
   expect(await replica.post({ guest: 'Bob', seat: 8, room: 101 })).toBe(409)
   expect(await replica.post({ guest: 'Bob', seat: 8, room: 102 })).toBe(201)
