@@ -25,3 +25,17 @@ groups:
         annotations:
           summary: A saga {{ $labels.saga }} has been at work for {{ $value | humanizeDuration }}
           description: "`concordat saga list --state running` names it. The application's log says what it tries again, and why."
+      - alert: ConcordatSagasStranded
+        expr: max by (job, saga, version) (concordat_stranded_sagas) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} sagas {{ $labels.saga }} wait for version {{ $labels.version }}, which no process runs"
+          description: Deploy code with that version or a higher one. Version 0 means that no process runs this saga.
+      - alert: ConcordatSagasUnreadable
+        expr: concordat_sagas_readable == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} can't read the journal of its sagas"
+          description: Its log says why. Check the database, the user's privileges and row-level security.

@@ -1,10 +1,22 @@
 import { Gauge } from 'prom-client'
 
+const byState = ({ name, state }) => ({ saga: name, state })
+
 const FIGURES = {
-  concordat_sagas: { help: 'Sagas that have not ended.', value: ({ count }) => count },
+  concordat_sagas: {
+    help: 'Sagas that have not ended.',
+    labelNames: ['saga', 'state'],
+    samples: ({ counts }) => counts.map((each) => [byState(each), each.count]),
+  },
   concordat_oldest_saga_seconds: {
     help: 'How long ago the oldest of them began.',
-    value: ({ oldestMs }) => oldestMs / 1_000,
+    labelNames: ['saga', 'state'],
+    samples: ({ counts }) => counts.map((each) => [byState(each), each.oldestMs / 1_000]),
+  },
+  concordat_stranded_sagas: {
+    help: 'Sagas that are due, and need a version of the code that no running process has.',
+    labelNames: ['saga', 'version'],
+    samples: ({ stranded }) => stranded.map(({ name, version, count }) => [{ saga: name, version }, count]),
   },
 }
 
@@ -14,10 +26,10 @@ const FIGURES = {
  */
 export function measureSagas(trips, registers) {
   let reading
-  // One query per scrape. If it fails there are no figures: the application's other metrics must not fail with them.
+  // One count per scrape. If it fails there are no figures: the application's other metrics must not fail with them.
   const read = () => {
-    reading ??= trips
-      .counts()
+    reading ??= Promise.all([trips.counts(), trips.stranded()])
+      .then(([counts, stranded]) => ({ counts, stranded }))
       .catch(() => undefined)
       .finally(() => {
         reading = undefined
@@ -32,12 +44,12 @@ export function measureSagas(trips, registers) {
     },
     ...(registers && { registers }),
   })
-  for (const [name, { help, value }] of Object.entries(FIGURES)) {
+  for (const [name, { help, labelNames, samples }] of Object.entries(FIGURES)) {
     const collect = async function () {
-      const counts = (await read()) ?? []
+      const figures = await read()
       this.reset()
-      for (const count of counts) this.set({ saga: count.name, state: count.state }, value(count))
+      for (const [labels, value] of figures === undefined ? [] : samples(figures)) this.set(labels, value)
     }
-    new Gauge({ name, help, labelNames: ['saga', 'state'], collect, ...(registers && { registers }) })
+    new Gauge({ name, help, labelNames, collect, ...(registers && { registers }) })
   }
 }

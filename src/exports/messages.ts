@@ -10,6 +10,7 @@ export {
   MessageTablesError,
   MessageValueError,
   type Outbox,
+  type OutboxCounts,
   type OutboxOptions,
   outbox,
   type Publish,

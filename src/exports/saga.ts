@@ -36,5 +36,6 @@ export {
   type StepOptions,
   type StoppingSaga,
   type Stored,
+  type StrandedSagas,
   sagas,
 } from '../workflows/saga/index.ts'

@@ -137,7 +137,7 @@ test('a port that another program has is named at the start', async () => {
   expect(other.logs()).toContain(`metrics.listen: 127.0.0.1:${port} can't be used: another program listens there`)
 })
 
-test.each(['alerts', 'saga-alerts'])(
+test.each(['alerts', 'saga-alerts', 'outbox-alerts'])(
   'each of the %s comes when it should, and not before',
   { tags: ['promtool'] },
   (file) => {

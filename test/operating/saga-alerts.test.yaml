@@ -45,6 +45,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="ConcordatSagaStuck"}', value: 1 }
           - { labels: '{alertname="ConcordatSagaSlow"}', value: 1 }
+          - { labels: '{alertname="ConcordatSagasUnreadable"}', value: 1 }
       - eval_time: 29m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples:
@@ -53,3 +54,19 @@ tests:
       - eval_time: 30m
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples: []
+  # A version is gone for one minute, and from 5m for good.
+  - interval: 1m
+    input_series:
+      - {
+          series: 'concordat_stranded_sagas{job="trips", instance="a", saga="book", version="2"}',
+          values: _ 3 stale _ _ 3x9,
+        }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: ConcordatSagasStranded, exp_alerts: [] }
+      - eval_time: 8m
+        alertname: ConcordatSagasStranded
+        exp_alerts:
+          - exp_labels: { job: trips, saga: book, version: "2", severity: critical }
+            exp_annotations:
+              summary: 3 sagas book wait for version 2, which no process runs
+              description: Deploy code with that version or a higher one. Version 0 means that no process runs this saga.

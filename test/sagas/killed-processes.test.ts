@@ -93,7 +93,7 @@ test('on SIGTERM a process commits the step under way, and leaves the next one t
   await holder.query('commit')
   holder.release()
   await leaving.ended
-  expect((await pool.query('select id from concordat_saga_runner')).rows).toEqual([])
+  expect((await pool.query("select id from concordat_saga_runner where id not like '#code:%'")).rows).toEqual([])
   const next = start({ HOTELS: hotelsUrl })
   await next.ended
   expect([leaving.stdout, next.stdout]).toEqual(['closing\nworks in flights\n', 'works in hotels\nbooked\n'])

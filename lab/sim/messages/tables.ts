@@ -87,6 +87,7 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
     override readonly meta = new SimMeta('postgres', 'lease', async () => true)
 
     override async open(): Promise<void> {}
+    override async assertVisible(): Promise<void> {}
     override async removeOrphanedMarks(): Promise<void> {}
     override async removeKeys(): Promise<boolean> {
       return false
@@ -110,6 +111,10 @@ export function simTables({ concordat, resources }: SimApplication, nowMs: () =>
     }
 
     override waiting(_: Send, selection: Selection) {
+      return select(selection)
+    }
+
+    override publishable(_: Send, selection: Selection) {
       return select(selection)
     }
 

@@ -36,6 +36,7 @@ export const keyOf = (...parts: readonly string[]): string => parts.join('\n')
  * transactions, takeover.
  */
 export class SimJournal extends SagaJournal {
+  override readonly codes = { announce: async () => {}, stranded: async () => [] } as never
   override readonly events: SimEvents
   override readonly operations: never
   readonly #resource: Resource<SimSession>
@@ -58,6 +59,7 @@ export class SimJournal extends SagaJournal {
   }
 
   override async open(): Promise<void> {}
+  override async assertVisible(): Promise<void> {}
 
   override async sendIn(tx: Transaction): Promise<Send> {
     const session = await tx.enlist(this.#resource)

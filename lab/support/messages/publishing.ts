@@ -35,7 +35,8 @@ export class Publishing {
       marks: { removeTxids: async () => {} },
       sendInTime: () => {},
       heads: select,
-      waiting: select,
+      publishable: select,
+      assertVisible: async () => {},
       remove: async (_: unknown, rows: readonly RowHead[]) => {
         if (this.isReadOnly) throw new Error('the database is read-only')
         this.remove(...rows.map(({ number }) => number))

@@ -13,4 +13,5 @@ export {
 } from './postgres.ts'
 export { OWN_TYPES, postgresValue } from './result-values.ts'
 export { commitDurably } from './standby-wait.ts'
+export { assertAllVisible, HiddenRowsError } from './row-security.ts'
 export { POSTGRES_STATEMENTS } from './statement-rules.ts'

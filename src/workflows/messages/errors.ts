@@ -6,8 +6,8 @@ export class MessageValueError extends ConcordatError {
 }
 
 /**
- * The tables of the outbox or the inbox are missing, of another version, or belong to another application. Nothing was
- * changed.
+ * The tables of the outbox or the inbox are missing, of another version, hidden by row-level security, or belong to
+ * another application. Nothing was changed.
  */
 export class MessageTablesError extends ConcordatError {
   readonly code = 'MESSAGE_TABLES'

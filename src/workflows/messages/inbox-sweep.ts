@@ -41,7 +41,7 @@ export class InboxSweep {
   }
 
   async #readWindow(): Promise<void> {
-    const { expired, last } = await this.#table.runPlain((send) =>
+    const { expired, last } = await this.#table.read((send) =>
       this.#table.window(send, this.#consumer, this.#after, WINDOW_ROWS, this.#beforeMs),
     )
     this.#expired = expired

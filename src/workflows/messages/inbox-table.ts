@@ -25,6 +25,8 @@ const REPLACED = /[\p{Cs}\uFFFD]/gu
  * Each id is inserted verbatim, so that processes of earlier releases see it. But distinct ids can collide on that row:
  * MySQL ignores trailing spaces, and all lone surrogates are stored as U+FFFD. A second row, keyed by the id's digest,
  * disambiguates them.
+ *
+ * The primary key detects a duplicate even if row-level security hides its row.
  */
 export class InboxTable extends ApplicationTables {
   readonly #kind: SqlKind
@@ -37,6 +39,7 @@ export class InboxTable extends ApplicationTables {
     const { short, id, end } = columnsOf(kind)
     super(concordat, resource, {
       what: 'inbox',
+      tables: [table, meta],
       meta,
       version: VERSION,
       error: (message, options) => new MessageTablesError(message, options),
@@ -118,7 +121,7 @@ ${end}`,
     const lock = this.#kind === 'mysql' ? ' LOCK IN SHARE MODE' : ''
     const find = `SELECT ${NO_GUARD} 1 FROM ${this.#table} WHERE consumer = ? AND id = ?${lock}`
     if (isInserted) await this.#insertRow(send, consumer, marker)
-    else if ((await send(find, consumer, marker)).count === 0) return false
+    else if ((await this.visibly(() => send(find, consumer, marker))(send)).count === 0) return false
     return this.#insertRow(send, consumer, digestOf('id', id))
   }
 

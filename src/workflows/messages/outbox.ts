@@ -3,7 +3,7 @@ import type { Concordat } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import { callApplication, checkConcordat, type JoinOptions, listLimit } from '../sql-tables/index.ts'
 import { MessageValueError } from './errors.ts'
-import { newMessageId, newPublisherId } from './ids.ts'
+import { newMessageId, newPublisherId, sentAtMs } from './ids.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
 import { MissingPublisher } from './missing-publisher.ts'
 import { checkOutboxOptions, DEFAULT_OUTBOX_TABLE, type OutboxOptions } from './outbox-options.ts'
@@ -18,6 +18,13 @@ export interface ListMessagesOptions {
   readonly limit?: number
   /** List the messages that are set aside instead of the pending ones. */
   readonly setAside?: boolean
+}
+
+export interface OutboxCounts {
+  readonly pending: number
+  readonly setAside: number
+  /** How long ago the oldest pending message was sent; 0 if there is none. */
+  readonly oldestMs: number
 }
 
 /**
@@ -142,6 +149,7 @@ export class Outbox {
     if (this.#publisher === undefined)
       throw new InvalidOptionsError('publish', 'set in a process that calls start()', undefined)
     await this.#table.open(this.#create)
+    await this.#table.runPlain((send) => this.#table.assertVisible(send))
     await this.#ownership.claim()
     this.#missingPublisher.stop()
     this.#leftBehind?.watch()
@@ -153,8 +161,22 @@ export class Outbox {
     const isSetAside = option.flag(setAside, 'setAside')
     await this.#table.open(this.#create)
     const most = listLimit(limit)
-    const rows = await this.#table.runPlain((send) => this.#table.waiting(send, { limit: most, isSetAside }))
+    const rows = await this.#look((send) => this.#table.waiting(send, { limit: most, isSetAside }))
     return rows.map(({ message }) => message)
+  }
+
+  /** Counts the messages of all processes, for metrics. @throws MessageTablesError, or the error of the database */
+  async counts(): Promise<OutboxCounts> {
+    const table = this.#table
+    await table.open(this.#create)
+    return this.#look(async (send) => {
+      const [oldest] = await table.heads(send, { limit: 1 })
+      const sentMs = oldest && sentAtMs(oldest.id)
+      return {
+        ...(await table.count(send)),
+        oldestMs: sentMs === undefined ? 0 : Math.max(0, this.#clock.wallMs() - sentMs),
+      }
+    })
   }
 
   /**
@@ -181,11 +203,15 @@ export class Outbox {
     return this.#change(id, async (send, number) => (await this.#table.remove(send, [{ number, id }])) === 1)
   }
 
+  /** Reads outside of a transaction, where InnoDB locks no rows at any isolation level. */
+  #look<T>(work: (send: Send) => Promise<T>): Promise<T> {
+    return this.#table.runPlain(this.#table.visibly(work))
+  }
+
   async #change(id: string, change: (send: Send, number: number) => Promise<boolean>): Promise<boolean> {
     checkText('the id of a message', id, 100)
     await this.#table.open(this.#create)
-    // Outside of a transaction, where InnoDB locks no rows at any isolation level.
-    const number = await this.#table.runPlain((send) => this.#table.numberOf(send, id))
+    const number = await this.#look((send) => this.#table.numberOf(send, id))
     if (number === undefined) return false
     const isChanged = await this.#table.runOnce((send) => change(send, number))
     this.#publisher?.refresh()

@@ -27,9 +27,22 @@ export interface OutboxStatus {
   readonly blocking: { readonly message: StoredMessage; readonly behind: number } | undefined
 }
 
-const LISTED_MAX = 10
+export type OutboxState = 'empty' | 'publishing' | 'behind' | 'failing' | 'noPublisher'
 
-/** Reads an outbox without the application, for the console. It changes nothing and takes no locks. */
+const LISTED_MAX = 10
+/** An idle publisher has no lease, and finds a new message within half a second. */
+const PICKED_UP_MS = 5_000
+const BEHIND_MS = 60_000
+
+export function outboxState({ pending: [oldest], publisher, blocking }: OutboxStatus, nowMs: number): OutboxState {
+  if (oldest === undefined) return 'empty'
+  const ageMs = oldest.sentAtMs === undefined ? undefined : nowMs - oldest.sentAtMs
+  if (publisher?.isActive !== true && (ageMs ?? PICKED_UP_MS) >= PICKED_UP_MS) return 'noPublisher'
+  if (blocking !== undefined) return 'failing'
+  return (ageMs ?? 0) >= BEHIND_MS ? 'behind' : 'publishing'
+}
+
+/** Reads an outbox without the application, for the console and `doctor`. It changes nothing and takes no locks. */
 export class StoredOutbox {
   readonly #database: UrlDatabase
   readonly #table: OutboxTable
@@ -44,14 +57,13 @@ export class StoredOutbox {
 
   async status(): Promise<OutboxStatus> {
     const [table, { send }] = [this.#table, this.#database]
+    await table.assertVisible(send)
     const { nowMs, lease, failure } = await table.meta.status(send)
-    const { text, values } = table.marks.isSetAside
-    const { rows } = await send(`SELECT count(*), count(CASE WHEN ${text} THEN 1 END) FROM ${this.#name}`, ...values)
-    const [all = 0, setAsideCount = 0] = rows[0]!.map(Number)
+    const { pending: pendingCount, setAside: setAsideCount } = await table.count(send)
     const setAside = setAsideCount === 0 ? [] : await table.waiting(send, { limit: LISTED_MAX, isSetAside: true })
     const [failed] = failure === undefined ? [] : await table.waiting(send, { limit: 1, numbers: [failure.number] })
     return {
-      pendingCount: all - setAsideCount,
+      pendingCount,
       setAsideCount,
       pending: (await table.waiting(send, { limit: LISTED_MAX })).map(toStored),
       setAside: setAside.map(toStored),

@@ -94,7 +94,7 @@ export class SagaNestedError extends ConcordatError {
   }
 }
 
-/** The saga tables are missing or have a different version. Nothing was changed. */
+/** The saga tables are missing, have a different version, or are not fully accessible to this user. Nothing was changed. */
 export class SagaTablesError extends ConcordatError {
   readonly code = 'SAGA_TABLES'
 }

@@ -16,6 +16,7 @@ export {
   SagaTablesError,
   SagaValueError,
 } from './errors.ts'
+export { explainStranded, type StrandedSagas } from './journal/code-registry.ts'
 export type { SagaCount } from './journal/operations.ts'
 export type { SagaState } from './journal/saga-rows.ts'
 export { DEFAULT_SAGA_TABLE } from './journal/tables.ts'

@@ -99,8 +99,10 @@ export class SagaDefinition<Input, Result> {
     const stored = this.#checkId(id)
     if (typeof reason !== 'string' || reason === '') throw new InvalidOptionsError('reason', 'a string', reason)
     const { journal, runner } = this.#parts
-    const isCancelled = await journal.runOnce((send) =>
-      journal.operations.cancel(send, this.name, stored, wellFormed(reason).replaceAll('\0', '\uFFFD')),
+    const isCancelled = await journal.runOnce(
+      journal.visibly((send) =>
+        journal.operations.cancel(send, this.name, stored, wellFormed(reason).replaceAll('\0', '\uFFFD')),
+      ),
     )
     runner.look()
     return isCancelled
@@ -126,7 +128,7 @@ export class SagaDefinition<Input, Result> {
   async retry(id: string): Promise<boolean> {
     this.#checkId(id)
     const { journal, runner } = this.#parts
-    const isStuck = await journal.runOnce((send) => journal.operations.retry(send, this.name, id))
+    const isStuck = await journal.runOnce(journal.visibly((send) => journal.operations.retry(send, this.name, id)))
     runner.look()
     return isStuck
   }
@@ -211,7 +213,8 @@ export class SagaDefinition<Input, Result> {
       return { row: begun, steps: [], events: notes.map(rowOf) }
     }
     const row = await journal.find(send, this.name, id)
-    if (row !== undefined) assertSameId(row, id)
+    if (row === undefined) await journal.assertVisible(send)
+    else assertSameId(row, id)
     if (row === undefined || row.input === text) return undefined
     // Compare by value: an input that was read from a jsonb column, for example, may have its fields in a different
     // order.
@@ -265,7 +268,8 @@ export class SagaDefinition<Input, Result> {
     const { runner } = this.#parts
     const failure = row && runner.failureOf(this.name, id)
     const now = failure === undefined ? 'It is still running' : `It is being retried after an error: ${failure.message}`
-    const state = row?.state === 'waiting' ? 'It is waiting for an event or a timer' : now
+    const stored = row?.state === 'waiting' ? 'It is waiting for an event or a timer' : now
+    const state = row === undefined ? "It can't be found in the journal" : stored
     const hint = runner.isStarted ? '' : '. This process runs no sagas: call start() here, or in another process'
     return new SagaPendingError(
       `${what} has not finished after ${waitMs} ms. ${state}. Run it again with this id to wait for it${hint}`,

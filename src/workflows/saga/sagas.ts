@@ -10,12 +10,13 @@ import {
 import type { Concordat } from '../../client/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
-import { checkConcordat, listLimit, type Retention, retentionOption } from '../sql-tables/index.ts'
+import { checkConcordat, FailureLog, listLimit, type Retention, retentionOption } from '../sql-tables/index.ts'
 import { checkSagaOptions } from './argument-checks.ts'
 import { assertNotInCheckMode, checkMode } from './code-changes/check-mode.ts'
 import { checkSagas, type SagaCheck } from './code-changes/saga-check.ts'
 import { SagaDefinedError } from './errors.ts'
 import { sagaRetention } from './journal/clean-up.ts'
+import type { StrandedSagas } from './journal/code-registry.ts'
 import type { SagaCount } from './journal/operations.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
@@ -136,6 +137,7 @@ export class Sagas {
       clock,
       random,
       logger,
+      failures: new FailureLog(clock, logger),
       runner: randomRunnerName(random),
       concurrency,
       classNames: this.#classNames,
@@ -174,7 +176,7 @@ export class Sagas {
   /**
    * Starts running sagas in this process: its own, and those of dead processes.
    *
-   * @throws SagaTablesError when the tables are missing
+   * @throws SagaTablesError when the tables are missing, or row-level security may hide their rows
    */
   async start(): Promise<void> {
     if (checkMode() !== undefined) return
@@ -196,7 +198,7 @@ export class Sagas {
     readonly state?: SagaState
     readonly limit?: number
   } = {}): Promise<readonly SagaView[]> {
-    const rows = await this.#journal.run((send) => this.#journal.operations.list(send, state, listLimit(limit)))
+    const rows = await this.#journal.read((send) => this.#journal.operations.list(send, state, listLimit(limit)))
     return rows.map(sagaViewOf)
   }
 
@@ -205,7 +207,15 @@ export class Sagas {
    * seconds.
    */
   counts(): Promise<readonly SagaCount[]> {
-    return this.#journal.run((send) => this.#journal.operations.counts(send))
+    return this.#journal.read((send) => this.#journal.operations.counts(send))
+  }
+
+  /**
+   * Counts the sagas that are due but that no running process can continue, for metrics. Usually their `version` was
+   * rolled back.
+   */
+  stranded(): Promise<readonly StrandedSagas[]> {
+    return this.#journal.read((send) => this.#journal.codes.stranded(send))
   }
 
   /**

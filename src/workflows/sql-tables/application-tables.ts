@@ -1,7 +1,8 @@
 import { type Clock, InvalidOptionsError, systemClock, toError, withinTime } from '../../base/index.ts'
 import { type Concordat, commitLast, isJoined, type Transaction } from '../../client/index.ts'
 import type { IsolationLevel, Resource, Send } from '../../databases/sql/index.ts'
-import { findSession, outside } from '../../databases/sql/index.ts'
+import { askThrough, findSession, outside } from '../../databases/sql/index.ts'
+import { RowVisibility } from './row-visibility.ts'
 import { TableSessions } from './table-sessions.ts'
 import { TableSetup, type TablesPlan } from './table-setup.ts'
 import type { JoinedCall } from './transaction-joiner.ts'
@@ -23,6 +24,7 @@ type TablesClient = Pick<Concordat, 'transaction'> & { readonly isStrict?: boole
 
 /** The base class for a group of Concordat's tables in an application's database. */
 export class ApplicationTables {
+  protected readonly visibility: RowVisibility
   readonly #concordat: TablesClient
   readonly #resource: Resource<unknown>
   readonly #sessions: TableSessions
@@ -36,10 +38,12 @@ export class ApplicationTables {
     this.#concordat = concordat
     this.#resource = resource
     this.#sessions = sessions
+    this.visibility = new RowVisibility(resource.kind, plan)
     this.#setup = new TableSetup({
       kind: resource.kind,
       plan,
       sessions,
+      visibility: this.visibility,
       run: (work) =>
         untilKnown(() => this.#transact(undefined, async (tx) => work(sessions.over(await tx.enlist(resource))))),
     })
@@ -164,6 +168,25 @@ export class ApplicationTables {
       if (!hasFailed) throw thrown
       return this.run(work)
     }
+  }
+
+  /** @throws the error created by `plan.error` if row-level security may hide rows from the session of `send` */
+  assertVisible(send: Send): Promise<void> {
+    return this.visibility.assert(askThrough(send))
+  }
+
+  /** Wraps the work of a transaction, so that it fails instead of taking hidden rows for missing ones. */
+  visibly<T>(work: (send: Send) => Promise<T>): (send: Send) => Promise<T> {
+    return async (send) => {
+      const result = await work(send)
+      await this.assertVisible(send)
+      return result
+    }
+  }
+
+  /** Like `runPlain`, for reads whose missing rows mean something. Only PostgreSQL needs a transaction for that. */
+  read<T>(work: (send: Send) => Promise<T>): Promise<T> {
+    return this.#resource.kind === 'postgres' ? this.run(this.visibly(work)) : this.runPlain(work)
   }
 
   /** Like `run`, for work that is not idempotent. @throws OutcomeUnknownError if the response to the commit was lost */

@@ -1,3 +1,4 @@
+import { systemClock, withinTime } from '../../base/index.ts'
 import { DriverMissingError, ResourceMisconfiguredError, type Send } from '../../databases/sql/index.ts'
 import { mysqlPoolSend } from './mysql-send.ts'
 import { sendIn } from './table-sessions.ts'
@@ -35,6 +36,26 @@ export async function openDatabaseUrl(url: string, connectionsMax = 1): Promise<
   // The URL may contain a password, so the message does not repeat it.
   if (kind === undefined) throw new ResourceMisconfiguredError('sagas', 'write its URL as postgres://… or mysql://…')
   return kind === 'postgres' ? openPostgres(url, connectionsMax) : openMysql(url, connectionsMax)
+}
+
+/** The same database, whose `send` has a time limit. The server also stops waiting for locks then. */
+export function withTimeLimit(database: UrlDatabase, limitMs: number): UrlDatabase {
+  const { kind } = database
+  const limited: Send = async (...statement) => {
+    const session = await database.session()
+    try {
+      await session.run(
+        kind === 'postgres'
+          ? `BEGIN; SET LOCAL statement_timeout = ${limitMs}`
+          : `SET SESSION lock_wait_timeout = ${Math.ceil(limitMs / 1_000)}`,
+      )
+      return await sendIn(kind, session.client)(...statement)
+    } finally {
+      await session.run('ROLLBACK').finally(session.release)
+    }
+  }
+  const late = (): Error => new Error(`no answer within ${limitMs} ms`)
+  return { ...database, send: (...statement) => withinTime(systemClock, limitMs, limited(...statement), late) }
 }
 
 async function openPostgres(url: string, max: number): Promise<UrlDatabase> {

@@ -9,5 +9,8 @@ export {
   listLimit,
   MISSED_MS,
 } from './application-tables.ts'
-export { openDatabaseUrl, type UrlDatabase } from './database-url.ts'
+export { openDatabaseUrl, type UrlDatabase, withTimeLimit } from './database-url.ts'
+export { FailureLog } from './failure-log.ts'
+export { type FoundTable, findApplicationTables, type TableKind } from './find-tables.ts'
+export { isDenied, RowVisibility } from './row-visibility.ts'
 export { callApplication, type JoinOptions } from './transaction-joiner.ts'

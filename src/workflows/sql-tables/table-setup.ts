@@ -1,4 +1,5 @@
-import { type ConcordatError, systemClock, waitAtMost } from '../../base/index.ts'
+import { ConcordatError, systemClock, waitAtMost } from '../../base/index.ts'
+import { HiddenRowsError } from '../../databases/postgres/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import {
   type Ask,
@@ -10,6 +11,7 @@ import {
   type RunStatement,
   type SqlKind,
 } from '../../databases/sql/index.ts'
+import type { RowVisibility } from './row-visibility.ts'
 import { SECOND_SESSION_MS, type TableSessions } from './table-sessions.ts'
 
 export interface TablesPlan {
@@ -17,6 +19,8 @@ export interface TablesPlan {
   readonly what: string
   /** Idempotent statements that create the tables. */
   readonly schema: readonly string[]
+  /** The quoted names of all the tables. */
+  readonly tables: readonly string[]
   /** The table that stores the schema version. Its name ends in `_meta`, and the other tables share its prefix. */
   readonly meta: string
   /** The schema version. A release rejects any other version. */
@@ -30,6 +34,7 @@ export interface SetupParts {
   readonly kind: SqlKind
   readonly plan: TablesPlan
   readonly sessions: TableSessions
+  readonly visibility: RowVisibility
   /** Runs `work` in a new transaction, without qualifying table names. */
   readonly run: <T>(work: (send: Send) => Promise<T>) => Promise<T>
 }
@@ -99,7 +104,7 @@ export class TableSetup {
     const check = (): Promise<void> => this.#parts.run((send) => this.#check(askThrough(send), true))
     try {
       await check().catch(async (error: unknown) => {
-        if (!create) throw error
+        if (!create || error instanceof Unusable) throw error
         await this.#create()
         await check()
       })
@@ -161,13 +166,20 @@ export class TableSetup {
     const read = (sql: string): Promise<unknown> => ask(location?.qualifyText(sql) ?? sql)
     for (const table of isVersionKnown ? [meta] : added) await read(`SELECT 1 AS value FROM ${table} WHERE 1 = 0`)
     if (isVersionKnown) return
-    const found = Number(await read(`SELECT version AS value FROM ${meta} WHERE one = 1 LIMIT 1`))
-    if (found === version) return
-    throw new OtherVersion(error(`the tables of the ${what} have version ${found}, and this release needs ${version}`))
+    const found = await read(`SELECT version AS value FROM ${meta} WHERE one = 1 LIMIT 1`)
+    // Emptied tables have no version, and neither has a copy of the schema alone.
+    if (found === undefined)
+      return this.#parts.visibility.assert(read).catch((thrown: unknown) => {
+        throw thrown instanceof ConcordatError && thrown.cause instanceof HiddenRowsError
+          ? new Unusable(thrown)
+          : thrown
+      })
+    if (Number(found) === version) return
+    throw new Unusable(error(`the tables of the ${what} have version ${found}, and this release needs ${version}`))
   }
 
   #explain(cause: unknown): Error {
-    if (cause instanceof OtherVersion) return cause.reported
+    if (cause instanceof Unusable) return cause.reported
     const { what, error } = this.#parts.plan
     const advice = `Create them with these statements, or set the option create to true:\n${this.schema}`
     return error(`the tables of the ${what} can't be used: ${(cause as Error).message}. ${advice}`, { cause })
@@ -186,8 +198,8 @@ export class TableSetup {
   }
 }
 
-/** Wraps a version mismatch, which is reported without the advice on creating the tables. */
-class OtherVersion extends Error {
+/** Wraps an error about tables that exist, which is reported without the advice on creating the tables. */
+class Unusable extends Error {
   readonly reported: Error
 
   constructor(reported: Error) {

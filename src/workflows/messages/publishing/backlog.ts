@@ -39,7 +39,7 @@ export class Backlog {
   async next(limit: number): Promise<readonly WaitingRow[]> {
     const { table, send } = this.#parts
     for (let except = this.#held; except.length < HELD_MAX; except = this.#held) {
-      const rows = await table.waiting(send, { limit, except })
+      const rows = await table.publishable(send, { limit, except })
       const ready = await this.#ready(rows)
       if (ready.length > 0 || rows.length < limit) return ready
     }
@@ -60,7 +60,7 @@ export class Backlog {
   /** Returns no rows if the message is no longer pending. */
   async reread({ number, id }: RowHead): Promise<readonly WaitingRow[]> {
     const { table, send } = this.#parts
-    return (await table.waiting(send, { limit: 1, numbers: [number] })).filter((row) => row.id === id)
+    return (await table.publishable(send, { limit: 1, numbers: [number] })).filter((row) => row.id === id)
   }
 
   /** Deletes messages that the broker has confirmed. If it throws, call `finishRemoval` before the next read. */

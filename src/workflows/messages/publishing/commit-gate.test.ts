@@ -57,3 +57,18 @@ test('when a held message is deleted, its key leaves and the questions stop', as
   await outbox.run(5_000)
   expect(uncommitted).not.toHaveBeenCalled()
 })
+
+test('after the table was emptied, a message is not released for the transaction that had its number before', async () => {
+  const outbox = new Publishing()
+  outbox.uncommitted = async () => ['hotels']
+  outbox.store({ key: 'ann', txid: 'earlier' })
+  await outbox.run(200)
+  const [row] = outbox.rows
+  outbox.rows = [{ ...row!, id: '2', key: 'bob', txid: 'slow', message: { ...row!.message, id: '2', key: 'bob' } }]
+  outbox.publisher.complete('earlier')
+  await outbox.run(5_000)
+  expect(outbox.accepted).toEqual([])
+  outbox.uncommitted = async () => []
+  await outbox.run(2_000)
+  expect(outbox.accepted).toEqual([2])
+})

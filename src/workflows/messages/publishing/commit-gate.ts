@@ -64,6 +64,8 @@ export class CommitGate {
 
   /** Starts polling the transactions of newly read rows, and waits briefly for the results. */
   async admit(rows: readonly WaitingRow[]): Promise<void> {
+    // Numbers are used again after the table was emptied.
+    this.forget(rows.flatMap(({ number, id }) => ((this.#byNumber.get(number)?.row.id ?? id) === id ? [] : number)))
     const unknown = rows.filter(({ number }) => !this.#byNumber.has(number))
     const begun = [...this.#beginLegacy(unknown), ...unknown.flatMap((row) => this.#beginTxid(row))]
     if (begun.length === 0) return

@@ -1,7 +1,7 @@
-import type { Logger } from '../../../base/index.ts'
-import { type Clock, type Timer, toError } from '../../../base/index.ts'
+import type { Clock, Logger, Timer } from '../../../base/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
 import { outside } from '../../../databases/sql/index.ts'
+import { FailureLog } from '../../sql-tables/index.ts'
 import type { PublishFailure } from '../storage/outbox-meta.ts'
 import type { OutboxTable } from '../storage/outbox-table.ts'
 import type { WaitingRow } from '../storage/rows.ts'
@@ -24,6 +24,8 @@ export interface PublisherParts {
 
 /** How often a process polls for messages that it was not notified of. */
 const POLL_MS = 500
+/** How often it checks that a poll which finds nothing can see every row. */
+const CHECK_MS = 5_000
 /** The shortest time between two searches for orphaned marks. */
 const SWEEP_MS = 60_000
 
@@ -36,6 +38,7 @@ export class Publisher {
   readonly #retries = new Retries()
   readonly #backlog: Backlog
   readonly #delivery: Delivery
+  readonly #failures: FailureLog
   #timer: Timer | undefined
   #polling: Promise<void> | undefined
   #shouldPollAgain = false
@@ -47,6 +50,7 @@ export class Publisher {
   #hasUsedKeys = false
   #hasPublished = false
   #sweptMs = Number.NEGATIVE_INFINITY
+  #checkedMs = Number.NEGATIVE_INFINITY
   /** Releases the hold on the event loop, so that the process can exit. */
   #release: (() => void) | undefined
 
@@ -64,6 +68,7 @@ export class Publisher {
     const onFailure = (failure: PublishFailure): void => this.#record(failure)
     this.#parts = parts
     this.#send = send
+    this.#failures = new FailureLog(clock, logger)
     this.#lease = lease
     this.#gate = gate
     this.#backlog = backlog
@@ -131,6 +136,7 @@ export class Publisher {
 
   async #publishAll(): Promise<void> {
     try {
+      await this.#checkVisible()
       await this.#backlog.finishRemoval()
       await this.#checkHolds()
       if (this.#isPaused) return
@@ -142,8 +148,17 @@ export class Publisher {
         await this.#checkHolds()
       }
     } catch (error) {
+      // A process that can't see every row must leave the lease to one that can.
+      this.#checkedMs = Number.NEGATIVE_INFINITY
       this.#warn(error, 'could not use its tables; it will retry')
     }
+  }
+
+  async #checkVisible(): Promise<void> {
+    const { table, clock } = this.#parts
+    if (clock.monotonicMs() - this.#checkedMs < CHECK_MS) return
+    await table.assertVisible(this.#send)
+    this.#checkedMs = clock.monotonicMs()
   }
 
   get #isPaused(): boolean {
@@ -182,6 +197,6 @@ export class Publisher {
   }
 
   #warn(error: unknown, what: string): void {
-    this.#parts.logger.warn({ err: toError(error) }, `the outbox ${what}`)
+    this.#failures.warn(`the outbox ${what}`, error)
   }
 }

@@ -2,6 +2,8 @@ import type { Send } from '../../../databases/sql/index.ts'
 import { insertNew, nowOf, type SqlKind, sessionOf } from '../../../databases/sql/index.ts'
 import { MISSED_MS } from '../../sql-tables/index.ts'
 
+export const OUTBOX_VERSION = 1
+
 /**
  * Row 1 holds the version and the lease; version 0.3.0 reads no other row. The rows below store their value in the
  * column `publisher`.
@@ -57,11 +59,19 @@ export class OutboxMeta {
   async lease(send: Send, publisher: string, forMs: number): Promise<boolean> {
     const take = `UPDATE ${this.#table} SET publisher = REPLACE(?, '%', CONCAT(${sessionOf(this.#kind)})), until_ms = ${this.#now} + ${forMs}`
     const own = patternOf(publisher)
-    const isFree = `publisher LIKE ? OR publisher IS NULL OR until_ms < ${this.#now}`
-    if ((await send(`${take} WHERE one = 1 AND (${isFree})`, own, own)).count === 1) return true
+    // A lease ends too late if the database's clock was set back.
+    const isFree = `publisher LIKE ? OR publisher IS NULL OR until_ms NOT BETWEEN ${this.#now} AND ${this.#now} + ${2 * forMs}`
+    const takeFree = async () => (await send(`${take} WHERE one = 1 AND (${isFree})`, own, own)).count === 1
+    if (await takeFree()) return true
     // Take over early if the holder has missed renewals and its session has ended.
     const isSilent = `one = 1 AND until_ms < ${this.#now} + ${forMs - MISSED_MS}`
-    const holder = String((await send(`SELECT publisher FROM ${this.#table} WHERE ${isSilent}`)).rows[0]?.[0])
+    const [row] = (await send(`SELECT CASE WHEN ${isSilent} THEN publisher END FROM ${this.#table} WHERE one = 1`)).rows
+    if (row === undefined) {
+      // The table was emptied.
+      await send(insertNew(this.#kind, `${this.#table} (one, version)`, `VALUES (1, ${OUTBOX_VERSION})`))
+      return takeFree()
+    }
+    const holder = String(row[0])
     const [, session] = holder.split('@')
     if (session === undefined || !(await this.#hasEnded(Number(session)))) return false
     return (await send(`${take} WHERE ${isSilent} AND publisher = ?`, own, holder)).count === 1

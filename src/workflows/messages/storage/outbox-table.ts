@@ -6,11 +6,10 @@ import { MessageTablesError } from '../errors.ts'
 import type { WaitingMessage } from '../message.ts'
 import { KEYS_MAX, KeyLocks } from './key-locks.ts'
 import { MessageMarks } from './message-marks.ts'
-import { OutboxMeta } from './outbox-meta.ts'
+import { OUTBOX_VERSION, OutboxMeta } from './outbox-meta.ts'
 import type { RowHead, Selection, WaitingRow } from './rows.ts'
 import { placeholders } from './rows.ts'
 
-const VERSION = 1
 /**
  * The maximum number of rows in one INSERT. Even with the largest messages, escaped, it stays below MariaDB's default
  * `max_allowed_packet`.
@@ -47,8 +46,9 @@ export class OutboxTable extends ApplicationTables {
     const [table, keys, meta] = [quoted(kind, name), quoted(kind, `${name}_key`), quoted(kind, `${name}_meta`)]
     super(concordat, resource, {
       what: 'outbox',
+      tables: [table, keys, meta],
       meta,
-      version: VERSION,
+      version: OUTBOX_VERSION,
       error: (message, options) => new MessageTablesError(message, options),
       schema: schemaOf(kind, table, keys, meta),
     })
@@ -86,17 +86,41 @@ export class OutboxTable extends ApplicationTables {
   }
 
   async waiting(send: Send, selection: Selection): Promise<readonly WaitingRow[]> {
+    return (await this.#select(send, selection)).rows
+  }
+
+  /**
+   * Like `waiting`, for the publisher. A hidden row could be an earlier message of the same key, or a mark, or could
+   * survive its deletion. The read itself tells whether policies apply, so the usual case needs no other statement.
+   */
+  async publishable(send: Send, selection: Selection): Promise<readonly WaitingRow[]> {
+    const { rows, isSecured } = await this.#select(send, selection)
+    return isSecured ? this.read((visible) => this.waiting(visible, selection)) : rows
+  }
+
+  async #select(send: Send, selection: Selection): Promise<{ rows: readonly WaitingRow[]; isSecured: boolean }> {
     const [from, { anyTxid }] = [this.#from(selection), this.marks]
+    const secured = `CASE WHEN ${this.visibility.isSecured} THEN 1 ELSE 0 END`
     const columns = `${this.#number}, topic, message_key, id, ${reserved(this.#kind, 'body')}, headers, ${anyTxid.text}`
-    const { rows } = await send(`SELECT ${columns} ${from.text}`, ...anyTxid.values, ...from.values)
+    const { rows } = await send(
+      `SELECT ${columns}, ${secured} AS secured ${from.text}`,
+      ...anyTxid.values,
+      ...from.values,
+    )
     const ids = rows.map((row) => String(row[3]))
     const txids = rows.length > 0 && rows[0]![6] !== null ? await this.marks.txids(send, ids) : undefined
-    return rows.map((row) => {
-      const { number, id, topic, key } = toHead(row)
-      const headers = String(row[5])
-      const message = { id, topic, key, body: String(row[4]), headers: JSON.parse(headers) }
-      return { number, id, topic, key, message, txid: txids?.get(id), isLegacy: !headers.startsWith(RECORDS_TXID) }
-    })
+    // Policies may have been enabled between the two statements.
+    const mayLackTxid = txids !== undefined && txids.size < ids.length && this.#kind === 'postgres'
+    const flag = mayLackTxid ? (await send(`SELECT ${secured}`)).rows[0]![0] : rows[0]?.[7]
+    return { rows: rows.map((row) => toWaitingRow(row, txids)), isSecured: Number(flag) === 1 }
+  }
+
+  /** The number of pending messages and of those that are set aside. */
+  async count(send: Send): Promise<{ pending: number; setAside: number }> {
+    const { text, values } = this.marks.isSetAside
+    const { rows } = await send(`SELECT count(*), count(CASE WHEN ${text} THEN 1 END) FROM ${this.#table}`, ...values)
+    const [all = 0, setAside = 0] = rows[0]!.map(Number)
+    return { pending: all - setAside, setAside }
   }
 
   /** The number of the message with this id, if it is pending or set aside. */
@@ -164,6 +188,13 @@ function reserved(kind: SqlKind, column: string): string {
 
 function toHead([number, topic, key, id]: readonly unknown[]): RowHead {
   return { number: Number(number), id: String(id), topic: String(topic), key: key === null ? undefined : String(key) }
+}
+
+function toWaitingRow(row: readonly unknown[], txids: ReadonlyMap<string, string> | undefined): WaitingRow {
+  const { number, id, topic, key } = toHead(row)
+  const headers = String(row[5])
+  const message = { id, topic, key, body: String(row[4]), headers: JSON.parse(headers) }
+  return { number, id, topic, key, message, txid: txids?.get(id), isLegacy: !headers.startsWith(RECORDS_TXID) }
 }
 
 function schemaOf(kind: SqlKind, table: string, keys: string, meta: string): readonly string[] {

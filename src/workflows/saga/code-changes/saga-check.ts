@@ -47,6 +47,7 @@ export async function checkSagas({ journal, clock, codeOf }: CheckParts): Promis
         : await dryRun(clock, { row, steps, events }, code)
     if (problem !== undefined) stopping.push({ name, id, problem })
   }
+  await journal.assertVisible(journal.plainly)
   for (let last = { name: '', id: '' }; ; ) {
     const rows = await unlessMissing(journal.operations.unfinished(journal.plainly, last))
     if (rows.length === 0) return { checked, stopping, unknown: [...unknown] }

@@ -1,8 +1,8 @@
-import { toError, withCauses } from '../../../base/index.ts'
+import { withCauses } from '../../../base/index.ts'
 import { CoordinatorUnavailableError, RequestRefusedError, TransactionAbortedError } from '../../../client/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
 import { isOutcomeUnknown } from '../../sql-tables/index.ts'
-import { NotWritten, Refused } from '../errors.ts'
+import { NotWritten, Refused, SagaTablesError } from '../errors.ts'
 import { type Note, rowOf, type StepNote, stepNote, stepNoteIn } from '../journal/notes.ts'
 import type { EventRow } from '../journal/saga-rows.ts'
 import {
@@ -210,7 +210,7 @@ export class OwnedSaga {
    * @returns false if it can continue immediately
    */
   async suspend(events: readonly string[], untilMs: number | undefined, order: Note | undefined): Promise<boolean> {
-    const { journal, logger } = this.#parts
+    const { journal, failures } = this.#parts
     this.pacer.halt()
     try {
       return await journal.run(async (send) => {
@@ -223,7 +223,7 @@ export class OwnedSaga {
       })
     } catch (error) {
       // This runner still owns the saga, and picks it up again at its next poll.
-      logger.warn({ saga: this.name, id: this.id, err: toError(error) }, 'a saga could not be suspended')
+      failures.warn('a saga could not be suspended', error, { saga: this.name, id: this.id })
       return false
     }
   }
@@ -234,7 +234,7 @@ export class OwnedSaga {
   async refresh(): Promise<void> {
     const { journal, runner, onReplaced } = this.#parts
     const known = this.receipts.all
-    const history = await this.#access(() => journal.runPlain((send) => journal.history(send, this.name, this.id)))
+    const history = await this.#access(() => journal.read((send) => journal.history(send, this.name, this.id)))
     if (history?.row.runner !== runner) onReplaced()
     const stored = new Receipts(history?.steps ?? [])
     if (history?.row.runner !== runner || known.some((receipt) => stored.lacks(receipt))) return this.#abandon()
@@ -274,11 +274,12 @@ export class OwnedSaga {
    * Whether a failure is not the step's fault: the journal or the coordinators are down, or deny this process access.
    */
   async isOutage(thrown: unknown): Promise<boolean> {
-    const isOfCoordinators = (error: object): boolean =>
+    const isNotOfStep = (error: object): boolean =>
+      error instanceof SagaTablesError ||
       error instanceof CoordinatorUnavailableError ||
       (error instanceof RequestRefusedError && error.refusal === 'ACCESS_DENIED') ||
       (error instanceof TransactionAbortedError && error.reason === 'unavailable')
-    if (isOutcomeUnknown(thrown) || [...withCauses(thrown)].some(isOfCoordinators)) return true
+    if (isOutcomeUnknown(thrown) || [...withCauses(thrown)].some(isNotOfStep)) return true
     return !(await this.#parts.journal.isReachable(this.owned))
   }
 

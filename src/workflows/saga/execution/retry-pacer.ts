@@ -1,4 +1,5 @@
 import { sleep, toError } from '../../../base/index.ts'
+import { SagaTablesError } from '../errors.ts'
 import type { Slot } from '../runner/concurrency-slots.ts'
 import type { SagaRunParts } from '../runner/runner-parts.ts'
 import { never, Signal } from '../signal.ts'
@@ -7,8 +8,6 @@ const PAUSE_MS_MIN = 100
 const PAUSE_MS_MAX = 5 * 60_000
 /** The end of an outage is noticed within this time. */
 const OUTAGE_PAUSE_MS_MAX = 2_000
-/** During an outage a saga logs its first failure, and then one in this many. */
-const OUTAGE_LOG_EVERY = 30
 
 /**
  * Controls when one saga may run an attempt: while it holds a concurrency slot, after the backoff that follows a
@@ -96,7 +95,9 @@ export class RetryPacer {
   async pauseAfter(what: string, thrown: unknown, failures: number): Promise<void> {
     if (this.#halted.isFired) await never()
     const hint = failures === 1 ? '. If the failure is permanent, throw Refused' : ''
-    this.#warn(`${what} failed and is retried${hint}`, thrown, failures)
+    const message = `${what} failed and is retried`
+    if (thrown instanceof SagaTablesError) this.#reportOutage(message, thrown)
+    else this.#warn(message + hint, thrown, failures)
     await this.#pause(failures, PAUSE_MS_MAX)
     await this.unlessClosing()
   }
@@ -115,7 +116,7 @@ export class RetryPacer {
       } catch (thrown) {
         // The next runner resumes from the stored state.
         if (this.#closing.isFired) this.halt()
-        else if (failures % OUTAGE_LOG_EVERY === 1) this.#warn(`${what} failed and is retried`, thrown, failures)
+        else this.#reportOutage(`${what} failed and is retried`, thrown)
         await this.#pause(failures, OUTAGE_PAUSE_MS_MAX)
       }
     }
@@ -162,6 +163,12 @@ export class RetryPacer {
   #warn(message: string, thrown: unknown, failures: number): void {
     this.#fail(toError(thrown))
     this.#parts.logger.warn({ ...this.#named, failures, err: this.#failure }, message)
+  }
+
+  /** An outage affects every saga, so only the first one logs it. */
+  #reportOutage(message: string, thrown: unknown): void {
+    this.#fail(toError(thrown))
+    this.#parts.failures.warn(message, thrown, this.#named)
   }
 
   #fail(failure: Error | undefined): void {

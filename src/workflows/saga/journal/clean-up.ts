@@ -56,7 +56,7 @@ export class CleanUp {
   }
 
   async #find(select: string): Promise<readonly Key[]> {
-    return (await this.#journal.runPlain((send) => send(select))).rows.map((row) => row.map(String))
+    return (await this.#journal.read((send) => send(select))).rows.map((row) => row.map(String))
   }
 
   /**
@@ -73,6 +73,8 @@ export class CleanUp {
         if (deleted === 0) return 0
         if (deleted < keys.length) throw new PartlyGone()
         for (const table of [step, event, override]) await remove(send, table)
+        // A receipt that is left behind would count for the next saga with this id.
+        await this.#journal.assertVisible(send)
         return deleted
       })
     } catch (thrown) {

@@ -1,6 +1,6 @@
 import { frequent, type Send } from '../../../databases/sql/index.ts'
 import { NotWritten } from '../errors.ts'
-import { isNote, type Note } from './notes.ts'
+import type { Note } from './notes.ts'
 import { type EventRow, eventOf, type Owned } from './saga-rows.ts'
 import { type SagaTables, WAKE } from './tables.ts'
 
@@ -111,11 +111,6 @@ export class EventTable {
   async has(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
     const [row] = await this.#find(send, name, id, 'AND event = ?', event)
     return row?.state === 'told' && row.data === data
-  }
-
-  /** The events of a saga, without its notes. */
-  async of(send: Send, name: string, id: string): Promise<readonly EventRow[]> {
-    return (await this.all(send, name, id)).filter(({ event }) => !isNote(event))
   }
 
   /** The events and the notes of a saga. */

@@ -1,9 +1,10 @@
 import { beforePrepare, type Concordat, type Transaction } from '../../../client/index.ts'
 import type { Resource, Send } from '../../../databases/sql/index.ts'
 import { outside } from '../../../databases/sql/index.ts'
-import { ApplicationTables } from '../../sql-tables/index.ts'
+import { ApplicationTables, isDenied } from '../../sql-tables/index.ts'
 import { NotWritten, SagaTablesError, SagaValueError } from '../errors.ts'
 import { CleanUp } from './clean-up.ts'
+import { CodeRegistry } from './code-registry.ts'
 import { EventTable } from './event-table.ts'
 import { frequentStatements } from './frequent-statements.ts'
 import { commitNote, VERSION_NOTE } from './notes.ts'
@@ -40,6 +41,7 @@ const PROBE_MS = 5_000
  */
 export class SagaJournal extends ApplicationTables {
   readonly cleanUp: CleanUp
+  readonly codes: CodeRegistry
   readonly events: EventTable
   readonly operations: Operations
   readonly overrides: OverrideTable
@@ -53,6 +55,7 @@ export class SagaJournal extends ApplicationTables {
     super(concordat, resource, {
       what: 'sagas',
       schema: tables.schema,
+      tables: [tables.saga, tables.step, tables.event, tables.runner, tables.override, tables.meta],
       meta: tables.meta,
       version: TABLES_VERSION,
       added: [tables.event, tables.override],
@@ -63,6 +66,7 @@ export class SagaJournal extends ApplicationTables {
     this.#tables = tables
     this.#sql = frequentStatements(resource.kind, tables)
     this.cleanUp = new CleanUp(this, resource.kind, tables)
+    this.codes = new CodeRegistry(tables)
     this.events = new EventTable(tables)
     this.operations = new Operations(tables)
     this.overrides = new OverrideTable(tables)
@@ -196,6 +200,25 @@ export class SagaJournal extends ApplicationTables {
   }
 
   /**
+   * Takes the saga over, and then reads it: a step that was still committing now has its receipt, or can never commit.
+   *
+   * @returns undefined if another runner won the race
+   */
+  async takeOver(saga: Owned, runner: string, version: number): Promise<SagaHistory | undefined> {
+    const { name, id } = saga
+    const read = (send: Send): Promise<SagaHistory | undefined> => this.history(send, name, id)
+    const take = async (send: Send): Promise<boolean> => {
+      if (!(await this.take(send, saga, runner))) return false
+      if (version > 0) await this.events.putNote(send, name, id, { note: VERSION_NOTE, number: version })
+      return true
+    }
+    // A runner that can't see every row must not become the owner. InnoDB hides no rows, but may read from a snapshot.
+    if (this.#resource.kind === 'postgres')
+      return this.run(this.visibly(async (send) => ((await take(send)) ? read(send) : undefined)))
+    return (await this.run(take)) ? this.runPlain(read) : undefined
+  }
+
+  /**
    * Suspends a running saga until one of `events` is resolved; it then has no runner. For a saga that is already
    * waiting, replaces `untilMs`.
    *
@@ -214,7 +237,7 @@ export class SagaJournal extends ApplicationTables {
     const text = `UPDATE ${saga} SET state = 'waiting', runner = NULL, changed_ms = ${now}
       WHERE name = ? AND id = ? AND epoch = ? AND state IN ('running', 'waiting') AND problem IS NULL AND result IS NULL`
     if ((await send(text, name, id, epoch)).count !== 1) return false
-    if (await this.events.await(send, name, id, events, untilMs)) return true
+    if (await this.visibly(() => this.events.await(send, name, id, events, untilMs))(send)) return true
     await send(`UPDATE ${saga} SET state = 'running' WHERE name = ? AND id = ?`, name, id)
     return false
   }
@@ -243,12 +266,13 @@ export class SagaJournal extends ApplicationTables {
     // A nonlocking read: InnoDB would lock the gap of a missing row, and concurrent transactions would deadlock on
     // their inserts.
     const saga = await this.find(send, name, id)
-    if (saga !== undefined) assertSameId(saga, id)
+    if (saga === undefined) await this.assertVisible(send)
+    else assertSameId(saga, id)
     // A saga that begins concurrently finds this row when it requests the event. If its request came first, the insert
     // does nothing.
     if (saga === undefined && (await this.events.add(send, name, id, event, data))) return true
     const isTold = (await this.wake(send, name, id)) && (await this.events.tell(send, name, id, event, data))
-    return isTold || this.events.has(send, name, id, event, data)
+    return isTold || this.visibly(() => this.events.has(send, name, id, event, data))(send)
   }
 
   /**
@@ -272,7 +296,7 @@ export class SagaJournal extends ApplicationTables {
     const { name, id, epoch } = owned
     // A cancelled saga begins no new step, but the refusal of an earlier step is still recorded.
     const text = state === 'refused' ? this.#sql.addRefusal : this.#sql.addStep
-    written(await send(text, step, place, state, hasUndo ? 1 : 0, storable(result), name, id, epoch))
+    await this.#writeReceipt(send, text, step, place, state, hasUndo ? 1 : 0, storable(result), name, id, epoch)
   }
 
   /**
@@ -281,7 +305,27 @@ export class SagaJournal extends ApplicationTables {
    */
   async changeStep(send: Send, owned: Owned, step: string, state: StepState, result: string): Promise<void> {
     const { name, id, epoch } = owned
-    written(await send(this.#sql.changeStep, state, storable(result), name, id, step, state, name, id, epoch))
+    await this.#writeReceipt(
+      send,
+      this.#sql.changeStep,
+      state,
+      storable(result),
+      name,
+      id,
+      step,
+      state,
+      name,
+      id,
+      epoch,
+    )
+  }
+
+  /** The step's work may have changed the role of its session. @throws NotWritten, SagaTablesError */
+  async #writeReceipt(send: Send, ...statement: Parameters<Send>): Promise<void> {
+    const { count } = await send(...statement).catch(explainDenied)
+    if (count === 1) return
+    await this.assertVisible(send)
+    throw new NotWritten()
   }
 
   /**
@@ -353,6 +397,11 @@ export function assertSameId(found: SagaRow, id: string): void {
 /** A reason may quote any error message, and PostgreSQL rejects strings that contain NUL. JSON never contains one. */
 function storable(text: string): string {
   return text.replaceAll('\0', '\uFFFD')
+}
+
+function explainDenied(cause: Error): never {
+  if (!isDenied(cause)) throw cause
+  throw new SagaTablesError(`the tables of the sagas can't be used: ${cause.message}`, { cause })
 }
 
 function written({ count }: { readonly count: number }): void {

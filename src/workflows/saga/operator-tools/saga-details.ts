@@ -1,4 +1,5 @@
 import type { Send } from '../../../databases/sql/index.ts'
+import { CodeRegistry, type StrandedSagas } from '../journal/code-registry.ts'
 import { stepNoteIn } from '../journal/notes.ts'
 import { type OverrideRow, OverrideTable } from '../journal/override-table.ts'
 import {
@@ -51,6 +52,8 @@ export interface SagaDetails
   readonly result: StoredValue | undefined
   /** It can be cancelled, and can receive events. */
   readonly isGoingForward: boolean
+  /** Defined if it is due, and no running process can continue it. */
+  readonly stranded: StrandedSagas | undefined
   /** In the order in which they began. */
   readonly steps: readonly StepDetails[]
   /** The number of earlier steps that were not read. */
@@ -101,6 +104,7 @@ export async function readSagaDetails(
     result: storedValue(saga.result),
     isGoingForward:
       hasDiverged || ((state === 'running' || state === 'waiting') && problem === undefined && !hasReturned),
+    stranded: (await new CodeRegistry(tables).stranded(send, saga))[0],
     steps: describeSteps(saga, stepRows.map(stepOf).reverse(), notes),
     stepsOmitted: Math.max(0, Number(counted![0]) - ROWS_MAX),
     events: events

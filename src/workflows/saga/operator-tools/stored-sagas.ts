@@ -2,6 +2,8 @@ import type { Transaction } from '../../../client/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
 import { openDatabaseUrl, type UrlDatabase } from '../../sql-tables/index.ts'
 import { SagaOverrideError, SagaTablesError } from '../errors.ts'
+import type { StrandedSagas } from '../journal/code-registry.ts'
+import { isNote, VERSION_NOTE } from '../journal/notes.ts'
 import type { OverrideRow } from '../journal/override-table.ts'
 import { SagaJournal } from '../journal/saga-journal.ts'
 import type { EventRow, EventState, SagaState, StepRow, StepState } from '../journal/saga-rows.ts'
@@ -35,6 +37,10 @@ export interface StoredOverride extends OverrideAuthor {
 }
 
 export interface StoredSaga extends SagaView {
+  /** The lowest version of the code that may continue it; 0 if any may. */
+  readonly version: number
+  /** Defined if it is due, and no running process can continue it. */
+  readonly stranded: StrandedSagas | undefined
   readonly steps: readonly StoredStep[]
   readonly events: readonly StoredEvent[]
   readonly overrides: readonly StoredOverride[]
@@ -76,15 +82,26 @@ export class StoredSagas {
     const { plainly } = this.#journal
     const [steps, eventRows, overrideRows] = [
       await this.#journal.steps(plainly, row),
-      await unlessMissing(events.of(plainly, name, id)),
+      await unlessMissing(events.all(plainly, name, id)),
       await unlessMissing(overrides.of(plainly, name, id)),
     ]
     return {
       ...sagaViewOf(row),
+      version: eventRows.find(({ event }) => event === VERSION_NOTE)?.dueMs ?? 0,
+      stranded: (await this.#journal.codes.stranded(plainly, row))[0],
       steps: steps.map(({ step, state, result }) => ({ step, state, result: readable(result) })),
-      events: eventRows.map(eventOf),
+      events: eventRows.filter(({ event }) => !isNote(event)).map(eventOf),
       overrides: overrideRows.map(({ atMs, ...rest }) => ({ ...rest, at: new Date(atMs) })),
     }
+  }
+
+  stranded(): Promise<readonly StrandedSagas[]> {
+    return this.#journal.codes.stranded(this.#database.send)
+  }
+
+  /** Call it before `stranded` and the queries of `browser`. @throws SagaTablesError if rows may be hidden from this user */
+  assertVisible(): Promise<void> {
+    return this.#journal.assertVisible(this.#database.send)
   }
 
   /** @returns false if the saga is not stuck */
@@ -153,10 +170,12 @@ export class StoredSagas {
 
   /** @throws SagaTablesError that quotes the database's error */
   async #withTableErrors<T>(work: (send: Send) => Promise<T>): Promise<T> {
-    return work(this.#journal.plainly).catch((cause: Error) => {
-      if (cause instanceof SagaOverrideError) throw cause
-      throw new SagaTablesError(`the tables of the sagas can't be read: ${cause.message || String(cause)}`, { cause })
-    })
+    return this.assertVisible()
+      .then(() => work(this.#journal.plainly))
+      .catch((cause: Error) => {
+        if (cause instanceof SagaOverrideError || cause instanceof SagaTablesError) throw cause
+        throw new SagaTablesError(`the tables of the sagas can't be read: ${cause.message || String(cause)}`, { cause })
+      })
   }
 }
 

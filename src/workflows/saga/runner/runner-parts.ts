@@ -1,5 +1,6 @@
 import type { Clock, Logger } from '../../../base/index.ts'
 import type { Concordat } from '../../../client/index.ts'
+import type { FailureLog } from '../../sql-tables/index.ts'
 import type { SagaJournal } from '../journal/saga-journal.ts'
 import type { ClassNameCheck } from '../replay/class-names.ts'
 import type { ConcurrencySlots } from './concurrency-slots.ts'
@@ -22,6 +23,8 @@ export interface RunnerBase {
   /** A fraction from 0 to 1. */
   readonly random: () => number
   readonly logger: Logger
+  /** For failures that all of its sagas share, such as those of the journal. */
+  readonly failures: FailureLog
   /** The name of the runner in the saga's row. */
   readonly runner: string
   /** For `everyCrash`. */

@@ -1,11 +1,11 @@
-import { type Timer, toError } from '../../../base/index.ts'
+import type { Timer } from '../../../base/index.ts'
 import { IDLE_MS } from '../execution/event-waits.ts'
 import { SagaRun } from '../execution/saga-run.ts'
-import { VERSION_NOTE } from '../journal/notes.ts'
 import type { Runnable, SagaEnd, SagaHistory, SagaRow } from '../journal/saga-rows.ts'
 import type { SagaCode } from '../saga.ts'
 import { ConcurrencySlots, type Slot } from './concurrency-slots.ts'
 import { Heartbeat, SILENT_MS } from './heartbeat.ts'
+import { JournalWatch } from './journal-watch.ts'
 import type { RunnerBase, SagaRunParts } from './runner-parts.ts'
 import { SuspendedSagas } from './suspended-sagas.ts'
 
@@ -37,6 +37,7 @@ export class SagaRunner {
   readonly #suspended: SuspendedSagas
   readonly #running = new Map<string, { readonly run: SagaRun; readonly over: Promise<SagaEnd | undefined> }>()
   readonly #heartbeat: Heartbeat
+  readonly #watch: JournalWatch
   #timer: Timer | undefined
   #polling: Promise<void> | undefined
   /** Whether another poll was requested during the current one. */
@@ -60,6 +61,7 @@ export class SagaRunner {
     }
     this.#suspended = new SuspendedSagas(parts)
     this.#heartbeat = new Heartbeat(parts, () => this.look())
+    this.#watch = new JournalWatch(parts, () => parts.names().map((name) => this.#runnable(name)))
   }
 
   get id(): string {
@@ -74,9 +76,11 @@ export class SagaRunner {
   async start(): Promise<void> {
     if (this.#timer !== undefined) return
     const { clock } = this.#parts
+    await this.#watch.announce()
     await this.#heartbeat.announce()
     if (this.#timer !== undefined || this.#isClosed) return
     this.#heartbeat.start()
+    this.#watch.start((error) => this.#warn(error))
     this.#timer = clock.every(POLL_MS, () => {
       this.look()
       void this.#suspended.confirmDue()
@@ -207,8 +211,9 @@ export class SagaRunner {
   /** Deregisters before it awaits the last poll, which may be blocked on a lock and must not delay other runners. */
   async #leave(): Promise<void> {
     const { journal, runner } = this.#parts
+    const watching = this.#watch.stop()
     await this.#heartbeat.stop()
-    await journal.runPlain((send) => journal.leave(send, runner)).finally(() => this.#polling)
+    await journal.runPlain((send) => journal.leave(send, runner)).finally(() => Promise.all([this.#polling, watching]))
   }
 
   async #poll(): Promise<void> {
@@ -266,24 +271,15 @@ export class SagaRunner {
   /** @returns undefined if another runner won the race */
   async #take(row: SagaRow): Promise<SagaHistory | undefined> {
     const { journal, runner } = this.#parts
-    const { name, id } = row
-    const { version } = this.#runnable(name)
-    const isTaken = await journal.run(async (send) => {
-      if (!(await journal.take(send, row, runner))) return false
-      if (version > 0) await journal.events.putNote(send, name, id, { note: VERSION_NOTE, number: version })
-      return true
-    })
-    if (!isTaken) return undefined
-    this.#parts.onTaken?.(row)
-    // Read only after the takeover: a step that was still committing now has its receipt, or can never commit.
-    const history = await journal.runPlain((send) => journal.history(send, name, id))
+    const history = await journal.takeOver(row, runner, this.#runnable(row.name).version)
+    if (history !== undefined) this.#parts.onTaken?.(row)
     // The old runner may have ended the saga since `row` was read.
     const isOpen = history?.row.state === 'running' || history?.row.state === 'turning'
     return isOpen && history.row.epoch === row.epoch + 1 ? history : undefined
   }
 
   #warn(error: unknown): void {
-    this.#parts.logger.warn({ err: toError(error) }, 'the saga runner could not access its journal; it will retry')
+    this.#parts.failures.warn('the saga runner could not access its journal; it will retry', error)
   }
 }
 
