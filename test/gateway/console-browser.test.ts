@@ -8,6 +8,7 @@ import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { DECIDING_CLUSTER } from '../../src/client/index.ts'
 import { newTxid } from '../support/decisions.support.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
+import { concordat } from '../support/program.support.ts'
 import { MARKUP, openPage, picture, see, textOf, visit, watchFaults } from './browser.support.ts'
 import {
   commitInBoth,
@@ -82,6 +83,8 @@ test('without a fleet, an operator follows a shop from its first table to an out
     'in-doubt': 'branches are ended only from a terminal',
   })
 
+  await showsWhatNeedsAPerson(page, operator, first.url())
+
   await first.kill()
   const down = 'shop can’t be read'
   await tour('down', { 'in-doubt': down, sagas: down, messages: down, transactions: down, '': down })
@@ -93,6 +96,31 @@ test('without a fleet, an operator follows a shop from its first table to an out
   await signsOut(page, viewer)
   expect(faults.filter((each) => !each.includes('ERR_CONNECTION_REFUSED'))).toEqual([])
 })
+
+/** Ends on the overview. */
+async function showsWhatNeedsAPerson(page: Page, { home }: TestConsole, url: string): Promise<void> {
+  const admin = testPool({ connectionString: url })
+  // What a version that was rolled back leaves behind.
+  await admin.query(`insert into concordat_saga_event values ('order', 'order-9', '##version', 'note', 2, '');
+    insert into concordat_saga select 'order', 'order-9', 'running', '{}', null, null, 2, null, ms, ms
+    from (select (extract(epoch from now()) * 1000)::bigint - 600000 as ms) began`)
+  const cause = 'version 2 of the code, but the running processes have no version'
+  await visit(page, 'stranded-overview', `${home}/`, `1 saga "order" waits for ${cause}`)
+  await visit(page, 'stranded-saga', `${home}/${sagaPath('order-9')}`, `It waits for ${cause}`)
+  const shown = await concordat(['saga', 'show', 'order', 'order-9', '--database', url])
+  expect(shown.stdout).toContain(`waits for ${cause}`)
+  const diagnosis = await concordat(['doctor', '--decide-in', `shop=${url}`, '--timeout', '120000', '--json'])
+  expect(JSON.parse(diagnosis.stdout).findings).toContainEqual(expect.objectContaining({ what: 'sagasStranded' }))
+  await admin.query("delete from concordat_saga where id = 'order-9'")
+
+  await admin.query(`create user reader; grant select on all tables in schema public to reader;
+    alter table concordat_saga enable row level security; alter table concordat_outbox enable row level security`)
+  const reader = await startConsole(`shop=${Object.assign(new URL(url), { username: 'reader' }).href}`)
+  for (const path of ['', 'sagas', 'messages', sagaPath('order-1')])
+    await expect.poll(async () => JSON.stringify(await reader.ask(path))).toContain('row-level security may hide')
+  await reader.process.kill('SIGINT')
+  await page.goto(`${home}/`)
+}
 
 /** Ends on the overview. */
 async function keepsItsSessionFromOtherServers(page: Page, { origin, home }: TestConsole): Promise<void> {

@@ -12,6 +12,6 @@ export {
   postgresDriver,
 } from './postgres.ts'
 export { OWN_TYPES, postgresValue } from './result-values.ts'
-export { commitDurably } from './standby-wait.ts'
 export { assertAllVisible, HiddenRowsError } from './row-security.ts'
+export { commitDurably } from './standby-wait.ts'
 export { POSTGRES_STATEMENTS } from './statement-rules.ts'

@@ -1,6 +1,6 @@
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { KvConfig } from '../../participant/index.ts'
-import type { Deployment } from '../direct-databases/index.ts'
+import { type Deployment, readNamedUrls } from '../direct-databases/index.ts'
 import { checkOperatorRole } from './access-checks.ts'
 import { askCoordinators } from './ask-coordinators.ts'
 import { checkServedCertificates } from './certificate-checks.ts'
@@ -15,6 +15,7 @@ import { AHEAD_BYTES, checkDisk, checkMachine, checkTls } from './machine-checks
 import { checkOrphans } from './orphan-checks.ts'
 import { checkNoResources, checkResources } from './resource-checks.ts'
 import { checkServices } from './service-checks.ts'
+import { checkWorkflows } from './workflow-checks.ts'
 
 /** The findings of all checks. */
 export interface DoctorReport {
@@ -41,9 +42,10 @@ export async function runDoctor(config: ServerConfig, { timeoutMs }: DoctorOptio
   const addresses = config.members.map(({ address }) => address)
   // After the disk test, because parallel work would distort its measurement.
   const options = { timeoutMs, tls: config.tls }
-  const [etcd, resources, services, answers] = await Promise.all([
+  const [etcd, resources, workflows, services, answers] = await Promise.all([
     askEtcd(config, timeoutMs),
     checkResources(config),
+    checkWorkflows(config.resources, { timeoutMs, isApplicationUser: false }),
     checkServices(config),
     askCoordinators(addresses, options),
   ])
@@ -53,6 +55,7 @@ export async function runDoctor(config: ServerConfig, { timeoutMs }: DoctorOptio
     ...checkEtcd(etcd),
     ...checkOperatorRole(config),
     ...resources,
+    ...workflows,
     ...(await checkOrphans(config, answers, timeoutMs)),
     ...checkNoResources(config, answers),
     ...services,
@@ -86,7 +89,12 @@ export async function diagnoseKeyValue(config: KvConfig, { timeoutMs }: DoctorOp
 
 /** Checks the databases of an application with a deciding database. It changes nothing. */
 export async function diagnoseDecidingDatabase(deployment: Deployment): Promise<DoctorReport> {
-  return summarize([...(await checkDatabases(deployment)), ...(await checkDecisions(deployment))])
+  const { decideIn, resources, waitMs: timeoutMs } = deployment.options
+  const [databases, workflows] = await Promise.all([
+    checkDatabases(deployment),
+    checkWorkflows(readNamedUrls(decideIn, resources), { timeoutMs, isApplicationUser: true }),
+  ])
+  return summarize([...databases, ...(await checkDecisions(deployment)), ...workflows])
 }
 
 function summarize(findings: readonly Finding[]): DoctorReport {

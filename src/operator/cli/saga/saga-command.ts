@@ -77,6 +77,11 @@ async function show(sagas: StoredSagas, name: string, id: string, flags: SagaFla
   if (flags.json) return printJson(found)
   printLine(`${name} ${id} is ${found.state}, begun ${ago(found.begunAt)} (${found.begunAt.toISOString()})`)
   if (found.problem !== undefined) printLine(`problem: ${found.problem}`)
+  if (found.version > 0) printLine(`version: ${found.version}`)
+  if (found.stranded !== undefined) {
+    const { cause, advice } = (await import('../../../workflows/saga/index.ts')).explainStranded(found.stranded)
+    printLine(`blocked: it was due ${ago(new Date(found.stranded.sinceMs))}, and waits for ${cause}. ${advice}`)
+  }
   printLine(`input:   ${toJson(found.input)}`)
   if (found.result !== undefined) printLine(`result:  ${toJson(found.result)}`)
   printSteps(found)

@@ -1,4 +1,9 @@
-import type { OutboxStatus, StoredMessage } from '../../../../workflows/messages/index.ts'
+import {
+  type OutboxState,
+  type OutboxStatus,
+  outboxState,
+  type StoredMessage,
+} from '../../../../workflows/messages/index.ts'
 import type { FoundTables, Unread } from '../sources/application-databases.ts'
 import { type Aged, oldestOf } from './aged.ts'
 import { type Payload, payloadOf } from './saga.ts'
@@ -13,7 +18,7 @@ export interface ShownMessage extends Pick<StoredMessage, 'id' | 'topic' | 'sent
 export interface ShownOutbox extends Pick<OutboxStatus, 'pendingCount' | 'setAsideCount' | 'publisher' | 'lastError'> {
   readonly database: string
   readonly table: string
-  readonly state: 'empty' | 'publishing' | 'behind' | 'failing' | 'noPublisher'
+  readonly state: OutboxState
   readonly blocking: { readonly message: ShownMessage; readonly behind: number } | undefined
   readonly pending: readonly ShownMessage[]
   readonly setAside: readonly ShownMessage[]
@@ -28,9 +33,6 @@ export interface MessagesView extends Aged {
 }
 
 const CHARACTERS_MAX = 2_000
-/** An idle publisher has no lease, and finds a new message within half a second. */
-const PICKED_UP_MS = 5_000
-const BEHIND_MS = 60_000
 
 export async function messagesView(
   { outboxes, unread }: FoundTables,
@@ -49,7 +51,7 @@ export async function messagesView(
     return [
       {
         ...{ database, table, pendingCount, setAsideCount, publisher, lastError },
-        state: stateOf(found, nowMs),
+        state: outboxState(found, nowMs),
         blocking: blocking && { message: show(blocking.message), behind: blocking.behind },
         pending: found.pending.map(show),
         setAside: found.setAside.map(show),
@@ -64,14 +66,6 @@ export async function messagesView(
     unread: [...errors].map(([name, error]) => ({ name, error })),
     outboxes: shown,
   }
-}
-
-function stateOf({ pending: [oldest], publisher, blocking }: OutboxStatus, nowMs: number): ShownOutbox['state'] {
-  if (oldest === undefined) return 'empty'
-  const ageMs = oldest.sentAtMs === undefined ? undefined : nowMs - oldest.sentAtMs
-  if (publisher?.isActive !== true && (ageMs ?? PICKED_UP_MS) >= PICKED_UP_MS) return 'noPublisher'
-  if (blocking !== undefined) return 'failing'
-  return (ageMs ?? 0) >= BEHIND_MS ? 'behind' : 'publishing'
 }
 
 function shownMessage(

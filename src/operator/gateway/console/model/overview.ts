@@ -1,3 +1,4 @@
+import { explainStranded, type StrandedSagas } from '../../../../workflows/saga/index.ts'
 import type { FoundTables } from '../sources/application-databases.ts'
 import { StillReading } from '../sources/shared-read.ts'
 import { oldestOf } from './aged.ts'
@@ -14,14 +15,16 @@ export async function overviewView(
   tables: FoundTables,
   nowMs: number,
 ): Promise<OverviewView> {
-  const [transactions, sagas, { outboxes, unread }] = await Promise.all([
+  const [transactions, sagas, stranded, { outboxes, unread }] = await Promise.all([
     summary,
     sagaSummary(tables),
+    strandedFindings(tables),
     messagesView(tables, [], { nowMs, showsPayloads: false }),
   ])
   const findings = ranked([
     ...transactions.findings,
     ...sagas.findings,
+    ...stranded,
     ...outboxes.flatMap(outboxFindings),
     ...unread.map(unreadFinding),
   ])
@@ -77,10 +80,28 @@ async function sagaSummary({
   }
 }
 
+async function strandedFindings({ journals }: FoundTables): Promise<readonly Finding[]> {
+  const finding = (stranded: StrandedSagas): Finding => {
+    const { summary, advice } = explainStranded(stranded)
+    const link = { text: 'Show the sagas', path: `sagas?${new URLSearchParams({ name: stranded.name })}` }
+    return { level: 'bad', text: summary, advice, sinceMs: stranded.sinceMs, link }
+  }
+  const results = journals.map(async ({ database, stranded }) => {
+    const result = await stranded.get()
+    // The counts say so if the journal is slow.
+    if (result instanceof StillReading) return []
+    return result instanceof Error ? [unreadFinding({ name: database, error: result.message })] : result.map(finding)
+  })
+  return (await Promise.all(results)).flat()
+}
+
 function outboxFindings({ database, table, state, pendingCount, pending, lastError }: ShownOutbox): readonly Finding[] {
   const what = `${pluralize(pendingCount, 'message')} in ${table} of ${database}`
   const shared = { sinceMs: pending[0]?.sentAtMs, link: { text: 'Show the outbox', path: 'messages' } }
-  if (state === 'noPublisher') return [{ level: 'bad', text: `No process publishes the ${what}.`, ...shared }]
+  if (state === 'noPublisher') {
+    const advice = 'If a publisher is running, its log says why it can’t use the tables.'
+    return [{ level: 'bad', text: `No process publishes the ${what}.`, advice, ...shared }]
+  }
   if (state === 'failing')
     return [
       { level: 'warn', text: `Publishing fails, with ${what}.`, advice: `Cause: ${lastError?.message}`, ...shared },

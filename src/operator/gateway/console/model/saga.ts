@@ -1,4 +1,9 @@
-import type { SagaDetails, StepDetails, StoredValue } from '../../../../workflows/saga/index.ts'
+import {
+  explainStranded,
+  type SagaDetails,
+  type StepDetails,
+  type StoredValue,
+} from '../../../../workflows/saga/index.ts'
 import type { Aged } from './aged.ts'
 
 /** A value of the application's, as indented JSON. `hidden`: the caller is a viewer. */
@@ -34,6 +39,8 @@ export interface SagaView extends Aged {
 export interface ShownSaga
   extends Pick<SagaDetails, 'state' | 'problem' | 'begunMs' | 'changedMs' | 'hasDiverged' | 'isGoingForward'>,
     Pick<SagaDetails, 'stepsOmitted' | 'hasMoreEvents' | 'overrides'> {
+  /** Defined if it is due, and no running process can continue it. */
+  readonly stranded: { readonly cause: string; readonly advice: string } | undefined
   readonly input: Payload | undefined
   readonly result: Payload | undefined
   /** Steps in their order, then the present waits, then confirmations and compensations in theirs. */
@@ -85,6 +92,7 @@ export function shownSaga(details: SagaDetails, showsPayloads: boolean): ShownSa
   const inTurn = details.hasReturned ? steps : steps.toReversed()
   return {
     ...{ state, problem, begunMs, changedMs, hasDiverged, isGoingForward, stepsOmitted, hasMoreEvents, overrides },
+    stranded: details.stranded && explainStranded(details.stranded),
     input: payloadOf(details.input, showsPayloads),
     result: payloadOf(details.result, showsPayloads),
     timeline: [

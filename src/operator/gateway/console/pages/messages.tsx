@@ -91,7 +91,8 @@ function Outbox(outbox: ShownOutbox) {
       {state === 'noPublisher' && (
         <Notice tone="bad" title="No process publishes these messages.">
           <p>
-            Start a process that calls <code>start()</code> on this outbox.
+            Start a process that calls <code>start()</code> on this outbox. If one is running, its log says why it can’t
+            use the tables.
           </p>
         </Notice>
       )}

@@ -45,6 +45,13 @@ export function Saga(view: SagaView) {
           )}
         </Notice>
       )}
+      {saga?.stranded !== undefined && (
+        <Notice tone="bad" title="No running process can continue this saga.">
+          <p>
+            It waits for {saga.stranded.cause}. {saga.stranded.advice}
+          </p>
+        </Notice>
+      )}
       {saga !== undefined && (
         <div class="split">
           <Card title="Timeline">

@@ -1,7 +1,13 @@
 import type { Clock } from '../../../../base/index.ts'
 import { type OutboxStatus, StoredOutbox } from '../../../../workflows/messages/index.ts'
 import { StoredSagas } from '../../../../workflows/saga/index.ts'
-import { openDatabaseUrl, type UrlDatabase } from '../../../../workflows/sql-tables/index.ts'
+import {
+  type FoundTable,
+  findApplicationTables,
+  openDatabaseUrl,
+  type TableKind,
+  type UrlDatabase,
+} from '../../../../workflows/sql-tables/index.ts'
 import { type Lanes, ObservedJournal } from './observed-journal.ts'
 import { SharedRead } from './shared-read.ts'
 
@@ -35,15 +41,6 @@ export interface FoundTables {
   readonly unread: readonly Unread[]
 }
 
-/** Applications choose the names of the tables, so they are recognized by their columns. */
-const COLUMNS = {
-  saga: ['epoch', 'runner', 'begun_ms', 'changed_ms'],
-  outbox: ['number', 'topic', 'message_key', 'body', 'headers'],
-  decision: ['txid', 'committed', 'others', 'asked'],
-} as const
-
-type TableKind = keyof typeof COLUMNS
-
 /** An application may create its tables after the console has started. */
 const SEARCH_MS = 3_000
 const SEARCH_WAIT_MS = 2_000
@@ -51,7 +48,7 @@ const SEARCH_WAIT_MS = 2_000
 interface Opened {
   readonly name: string
   readonly pools: Lanes<UrlDatabase>
-  readonly tables: SharedRead<readonly (readonly [TableKind, string])[]>
+  readonly tables: SharedRead<readonly FoundTable[]>
 }
 
 /** The databases whose sagas and outboxes the console shows. They are queried only while a page is open. */
@@ -76,7 +73,7 @@ export class ApplicationDatabases {
         // A change must first find its table, so the search of the catalog shares its pool.
         changes: await openDatabaseUrl(url, 2),
       }
-      return { name, pools, tables: new SharedRead(clock, () => findTables(pools.changes), SEARCH_MS) }
+      return { name, pools, tables: new SharedRead(clock, () => findApplicationTables(pools.changes), SEARCH_MS) }
     })
     return new ApplicationDatabases(await Promise.all(opening), clock)
   }
@@ -129,24 +126,4 @@ export class ApplicationDatabases {
 function kept<T>(map: Map<string, T>, key: string, make: () => T): T {
   if (!map.has(key)) map.set(key, make())
   return map.get(key)!
-}
-
-/** The catalog lists only the tables on which the user has a privilege. */
-async function findTables({ kind, send }: UrlDatabase): Promise<readonly (readonly [TableKind, string])[]> {
-  const names = Object.values(COLUMNS).flatMap((columns) => columns.map((column) => `'${column}'`))
-  const [current, scope] =
-    kind === 'postgres' ? ['current_schema()', ''] : ['DATABASE()', 'AND table_schema = DATABASE()']
-  const { rows } = await send(`SELECT table_schema, table_name, column_name, ${current} FROM information_schema.columns
-    WHERE column_name IN (${names.join(', ')}) ${scope} ORDER BY table_schema, table_name`)
-  const columnsByTable = new Map<string, string[]>()
-  for (const [schema, table, column, own] of rows.map((row) => row.map(String))) {
-    // The option `table` allows no other names, and these need no escaping.
-    if (!/^\w+$/.test(table!) || (schema !== own && !/^[^"`.]+$/.test(schema!))) continue
-    kept(columnsByTable, schema === own ? table! : `${schema}.${table}`, () => []).push(column!)
-  }
-  return [...columnsByTable].flatMap(([table, found]) =>
-    (Object.keys(COLUMNS) as TableKind[])
-      .filter((each) => COLUMNS[each].every((column) => found.includes(column)))
-      .map((each) => [each, table] as const),
-  )
 }

@@ -1,5 +1,12 @@
 import { type Clock, RecentMap } from '../../../../base/index.ts'
-import type { SagaDetails, SagaHead, SagaQuery, StateCount, StoredSagas } from '../../../../workflows/saga/index.ts'
+import type {
+  SagaDetails,
+  SagaHead,
+  SagaQuery,
+  StateCount,
+  StoredSagas,
+  StrandedSagas,
+} from '../../../../workflows/saga/index.ts'
 import { SharedRead } from './shared-read.ts'
 
 /** The number of different lists and sagas whose results are shared. */
@@ -22,6 +29,7 @@ export class ObservedJournal {
   readonly stored: StoredSagas
   readonly open: SharedRead<readonly StateCount[]>
   readonly ended: SharedRead<readonly StateCount[]>
+  readonly stranded: SharedRead<readonly StrandedSagas[]>
   readonly hasIndex: SharedRead<boolean>
   readonly #lanes: Lanes<StoredSagas>
   readonly #pending = { scans: 0, details: 0 }
@@ -30,13 +38,15 @@ export class ObservedJournal {
 
   constructor(database: string, table: string, lanes: Lanes<StoredSagas>, clock: Clock) {
     const { browser } = lanes.scans
+    const scan = <T>(read: () => Promise<T>): Promise<T> => lanes.scans.assertVisible().then(read)
     this.key = `${database}/${table}`
     this.database = database
     this.table = table
     this.stored = lanes.changes
     this.#lanes = lanes
-    this.open = new SharedRead(clock, () => browser.counts(['stuck', 'running', 'waiting', 'turning']))
-    this.ended = new SharedRead(clock, () => browser.counts(['done', 'compensated']), ENDED_FRESH_MS)
+    this.open = new SharedRead(clock, () => scan(() => browser.counts(['stuck', 'running', 'waiting', 'turning'])))
+    this.ended = new SharedRead(clock, () => scan(() => browser.counts(['done', 'compensated'])), ENDED_FRESH_MS)
+    this.stranded = new SharedRead(clock, () => scan(() => lanes.scans.stranded()))
     this.hasIndex = new SharedRead(clock, () => browser.hasIndex())
     this.#clock = clock
   }
@@ -60,7 +70,11 @@ export class ObservedJournal {
     const work = async (): Promise<T> => {
       if (this.#pending[lane] >= PENDING_MAX) throw new Error('too many queries of the console are waiting for it')
       this.#pending[lane]++
-      return read(this.#lanes[lane]).finally(() => this.#pending[lane]--)
+      const sagas = this.#lanes[lane]
+      return sagas
+        .assertVisible()
+        .then(() => read(sagas))
+        .finally(() => this.#pending[lane]--)
     }
     const key = JSON.stringify(question)
     if (!this.#reads.has(key)) this.#reads.set(key, new SharedRead(this.#clock, work))

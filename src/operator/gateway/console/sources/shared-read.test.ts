@@ -40,7 +40,7 @@ test('a slow query lets the database rest, and a page does not wait for its refr
 test('a page says since when its figures are stale', async () => {
   const clock = new VirtualClock()
   const counts = () => sleep(clock, 2_000).then(() => [])
-  const stored = { browser: { counts, list: async () => [] } } as unknown as StoredSagas
+  const stored = { browser: { counts, list: async () => [] }, assertVisible: async () => {} } as unknown as StoredSagas
   const journal = new ObservedJournal('shop', 'sagas', { scans: stored, details: stored, changes: stored }, clock)
   const tables = { journals: [journal], outboxes: [], decisionTables: [], unread: [] }
   const filter = { name: undefined, state: undefined, id: undefined, after: undefined }
