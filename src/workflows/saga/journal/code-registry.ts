@@ -61,15 +61,16 @@ export class CodeRegistry {
     const { saga, runner, event, now } = this.#tables
     const [own, values] = only === undefined ? ['', []] : ['AND s.name = ? AND s.id = ?', [only.name, only.id]]
     const limitMs = `CASE WHEN s.epoch = 1 AND s.runner IS NULL THEN ${UNCLAIMED_MS} ELSE ${GONE_MS} END`
-    // The subqueries read the clock once, so that an index can serve the comparison.
+    // Only with a constant does the planner know that few sagas are due, and use the index.
+    const nowMs = Number((await send(`SELECT ${now}`)).rows[0]![0])
     const { rows } = await send(
       `SELECT name, version, count(*), min(due_ms) FROM (
         SELECT s.name, ${this.#version} AS version, GREATEST(s.changed_ms, COALESCE(r.seen_ms, 0)) AS due_ms
         FROM ${saga} s LEFT JOIN ${runner} r ON r.id = s.runner WHERE s.state IN (${OPEN}) ${own}
-        AND GREATEST(s.changed_ms, COALESCE(r.seen_ms, 0)) < (SELECT ${now}) - ${limitMs}
+        AND GREATEST(s.changed_ms, COALESCE(r.seen_ms, 0)) < ${nowMs} - ${limitMs}
         UNION ALL
         SELECT s.name, ${this.#version}, e.due_ms FROM ${event} e JOIN ${saga} s ON s.name = e.name AND s.id = e.id
-        WHERE e.event = '${WAKE}' AND e.due_ms < (SELECT ${now}) - ${GONE_MS} AND s.state = 'waiting' ${own}
+        WHERE e.event = '${WAKE}' AND e.due_ms < ${nowMs - GONE_MS} AND s.state = 'waiting' ${own}
       ) overdue GROUP BY name, version ORDER BY name, version`,
       ...values,
       ...values,
