@@ -21,7 +21,6 @@ const DRIVER_SUITES = [
   'test/ambient/wrapped-pools.test.ts',
   'test/deciding-database/stores.test.ts',
   'test/deciding-database/transactions.test.ts',
-  'test/interruptions/',
   'test/mongodb/store.test.ts',
   'test/mongodb/transactions.test.ts',
   'test/versions/',
@@ -60,7 +59,7 @@ export const VERSIONS = {
       mongodb: '6.0.0',
     },
     programs: { nodejs: '20.19', postgresql: '13', 'mysql-server': '8.0.29', mongodb: '5.0' },
-    suites: DRIVER_SUITES,
+    suites: [...DRIVER_SUITES, 'test/interruptions/'],
   },
   newest: {
     packages: { pg: '8.23.1', postgres: '4.4.0', mysql2: '3.27.0', mongodb: '8.0.0' },

@@ -6,7 +6,7 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import postgresJs4 from 'postgres-4'
-import { onTestFinished } from 'vitest'
+import { expect, onTestFinished } from 'vitest'
 import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
 import type { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
 import { pemFile } from '../../lab/support/certificates/index.ts'
@@ -121,7 +121,7 @@ function open(driver: Driver, url: string, { max = 2, hasTls, own, ...rest }: Po
   }
 }
 
-/** A new database with the table `seats`, which has the row 0. */
+/** A database with only the table `seats`, which has the row 0. */
 export interface Shop {
   readonly url: string
   readonly port: number
@@ -142,12 +142,18 @@ export class Servers {
     return this.#servers.close()
   }
 
+  server(kind: Driver): Promise<LocalServer> {
+    return this.#started.get(kind) ?? this.#started.set(kind, this.#start(kind)).get(kind)!
+  }
+
+  /** Replaces the previous one. */
   async shop(driver: Driver): Promise<Shop> {
     const kind = isPostgres(driver) ? 'pg' : driver
-    const server = await (this.#started.get(kind) ?? this.#started.set(kind, this.#start(kind)).get(kind)!)
-    const name = `shop_${++this.#count}`
-    await connect(kind, server.url()).query(`CREATE DATABASE ${name}`)
+    const server = await this.server(kind)
+    const name = kind === 'pg' ? 'shop' : `shop_${++this.#count}`
+    if (kind !== 'pg') await connect(kind, server.url()).query(`CREATE DATABASE ${name}`)
     const admin = connect(kind, server.url(name), { max: 4 })
+    if (kind === 'pg') await empty(admin)
     await admin.query('CREATE TABLE seats (id int PRIMARY KEY, n int)')
     await admin.query('INSERT INTO seats VALUES (0, 0)')
     const waiting =
@@ -179,10 +185,19 @@ export class Servers {
       chownSync(join(data, to), statSync(data).uid, statSync(data).gid)
       chmodSync(join(data, to), 0o600)
     }
+    await query('CREATE DATABASE shop')
     await query('ALTER SYSTEM SET ssl = on')
     await server.restart()
     return server
   }
+}
+
+/** A new PostgreSQL database would cost more than most tests. */
+async function empty({ query }: Database): Promise<void> {
+  const others = "FROM pg_stat_activity WHERE datname = 'shop' AND pid <> pg_backend_pid()"
+  await expect.poll(() => query(`SELECT pg_terminate_backend(pid) ${others}`), { interval: 5 }).toEqual([])
+  for (const { gid } of await query('SELECT gid FROM pg_prepared_xacts')) await query(`ROLLBACK PREPARED '${gid}'`)
+  await query('ALTER DATABASE shop RESET ALL; DROP SCHEMA public CASCADE; CREATE SCHEMA public')
 }
 
 export function withPort(url: string, port: number): string {

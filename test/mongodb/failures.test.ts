@@ -44,11 +44,11 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     await collection.insertOne({ _id: 2 }, { session: bystander.session })
     const branch = await mongodb(client, { name: 'orders' }).begin(newIdentity())
     const filter = { $where: 'sleep(600000)' }
-    const finding = failure(client.db().collection('bookings').findOne(filter, { session: branch.session }))
-    const running = async () => (await server.admin({ currentOp: 1, 'command.find': 'bookings' })).inprog.length
+    const deleting = failure(client.db().collection('bookings').deleteOne(filter, { session: branch.session }))
+    const running = async () => (await server.admin({ currentOp: 1, op: 'remove' })).inprog.length
     await expect.poll(running).toBe(1)
     await branch.abort()
-    await finding
+    expect(await deleting, 'interrupted, and not by the server’s own limit').toMatchObject({ code: 11_601 })
     await expect.poll(running).toBe(0)
     await bystander.commitOnePhase()
     expect(await collection.countDocuments()).toBe(2)

@@ -1,5 +1,5 @@
 import { systemClock, waitAtMost } from '../../base/index.ts'
-import { CANCEL_MS_MAX, detached } from '../sql/index.ts'
+import { CALL_MS_MAX, detached } from '../sql/index.ts'
 import { commandIn, type MongoClientShape, type MongoSessionShape } from './driver.ts'
 
 /** After this time without an answer, the client's pool is probably full. */
@@ -30,7 +30,7 @@ export async function killSession(client: MongoClientShape, session: MongoSessio
   // The driver reuses the ids of ended sessions unless they are dirty, and a late command must not hit another transaction.
   if (session.serverSession !== undefined) session.serverSession.isDirty = true
   const command = { killSessions: [session.id] }
-  const kill = (through: MongoClientShape) => commandIn(through, undefined, CANCEL_MS_MAX)('admin', command)
+  const kill = (through: MongoClientShape) => commandIn(through)('admin', command)
   const killing = detached(async () => {
     if ((await waitAtMost(systemClock, POOL_WAIT_MS, kill(client))) === undefined) await withSpare(client, kill)
   })
@@ -43,7 +43,7 @@ async function withSpare(client: MongoClientShape, work: (spare: MongoClientShap
   spares.set(client, spare)
   spare.users += 1
   try {
-    await waitAtMost(systemClock, 2 * CANCEL_MS_MAX, work(spare.client))
+    await waitAtMost(systemClock, CALL_MS_MAX, work(spare.client))
   } finally {
     spare.users -= 1
     if (spare.users === 0 && spares.delete(client)) await spare.client.close()
@@ -59,7 +59,7 @@ function connectLike(client: MongoClientShape): Spare['client'] {
     authMechanism: credentials?.mechanism,
     authMechanismProperties: credentials?.mechanismProperties,
     maxPoolSize: 1,
-    serverSelectionTimeoutMS: CANCEL_MS_MAX,
+    serverSelectionTimeoutMS: CALL_MS_MAX,
   }
   const defined = Object.entries(options).filter(([, value]) => value !== undefined)
   return Reflect.construct(client.constructor, [`mongodb://${hosts.join(',')}/`, Object.fromEntries(defined)])

@@ -92,6 +92,8 @@ export class StatementSender {
   async failed(statements: readonly string[], error: unknown): Promise<never> {
     if (isStillRunning(error)) {
       this.stop(error)
+      // The rollback may find the statement still running.
+      this.queue.work.hasStreamed = true
       await this.#parts.interrupt()
     }
     const cannotCommit = statements.every(isPlain)

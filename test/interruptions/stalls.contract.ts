@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, connect as dial, type Socket } from 'node:net'
-import { afterAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { CONTRACT_CLUSTER, newIdentity } from '../../lab/contracts/resource.contract.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
@@ -15,13 +15,10 @@ import {
   eachOf,
   hurried,
   isPostgres,
-  Servers,
+  type Servers,
   type Shop,
   withPort,
 } from './drivers.support.ts'
-
-const servers = new Servers()
-afterAll(() => servers.close())
 
 const STRIDE = amount(5, 1)
 
@@ -138,19 +135,21 @@ async function stallAt(message: number, driver: Driver, shop: Shop, told: Told):
   return client !== undefined
 }
 
-eachOf(DRIVERS)('%s', (driver) => {
-  test('P7: whichever message is the last that a connection passes, it is closed, its pool ends, and no answer is wrong', async () => {
-    const shop = await servers.shop(driver)
-    const { resource } = connect(driver, shop.url, { witness: true })
-    // Afterwards every case has the same messages.
-    await resource.check()
-    await resource.decisionStore!({ table: 'decisions', create: true }).transact(async () => {})
-    const told: Told = new Map()
-    let message = SEED % STRIDE
-    while (await stallAt(message, driver, shop, told)) message += STRIDE
-    expect(message).toBeGreaterThan(isPostgres(driver) ? 40 : 80)
-    const ids = await shop.ids()
-    expect([...told].filter(([id, exists]) => exists === !ids.includes(id))).toEqual([])
-    for (const branch of await resource.inDoubt.list(CONTRACT_CLUSTER)) await resource.inDoubt.abort(branch)
+export function stallsContract(servers: Servers): void {
+  eachOf(DRIVERS)('%s', (driver) => {
+    test('P7: whichever message is the last that a connection passes, it is closed, its pool ends, and no answer is wrong', async () => {
+      const shop = await servers.shop(driver)
+      const { resource } = connect(driver, shop.url, { witness: true })
+      // Afterwards every case has the same messages.
+      await resource.check()
+      await resource.decisionStore!({ table: 'decisions', create: true }).transact(async () => {})
+      const told: Told = new Map()
+      let message = SEED % STRIDE
+      while (await stallAt(message, driver, shop, told)) message += STRIDE
+      expect(message).toBeGreaterThan(isPostgres(driver) ? 40 : 80)
+      const ids = await shop.ids()
+      expect([...told].filter(([id, exists]) => exists === !ids.includes(id))).toEqual([])
+      for (const branch of await resource.inDoubt.list(CONTRACT_CLUSTER)) await resource.inDoubt.abort(branch)
+    })
   })
-})
+}
