@@ -197,6 +197,20 @@ export function standbyWaitContract(servers: Servers): void {
       expect([await proving, await listing]).toEqual(['committed', []])
     })
 
+    test('a cancelled wait is no success if the standby was configured just after the last probe', async () => {
+      const shop = await servers.shop(driver)
+      const database = connect(driver, shop.url, { clock: new VirtualClock() })
+      const standby = standbyOf(shop)
+      await (await database.resource.begin(newIdentity())).commitOnePhase()
+      const branch = await written(database)
+      await standby.leave()
+      const committing = failure(branch.commitOnePhase())
+      await (await standby.next(committing)).signal('cancel')
+      // pg-native probes every time.
+      if (driver === 'pg.native') await (await standby.next(committing)).signal('terminate')
+      expect(await committing).toMatchObject({ code: 'BRANCH_OUTCOME_UNKNOWN' })
+    })
+
     test('a COMMIT that is given up is unknown, and its work stays invisible until the standby has it', async () => {
       const shop = await servers.shop(driver)
       const clock = new VirtualClock()

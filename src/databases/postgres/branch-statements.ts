@@ -1,9 +1,9 @@
-import type { Gid } from '../../base/index.ts'
+import type { Clock, Gid } from '../../base/index.ts'
 import { type CommitRow, formatNames, type StatementRules } from '../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from './decisions.ts'
 import { literal, type OwnStatement } from './driver.ts'
 import { CHECK_CONNECTION, type ServerProfile } from './setup-check.ts'
-import { PROBE } from './standby-wait.ts'
+import { PROBE, ProbeSchedule } from './standby-wait.ts'
 import { postgresRules } from './statement-rules.ts'
 import { WITH_CACHED_POSITION, WITH_POSITION } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
@@ -22,8 +22,8 @@ const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
 export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
   (SELECT count(*) FROM pg_prepared_xact())::int AS used`
 
-const BEFORE_ROW = `${BEFORE_COMMIT_ROW}, ${PROBE.always}`
 const COMMIT: OwnStatement = { text: 'COMMIT' }
+const [ONLY_COMMIT, IDENTIFY_AND_COMMIT] = [[COMMIT], [IDENTIFY, COMMIT]]
 
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
@@ -32,13 +32,15 @@ export class BranchStatements {
   readonly witness: PostgresWitness | undefined
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
-  /** A one-phase commit that selects a probe. The second form also selects what `IDENTIFY` does. */
-  readonly commit: readonly OwnStatement[]
-  readonly identifyAndCommit: readonly OwnStatement[]
-  /** The end of the SELECT before PREPARE. */
+  /** If a method gets `probes`, its first statement also selects a probe; see standby-wait.ts. */
+  readonly probes: ProbeSchedule
   readonly #withPosition: string
   readonly #identify: OwnStatement
-  readonly #beforeDecision: OwnStatement
+  /**
+   * Continues the probe before a COMMIT. That is never cancelled, but its deferred constraints may wait for a lock. Unlike a cancel
+   * request, the check spares a wait for a standby.
+   */
+  readonly #check: string
   /**
    * Resets a role that the application set (SET LOCAL ROLE). Deferred triggers fire before that, because until PostgreSQL 18 they run as
    * the role that is current when they fire.
@@ -46,34 +48,29 @@ export class BranchStatements {
   readonly #resetRole: readonly OwnStatement[]
   #insertions: CommitRowInsertions | undefined
 
-  constructor(profile: ServerProfile, witness: PostgresWitness | undefined) {
+  constructor(profile: ServerProfile, witness: PostgresWitness | undefined, clock: Clock) {
+    this.probes = new ProbeSchedule(clock)
     this.profile = profile
     this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
-    this.#withPosition = `, ${PROBE.beforePrepare}${this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition}`
-    // A COMMIT is never cancelled, but its deferred constraints may wait for a lock. Unlike a cancel request, the check spares a wait
-    // for a standby.
-    const check = profile.checksConnection ? `, ${CHECK_CONNECTION} AS checks` : ''
-    this.commit = [{ text: `SELECT ${PROBE.beforeCommit}${check}` }, COMMIT]
-    this.identifyAndCommit = [{ text: `${IDENTIFY.text}, ${PROBE.beforeCommit}${check}` }, COMMIT]
-    this.#beforeDecision = { text: `SELECT ${PROBE.always}${check}` }
+    this.#withPosition = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
+    this.#check = profile.checksConnection ? `, ${CHECK_CONNECTION} AS checks` : ''
     this.#identify = { text: `${IDENTIFY.text}${this.#withPosition}` }
     this.#resetRole = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = ${literal(profile.role)}` }]
   }
 
   /**
-   * Selects what `IDENTIFY` does, a probe and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
+   * Selects what `IDENTIFY` does and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
    * only it may end it.
    *
    * @param countsSlots whether to select `SLOTS` too
    */
-  prepare(gid: Gid, assignsXid: boolean, countsSlots: boolean): readonly OwnStatement[] {
+  prepare(gid: Gid, assignsXid: boolean, countsSlots: boolean, probes: boolean): readonly OwnStatement[] {
+    const more = `${countsSlots ? `, ${SLOTS}` : ''}${probes ? `, ${PROBE.beforePrepare}` : ''}`
     const identify =
-      assignsXid || countsSlots
-        ? {
-            text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${countsSlots ? `, ${SLOTS}` : ''}${this.#withPosition}`,
-          }
+      assignsXid || more !== ''
+        ? { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#withPosition}` }
         : this.#identify
     const statements = [identify, ...this.#resetRole]
     if (this.witness !== undefined) statements.push({ text: this.witness.insertion(gid), isUnnamed: true })
@@ -81,19 +78,29 @@ export class BranchStatements {
     return statements
   }
 
+  /** A one-phase commit. @param identifies whether to select what `IDENTIFY` does */
+  commit(identifies: boolean, probes: boolean): readonly OwnStatement[] {
+    if (!probes) return identifies ? IDENTIFY_AND_COMMIT : ONLY_COMMIT
+    return [{ text: `${identifies ? `${IDENTIFY.text},` : 'SELECT'} ${PROBE.beforeCommit}${this.#check}` }, COMMIT]
+  }
+
   /** See `BEFORE_COMMIT_ROW`. The application's own role may not write the row. */
-  insertCommitRow(marker: Gid | '', table: string, row: CommitRow): readonly OwnStatement[] {
+  insertCommitRow(marker: Gid | '', table: string, row: CommitRow, probes: boolean): readonly OwnStatement[] {
     return [
-      { text: BEFORE_ROW, values: [marker, String(row.idleMsMax)] },
+      {
+        text: probes ? `${BEFORE_COMMIT_ROW}, ${PROBE.always}` : BEFORE_COMMIT_ROW,
+        values: [marker, String(row.idleMsMax)],
+      },
       ...this.#resetRole,
       { text: this.#insertionsInto(table).alone, values: [marker, ...valuesOf(row)] },
     ]
   }
 
   /** The same in a transaction that is known to be the branch's, followed by its COMMIT. */
-  commitWithRow(table: string, row: CommitRow): readonly OwnStatement[] {
+  commitWithRow(table: string, row: CommitRow, probes: boolean): readonly OwnStatement[] {
     const insert = { text: this.#insertionsInto(table).withCommit, values: valuesOf(row) }
-    return [this.#beforeDecision, ...this.#resetRole, insert, COMMIT]
+    const statements = [...this.#resetRole, insert, COMMIT]
+    return probes ? [{ text: `SELECT ${PROBE.always}${this.#check}` }, ...statements] : statements
   }
 
   /** Adds the statement that stores a key's result before the last of `ending`. The application's own role may not write it. */

@@ -34,7 +34,7 @@ import {
   type PostgresDriver,
   type PostgresResult,
 } from './driver.ts'
-import { explainPrepare } from './errors.ts'
+import { explainPrepare, isRefusal, sqlStateOf } from './errors.ts'
 import { evidenceToken, findPrepared } from './in-doubt.ts'
 import { reserveKey, resultStatement } from './keys.ts'
 import type { Opening } from './opening.ts'
@@ -140,10 +140,12 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
-    const statements = this.#statements.insertCommitRow(this.#opening === undefined ? this.#gid : '', table, row)
-    const inserted = ({ rows: [{ ours, sync } = {}] }: PostgresResult): InsertResult => {
-      if (ours !== true) throw this.#queue.escape()
-      this.#progress = { kind: 'rowInserted', sync }
+    const { probes } = this.#statements
+    const marker = this.#opening === undefined ? this.#gid : ''
+    const statements = this.#statements.insertCommitRow(marker, table, row, probes.isDue(held))
+    const inserted = ({ rows: [first] }: PostgresResult): InsertResult => {
+      if (first?.ours !== true) throw this.#queue.escape()
+      this.#progress = { kind: 'rowInserted', sync: probes.note(first) }
       return 'inserted'
     }
     const insert = () =>
@@ -174,16 +176,26 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     if (progress.kind === 'rowDeferred') return this.#commitWithRow(held, progress.deferred)
     if (this.#opening?.isSent === false) return Promise.resolve(undefined)
     const isKnown = this.#opening !== undefined || progress.kind === 'rowInserted'
-    const statements = isKnown ? this.#statements.commit : this.#statements.identifyAndCommit
+    const { probes } = this.#statements
     const send = () =>
-      progress.kind === 'rowInserted' ? held.run('COMMIT') : this.#send(held, this.#ending(statements))
+      progress.kind === 'rowInserted'
+        ? held.run('COMMIT')
+        : this.#send(held, this.#ending(this.#statements.commit(!isKnown, probes.isDue(held))))
     const { cancelledWaits } = held
     const escaped = (): Error => new BranchOutcomeUnknownError(this.#gid, { cause: this.#queue.escape() })
     const commit = () =>
-      withCrashPoints('one-phase', this.#gid, this.#resource, send).then((reply) => {
-        if (!isKnown && !this.#identify(reply).isOurs) return escaped()
-        return this.#committed(held, cancelledWaits, reply, progress.kind === 'rowInserted' ? progress.sync : undefined)
-      })
+      withCrashPoints('one-phase', this.#gid, this.#resource, send).then(
+        (reply) => {
+          if (!isKnown && !this.#identify(reply).isOurs) return escaped()
+          return this.#committed(
+            held,
+            cancelledWaits,
+            reply,
+            progress.kind === 'rowInserted' ? progress.sync : undefined,
+          )
+        },
+        (error: unknown) => this.#commitFailed(error),
+      )
     return progress.kind === 'rowInserted'
       ? commit()
       : this.#inTransaction(held, commit, () => held.run('ROLLBACK').then(escaped))
@@ -244,9 +256,14 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     held: DriverSession<unknown>,
     cancelledWaits: number | undefined,
     { command, rows }: PostgresResult,
-    sync = rows[0]?.sync,
+    sync = this.#statements.probes.note(rows[0]),
   ): Error | Promise<undefined> | undefined {
     return command === 'COMMIT' ? confirmWait(held, cancelledWaits, sync) : new BranchAbortedError(this.#gid)
+  }
+
+  #commitFailed(error: unknown): never {
+    if (!isRefusal(error)) this.#statements.probes.insist()
+    throw error
   }
 
   #commitWithRow(held: DriverSession<unknown>, deferred: DeferredRow): Promise<Error | undefined> {
@@ -255,23 +272,27 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     if (pipeline === undefined || this.#opening?.isIntact !== true)
       return Promise.reject(new BranchAbortedError(this.#gid))
     const { table, row } = deferred
-    const commit = () => pipeline.run(this.#ending(this.#statements.commitWithRow(table, row)))
+    const statements = this.#statements.commitWithRow(table, row, this.#statements.probes.isDue(held))
+    const commit = () => pipeline.run(this.#ending(statements))
     return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then(
       (reply) => this.#committed(held, cancelledWaits, reply),
       (error: unknown) => {
-        deferred.refusal = refusedCommitRow(table, error)
-        throw error
+        if (sqlStateOf(error)?.startsWith('23')) deferred.refusal = refusedCommitRow(table, error)
+        return this.#commitFailed(error)
       },
     )
   }
 
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
-    const statements = this.#ending(this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots))
+    const { probes } = this.#statements
+    const statements = this.#ending(
+      this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots, probes.isDue(held)),
+    )
     const { cancelledWaits } = held
     return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {
       if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
-      const sync = reply.rows[0]?.sync
+      const sync = probes.note(reply.rows[0])
       this.#progress = { kind: 'prepared', sync, session: held }
       return confirmWait(held, cancelledWaits, sync)?.then(() => this.#voteOf(held, reply)) ?? this.#voteOf(held, reply)
     })

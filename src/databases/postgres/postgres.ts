@@ -228,7 +228,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     assertUsable(this.name, ofOnePhase)
     this.#canPrepare = ofOnePhase.length === problems.length
     await this.#witness?.ensure(session.run)
-    return new BranchStatements(await readServerProfile(this.name, session), this.#witness)
+    return new BranchStatements(await readServerProfile(this.name, session), this.#witness, this.#access.clock)
   })
 
   constructor(

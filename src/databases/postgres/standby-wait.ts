@@ -1,5 +1,5 @@
-import { systemClock, toError } from '../../base/index.ts'
-import type { DriverSession } from './driver.ts'
+import { type Clock, systemClock, toError } from '../../base/index.ts'
+import type { DriverSession, Row } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 
 // PostgreSQL commits or prepares locally, and then waits for a synchronous standby. If that wait is cancelled (by pg_cancel_backend, or in
@@ -15,20 +15,52 @@ const SERVER = 'extract(epoch FROM pg_postmaster_start_time())::text'
 
 function probe(condition: string): string {
   return `CASE WHEN current_setting('synchronous_standby_names') <> '' AND ${condition}
-    THEN concat(current_setting('client_min_messages'), ' ', ${SERVER}) END AS sync`
+    THEN concat(current_setting('client_min_messages'), ' ', ${SERVER}) END AS sync,
+    current_setting('synchronous_standby_names') = '' AND current_setting('client_min_messages') <> 'error' AS plain`
 }
 
 const WAITS = `current_setting('synchronous_commit') NOT IN ('off', 'local')`
 
 /**
  * Each continues a SELECT list with a **probe**, the column `sync`. It is null if nothing waits for a standby. Otherwise it names the
- * server, and the level of the messages that the session receives.
+ * server, and the level of the messages that the session receives. The column `plain` is for `ProbeSchedule`.
  */
 export const PROBE = {
   always: probe('NOT pg_is_in_recovery()'),
   beforePrepare: probe(WAITS),
   beforeCommit: probe(`${WAITS} AND pg_current_xact_id_if_assigned() IS NOT NULL`),
 } as const
+
+const PLAIN_MS = 500
+
+/**
+ * A probe costs the server a fifth of a small transaction. So branches omit it for a moment after one has shown that there is no
+ * synchronous standby and that warnings arrive. If a wait is cancelled meanwhile, its warning makes the outcome unknown.
+ */
+export class ProbeSchedule {
+  readonly #clock: Clock
+  #plainUntilMs = Number.NEGATIVE_INFINITY
+  #isAlwaysDue = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  isDue({ cancelledWaits }: Session): boolean {
+    return this.#isAlwaysDue || cancelledWaits === undefined || this.#clock.monotonicMs() >= this.#plainUntilMs
+  }
+
+  /** @param row the first of the reply, with or without a probe. @returns its probe */
+  note(row: Row | undefined): unknown {
+    if (row?.plain === true) this.#plainUntilMs = this.#clock.monotonicMs() + PLAIN_MS
+    return row?.sync ?? null
+  }
+
+  /** After a COMMIT that got no answer. It may wait for a lock, and only a probe makes the server watch the connection. */
+  insist(): void {
+    this.#isAlwaysDue = true
+  }
+}
 
 /** An xid alone would not wait. This writes WAL, needs no table or privilege, and is invisible to logical replication. */
 const WRITE = `SELECT ${SERVER} AS server, lo_unlink(lo_create(0)) AS written, set_config('client_min_messages', 'warning', true) AS level,
