@@ -4,7 +4,6 @@ import { Duplex } from 'node:stream'
 import { DriverMissingError } from '../../sql/index.ts'
 import type { CancelTarget } from '../cancel-request.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
-import { internalsOf } from './internals.ts'
 import { isVersion3, type JsFunction, type JsQueryShape, type JsSqlShape } from './shapes.ts'
 
 /** The connection of a reserved session, which only private members reveal. It is known once a query was sent. */
@@ -204,7 +203,7 @@ function version4Connection(session: JsFunction, pool: JsSqlShape): JsConnection
     },
     cancelTarget: () => targetOf(pool, sent, sent.connection ?? {}),
     close() {
-      if (!internalsOf(pool).isTested || sent.connection?.destroy === undefined) return false
+      if (sent.connection?.destroy === undefined) return false
       sent.connection.destroy()
       return true
     },

@@ -2,12 +2,12 @@
  * All use of the private members of postgres.js, together with connection.ts. A query reaches its branch without them.
  *
  * Only in tested versions (`isTested`):
- * - Version 4: closing a session's connection without the server's help.
+ * - Version 4: closing a session's connection without asking the server first.
  * - Version 3: the application's line in the stack of an error outside of transactions.
  *
  * Wherever the shape is known, because the public API has no equivalent:
  * - Version 3: detecting and surviving lost connections. With another shape, Concordat refuses to start.
- * - Cancelling a statement, seeing warnings, and closing a socket of version 3. With another shape, the session is only closed.
+ * - Cancelling a statement, seeing warnings, and closing a silent connection. With another shape, only the server is asked to close it.
  * - Version 4: seeing that an idle session was lost. With another shape, the next statement fails with an unknown outcome.
  * - Seeing the queries of the original function. With another shape it warns, and `strict` refuses the wrapped function.
  * - Reading a fragment of the original function. With another shape it refuses the query.

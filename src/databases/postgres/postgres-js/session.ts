@@ -16,6 +16,7 @@ import { behindGuard, runFirst } from './abandoned-work.ts'
 import { BranchSql } from './branch-sql.ts'
 import { connectionOf, type JsConnection } from './connection.ts'
 import { guardSql } from './guarded-sql.ts'
+import { internalsOf } from './internals.ts'
 import { JsReservations } from './reservations.ts'
 import { isVersion3, type JsQueryShape, type JsReservedShape, type JsSqlShape } from './shapes.ts'
 
@@ -118,10 +119,9 @@ export class JsSession<Client> implements DriverSession<Client> {
     // Version 3 would pass a partial answer on to its next socket.
     if (target !== undefined)
       await waitAtMost(this.#clock, CANCEL_MS_MAX, Promise.allSettled([requestCancel(target, this.#clock), ...running]))
-    const isClosed = this.#connection.close()
-    if (isVersion3(this.#sql)) return
-    if (isClosed) this.#sql.release()
-    else await this.#closeThroughServer()
+    if (isVersion3(this.#sql)) return void this.#connection.close()
+    if (!(internalsOf(this.#pool).isTested && this.#connection.close())) await this.#closeThroughServer()
+    this.#sql.release()
   }
 
   /** For version 4. It closes a connection that does not answer a cancelled query within its `cancel_timeout`. */
@@ -130,7 +130,8 @@ export class JsSession<Client> implements DriverSession<Client> {
     await this.#terminate(TERMINATE)
     // The server may answer before it exits, and the pool must not hand out the connection meanwhile.
     await this.#terminate(TERMINATE)
-    this.#sql.release()
+    // Behind a statement that waits for its description, the driver has sent neither.
+    if (this.#connection.closedBy() === undefined) this.#connection.close()
   }
 
   async #terminate(text: string): Promise<void> {
