@@ -8,7 +8,7 @@ const CLEAN_UP = ['clean-up', 'early-claim-deletion']
 /** Each search must visit every state without finding a violation. */
 const DESIGN = [
   holds('one-history', ['clean-up', 'restart', 'synchronous'], [...SAFETY, 'p3', 'p7']),
-  holds('two-histories', [...FAULTS, 'failover'], SAFETY),
+  holds('two-histories', [...FAULTS, 'failover', 'fence'], SAFETY),
   long(holds('one-history-two-faults', ['clean-up', 'restart', 'synchronous', 'two-faults'], [...SAFETY, 'p3', 'p7'])),
   long(holds('two-histories-clean-up', [...FAULTS, ...CLEAN_UP, 'failover'], SAFETY)),
   long(holds('two-histories-synchronous', [...FAULTS, ...CLEAN_UP, 'synchronous'], SAFETY)),
@@ -21,6 +21,7 @@ const REACHABLE = [
   fails('reachable', 'abort-by-row', [], 'never-presumes'),
   fails('reachable', 'deleted-row', ['clean-up'], 'never-forgets'),
   fails('reachable', 'commit-after-failover', ['failover'], 'never-second-tables'),
+  fails('reachable', 'abort-after-failover', ['failover'], 'never-proves'),
 ]
 
 const VARIANTS = [
@@ -47,6 +48,9 @@ const VARIANTS = [
   variant('presume-unclaimed', ['copy'], 'p9', 'p1'),
   variant('presume-after-failover', ['failover'], 'p9', 'p1'),
   variant('presume-after-restore', ['restore'], 'p9', 'p1'),
+  variant('terminated-after-commit', ['failover'], 'p8', 'p1'),
+  variant('owner-presumes-abort', ['failover'], 'p8', 'p1'),
+  variant('trust-any-abort-row', ['failover', 'fence'], 'p9', 'p1'),
   variant('delete-claim-while-prepared', ['clean-up'], 'p7'),
 ].flat()
 

@@ -22,7 +22,7 @@
 
 /* The verifier prints the name of the variable, which tells the runner which assertion failed. */
 bit p1, p3, p7, p8, p9;
-bit never_commits, never_presumes, never_forgets, never_second_tables;
+bit never_commits, never_presumes, never_forgets, never_second_tables, never_proves;
 
 #define CHECK(isChecked, name, holds) name = !isChecked || holds; assert(name); name = false
 
@@ -37,7 +37,8 @@ proctype monitor() {
        CHECK(CHECK_NEVER_COMMITS, never_commits, !BOTH_BRANCHES(committed));
        CHECK(CHECK_NEVER_PRESUMES, never_presumes, !(commitSent && presumed && BOTH_BRANCHES(aborted)));
        CHECK(CHECK_NEVER_FORGETS, never_forgets, !(deciding == committed && saidForgotten));
-       CHECK(CHECK_NEVER_SECOND_TABLES, never_second_tables, !(at == 1 && BOTH_BRANCHES(committed)))
+       CHECK(CHECK_NEVER_SECOND_TABLES, never_second_tables, !(at == 1 && BOTH_BRANCHES(committed)));
+       CHECK(CHECK_NEVER_PROVES, never_proves, !(wasTerminated && tables[1].foundAbort && !VALID_CLAIM(1)))
      }
   od
 }

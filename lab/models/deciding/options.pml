@@ -25,6 +25,9 @@
 #define PRESUME_AFTER_FAILOVER       (variant == 22)
 #define PRESUME_AFTER_RESTORE        (variant == 23)
 #define DELETE_CLAIM_WHILE_PREPARED  (variant == 24)
+#define TERMINATED_AFTER_COMMIT      (variant == 25)
+#define OWNER_PRESUMES_ABORT         (variant == 26)
+#define TRUST_ANY_ABORT_ROW          (variant == 27)
 
 /* The scenario: what may happen. */
 #define RESTART                      (scenario & 1)
@@ -35,6 +38,7 @@
 #define RECREATE                     (scenario & 32)    /* the tables are recreated or restored on their running server */
 #define TWO_FAULTS                   (scenario & 64)    /* otherwise one */
 #define CLEAN_UP                     (scenario & 128)
+#define FENCE                        (scenario & 4096)  /* an operator writes an abort row where no abort may be presumed */
 /* Each of these drops one assumption. */
 #define COPY_INSIDE_LEAD             (scenario & 256)
 #define RECREATE_WHILE_RUNNING       (scenario & 512)
@@ -52,7 +56,8 @@
 #define CHECK_NEVER_PRESUMES         (checked & 64)
 #define CHECK_NEVER_FORGETS          (checked & 128)
 #define CHECK_NEVER_SECOND_TABLES    (checked & 256)
+#define CHECK_NEVER_PROVES           (checked & 512)
 
 byte variant;
-unsigned scenario : 12;
-unsigned checked : 9;
+unsigned scenario : 13;
+unsigned checked : 10;

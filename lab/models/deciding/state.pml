@@ -11,8 +11,9 @@ typedef Tables {
   unsigned claimId : 2;         /* the history that the claim records */
   unsigned claimTimeline : 2;
   bit watermark;                /* it is past the txid */
+  bit isProven;                 /* the abort row holds in every history */
   /* Any number of inquiries run, and each may stall for ever. So these never become false. */
-  bit mayPresume;               /* an inquiry has found a valid claim */
+  bit mayPresume;               /* an inquiry has found a valid claim or a proven abort row */
   bit foundAbort;               /* such an inquiry has found an abort row, and reads the watermark next */
   /* Only for the properties. */
   bit hasWork;                  /* the deciding branch's work is here */
@@ -30,6 +31,7 @@ mtype branch[2] = open;
 unsigned expected : 2;          /* the issuer's log id */
 bit isOffered;                  /* the expected tables have recorded the claim */
 bit isClaimed, isForeign, prepareSent, voted[2], commitSent, gaveUp;
+bit wasTerminated;              /* the server has reported that it ended the session inside the transaction */
 mtype insert = none;
 
 /* What any process has learned. It may act on that at any later time. */

@@ -21,22 +21,22 @@ inline answerAbort(isForgotten) {
 inline copy() {
   NEXT.isLive = true; NEXT.server = tablesCount; NEXT.id = T.id; NEXT.timeline = T.timeline;
   NEXT.hasClaim = T.hasClaim; NEXT.claimId = T.claimId; NEXT.claimTimeline = T.claimTimeline;
-  NEXT.watermark = T.watermark; NEXT.hasWork = T.hasWork; NEXT.row = T.row
+  NEXT.watermark = T.watermark; NEXT.hasWork = T.hasWork; NEXT.row = T.row; NEXT.isProven = T.isProven
 }
 
 inline start() {
-  NEXT.mayPresume = VALID_CLAIM(tablesCount); tablesCount++
+  NEXT.mayPresume = VALID_CLAIM(tablesCount) || NEXT.isProven; tablesCount++
 }
 
 inline stop() {
-  T.isLive = false; T.hasClaim = false; T.watermark = false; T.mayPresume = false; T.hasWork = false; T.row = none;
+  T.isLive = false; T.hasClaim = false; T.watermark = false; T.mayPresume = false; T.hasWork = false; T.row = none; T.isProven = false;
   if :: RUNNING && at == t -> deciding = aborted :: else fi
 }
 
 /* `keepsClaim`: an earlier backup is restored. Otherwise the tables are empty. The deciding branch's session survives. */
 inline recreate(keepsClaim) {
   copy(); NEXT.server = T.server; NEXT.id = tablesCount;
-  NEXT.hasClaim = T.hasClaim && keepsClaim; NEXT.row = none; NEXT.watermark = false;
+  NEXT.hasClaim = T.hasClaim && keepsClaim; NEXT.row = none; NEXT.isProven = false; NEXT.watermark = false;
   at = (at == t -> tablesCount : at);
   printf("tables %d are replaced by tables %d on the same server\n", t, tablesCount);
   stop(); start()
@@ -69,14 +69,21 @@ proctype store(byte t) {
      }
   :: d_step { T.isLive && T.row == none && T.hasWork && T.watermark -> T.row = aborted; printf("tables %d get an abort row\n", t) }
   :: d_step {
-       T.isLive && T.row != committed && (T.mayPresume || PRESUME_UNCLAIMED) &&
+       T.isLive && T.row != committed && (T.mayPresume || PRESUME_UNCLAIMED || (TRUST_ANY_ABORT_ROW && T.row == aborted)) &&
        (!LOCKED(t) || INQUIRY_ONLY_READS || LOCK_TIMEOUT_ABORTS) ->
        T.row = (LOCKED(t) || INQUIRY_ONLY_READS || INQUIRY_LEAVES_NO_ROW -> T.row : aborted);
-       T.foundAbort = true; printf("tables %d: an inquiry presumes the abort\n", t);
+       T.isProven = T.row == aborted; T.foundAbort = true; printf("tables %d: an inquiry presumes the abort\n", t);
        /* The watermark was low when the inquiry found the claim. */
        if :: WATERMARK_BEFORE_ROW -> answerAbort(false) :: else fi
      }
   :: d_step { T.isLive && (T.foundAbort || (WATERMARK_OF_OTHER_TABLES && ANY_TABLES(FOUND_ABORT))) -> answerAbort(T.watermark) }
+
+  /* A client that knows of the abort records it in any tables. An operator's abort row is no proof. */
+  :: d_step {
+       T.isLive && T.row != committed && !LOCKED(t) && (gaveUp || (OWNER_PRESUMES_ABORT && commitSent && !saidCommitted)) ->
+       T.row = aborted; T.isProven = true; T.mayPresume = true; printf("client records the abort in tables %d\n", t)
+     }
+  :: d_step { FENCE && T.isLive && T.row == none && !LOCKED(t) -> T.row = aborted; printf("operator fences in tables %d\n", t) }
 
   /* The clean-up. The deletion of a later transaction's row also raises the watermark. */
   :: d_step { CLEAN_UP && T.isLive && !T.watermark -> T.watermark = true; printf("cleaner raises the watermark of tables %d\n", t) }
@@ -87,7 +94,7 @@ proctype store(byte t) {
      }
   :: d_step {
        DELETE_ABORT_ROWS && T.row == aborted && T.watermark ->
-       T.row = none; printf("cleaner deletes the abort row of tables %d\n", t)
+       T.row = none; T.isProven = false; printf("cleaner deletes the abort row of tables %d\n", t)
      }
   :: d_step {
        CLEAN_UP && T.hasClaim && (CLAIM_HAS_ENDED || EARLY_CLAIM_DELETION) ->
