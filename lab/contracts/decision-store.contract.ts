@@ -137,6 +137,21 @@ export function decisionStoreContract<Session>(
       expect(await read(txid)).toEqual({ txid, isCommitted: true, others: ODD_NAMES })
     })
 
+    test('names its witnessed databases, and only an abort row can become proven', async () => {
+      const { store, read, lock, commit } = await setUp()
+      const prove = (txid: Txid) => store.transact((tables) => tables.lock(txid, true))
+      for (const witnessed of [ODD_NAMES, ...[0, 2, 4].map((at) => ODD_NAMES.slice(at, at + 1))]) {
+        const txid = await commit(txidAt(1_000), { others: ODD_NAMES, witnessed })
+        expect(await prove(txid)).toBe('commit')
+        expect(await read(txid)).toEqual({ txid, isCommitted: true, others: ODD_NAMES, witnessed })
+      }
+      for (const steps of [[prove], [lock, prove], [prove, lock]]) {
+        const txid = txidAt(1_000)
+        for (const step of steps) expect(await step(txid)).toBe('abort')
+        expect(await read(txid)).toEqual({ txid, isCommitted: false, others: [], isProven: true })
+      }
+    })
+
     test('is rolled back with its branch', async () => {
       const { world, lock, begin, insert } = await setUp()
       const txid = txidAt(1_000)

@@ -122,7 +122,7 @@ export class Concordat {
     const tracing = new Tracing(settings.tracer)
     const background = new Background({ clock, random, logger })
     const recorder = coordinators instanceof DecisionClient ? undefined : coordinators
-    const finisher = new Finisher({ coordinators: recorder, background, clock, logger })
+    const finisher = new Finisher({ coordinators: recorder, deciding, background, clock, logger })
     const txids = new TxidSource({ coordinators, clock, logger, randomFill, claims })
     const outcomes = new Outcomes({
       source: coordinators,

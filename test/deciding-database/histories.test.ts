@@ -41,7 +41,7 @@ eachDriver()('%s decides', (driver) => {
     const careful = new ReplicaProcess(promoted)
     await expectNoPresumption(careful, txid, 'otherHistory')
     expect(await promoted.bookings()).toEqual([[2], [2]])
-    expect(careful.warnings).toEqual([expect.stringContaining(`${txid} is prepared in "hotels"`)])
+    expect(careful.warnings[0]).toContain(`${txid} is prepared in "hotels"`)
     const trusting = new ReplicaProcess(promoted, { synchronousFailover: true })
     await expectSettled(promoted, [2])
     expect(await trusting.outcome(txid)).toBe('aborted')
@@ -73,7 +73,7 @@ eachDriver()('%s decides', (driver) => {
 
     const replica = new ReplicaProcess(promoted)
     await expectNoPresumption(replica, txid, 'otherHistory')
-    expect(replica.warnings).toEqual([expect.stringContaining('its decision may be lost')])
+    expect(replica.warnings[0]).toContain('its decision may be lost')
     await replica.book(2)
     expect(await promoted.bookings()).toEqual([[2], [2]])
   })

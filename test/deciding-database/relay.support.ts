@@ -16,7 +16,9 @@ export interface HeldStatement {
 export class Relay {
   readonly #server = createServer((client) => this.#join(client))
   readonly #sockets = new Set<Socket>()
+  readonly #held = new Set<Socket>()
   #target: URL
+  #isIsolated = false
   #holding: { readonly text: string; readonly onHeld: (held: HeldStatement) => void } | undefined
 
   private constructor(url: string) {
@@ -43,6 +45,13 @@ export class Relay {
   /** New connections lead to the server of `url`. */
   moveTo(url: string): void {
     this.#target = new URL(url)
+    this.#isIsolated = false
+  }
+
+  /** Cuts all connections but those of held statements, and accepts no new ones until `moveTo`. */
+  isolate(): void {
+    this.#isIsolated = true
+    for (const socket of this.#sockets) if (!this.#held.has(socket)) socket.destroy()
   }
 
   cutAll(): void {
@@ -57,6 +66,7 @@ export class Relay {
   }
 
   #join(client: Socket): void {
+    if (this.#isIsolated) return void client.resetAndDestroy()
     const server = connect(Number(this.#target.port), '127.0.0.1')
     let isHeld = false
     for (const socket of [client, server]) {
@@ -72,6 +82,7 @@ export class Relay {
       if (holding === undefined || !chunk.includes(holding.text)) return void server.write(chunk)
       this.#holding = undefined
       isHeld = true
+      this.#held.add(client).add(server)
       holding.onHeld({
         cutClient: () => client.destroy(),
         lose: () => server.destroy(),

@@ -31,6 +31,10 @@ export class DatabaseConnection implements PooledSession {
     return this.#wire.send(request)
   }
 
+  wasTerminatedInTransaction(): boolean {
+    return this.#wire.wasTerminated
+  }
+
   release(): void {
     this.#pool.giveBack(this)
   }

@@ -48,7 +48,13 @@ export function simDecisionStore(access: Access<DatabaseConnection>): DecisionSt
 export async function insertCommitRow(held: DatabaseConnection, row: CommitRow): Promise<InsertResult> {
   await held.run({ kind: 'limit', idleMs: row.idleMsMax })
   try {
-    const commitRow = { key: row.txid, committed: 1, others: row.others.join() }
+    const { txid, others, witnessed } = row
+    const commitRow = {
+      key: txid,
+      committed: 1,
+      others: others.join(),
+      ...(witnessed && { witnessed: witnessed.join() }),
+    }
     await held.run({ kind: 'insert', table: DECISION_TABLE, row: commitRow })
   } catch (error) {
     if (isRefused(error, 'duplicateKey')) return 'duplicate'
@@ -79,9 +85,11 @@ class SimDecisionTables implements DecisionTables {
     return row && decisionOf(row)
   }
 
-  async lock(txid: Txid): Promise<'commit' | 'abort' | 'locked'> {
+  async lock(txid: Txid, isProven = false): Promise<'commit' | 'abort' | 'locked'> {
     try {
-      const row = await this.#update(DECISION_TABLE, txid, (old) => old ?? { key: txid, committed: 0, others: '' })
+      const row = await this.#update(DECISION_TABLE, txid, (old) =>
+        old?.committed === 1 ? old : { key: txid, committed: 0, others: '', proven: isProven ? 1 : (old?.proven ?? 0) },
+      )
       return row?.committed === 1 ? 'commit' : 'abort'
     } catch (error) {
       if (isRefused(error, 'lockTimeout')) return 'locked'
@@ -173,8 +181,14 @@ class SimDecisionTables implements DecisionTables {
   }
 }
 
-function decisionOf({ key, committed, others }: Row): DecisionRow {
-  return { txid: key as Txid, isCommitted: committed === 1, others: String(others).split(',').filter(Boolean) }
+function decisionOf({ key, committed, others, witnessed, proven }: Row): DecisionRow {
+  return {
+    txid: key as Txid,
+    isCommitted: committed === 1,
+    others: String(others).split(',').filter(Boolean),
+    ...(witnessed !== undefined && { witnessed: String(witnessed).split(',') }),
+    ...(proven === 1 && { isProven: true }),
+  }
 }
 
 function keyOf({ issuer, fromMs }: StoredClaim): string {

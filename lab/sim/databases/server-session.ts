@@ -129,6 +129,7 @@ export abstract class ServerSession {
       return this.#end()
     }
     this.#channel.send(answer)
+    if (answer.kind === 'fatal') this.#end()
   }
 }
 

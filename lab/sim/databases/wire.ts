@@ -35,6 +35,8 @@ interface Pending {
 export class DatabaseChannel {
   /** The server's number for this session. */
   id = 0
+  /** The server has ended the session instead of carrying out the request in progress. */
+  wasTerminated = false
   readonly #channel: Channel
   readonly #clock: Clock
   readonly #patience: Timer
@@ -104,6 +106,7 @@ export class DatabaseChannel {
         return this.#onReady?.resolve()
       case 'fatal':
         // The server's last message answers the request in progress. Then it closes the connection.
+        this.wasTerminated = answer.reason === 'killed'
         this.#lose(answer.reason)
         return this.#channel.close()
       case 'done':

@@ -1,4 +1,5 @@
 import { CLAIM_LEAD_MS } from '../../../src/client/deciding-database/decision-client.ts'
+import { CLAIM_TABLE } from '../databases/index.ts'
 import { KEEP_MS } from './replica.ts'
 import type { Scene } from './world.ts'
 
@@ -64,7 +65,7 @@ export const RACE_SCENES: readonly Scene[] = [
       await other.resolve()
       restore()
       w.expect(await other.outcome(tx), 'aborted')
-      w.expect([(await other.resolve())?.rolledBack, await other.outcome(tx)], [2, 'unknown'])
+      w.expect([(await other.resolve())?.rolledBack, w.servers.flights.rows(CLAIM_TABLE)], [2, []])
     },
   },
   {

@@ -101,7 +101,7 @@ class Chaos {
       this.#startReplica()
     }
     await w.sleep(random.pick([0, 0, 700, 3_000]))
-    gate.open(random.pick(['pass', 'pass', 'drop', 'loseAnswer']))
+    gate.open(random.pick(['pass', 'pass', 'drop', 'loseAnswer', 'terminate']))
     if (blow !== 'pause') return
     await w.sleep(random.between(0, 6_000))
     victim.process.resume()

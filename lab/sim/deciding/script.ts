@@ -11,8 +11,8 @@ export const STEPS = [
 
 export type Step = (typeof STEPS)[number]
 
-/** `drop`: the connection breaks before the statement is carried out. `loseAnswer`: it breaks afterwards. */
-export type Fate = 'pass' | 'drop' | 'refuse' | 'loseAnswer'
+/** `drop`: the connection breaks before the statement is carried out. `loseAnswer`: it breaks afterwards. `terminate`: as `drop`, but the server reports it. */
+export type Fate = 'pass' | 'drop' | 'refuse' | 'loseAnswer' | 'terminate'
 
 export interface Arrival {
   readonly step: Step | undefined

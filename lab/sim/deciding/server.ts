@@ -110,6 +110,7 @@ export class Server {
     const step = stepOf(request, session.txid !== undefined)
     const fate = await script.fateOf({ step, from: peer.process.name, at: this.name })
     if (!process.alive || fate === 'drop') return undefined
+    if (fate === 'terminate') return { kind: 'fatal', reason: 'killed' }
     const answer = fate === 'refuse' ? REFUSAL : await carryOut()
     if (step !== undefined) {
       world.note(this.name, () => `${peer.process.name} ${step}: ${JSON.stringify(request)} ${JSON.stringify(answer)}`)

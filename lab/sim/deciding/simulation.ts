@@ -4,9 +4,10 @@ import { FAILURE_SCENES } from './failure-scenes.ts'
 import { HISTORY_SCENES } from './history-scenes.ts'
 import { RACE_SCENES } from './race-scenes.ts'
 import { randomScene } from './random-scene.ts'
+import { SWITCHOVER_SCENES } from './switchover-scenes.ts'
 import { DecidingWorld, type Scene } from './world.ts'
 
-export const SCENES: readonly Scene[] = [...FAILURE_SCENES, ...HISTORY_SCENES, ...RACE_SCENES]
+export const SCENES: readonly Scene[] = [...FAILURE_SCENES, ...HISTORY_SCENES, ...RACE_SCENES, ...SWITCHOVER_SCENES]
 
 /** One run of the profile `deciding`. Only a broken promise fails it, so that a mutant is not found by a harmless difference. */
 export async function simulateDeciding(plan: Plan, onNote: ((note: Note) => void) | undefined) {

@@ -6,7 +6,7 @@ const CLIENT = 'src/client/deciding-database/decision-client.ts'
 const DECISIONS = 'src/client/deciding-database/decisions.ts'
 const CLEANER = 'src/client/deciding-database/cleaner.ts'
 
-const LOCK = 'const row = await tables.lock(txid)'
+const LOCK = 'const row = await tables.lock(txid, obstacle === undefined)'
 const WATERMARK = "txidTimeMs(txid) < after.watermarkMs ? 'forgotten' : 'aborted'"
 const RAISE = 'await tables.raiseWatermark(txidTimeMs(newest.txid) + 1)'
 
@@ -161,6 +161,16 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
     'presume-after-restore',
     'with synchronousFailover, an inquiry also trusts restored tables',
     edit(DECISIONS, '? claim.history.tables === history.tables', '? true'),
+  ),
+  variant(
+    'owner-presumes-abort',
+    'after a failover, a client takes the missing row of its unanswered COMMIT for an abort',
+    edit(BRANCH, 'this.branch.session?.wasTerminated === true', 'true'),
+  ),
+  variant(
+    'trust-any-abort-row',
+    'an inquiry trusts every abort row of another history',
+    edit(DECISIONS, 'found?.isProven !== true', 'found === undefined'),
   ),
   variant(
     'delete-claim-while-prepared',

@@ -156,7 +156,9 @@ export class Committer {
     const waitMs = this.#decisionWaitMs(tx)
     tx.startDecision()
     const failure = await tracing.step('decide', txid, tx.decideIn, () => this.#decideInDatabase(tx, deciding, waitMs))
-    await this.#finish(tx, failure === undefined ? 'commit' : 'abort')
+    const decision = failure === undefined ? 'commit' : 'abort'
+    await this.#finish(tx, decision)
+    if (!others.every(hasEnded)) this.#parts.finisher.informRecovery(txid, decision)
     if (failure !== undefined) throw failure
   }
 
@@ -166,7 +168,7 @@ export class Committer {
       if (end.kind !== 'unknown') return end.kind === 'aborted' ? end.error : undefined
       const all = this.#branchesOf(tx)
       assert(all !== undefined, 'a branch is open, so the cluster is known')
-      throw this.#unknown(all, end.what, end.cause)
+      throw this.#unknown(all, end.what, end.cause, deciding)
     })
   }
 
@@ -303,8 +305,8 @@ export class Committer {
     return refusedAbort(all.txid, refusal)
   }
 
-  #unknown(all: TransactionBranches, what: string, cause: unknown): Error {
-    this.#parts.unknownOutcomes.resolve(all)
+  #unknown(all: TransactionBranches, what: string, cause: unknown, deciding?: DecidingBranch): Error {
+    this.#parts.unknownOutcomes.resolve(all, deciding)
     return new OutcomeUnknownError(all.txid, what, { cause })
   }
 

@@ -12,6 +12,7 @@ import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
 import { type CommitStage, DatabaseBranch, type Finished } from '../branches/database-branch.ts'
+import type { DecisionClient } from '../deciding-database/decision-client.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Issuer } from '../issuer.ts'
 
@@ -29,6 +30,7 @@ export interface TransactionBranches {
 export interface FinisherParts {
   /** Undefined with a deciding database: its recovery and its cleaner find out by themselves how branches have ended. */
   readonly coordinators: Pick<CoordinatorClient, 'abort' | 'ack'> | undefined
+  readonly deciding?: Pick<DecisionClient, 'recordAbort' | 'noteCommit'> | undefined
   readonly background: Background
   readonly clock: Clock
   readonly logger: Logger
@@ -48,12 +50,14 @@ const ATTEMPTS_MAX = 12
  */
 export class Finisher {
   readonly #coordinators: FinisherParts['coordinators']
+  readonly #deciding: FinisherParts['deciding']
   readonly #background: Background
   readonly #clock: Clock
   readonly #logger: Logger
 
   constructor(parts: FinisherParts) {
     this.#coordinators = parts.coordinators
+    this.#deciding = parts.deciding
     this.#background = parts.background
     this.#clock = parts.clock
     this.#logger = parts.logger
@@ -128,6 +132,20 @@ export class Finisher {
     for (const branch of inDoubt(left)) this.#retry(txid, branch, 'abort')
   }
 
+  /**
+   * With a deciding database: a branch may stay prepared, and this process knows the decision for certain. After a failover, recovery could
+   * not derive it from a missing row.
+   */
+  informRecovery(txid: Txid, decision: Decision): void {
+    const deciding = this.#deciding
+    if (deciding === undefined) return
+    if (decision === 'commit') return deciding.noteCommit(txid)
+    this.#background.repeat({ txid, work: 'abort' }, async () => {
+      const reply = await deciding.recordAbort(txid, DEFAULTS.outcomeTimeoutMs)
+      return reply.kind === 'refused' ? !reply.retryable : reply.outcome.kind !== 'preparing'
+    })
+  }
+
   /** Leaves the branches in doubt to the coordinators' resolver. */
   handOver(branches: readonly Branch[]): void {
     for (const branch of inDoubt(branches)) this.#background.track(branch.handOver())
@@ -192,7 +210,7 @@ export class Finisher {
 
   #reportAbort({ clusterId, txid, issuer }: TransactionBranches, left: readonly Branch[]): void {
     const coordinators = this.#coordinators
-    if (coordinators === undefined) return
+    if (coordinators === undefined) return this.informRecovery(txid, 'abort')
     const databases = databasesIn(left)
     const branches = left.map(({ record }) => record)
     const request = { clusterId, txid, participant: databases[0]?.record.participant, branches }

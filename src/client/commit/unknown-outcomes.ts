@@ -1,6 +1,6 @@
 import type { Txid } from '../../base/index.ts'
 import type { Evidence } from '../../databases/sql/index.ts'
-import type { OutcomeSource } from '../../protocol/index.ts'
+import type { OutcomeSource, Reply } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Outcomes } from '../outcomes.ts'
@@ -24,8 +24,12 @@ export class UnknownOutcomes {
     this.#parts = parts
   }
 
-  /** Asks for the outcome and ends the branches, in the background. After `close()` the coordinators' resolver does it. */
-  resolve(tx: TransactionBranches): void {
+  /**
+   * Asks for the outcome and ends the branches, in the background. After `close()` the coordinators' resolver does it.
+   *
+   * @param deciding asks in place of the coordinators
+   */
+  resolve(tx: TransactionBranches, deciding?: { inquire(timeoutMs: number): Promise<Reply> }): void {
     const { coordinators, finisher, background, outcomes } = this.#parts
     const { clusterId, txid, branches } = tx
     outcomes.remember(txid, { kind: 'undecided' })
@@ -34,7 +38,8 @@ export class UnknownOutcomes {
     let isKnown = false
     const asking = background.repeat({ txid, work: 'inquire' }, async () => {
       // With `settle` the answer is final even if the commit request is still on its way: the first decision wins (P2).
-      const reply = await coordinators.inquire({ clusterId, txid, settle: true }, DEFAULTS.outcomeTimeoutMs)
+      const reply = await (deciding?.inquire(DEFAULTS.outcomeTimeoutMs) ??
+        coordinators.inquire({ clusterId, txid, settle: true }, DEFAULTS.outcomeTimeoutMs))
       if (reply.kind === 'refused') return false
       const { kind } = reply.outcome
       // The coordinators forget a committed transaction only after they got the ACKs of all its branches. This client has not sent

@@ -4,7 +4,7 @@ import { untilOrphanMs } from '../../protocol/index.ts'
 import type { Verdict } from './decisions.ts'
 import type { Sighting } from './grace-period.ts'
 import type { InquiryQueue } from './inquiry-queue.ts'
-import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems.ts'
+import { type Failure, failedAgain, type Obstacle, obstacleOf, TRANSIENT_MS_MAX } from './problems.ts'
 
 /** The shortest pause before something that has failed is tried again. */
 export const RETRY_MS = 1_000
@@ -48,6 +48,8 @@ interface LeftBranch {
   readonly cause: Cause
   readonly inquiries: number
   readonly attemptedMs: number
+  /** The first attempt that had this reason. */
+  readonly sinceMs: number
 }
 
 const WHY = {
@@ -121,8 +123,10 @@ export class BranchResolver {
         ? failed('inquiry', answer.error)
         : await this.#finish(branch, answer.verdict).catch((thrown) => failed('finishing', thrown))
     const inquiries = 'error' in answer && !answer.wasAsked ? asked : asked + 1
-    if (cause === undefined) this.#left.delete(branch.gid)
-    else this.#left.set(branch.gid, { branch, cause, inquiries, attemptedMs: clock.monotonicMs() })
+    if (cause === undefined) return void this.#left.delete(branch.gid)
+    const attemptedMs = clock.monotonicMs()
+    const sinceMs = before?.cause.reason === cause.reason ? before.sinceMs : attemptedMs
+    this.#left.set(branch.gid, { branch, cause, inquiries, attemptedMs, sinceMs })
   }
 
   /** @returns undefined if the branch has ended */
@@ -140,7 +144,7 @@ export class BranchResolver {
     return undefined
   }
 
-  #obstacleOf({ branch: { txid, preparedMs }, cause, attemptedMs }: LeftBranch): Obstacle | undefined {
+  #obstacleOf({ branch: { txid, preparedMs }, cause, attemptedMs, sinceMs }: LeftBranch): Obstacle | undefined {
     const { resource, decideIn, clock } = this.#parts
     const { name } = resource
     if (cause.reason === 'unavailable')
@@ -154,7 +158,11 @@ export class BranchResolver {
     }
     const sighting = { txid, preparedMs: ageMs, nowMs: clock.wallMs(), startedMs: this.#startedMs }
     if (cause.reason === 'foreign' && untilOrphanMs(sighting) > 0) return undefined
-    const message = `${start} until an operator ends it: ${WHY[cause.reason]}. See docs/guides/deciding-database.md`
-    return { ...shared, kind: 'undecidable', message }
+    // After a switchover, a surviving application needs a moment to record what it knows. A new process may not live that long.
+    const isOlderThanProcess = ageMs - (sighting.nowMs - this.#startedMs) >= TRANSIENT_MS_MAX
+    const needsOperator = cause.reason === 'foreign' || isOlderThanProcess || attemptedMs - sinceMs >= TRANSIENT_MS_MAX
+    const who = needsOperator ? 'an operator' : 'its application or an operator'
+    const message = `${start} until ${who} ends it: ${WHY[cause.reason]}. See docs/guides/deciding-database.md`
+    return { ...shared, kind: 'undecidable', message, needsOperator }
   }
 }

@@ -6,6 +6,7 @@ import {
   type DeferredCommitRow,
   type RefusedInsert,
 } from '../../databases/sql/index.ts'
+import type { Reply } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
@@ -142,6 +143,16 @@ export class DecidingBranch {
     return committing.then((end) => (end.kind === 'committed' ? end : this.#afterFailure(end, inquiryMs, clock)))
   }
 
+  /**
+   * After a COMMIT without an answer. If a failover has followed, only the old server's report of a termination proves the abort. The
+   * inquiry still comes before the rollback, so that a commit row would overrule a server that reports it wrongly.
+   */
+  inquire(timeoutMs: number): Promise<Reply> {
+    const { txid } = this.#tx
+    if (this.branch.session?.wasTerminated === true) return this.#client.recordAbort(txid, timeoutMs)
+    return this.#client.inquire({ txid, settle: true }, timeoutMs)
+  }
+
   async #afterFailure(
     end: Exclude<OnePhaseResult, { kind: 'committed' }>,
     inquiryMs: number,
@@ -156,7 +167,7 @@ export class DecidingBranch {
     const what = `"${participant}" did not answer to COMMIT (${toError(cause).message})`
     const dueMs = clock.monotonicMs() + inquiryMs
     while (clock.monotonicMs() < dueMs) {
-      const reply = await this.#client.inquire({ txid, settle: true }, dueMs - clock.monotonicMs())
+      const reply = await this.inquire(dueMs - clock.monotonicMs())
       const outcome = reply.kind === 'outcome' ? reply.outcome.kind : 'unknown'
       if (outcome === 'committed') return { kind: 'committed' }
       if (outcome === 'aborted') {

@@ -133,6 +133,16 @@ export class DecisionClient implements OutcomeSource {
     return this.#ask(() => (settle ? this.#reply(this.#decisions.inquire(txid)) : this.#progress(txid)), timeoutMs)
   }
 
+  /** An inquiry by the transaction's own process, which knows that it has aborted. Any process can then end its branches. */
+  recordAbort(txid: Txid, timeoutMs: number): Promise<Reply> {
+    return this.#ask(() => this.#reply(this.#decisions.inquire(txid, true)), timeoutMs)
+  }
+
+  /** See `Decisions.noteCommit`. */
+  noteCommit(txid: Txid): void {
+    this.#decisions.noteCommit(txid)
+  }
+
   /** See `Decisions.recorded`. */
   recorded(txid: Txid, timeoutMs: number, mayFence: boolean): Promise<Reply> {
     return this.#ask(() => this.#reply(this.#decisions.recorded(txid, mayFence)), timeoutMs)

@@ -12,16 +12,21 @@ import type { Claim } from '../../protocol/index.ts'
  */
 export type Verdict = 'committed' | 'aborted' | 'forgotten' | 'undecided' | 'foreign' | 'otherHistory'
 
+/** The oldest is dropped first. */
+const KNOWN_COMMITS_MAX = 10_000
+
 /**
  * The rules by which rows of the deciding database become outcomes (docs/internals/deciding-database.md).
  *
  * 1. P2: a txid has one row, because it is the primary key. Applications write commit rows; only `inquire` writes abort rows.
  * 2. P5: `aborted` is answered only when an abort row is durable. It refuses the commit row of a process that had stalled.
  * 3. P9: a missing row means an abort only if the txid was claimed in these tables, in their present history.
+ * 4. An abort row is **proven** if it was written under rule 3, or by the transaction's own process. It then holds in every history.
  */
 export class Decisions {
   readonly #store: DecisionStore
   readonly #isFailoverSynchronous: boolean
+  readonly #knownCommits = new Set<Txid>()
 
   constructor(store: DecisionStore, isFailoverSynchronous: boolean) {
     this.#store = store
@@ -48,15 +53,29 @@ export class Decisions {
     })
   }
 
-  /** Returns the transaction's outcome, and aborts it if it has none yet (presumed abort). */
-  async inquire(txid: Txid): Promise<Verdict> {
+  /** This process has received the answer to the transaction's COMMIT, and knows its outcome even if a failover loses the row. */
+  noteCommit(txid: Txid): void {
+    const known = this.#knownCommits.add(txid)
+    if (known.size > KNOWN_COMMITS_MAX) known.delete(known.values().next().value!)
+  }
+
+  /**
+   * Returns the transaction's outcome, and aborts it if it has none yet (presumed abort).
+   *
+   * @param isKnownAborted whether this process ran the transaction, and has proof that its deciding branch has not committed and never will
+   */
+  async inquire(txid: Txid, isKnownAborted = false): Promise<Verdict> {
+    if (this.#knownCommits.has(txid)) return 'committed'
     const { verdict, state } = await this.#store.transact(async (tables) => {
       const state = await tables.state()
-      const obstacle = await this.#obstacle(tables, txid, state)
-      if (obstacle !== undefined && (await tables.read(txid)) === undefined) return { verdict: obstacle, state }
+      const obstacle = isKnownAborted ? undefined : await this.#obstacle(tables, txid, state)
+      const found = obstacle && (await tables.read(txid))
+      if (obstacle !== undefined && found?.isCommitted !== true && found?.isProven !== true)
+        return { verdict: obstacle, state }
       // This writes even if the row exists: a commit can be visible before the synchronous standby has it.
-      const row = await tables.lock(txid)
-      return { verdict: row === 'abort' ? (obstacle ?? 'aborted') : ROWS[row], state }
+      const row = await tables.lock(txid, obstacle === undefined)
+      // The clean-up may have deleted the commit row since it was read.
+      return { verdict: row !== 'abort' ? ROWS[row] : found?.isCommitted ? obstacle! : 'aborted', state }
     })
     return verdict === 'aborted' ? this.#unlessForgotten(txid, state) : verdict
   }
@@ -80,7 +99,7 @@ export class Decisions {
       const row = await tables.read(txid)
       if (row?.isCommitted === true) return 'committed'
       const state = await tables.state()
-      const obstacle = await this.#obstacle(tables, txid, state)
+      const obstacle = row?.isProven ? undefined : await this.#obstacle(tables, txid, state)
       if (obstacle !== undefined) return obstacle
       if (txidTimeMs(txid) < state.watermarkMs) return 'forgotten'
       return row === undefined ? 'undecided' : 'aborted'

@@ -33,7 +33,7 @@ export interface Failure {
 }
 
 /** Longer than a restart or an ordinary failover. */
-const TRANSIENT_MS_MAX = 30_000
+export const TRANSIENT_MS_MAX = 30_000
 /** A problem that returns within this time is not reported again. */
 const REPEAT_MS = 600_000
 /** Of one kind, within `REPEAT_MS`. */

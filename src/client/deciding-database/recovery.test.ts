@@ -162,10 +162,15 @@ describe('problems', () => {
     expect(world.recovery.oldestInDoubtMs).toBe(60_000)
   })
 
-  test('of many branches that need an operator, ten are logged and all are published', async () => {
+  test('many branches of another history are left to their applications at first; then ten are logged and all published', async () => {
     const [world, status] = [new RecoveryWorld('postgres'), latestStatus()]
     for (let count = 0; count < 40; count++) world.abandon({ verdict: 'otherHistory' })
-    await world.run(60_000)
+    await world.run(25_000)
+    expect([world.warnings.splice(0).at(-1), status.value?.problems]).toEqual([
+      expect.stringContaining('until its application or an operator ends it'),
+      [],
+    ])
+    await world.run(35_000)
     expect([world.warnings.length, status.value?.problems.length]).toEqual([10, 40])
     expect(world.warnings.at(-1)).toContain('further warnings of this kind are suppressed')
   })

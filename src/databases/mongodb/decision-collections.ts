@@ -38,11 +38,12 @@ export function namesOf(table: string, client?: MongoClientShape): CollectionNam
 export async function insertCommitRow(
   { command, outside }: Commands,
   namespace: string,
-  { txid, others, server }: CommitRow,
+  { txid, others, witnessed, server }: CommitRow,
 ): Promise<InsertResult> {
   const { database, decision } = namesOf(namespace)
+  const row = { _id: txid, committed: true, others, asked: 0, ...(witnessed !== undefined && { witnessed }) }
   try {
-    await command(database, { insert: decision, documents: [{ _id: txid, committed: true, others, asked: 0 }] })
+    await command(database, { insert: decision, documents: [row] })
   } catch (error) {
     // An abort row that is newer than the branch's snapshot is a conflict, and no duplicate key.
     if (codeOf(error) === CODES.duplicateKey || codeOf(error) === CODES.writeConflict) return 'duplicate'
@@ -89,12 +90,12 @@ export class DecisionCollections implements DecisionTables {
   }
 
   /** In a transaction a conflict is reported at once. A plain upsert would wait for the holder, even beyond its `maxTimeMS`. */
-  async lock(txid: Txid): Promise<'commit' | 'abort' | 'locked'> {
+  async lock(txid: Txid, isProven = false): Promise<'commit' | 'abort' | 'locked'> {
     try {
       const { value } = await this.#send({
         findAndModify: this.#names.decision,
         query: { _id: txid },
-        update: { $inc: { asked: 1 }, $setOnInsert: { committed: false, others: [] } },
+        update: { $inc: { asked: 1 }, $setOnInsert: { committed: false, others: [] }, $max: { proven: isProven } },
         upsert: true,
         new: true,
       })
@@ -181,8 +182,14 @@ function claimId(issuer: number, fromMs: number): Document {
   return { issuer, fromMs }
 }
 
-export function decisionOf({ _id, committed, others }: Document): DecisionRow {
-  return { txid: _id as Txid, isCommitted: committed === true, others: others as readonly string[] }
+export function decisionOf({ _id, committed, others, witnessed, proven }: Document): DecisionRow {
+  return {
+    txid: _id as Txid,
+    isCommitted: committed === true,
+    others: others as readonly string[],
+    ...(Array.isArray(witnessed) && { witnessed }),
+    ...(proven === true && committed === false && { isProven: true }),
+  }
 }
 
 function claimOf({ _id, ...rest }: Document): StoredClaim {

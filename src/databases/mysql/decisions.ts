@@ -111,12 +111,12 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
 export async function insertCommitRow(
   session: MysqlPooledSession<unknown>,
   table: string,
-  { txid, others, server, idleMsMax }: CommitRow,
+  { txid, others, witnessed, server, idleMsMax }: CommitRow,
 ): Promise<InsertResult> {
   await setTemporarily(session, { wait_timeout: Math.ceil(idleMsMax / 1_000) })
   try {
     await session.run(
-      `INSERT INTO ${table} (txid, committed, \`others\`, asked) VALUES ('${txid}', true, '${formatNames(others)}', 0)`,
+      `INSERT INTO ${table} (txid, committed, \`others\`, asked) VALUES ('${txid}', true, '${formatNames(others, witnessed)}', 0)`,
     )
   } catch (error) {
     if (errnoOf(error) === DUPLICATE_KEY) return 'duplicate'

@@ -115,7 +115,7 @@ export class BranchStatements {
   }
 }
 
-function valuesOf({ txid, others, server }: CommitRow): readonly string[] {
+function valuesOf({ txid, others, witnessed, server }: CommitRow): readonly string[] {
   const [claimedOn = '', file = ''] = server.split('/')
-  return [claimedOn, file, txid, formatNames(others)]
+  return [claimedOn, file, txid, formatNames(others, witnessed)]
 }

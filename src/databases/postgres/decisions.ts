@@ -2,7 +2,7 @@ import type { Claim } from '../../protocol/index.ts'
 import type { DecisionDialect, Query, RefusedInsert, TableNames, TablesProblem } from '../sql/index.ts'
 import { HIDDEN_TIMELINE } from '../sql/index.ts'
 import { literal } from './driver.ts'
-import { isRefusal, sqlStateOf } from './errors.ts'
+import { isRefusal, sqlStateOf, standbyError } from './errors.ts'
 import { assertAllVisible, HiddenRowsError, hasRowSecurity } from './row-security.ts'
 
 /** Cheap enough for every commit row. A copy of a server has another start time. */
@@ -58,8 +58,11 @@ export class PostgresDecisions implements DecisionDialect {
     // With `off`, a statement fails instead of being filtered. The lock keeps the policies as they are.
     const visibility = isSecured ? `LOCK ${tables.join(', ')} IN ACCESS SHARE MODE` : 'SET LOCAL row_security = off'
     // READ WRITE fails on a standby, which must decide nothing.
-    await query(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS};
-      SET LOCAL idle_in_transaction_session_timeout = ${IDLE_MS_MAX}; ${visible === undefined ? '' : `${visibility};`} SELECT ${DURABLE}`)
+    const sql = `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS};
+      SET LOCAL idle_in_transaction_session_timeout = ${IDLE_MS_MAX}; ${visible === undefined ? '' : `${visibility};`} SELECT ${DURABLE}`
+    await query(sql).catch((error: unknown) =>
+      Promise.reject(sqlStateOf(error) === '0A000' ? standbyError(error) : error),
+    )
     if (isSecured) await assertAllVisible(query, tables)
   }
 
@@ -91,12 +94,13 @@ export class PostgresDecisions implements DecisionDialect {
   }
 
   async #probeTimeline(query: Query): Promise<void> {
+    // A standby would refuse too. Afterwards it may have been promoted.
+    if ((await query('SELECT pg_is_in_recovery() AS standby'))[0]?.standby === true) throw standbyError()
     try {
       await query(`SELECT ${TIMELINE}`)
       this.#timeline = TIMELINE
     } catch (error) {
-      // A standby refuses too, and may be promoted later.
-      if (!isRefusal(error) || (await query('SELECT pg_is_in_recovery() AS standby'))[0]?.standby === true) throw error
+      if (!isRefusal(error)) throw error
       this.#timeline = `'${HIDDEN_TIMELINE}'`
     }
   }

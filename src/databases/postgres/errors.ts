@@ -38,6 +38,23 @@ export function isRefusal(error: unknown): boolean {
   return state !== undefined && isSurvived(error) && !/^(?:57|08|40003)/.test(state)
 }
 
+/** The state and the function with which a backend obeys a shutdown or `pg_terminate_backend`. A pooler sends no function. */
+export const TERMINATION = { code: '57P01', routine: 'ProcessInterrupts' } as const
+
+/**
+ * A backend defers a termination while it commits, and queues the command's tag before it checks for one again. If it is terminated while
+ * it waits for a standby, it sends no error at all. So this error means a rollback, unless the tag COMMIT has preceded it.
+ */
+export function isTermination(error: unknown): boolean {
+  const { code, routine } = (error ?? {}) as { code?: unknown; routine?: unknown }
+  return code === TERMINATION.code && routine === TERMINATION.routine
+}
+
+/** Is no refusal, so its session is closed. The pool's next one may reach the primary. */
+export function standbyError(cause?: unknown): Error {
+  return new Error('it is a standby or read-only; connect to the primary', { cause })
+}
+
 /** Whether the server is read-only. After a switch-over an old session may still lead to the former primary. */
 export function isReadOnly(error: unknown): boolean {
   return error !== undefined && sqlStateOf(error) === '25006'

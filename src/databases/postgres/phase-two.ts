@@ -2,7 +2,7 @@ import type { Gid } from '../../base/index.ts'
 import type { PhaseTwoVerb, SettleResult } from '../sql/index.ts'
 import { phaseTwoStep, withCrashPoints } from '../sql/index.ts'
 import { type DriverSession, literal, type Run } from './driver.ts'
-import { sqlStateOf } from './errors.ts'
+import { isReadOnly, sqlStateOf, standbyError } from './errors.ts'
 import { confirmWait } from './standby-wait.ts'
 
 const DONE: SettleResult = { kind: 'done' }
@@ -34,7 +34,7 @@ function refused(error: unknown): SettleResult {
   const state = sqlStateOf(error)
   if (state === '42704') return { kind: 'unknownGid' }
   if (state === '55000') return { kind: 'busy' }
-  throw error
+  throw isReadOnly(error) ? standbyError(error) : error
 }
 
 /**

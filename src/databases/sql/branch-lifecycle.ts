@@ -34,6 +34,7 @@ export class BranchLifecycle<Client, Session extends PooledSession>
 
   readonly gid: Gid
   declare readonly session: Client
+  wasTerminated = false
   readonly [LENDABLE]: Lendable | undefined
   readonly #parts: BranchParts<Client, Session>
   readonly #connection: BranchConnection<Session>
@@ -167,6 +168,7 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     try {
       failure = await this.#connection.commitOnePhase(waitMs)
     } catch (thrown) {
+      this.wasTerminated = this.#connection.held?.wasTerminatedInTransaction?.(thrown) === true
       failure = await this.#connection.afterFailedCommit(thrown)
     }
     this.#connection.release()

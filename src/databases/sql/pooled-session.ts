@@ -39,6 +39,11 @@ export interface PooledSession {
    * @returns whether the server has accepted the request. Never rejects
    */
   interrupt?(): Promise<boolean>
+  /**
+   * Whether the server has reported that it terminated the session inside a transaction, and had completed no COMMIT before that. Ask
+   * when a statement has failed with `error`, before the session is closed. False also if the driver hides the order of the replies.
+   */
+  wasTerminatedInTransaction?(error: unknown): boolean
 }
 
 /** A session whose driver the application's own code can use. */

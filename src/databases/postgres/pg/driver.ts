@@ -22,7 +22,7 @@ import {
 } from '../../sql/index.ts'
 import { requestCancel } from '../cancel-request.ts'
 import type { DriverSession, PostgresDriver, PostgresResult, Row, Run } from '../driver.ts'
-import { isReadOnly, isSurvived, noteSurvived, sqlStateOf } from '../errors.ts'
+import { isReadOnly, isSurvived, isTermination, noteSurvived, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { OWN_TYPES, reparsed } from '../result-values.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
@@ -188,6 +188,10 @@ class PgSession<Client> implements DriverSession<Client> {
 
   sendFirst<T>(send: (client: object) => Promise<T>): Promise<T> {
     return send(this.#client).catch((error: Error) => new Promise<T>((_, reject) => this.#failed(error, reject)))
+  }
+
+  wasTerminatedInTransaction(error: unknown): boolean {
+    return isTermination(error) && PgPipeline.of(this.#client, this.#pool)?.isInTransaction === true
   }
 
   release(): void {

@@ -86,6 +86,8 @@ export class PgPipeline implements Pipeline {
   readonly #pool: object
   /** The texts of the session's prepared statements. */
   readonly #prepared = new Set<string>()
+  /** `ends` at the last ReadyForQuery, if that was sent inside a transaction. */
+  #endsInTransaction = -1
   #batch: Batch | undefined
   #prelude: Prelude | undefined
 
@@ -120,6 +122,11 @@ export class PgPipeline implements Pipeline {
   get isIdle(): boolean {
     const isFree = this.#batch === undefined && this.#prelude === undefined
     return isFree && this.#client.readyForQuery === true && this.#stream.writable
+  }
+
+  /** Whether the server was in a transaction at its last ReadyForQuery, and has not reported the end of it since. */
+  get isInTransaction(): boolean {
+    return this.ends === this.#endsInTransaction
   }
 
   run(statements: readonly OwnStatement[]): Promise<PostgresResult> {
@@ -175,6 +182,7 @@ export class PgPipeline implements Pipeline {
   /** @returns whether the event is not for the client */
   #takes(event: string, message: unknown): boolean {
     if (this.#mayEndTransaction(event, message)) this.ends += 1
+    else if (event === 'readyForQuery') this.#endsInTransaction = this.ends
     if (this.#prelude !== undefined) return this.#takesForPrelude(this.#prelude, event, message)
     if (this.#batch !== undefined) return this.#takesForBatch(this.#batch, event, message)
     if (event === 'commandComplete' && DEALLOCATES.test((message as { text: string }).text)) this.#prepared.clear()

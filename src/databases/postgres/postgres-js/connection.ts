@@ -3,7 +3,9 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { DriverMissingError } from '../../sql/index.ts'
 import type { CancelTarget } from '../cancel-request.ts'
+import { isTermination, TERMINATION } from '../errors.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
+import { internalsOf } from './internals.ts'
 import { isVersion3, type JsFunction, type JsQueryShape, type JsSqlShape } from './shapes.ts'
 
 /** The connection of a reserved session, which only private members reveal. It is known once a query was sent. */
@@ -15,6 +17,8 @@ export interface JsConnection {
   closedBy(): Error | undefined
   /** See `DriverSession.cancelledWaits`. */
   cancelledWaits(): number | undefined
+  /** See `PooledSession`. */
+  wasTerminatedInTransaction(error: unknown): boolean
   /** @throws DriverMissingError if a loss would go unnoticed. Call it after a query */
   assertWatched(): void
   unwatch(): void
@@ -62,6 +66,8 @@ interface Socket3 {
   /** Undefined if it could not be found. */
   readonly socket: Duplex | undefined
   cancelledWaits: number
+  /** The last two chunks from the server. The driver drops an error that no ReadyForQuery follows. */
+  readonly received: [Buffer, Buffer]
 }
 
 const sockets = new WeakMap<Connection3, Socket3>()
@@ -71,6 +77,7 @@ const repaired = new WeakSet<Connection3>()
 function version3Connection(session: JsFunction, pool: JsSqlShape, lost: (error: Error) => void): JsConnection {
   let first: object | undefined
   let connection: Connection3 | undefined
+  let watched: Socket3 | undefined
   let isClosed = false
   const onclose = (error: Error): void => {
     // The pool may give the object to another caller now.
@@ -82,6 +89,7 @@ function version3Connection(session: JsFunction, pool: JsSqlShape, lost: (error:
     connection = Object.assign(found, { onclose })
     const known = sockets.get(found)
     if (known === undefined || known.socket?.destroyed === true) sockets.set(found, watchSocket(found, session))
+    watched ??= sockets.get(found)
     return true
   }
   return {
@@ -109,10 +117,8 @@ function version3Connection(session: JsFunction, pool: JsSqlShape, lost: (error:
       return true
     },
     closedBy: () => undefined,
-    cancelledWaits() {
-      const watched = connection && sockets.get(connection)
-      return watched?.socket && watched.cancelledWaits
-    },
+    cancelledWaits: () => watched?.socket && watched.cancelledWaits,
+    wasTerminatedInTransaction: () => TERMINATED.test(Buffer.concat(watched?.received ?? []).toString('latin1')),
     assertWatched() {
       if (connection === undefined) throw new DriverMissingError('this postgres.js 3 does not report lost connections')
     },
@@ -140,6 +146,11 @@ function allowEnd(connection: Connection3): void {
 const FLUSHING_QUERY = ' '.repeat(1_024)
 const ROUTINE_BYTES = Buffer.from(WAIT_ROUTINE)
 const READY_FOR_QUERY = 'Z'.charCodeAt(0)
+/** The end of a stream: ReadyForQuery inside a transaction, and directly after it the ErrorResponse of a termination. */
+const TERMINATED = new RegExp(
+  String.raw`Z\0{3}\x05TE\0\0[^]{2}(?:[^\0]+\0)+C${TERMINATION.code}\0(?:[^\0]+\0)+R${TERMINATION.routine}\0\0$`,
+)
+const NO_BYTES = Buffer.alloc(0)
 
 /**
  * The driver hides its socket. It can't close one whose server is gone, and passes warnings only to a function that it read when the pool
@@ -160,10 +171,12 @@ function watchSocket(connection: Connection3, session: JsFunction): Socket3 {
   } finally {
     Duplex.prototype.write = write
   }
-  const watched = { socket, cancelledWaits: 0 }
+  const watched: Socket3 = { socket, cancelledWaits: 0, received: [NO_BYTES, NO_BYTES] }
   let tail: Buffer | undefined
   // A row with the same bytes costs only a needless write.
   socket?.prependListener('data', (chunk: Buffer) => {
+    watched.received[0] = watched.received[1]
+    watched.received[1] = chunk
     const seam = tail && Buffer.concat([tail, chunk.subarray(0, ROUTINE_BYTES.length)])
     if (chunk.includes(ROUTINE_BYTES) || seam?.includes(ROUTINE_BYTES)) watched.cancelledWaits += 1
     const rest = chunk.length < ROUTINE_BYTES.length ? (seam ?? chunk) : chunk
@@ -177,6 +190,8 @@ interface Connection4 {
   readonly host?: string
   readonly port?: number
   readonly closed: Error | null
+  /** That of the last ReadyForQuery. */
+  readonly status?: string
   destroy?(): void
 }
 
@@ -195,9 +210,12 @@ function countCancelledWaits(): Map<number, number> {
 function version4Connection(session: JsFunction, pool: JsSqlShape): JsConnection {
   waitsOfVersion4 ??= countCancelledWaits()
   let sent: { readonly connection?: Connection4 } = {}
+  /** It has a `source` once one of its commands has completed. */
+  let latest: { readonly source?: unknown } = {}
   return {
     query(text) {
       const query = session.unsafe(text)
+      latest = query as typeof latest
       if (sent.connection === undefined) sent = query as typeof sent
       return query
     },
@@ -211,6 +229,10 @@ function version4Connection(session: JsFunction, pool: JsSqlShape): JsConnection
     cancelledWaits() {
       const id = sent.connection?.id
       return id === undefined ? undefined : (waitsOfVersion4!.get(id) ?? 0)
+    },
+    wasTerminatedInTransaction(error) {
+      const isReported = isTermination(error) || isTermination(sent.connection?.closed?.cause)
+      return isReported && internalsOf(pool).isTested && sent.connection?.status === 'T' && !latest.source
     },
     assertWatched() {},
     unwatch() {},

@@ -90,6 +90,10 @@ export class JsSession<Client> implements DriverSession<Client> {
     return sending
   }
 
+  wasTerminatedInTransaction(error: unknown): boolean {
+    return this.#connection.wasTerminatedInTransaction(error)
+  }
+
   release(): void {
     if (this.#state === 'returned') return
     if (this.#lost !== undefined || isReadOnly(this.#branch?.queue.work.poisonedBy)) return this.discard()

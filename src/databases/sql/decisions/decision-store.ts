@@ -46,6 +46,8 @@ export interface DecidingSession {
   /** Called by the store, which knows the table's qualified name. */
   insertCommitRow(table: string, row: CommitRow): Promise<InsertResult>
   deferCommitRow?(table: string, row: CommitRow): DeferredCommitRow | undefined
+  /** Whether its commit has failed because the server terminated the session inside the transaction. */
+  readonly wasTerminated?: boolean
 }
 
 export function canDecide(session: Partial<DecidingSession> | undefined): session is DecidingSession {
@@ -64,6 +66,8 @@ export interface CommitRow {
   readonly txid: Txid
   /** The names of the transaction's other databases. */
   readonly others: readonly string[]
+  /** Those of `others` in which its work commits together with a witness row. */
+  readonly witnessed?: readonly string[] | undefined
   /** The `StoreState.server` on which the txid was claimed. */
   readonly server: string
   /** The database must end the branch if its session is silent for longer than this. */
@@ -87,9 +91,10 @@ export interface DecisionTables {
   /**
    * Writes the transaction's row, so that the commit waits for a synchronous standby. If there is none, inserts an abort row.
    *
+   * @param isProven whether to mark an abort row, new or not; see `DecisionRow`
    * @returns `locked` if a running transaction has inserted the row. Then `work` must return at once
    */
-  lock(txid: Txid): Promise<'commit' | 'abort' | 'locked'>
+  lock(txid: Txid, isProven?: boolean): Promise<'commit' | 'abort' | 'locked'>
   /** Up to `limit` commit rows of txids that were made before `beforeMs`, in the order of their txids. */
   commitRows(after: Txid | undefined, beforeMs: number, limit: number): Promise<readonly DecisionRow[]>
   /** Deletes these rows if they are commit rows. */
@@ -113,6 +118,10 @@ export interface DecisionRow {
   readonly txid: Txid
   readonly isCommitted: boolean
   readonly others: readonly string[]
+  /** See `CommitRow`. Absent if there are none, and in the rows of earlier releases. */
+  readonly witnessed?: readonly string[]
+  /** An abort row that holds in every history of the tables. */
+  readonly isProven?: true
 }
 
 export interface StoreState {

@@ -91,12 +91,14 @@ export class SqlDecisionTables implements DecisionTables {
     return (await this.#decisions(`txid = '${txid}' LIMIT 1`))[0]
   }
 
-  async lock(txid: Txid): Promise<'commit' | 'abort' | 'locked'> {
+  async lock(txid: Txid, isProven = false): Promise<'commit' | 'abort' | 'locked'> {
     const { into, existing } = this.#dialect.aliased(this.#names.decision)
-    const conflict = this.#dialect.onConflict('txid', `asked = ${existing}.asked + 1`)
+    const others = this.#others
+    const mark = `, ${others} = CASE WHEN ${existing}.committed THEN ${existing}.${others} ELSE '${MARK}' END`
+    const conflict = this.#dialect.onConflict('txid', `asked = ${existing}.asked + 1${isProven ? mark : ''}`)
     try {
       await this.#query(
-        `INSERT INTO ${into} (txid, committed, ${this.#others}, asked) VALUES ('${txid}', false, '', 1) ${conflict}`,
+        `INSERT INTO ${into} (txid, committed, ${others}, asked) VALUES ('${txid}', false, '${isProven ? MARK : ''}', 1) ${conflict}`,
       )
     } catch (error) {
       if (this.#dialect.problemOf(error) === 'lockTimeout') return 'locked'
@@ -169,6 +171,7 @@ export class SqlDecisionTables implements DecisionTables {
       txid: String(txid) as Txid,
       isCommitted: this.#flagOf(committed),
       others: parseNames(others),
+      ...marksOf(String(others ?? '')),
     }))
   }
 
@@ -203,9 +206,20 @@ function formatHistory({ tables, timeline }: History): string {
   return `${tables} ${timeline}`
 }
 
+/** An extra comma, which earlier releases ignore. It follows each witnessed name of a commit row, and is all of a proven abort row. */
+const MARK = ','
+
 /** Percent-encoded and separated by commas, so that no character set or SQL mode can change them. */
-export function formatNames(names: readonly string[]): string {
-  return names.map((name) => encodeURIComponent(name).replaceAll("'", '%27')).join(',')
+export function formatNames(names: readonly string[], marked?: readonly string[]): string {
+  return names
+    .map((name) => `${encodeURIComponent(name).replaceAll("'", '%27')}${marked?.includes(name) ? MARK : ''}`)
+    .join(',')
+}
+
+function marksOf(text: string): Pick<DecisionRow, 'witnessed' | 'isProven'> {
+  if (text === MARK) return { isProven: true }
+  const witnessed = text.split(',').filter((_, at, all) => all[at + 1] === '')
+  return witnessed.length === 0 ? {} : { witnessed: witnessed.map(decodeURIComponent) }
 }
 
 /** MySQL with `sql_mode = EMPTY_STRING_IS_NULL` stores no empty string. */
