@@ -25,6 +25,14 @@ export { Decisions, type Verdict } from './deciding-database/decisions.ts'
 export { DECIDING_CLUSTER, DEFAULT_DECISION_TABLE, type DecidingDatabaseOptions } from './deciding-database/options.ts'
 export type { RecoveryProblem } from './deciding-database/problems.ts'
 export { RECOVERY_CHANNEL, type RecoveryStatus, type ResolveReport } from './deciding-database/recovery.ts'
+export {
+  type Comparison,
+  compareWitnesses,
+  END_OF_TIME_MS,
+  firstTxidAt,
+  isDamage,
+  type Mismatch,
+} from './deciding-database/witness-comparison.ts'
 export type { EmbeddedOptions } from './embedded.ts'
 export {
   ConcordatClosedError,

@@ -1,6 +1,7 @@
 import type { Clock } from '../../base/index.ts'
 import type { AnyResource, DecisionStore } from '../../databases/sql/index.ts'
 import { Cleaner, type Unverified } from './cleaner.ts'
+import { DamageSearch } from './damage-search.ts'
 import { DECIDING_CLUSTER, type DecidingSettings } from './options.ts'
 import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems.ts'
 
@@ -16,12 +17,15 @@ export interface CleanUpsParts {
   /** The databases that answer. The rows of the others are kept. */
   readonly answering: () => readonly AnyResource<unknown>[]
   readonly isClosed: () => boolean
+  /** Called before the evidence of damaged transactions is deleted. */
+  readonly onDamage: () => void
 }
 
 /** Deletes old commit rows, claims and witness rows, and remembers what prevented that. */
 export class CleanUps {
   readonly everyMs: number
   readonly #parts: CleanUpsParts
+  readonly #damage: DamageSearch
   #failure: Failure | undefined
   /** By database. */
   readonly #witnessFailures = new Map<string, Failure>()
@@ -29,6 +33,7 @@ export class CleanUps {
 
   constructor(parts: CleanUpsParts) {
     this.#parts = parts
+    this.#damage = new DamageSearch(parts)
     this.everyMs = Math.min(CLEAN_UP_MS, parts.settings.keepMs)
   }
 
@@ -41,20 +46,21 @@ export class CleanUps {
   get obstacles(): readonly Obstacle[] {
     const { decideIn } = this.#parts.settings
     return [
+      ...this.#damage.obstacles,
       ...[...this.#witnessFailures].map(([name, failure]) => obstacleOf('cleanUp', name, failure)),
       ...(this.#failure === undefined ? [] : [obstacleOf('cleanUp', decideIn.name, this.#failure)]),
       ...this.#overdue.map(obstacleOfUnverified),
     ]
   }
 
-  /** Never rejects. Taking turns only saves work. */
-  async runInTurn(): Promise<void> {
+  /** Never rejects. Does nothing if a process has begun a clean-up within `everyMs`, which only saves work. */
+  async runInTurn(everyMs: number): Promise<void> {
     const { store, settings, clock } = this.#parts
     // Such a process must notice when its problem is gone, and must not use up the turn of one that can do the work.
     const isHindered = this.#unverified.length + this.#witnessFailures.size > 0 || this.#failure !== undefined
     try {
       const needsTurn = settings.resources.length > 1 && !isHindered
-      if (needsTurn && !(await store.transact((tables) => tables.takeTurn(this.everyMs)))) return
+      if (needsTurn && !(await store.transact((tables) => tables.takeTurn(everyMs)))) return
     } catch (thrown) {
       if (store.isLockTimeout?.(thrown) !== true) this.#failure = failedAgain(undefined, thrown, clock.monotonicMs())
       return
@@ -67,13 +73,32 @@ export class CleanUps {
    * @throws the errors of the decision tables, except for a lock timeout
    */
   async run(): Promise<number> {
-    const databases = this.#parts.answering()
-    const witnesses = Promise.all(databases.map((each) => this.#deleteWitnessRows(each)))
+    const { settings, store, clock, answering, onDamage } = this.#parts
+    const beforeMs = Math.floor(clock.wallMs()) - settings.keepMs
+    let databases = answering()
+    if (settings.resources.length === 1) return this.#deleteWitnessRows(settings.decideIn, beforeMs).then(() => 0)
+    const cleaner = new Cleaner({
+      ...this.#parts,
+      answering: () => answering().filter((each) => databases.includes(each)),
+    })
+    let witnesses: Promise<unknown> | undefined
     try {
-      return this.#parts.settings.resources.length > 1 ? await this.#deleteDecisions() : 0
+      // Both kinds of rows are evidence, so they are deleted only after they were compared, and the damage was reported.
+      const errors = await this.#damage.run(databases, beforeMs)
+      for (const [name, error] of errors) this.#failedIn(name, error)
+      if (this.#damage.obstacles.length > 0) onDamage()
+      databases = databases.filter(({ name }) => !errors.has(name))
+      witnesses = Promise.all(databases.map((each) => this.#deleteWitnessRows(each, beforeMs)))
+      await cleaner.cleanUp(beforeMs)
+      this.#failure = undefined
+      this.#unverified = cleaner.unverified
+    } catch (thrown) {
+      this.#failure = failedAgain(this.#failure, thrown, clock.monotonicMs())
+      if (store.isLockTimeout?.(thrown) !== true) throw thrown
     } finally {
       await witnesses
     }
+    return cleaner.deleted
   }
 
   get #overdue(): readonly Unverified[] {
@@ -82,29 +107,21 @@ export class CleanUps {
     return this.#unverified.filter(({ oldestMs, seenMs }) => seenMs - oldestMs >= overdueMs)
   }
 
-  async #deleteDecisions(): Promise<number> {
-    const { store, clock } = this.#parts
-    const cleaner = new Cleaner(this.#parts)
-    try {
-      await cleaner.cleanUp()
-      this.#failure = undefined
-      this.#unverified = cleaner.unverified
-    } catch (thrown) {
-      this.#failure = failedAgain(this.#failure, thrown, clock.monotonicMs())
-      if (store.isLockTimeout?.(thrown) !== true) throw thrown
-    }
-    return cleaner.deleted
-  }
-
   /** Also a transaction in a single MySQL database writes a witness row. */
-  async #deleteWitnessRows({ name, inDoubt }: AnyResource<unknown>): Promise<void> {
-    const { settings, clock, isClosed } = this.#parts
+  async #deleteWitnessRows({ name, inDoubt }: AnyResource<unknown>, beforeMs: number): Promise<void> {
     try {
-      if (!isClosed()) await inDoubt.forgetEvidence(DECIDING_CLUSTER, Math.floor(clock.wallMs()) - settings.keepMs)
+      if (!this.#parts.isClosed()) await inDoubt.forgetEvidence(DECIDING_CLUSTER, beforeMs, { needsHorizon: true })
       this.#witnessFailures.delete(name)
     } catch (thrown) {
-      this.#witnessFailures.set(name, failedAgain(this.#witnessFailures.get(name), thrown, clock.monotonicMs()))
+      this.#failedIn(name, thrown)
     }
+  }
+
+  #failedIn(name: string, thrown: unknown): void {
+    this.#witnessFailures.set(
+      name,
+      failedAgain(this.#witnessFailures.get(name), thrown, this.#parts.clock.monotonicMs()),
+    )
   }
 }
 

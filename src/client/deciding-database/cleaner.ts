@@ -55,11 +55,10 @@ export class Cleaner {
     return [...this.#unverified.values()]
   }
 
-  async cleanUp(): Promise<void> {
-    const { clock, settings } = this.#parts
-    const nowMs = Math.floor(clock.wallMs())
-    await this.#deleteCommitRows(nowMs - settings.keepMs)
-    await this.#deleteClaims(nowMs - CLAIMS_KEPT_TIMES * settings.keepMs)
+  /** @param beforeMs the time that is `keepMs` ago */
+  async cleanUp(beforeMs: number): Promise<void> {
+    await this.#deleteCommitRows(beforeMs)
+    await this.#deleteClaims(beforeMs - (CLAIMS_KEPT_TIMES - 1) * this.#parts.settings.keepMs)
   }
 
   async #deleteCommitRows(beforeMs: number): Promise<void> {

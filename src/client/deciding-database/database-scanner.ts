@@ -27,6 +27,8 @@ export class DatabaseScanner {
   readonly resolver: BranchResolver
   /** The duration of the fastest listing, which is about one round trip. 0 before the first. */
   roundTripMs = 0
+  /** How often a listing has succeeded after one that failed. */
+  returns = 0
   readonly #parts: BranchResolverParts
   readonly #gracePeriods = new GracePeriods()
   /** Listings run one at a time. */
@@ -125,6 +127,7 @@ export class DatabaseScanner {
     try {
       const branches = await resource.inDoubt.list(DECIDING_CLUSTER)
       const nowMs = clock.monotonicMs()
+      if (this.#failure !== undefined) this.returns += 1
       this.#failure = undefined
       this.roundTripMs = Math.min(this.roundTripMs || NEVER, nowMs - sinceMs)
       this.#listed(this.#gracePeriods.listed(branches, nowMs), purpose, nowMs)

@@ -33,6 +33,7 @@ export class DecidingBranch {
   readonly branch: DatabaseBranch
   /** The names of the databases in which branches are prepared. */
   readonly #others: readonly string[]
+  readonly #witnessed: readonly string[] | undefined
   readonly #tx: ActiveTransaction
   readonly #client: DecisionClient
   #deferred: DeferredCommitRow | undefined
@@ -43,12 +44,13 @@ export class DecidingBranch {
     tx: ActiveTransaction,
     client: DecisionClient,
     branch: DatabaseBranch,
-    others: readonly string[],
+    prepared: readonly DatabaseBranch[],
   ) {
     this.#tx = tx
     this.#client = client
     this.branch = branch
-    this.#others = others
+    this.#others = prepared.map(nameOf)
+    this.#witnessed = prepared.some(promisesWitness) ? prepared.filter(promisesWitness).map(nameOf) : undefined
   }
 
   /** The application's branch in the deciding database. */
@@ -87,8 +89,7 @@ export class DecidingBranch {
     }
     if (!tx.isClaimed) await tx.awaitClaim(claimMs)
     const branch = own === undefined || isGuard ? await tx.openAfterEnd(client.settings.decideIn) : own
-    const others = prepared.map(({ resource }) => resource.name)
-    return new DecidingBranch(tx, client, branch, others)
+    return new DecidingBranch(tx, client, branch, prepared)
   }
 
   /**
@@ -103,7 +104,7 @@ export class DecidingBranch {
     const { session } = this.branch
     assert(canDecide(session), 'the branch is open, in a database with a decision store')
     assert(issuer?.logId !== undefined, 'the txid was claimed')
-    const row = { txid, others: this.#others, server: serverOf(issuer.logId), idleMsMax }
+    const row = { txid, others: this.#others, witnessed: this.#witnessed, server: serverOf(issuer.logId), idleMsMax }
     // The issuer may have met another server since the claim.
     if (!isClaimed) return Promise.reject(this.#refused('otherServer'))
     this.#deferred = deferredRows.allows(ageMs) ? store.deferCommitRow?.(session, row) : undefined
@@ -208,6 +209,15 @@ export class DecidingBranch {
     const what = `"${participant}" has restarted, leads to another server, or has new decision tables since the transaction began`
     return new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
   }
+}
+
+function nameOf({ resource }: DatabaseBranch): string {
+  return resource.name
+}
+
+/** A branch that only locked has nothing to lose. */
+function promisesWitness({ session }: DatabaseBranch): boolean {
+  return session?.onlyLocks !== true && session?.promiseWitness?.() === true
 }
 
 function assertRecoverable({ resource }: DatabaseBranch, { settings }: DecisionClient): void {

@@ -10,12 +10,23 @@ export interface RecoveryProblem {
    * - `stalled`: the application of a branch has been committing it for more than a minute.
    * - `unknownDatabase`: old commit rows name a database that is not in `resources`.
    * - `cleanUp`: old rows can't be deleted.
+   * - `damaged`: the database has lost its part of committed transactions.
    */
-  readonly kind: 'listing' | 'inquiry' | 'finishing' | 'undecidable' | 'stalled' | 'unknownDatabase' | 'cleanUp'
+  readonly kind:
+    | 'listing'
+    | 'inquiry'
+    | 'finishing'
+    | 'undecidable'
+    | 'stalled'
+    | 'unknownDatabase'
+    | 'cleanUp'
+    | 'damaged'
   /** The name of the database. */
   readonly resource: string
   /** Only with `undecidable` and `stalled`. */
   readonly txid?: Txid
+  /** Only with `damaged`. */
+  readonly txids?: readonly Txid[]
   /** The cause, and what to do. */
   readonly message: string
 }
@@ -62,8 +73,8 @@ export function problemsOf(obstacles: readonly Obstacle[]): readonly RecoveryPro
   return [...distinct.values()]
 }
 
-function keyOf({ kind, resource, txid }: RecoveryProblem): string {
-  return `${kind} ${txid ?? resource}`
+function keyOf({ kind, resource, txid, txids }: RecoveryProblem): string {
+  return `${kind} ${txid ?? resource} ${txids?.[0] ?? ''}`
 }
 
 /** Reports each obstacle once. One that needs an operator is reported without a logger too. */

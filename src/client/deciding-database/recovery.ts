@@ -60,6 +60,7 @@ export class Recovery {
   #dueMs = Number.POSITIVE_INFINITY
   #cleanUp: Promise<unknown> | undefined
   #cleanUpDueMs: number
+  #returnsAtCleanUp = 0
   #transactions = 0
   #transactionsAtTimer = 0
   #isClosed = false
@@ -75,7 +76,7 @@ export class Recovery {
       resources.filter((_, index) => this.#scanners[index]?.isAnswering !== false)
     this.#parts = parts
     this.#scanners = scanned.map((resource) => new DatabaseScanner({ ...shared, resource }))
-    this.#cleanUps = new CleanUps({ ...parts, answering, isClosed })
+    this.#cleanUps = new CleanUps({ ...parts, answering, isClosed, onDamage: shared.onChange })
     this.#log = new ObstacleLog(clock, logger)
     this.#busyTransactions = busyTransactions(resources.length)
     this.#unobserve = scanned.map((resource) => Recovery.#observe(resource, new WeakRef(this)))
@@ -204,9 +205,16 @@ export class Recovery {
     for (const scanner of this.#scanners) scanner.scan()
     if (this.#scanners.length === 0) this.#onChange()
     // A process that only loads the application, such as a build, must not create the tables.
-    if (this.#transactions === 0 || nowMs < this.#cleanUpDueMs) return
-    this.#cleanUpDueMs = nowMs + this.#cleanUps.everyMs
-    this.#cleanUp ??= this.#cleanUps.runInTurn().then(() => {
+    if (this.#transactions === 0 || this.#cleanUp !== undefined) return
+    const { everyMs } = this.#cleanUps
+    // A database that was away may have failed over, and the clean-up finds what it has lost.
+    const returns = this.#scanners.reduce((count, scanner) => count + scanner.returns, 0)
+    const isDisturbed = returns > this.#returnsAtCleanUp || this.#cleanUps.obstacles.some((each) => !each.needsOperator)
+    const isEarly = isDisturbed && this.#parts.settings.resources.some(({ inDoubt }) => inDoubt.witnesses)
+    if (!isEarly && nowMs < this.#cleanUpDueMs) return
+    this.#returnsAtCleanUp = returns
+    this.#cleanUpDueMs = nowMs + everyMs
+    this.#cleanUp = this.#cleanUps.runInTurn(isEarly ? Math.min(everyMs, SCANS.activeMs / 2) : everyMs).then(() => {
       this.#cleanUp = undefined
       this.#onChange()
     })

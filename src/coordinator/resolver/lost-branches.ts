@@ -6,7 +6,7 @@ import type { ResolverCoordinator } from './branch-settler.ts'
 
 export interface LostBranchesParts {
   readonly resource: string
-  readonly rows: WitnessRows
+  readonly rows: Pick<WitnessRows, 'serverRun' | 'missing'>
   readonly coordinator: Pick<
     ResolverCoordinator,
     'finishedPages' | 'witnessed' | 'transaction' | 'heuristic' | 'evidenceBoundMs' | 'isLeading' | 'guard' | 'lost'
@@ -19,7 +19,7 @@ export interface LostBranchesParts {
 
 /** The maximum number of rows in one query. */
 const ASKED_MAX = 1_000
-/** The maximum number of lost branches to report individually. After a restore from a backup there may be a million. */
+/** The maximum number of lost branches that become heuristic outcomes, and that one log line names. After a restore from a backup there may be a million. */
 const REPORTED_MAX = 1_000
 
 /**
@@ -114,6 +114,13 @@ export class LostBranches {
       'the database has lost branches that it had committed; was it restored, did a standby take over, or was the witness table emptied?',
     )
     for (const { txid, branch } of lost.slice(0, REPORTED_MAX)) coordinator.heuristic(txid, branch, 'none')
+    for (let at = REPORTED_MAX; at < lost.length; at += REPORTED_MAX) {
+      const txids = lost.slice(at, at + REPORTED_MAX).map(({ txid }) => txid)
+      logger.error(
+        { resource, txids },
+        'the database has also lost these branches, which concordat in-doubt does not list',
+      )
+    }
   }
 
   #gidOf({ txid, branch }: WitnessedBranch): Gid {

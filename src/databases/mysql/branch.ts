@@ -13,6 +13,7 @@ import type {
   Reservation,
   SettleResult,
   StatementQueue,
+  WitnessEntry,
 } from '../sql/index.ts'
 import {
   BLANK,
@@ -79,7 +80,7 @@ export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchS
   const guard = (): Client => held.guarded(lendable)
   const steps = new MysqlSteps(parts)
   // After a failure the row is tried again at the commit.
-  if (parts.writesRowFirst) await steps.writeWitness(held)
+  if (parts.writesRowFirst) await steps.writeWitness(held, 'either')
   const lifecycle = new BranchLifecycle({
     gid,
     queue,
@@ -122,12 +123,17 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     const { whyNotPrepare, access } = this.#own
     if (whyNotPrepare !== undefined)
       return { kind: 'abort', cause: new ResourceMisconfiguredError(access.resource, whyNotPrepare) }
-    const failure = await this.writeWitness(held)
+    const failure = await this.writeWitness(held, 'prepared')
     // Nothing was prepared, so the branch is not in doubt: its writes are rolled back with the session.
     if (failure !== undefined) return { kind: 'abort', cause: failure }
     await this.#endThen('prepare', held, `XA PREPARE ${this.#xid}`)
     this.#own.locks.warnIfReleased()
     return this.#voteCommit()
+  }
+
+  promiseWitness(): boolean {
+    const { witness, queue, locks } = this.#own
+    return witness !== undefined && queue.work.mayHaveWritten && !locks.areLostAtPrepare
   }
 
   explainPrepare(refusal: unknown): Error {
@@ -148,7 +154,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async commitOnePhase(held: MysqlPooledSession<unknown>): Promise<undefined> {
-    const cause = this.#own.queue.work.mayHaveWritten && !this.#isDeciding ? await this.writeWitness(held) : undefined
+    const cause =
+      this.#own.queue.work.mayHaveWritten && !this.#isDeciding ? await this.writeWitness(held, 'alone') : undefined
     if (cause !== undefined) throw new BranchAbortedError(this.#own.gid, { cause })
     await this.#endThen('one-phase', held, `XA COMMIT ${this.#xid} ONE PHASE`)
   }
@@ -175,11 +182,11 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   /** @returns why the row could not be written */
-  async writeWitness(held: MysqlPooledSession<unknown>): Promise<Error | undefined> {
+  async writeWitness(held: MysqlPooledSession<unknown>, commit: WitnessEntry['commit']): Promise<Error | undefined> {
     if (this.#hasRow) return undefined
     const { gid, identity, witness, onNoWitness } = this.#own
     try {
-      await witness?.table.write(held.run, gid, identity)
+      await witness?.table.write(held.run, gid, identity, commit)
       this.#hasRow = witness !== undefined
       return undefined
     } catch (error) {

@@ -76,11 +76,6 @@ export class MysqlInDoubt implements PreparedBranches {
     return await this.#run(async (run) => ((await table.exists(run)) ? table.present(run, gids) : []))
   }
 
-  async newestWitnessed(cluster: ClusterId, before: Gid | undefined, limit: number): Promise<readonly Gid[]> {
-    const table = this.#witness?.table
-    return table === undefined ? [] : await this.#run((run) => table.newest(run, cluster, before, limit))
-  }
-
   async forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void> {
     const witness = this.#witness
     if (witness === undefined) return

@@ -1,6 +1,6 @@
 import { type ClusterId, GID_PREFIX, type Gid, parseGid, txidTimeMs } from '../../base/index.ts'
-import type { BranchIdentity } from '../sql/index.ts'
-import { newestWitnessRows, ResourceMisconfiguredError } from '../sql/index.ts'
+import type { BranchIdentity, WitnessEntry, WitnessRange } from '../sql/index.ts'
+import { ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
 import { Errno, errnoOf, isDenied, isInaccessible } from './errors.ts'
 import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './own-statements.ts'
 import type { Run } from './shapes.ts'
@@ -10,6 +10,8 @@ export const DEFAULT_WITNESS_TABLE = 'concordat_witness'
 const FORGET_ROWS_MAX = 500
 /** How long CREATE TABLE may wait for a backup, seconds. */
 const CREATE_S_MAX = 2
+/** `made_ms` is the time of the txid plus an index into this list, because existing tables have no column for it. Earlier releases add 0. */
+const COMMITS: readonly WitnessEntry['commit'][] = ['either', 'prepared', 'alone']
 
 /**
  * Rows written inside branches, keyed by gid. A visible row proves that its branch committed; XA itself keeps no record
@@ -78,8 +80,9 @@ export class WitnessTable {
   }
 
   /** Writes the branch's row, inside the branch. */
-  async write(run: Run, gid: Gid, { txid }: BranchIdentity): Promise<void> {
-    await run(`INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('${gid}', ${txidTimeMs(txid)})`)
+  async write(run: Run, gid: Gid, { txid }: BranchIdentity, commit: WitnessEntry['commit']): Promise<void> {
+    const madeMs = txidTimeMs(txid) + COMMITS.indexOf(commit)
+    await run(`INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('${gid}', ${madeMs})`)
   }
 
   /** Whether the branch has a row. Undefined if it has none, but the row may have been deleted as old. */
@@ -102,9 +105,8 @@ export class WitnessTable {
       const missing = gids.filter((gid) => !there.has(gid))
       if (missing.length === 0) return missing
       // Another fleet with the same name may have deleted old rows, by its own watermark.
-      const { cluster } = parseGid(missing[0]!)!
-      const [horizon] = await run(`SELECT made_ms FROM ${this.#quoted} WHERE gid = '${horizonOf(cluster)}'`)
-      return missing.filter((gid) => txidTimeMs(parseGid(gid)!.txid) >= Number(horizon?.made_ms ?? 0))
+      const horizonMs = await this.horizonMs(run, parseGid(missing[0]!)!.cluster)
+      return missing.filter((gid) => txidTimeMs(parseGid(gid)!.txid) >= horizonMs)
     } catch (refusal) {
       if (isDenied(refusal)) return []
       if (isInaccessible(refusal)) return gids
@@ -120,10 +122,21 @@ export class WitnessTable {
     )
   }
 
-  async newest(run: Run, cluster: ClusterId, before: Gid | undefined, limit: number): Promise<readonly Gid[]> {
+  async page(run: Run, range: WitnessRange): Promise<readonly WitnessEntry[]> {
     if (!(await this.exists(run))) return []
-    const rows = await run(`SELECT gid FROM ${this.#quoted} ${newestWitnessRows(cluster, before, limit)}`)
-    return rows.map(({ gid }) => String(gid) as Gid)
+    const rows = await run(`SELECT gid, made_ms FROM ${this.#quoted} ${witnessRowsIn(range)}`)
+    return rows.flatMap(({ gid, made_ms }) => {
+      const identity = parseGid(String(gid))
+      if (identity === undefined) return []
+      const { txid, branch } = identity
+      return { txid, commit: branch > 0 ? 'prepared' : (COMMITS[Number(made_ms) - txidTimeMs(txid)] ?? 'either') }
+    })
+  }
+
+  /** Rows of txids that were made before this time may have been deleted. */
+  async horizonMs(run: Run, cluster: ClusterId): Promise<number> {
+    const [horizon] = await run(`SELECT made_ms FROM ${this.#quoted} WHERE gid = '${horizonOf(cluster)}' LIMIT 1`)
+    return Number(horizon?.made_ms ?? 0)
   }
 
   /**

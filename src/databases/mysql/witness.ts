@@ -105,12 +105,21 @@ export class Witness {
     }
   }
 
-  /** The rows as the coordinators compare them with their log. @param call runs work in a session */
+  /** The rows for a comparison with the decisions. @param call runs work in a session */
   rows(call: <T>(work: (run: Run) => Promise<T>) => Promise<T>): WitnessRows {
     return {
       serverRun: () => call(serverRun),
       missing: (gids, table) =>
         call((run) => new WitnessTable(table.replace(/\.$/, `.${DEFAULT_WITNESS_TABLE}`)).missing(run, gids)),
+      page: (range) =>
+        call((run) =>
+          this.table.page(run, range).catch((refusal) => {
+            if (this.isRequired || !isInaccessible(refusal)) throw refusal
+            return undefined
+          }),
+        ),
+      horizonMs: (cluster) =>
+        call(async (run) => ((await this.table.exists(run)) ? this.table.horizonMs(run, cluster) : 0)),
     }
   }
 
@@ -154,10 +163,10 @@ export class Witness {
 
 /** Both values refer to the start of the statement, so their difference is exact, and the same in every session. */
 const startedIn = (schema: string): string =>
-  `SELECT UNIX_TIMESTAMP() - variable_value AS started, @@hostname AS host, @@port AS port FROM ${schema}.global_status WHERE variable_name = 'UPTIME'`
+  `SELECT UNIX_TIMESTAMP() - variable_value AS started, @@hostname AS host, @@port AS port, @@read_only AS is_replica FROM ${schema}.global_status WHERE variable_name = 'UPTIME' LIMIT 1`
 
 /**
- * Identifies one run of a server, unless two began within the same second. MariaDB and MySQL keep the uptime in
+ * Identifies one run of a server, unless two began within the same second. A promotion begins another. MariaDB and MySQL keep the uptime in
  * different schemas.
  */
 export async function serverRun(run: Run): Promise<string> {
@@ -165,6 +174,6 @@ export async function serverRun(run: Run): Promise<string> {
     if (!isRefusal(refusal)) throw refusal
     return run(startedIn('performance_schema'))
   })
-  const { started, host, port } = rows[0] ?? {}
-  return `${String(host)}:${String(port)} since ${String(started)}`
+  const { started, host, port, is_replica } = rows[0] ?? {}
+  return `${String(host)}:${String(port)} since ${String(started)} ${String(is_replica)}`
 }

@@ -110,6 +110,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #gate: PreparedSlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
   #progress: Progress = { kind: 'working' }
+  #hasPromisedWitness = false
   /** Stores the result of the branch's idempotency key. */
   #result: OwnStatement | undefined
 
@@ -133,6 +134,11 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     if (this.#mustPrepare) return false
     const ask = async () => this.#identify(await this.#send(held, [IDENTIFY])).xid === undefined
     return this.#inTransaction(held, ask, async () => false)
+  }
+
+  promiseWitness(): boolean {
+    this.#hasPromisedWitness = this.#statements.witness !== undefined
+    return this.#hasPromisedWitness
   }
 
   explainPrepare(refusal: unknown): Error {
@@ -286,9 +292,8 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
     const { probes } = this.#statements
-    const statements = this.#ending(
-      this.#statements.prepare(this.#gid, this.#queue.work.affectsOthers, countsSlots, probes.isDue(held)),
-    )
+    const assignsXid = this.#queue.work.affectsOthers || this.#hasPromisedWitness
+    const statements = this.#ending(this.#statements.prepare(this.#gid, assignsXid, countsSlots, probes.isDue(held)))
     const { cancelledWaits } = held
     return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {
       if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))

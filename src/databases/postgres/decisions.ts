@@ -35,9 +35,8 @@ export class PostgresDecisions implements DecisionDialect {
     `CREATE TABLE IF NOT EXISTS ${meta} (one integer PRIMARY KEY, version integer NOT NULL, id uuid NOT NULL, watermark_ms bigint NOT NULL, cleaned_ms bigint NOT NULL)`,
   ]
 
-  async locate(query: Query, table: string, visible?: TableNames): Promise<string | undefined> {
+  async locate(query: Query, table: string, tables: readonly string[]): Promise<string | undefined> {
     await this.#probeTimeline(query)
-    const tables = Object.values<string>({ ...visible })
     const [row] =
       await query(`SELECT relnamespace::regnamespace::text AS name, (${hasRowSecurity(tables)})::int AS secured
       FROM pg_class WHERE oid = to_regclass('${table}')`)
@@ -53,13 +52,13 @@ export class PostgresDecisions implements DecisionDialect {
     await query(['SET TRANSACTION ISOLATION LEVEL READ COMMITTED', lock, ...statements].join(';\n'))
   }
 
-  async begin(query: Query, _session: unknown, visible?: TableNames): Promise<void> {
-    const [tables, isSecured] = [Object.values<string>({ ...visible }), this.#hasRowSecurity]
+  async begin(query: Query, _session: unknown, tables: readonly string[]): Promise<void> {
+    const isSecured = this.#hasRowSecurity
     // With `off`, a statement fails instead of being filtered. The lock keeps the policies as they are.
     const visibility = isSecured ? `LOCK ${tables.join(', ')} IN ACCESS SHARE MODE` : 'SET LOCAL row_security = off'
     // READ WRITE fails on a standby, which must decide nothing.
     const sql = `BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS};
-      SET LOCAL idle_in_transaction_session_timeout = ${IDLE_MS_MAX}; ${visible === undefined ? '' : `${visibility};`} SELECT ${DURABLE}`
+      SET LOCAL idle_in_transaction_session_timeout = ${IDLE_MS_MAX}; ${visibility}; SELECT ${DURABLE}`
     await query(sql).catch((error: unknown) =>
       Promise.reject(sqlStateOf(error) === '0A000' ? standbyError(error) : error),
     )

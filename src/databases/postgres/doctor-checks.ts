@@ -189,7 +189,8 @@ function synchronousCommit(
 }
 
 function replicas({ replicas: count, standby_names }: Row): readonly Observation[] {
-  if (Number(count) === 0 || String(standby_names) !== '') return []
+  if (String(standby_names) !== '') return [ok('synchronousReplicas', 'Commits wait for a synchronous standby.')]
+  if (Number(count) === 0) return []
   const many = Number(count) === 1 ? 'A replica is' : `${count} replicas are`
   return [
     warning(

@@ -93,15 +93,10 @@ export class PostgresInDoubt implements PreparedBranches {
     return witness === undefined ? [] : await this.#run((run) => witness.present(run, gids))
   }
 
-  async newestWitnessed(cluster: ClusterId, before: Gid | undefined, limit: number): Promise<readonly Gid[]> {
-    const witness = this.#witness
-    return witness === undefined ? [] : await this.#run((run) => witness.newest(run, cluster, before, limit))
-  }
-
   /** Only witness rows: PostgreSQL removes its own commit log. */
-  async forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void> {
+  async forgetEvidence(cluster: ClusterId, beforeMs: number, { needsHorizon = false } = {}): Promise<void> {
     const witness = this.#witness
-    if (witness !== undefined) await this.#run((run) => witness.forget(run, cluster, beforeMs))
+    if (witness !== undefined) await this.#run((run) => witness.forget(run, cluster, beforeMs, needsHorizon))
   }
 
   close(): Promise<void> {

@@ -1,11 +1,18 @@
-import { type ClusterId, GID_PREFIX, type Gid } from '../../base/index.ts'
-import type { SetupProblem, WitnessRows } from '../sql/index.ts'
-import { newestWitnessRows, ResourceMisconfiguredError } from '../sql/index.ts'
+import { type ClusterId, GID_PREFIX, type Gid, parseGid, type Txid, txidTimeMs } from '../../base/index.ts'
+import type { SetupProblem, WitnessEntry, WitnessRange, WitnessRows } from '../sql/index.ts'
+import { ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { isReadOnly, isRefusal } from './errors.ts'
 import { elementsOf } from './result-values.ts'
+import { assertAllVisible } from './row-security.ts'
 
 const DEFAULT_TABLE = 'concordat_witness'
+/** A standby keeps its start time when it is promoted. */
+const SERVER_RUN = `SELECT concat(extract(epoch FROM pg_postmaster_start_time()), ' ', pg_is_in_recovery()) AS run`
+/** The characters of a txid that hold its time. */
+const TIME_LENGTH = 13
+/** Only branches that were still prepared at a deletion have older rows than the horizon. */
+const BEFORE_HORIZON_MAX = 10_000
 
 /**
  * The witness rows of one PostgreSQL database: written inside branches, keyed by gid, checked and removed by
@@ -95,39 +102,66 @@ export class PostgresWitness {
     return `INSERT INTO ${this.#table} (gid) VALUES ('${gid}')`
   }
 
+  /** A row that is hidden only fails to prove it. */
   async provesCommit(run: Run, gid: Gid): Promise<boolean> {
-    return (await this.present(run, [gid])).length > 0
+    return (await this.exists(run)) && (await this.#missing(run, [gid])).length === 0
   }
 
-  /** Those of `gids` that have a row. */
+  /** Those of `gids` that have a row. @throws HiddenRowsError */
   async present(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
     if (!(await this.exists(run))) return []
-    const missing = await this.#missing(run, gids)
+    const missing = await this.#ifVisible(run, await this.#missing(run, gids))
     return gids.filter((gid) => !missing.includes(gid))
   }
 
-  async newest(run: Run, cluster: ClusterId, before: Gid | undefined, limit: number): Promise<readonly Gid[]> {
-    if (!(await this.exists(run))) return []
-    const { rows } = await run(`SELECT gid FROM ${this.#table} ${newestWitnessRows(cluster, before, limit)}`)
-    return rows.map(({ gid }) => String(gid) as Gid)
-  }
-
-  /** Removes the rows of transactions of `cluster` made before `beforeMs`. A gid begins with the time of its txid. */
-  async forget(run: Run, cluster: ClusterId, beforeMs: number): Promise<void> {
+  /**
+   * Removes the rows of transactions of `cluster` made before `beforeMs`. A gid begins with the time of its txid.
+   *
+   * The horizon is a row with only that beginning of the newest deleted gid. So an earlier release, which records no horizon, deletes it too.
+   */
+  async forget(run: Run, cluster: ClusterId, beforeMs: number, needsHorizon: boolean): Promise<void> {
     if (!(await this.exists(run))) return
-    const prefix = `${GID_PREFIX}${cluster}_`
-    const time = Math.floor(beforeMs).toString(16).padStart(12, '0')
-    const bound = `${prefix}${time.slice(0, 8)}-${time.slice(8)}`
-    await run(`DELETE FROM ${this.#table} WHERE gid >= '${prefix}' AND gid < '${bound}'`)
+    const bound = startOf(cluster, beforeMs)
+    const old = `FROM ${this.#table} WHERE gid >= '${startOf(cluster, 0)}' AND gid < '${bound}'`
+    if (!needsHorizon) return void (await run(`DELETE ${old}`))
+    await run(`WITH deleted AS (DELETE ${old} AND EXISTS (SELECT ${old} AND length(gid) > ${bound.length}) RETURNING gid)
+      INSERT INTO ${this.#table} (gid) SELECT left(max(gid), ${bound.length}) FROM deleted HAVING count(*) > 0 ON CONFLICT DO NOTHING`)
   }
 
   /** @param call runs work in a session */
   rows(call: <T>(work: (run: Run) => Promise<T>) => Promise<T>): WitnessRows {
     return {
-      serverRun: () =>
-        call(async (run) => String((await run('SELECT pg_postmaster_start_time()::text AS run')).rows[0]?.run)),
-      missing: (gids) => call((run) => this.#missing(run, gids)),
+      serverRun: () => call(async (run) => String((await run(SERVER_RUN)).rows[0]?.run)),
+      missing: (gids) => call(async (run) => this.#ifVisible(run, await this.#missing(run, gids))),
+      page: (range) => call((run) => this.#page(run, range)),
+      horizonMs: (cluster) => call((run) => this.#horizonMs(run, cluster)),
     }
+  }
+
+  async #page(run: Run, range: WitnessRange): Promise<readonly WitnessEntry[]> {
+    if (!(await this.exists(run))) return []
+    const branches = `SELECT gid FROM ${this.#table} WHERE length(gid) > ${startOf(range.cluster, 0).length}`
+    const { rows } = await run(`SELECT gid FROM (${branches}) AS branches ${witnessRowsIn(range)}`)
+    const identities = await this.#ifVisible(
+      run,
+      rows.flatMap(({ gid }) => parseGid(String(gid)) ?? []),
+    )
+    return identities.map(({ txid }) => ({ txid, commit: 'prepared' }))
+  }
+
+  async #horizonMs(run: Run, cluster: ClusterId): Promise<number | undefined> {
+    if (!(await this.exists(run))) return undefined
+    const first = startOf(cluster, 0)
+    const { rows } = await run(`SELECT max(gid) AS gid FROM (SELECT gid FROM ${this.#table}
+      WHERE gid >= '${first}' AND gid < '${GID_PREFIX}${cluster}_g' ORDER BY gid LIMIT ${BEFORE_HORIZON_MAX}) AS oldest WHERE length(gid) = ${first.length}`)
+    const gid = rows[0]?.gid
+    return typeof gid === 'string' ? txidTimeMs(gid.slice(-TIME_LENGTH) as Txid) + 1 : undefined
+  }
+
+  /** A hidden row must not be taken for a lost one. @throws HiddenRowsError */
+  async #ifVisible<T>(run: Run, found: T): Promise<T> {
+    await assertAllVisible(async (sql) => (await run(sql)).rows, [this.#table])
+    return found
   }
 
   async #missing(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
@@ -156,4 +190,10 @@ export class PostgresWitness {
       if (!isRefusal(refusal) || !(await this.exists(run))) throw refusal
     })
   }
+}
+
+/** The beginning of the gids of txids that were made at this time. */
+function startOf(cluster: ClusterId, madeMs: number): string {
+  const time = Math.max(0, Math.floor(madeMs)).toString(16).padStart(12, '0')
+  return `${GID_PREFIX}${cluster}_${time.slice(0, 8)}-${time.slice(8)}`
 }

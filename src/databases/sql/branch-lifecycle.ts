@@ -105,6 +105,10 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     return this.#connection.held && this.#parts.steps.prepareObstacle?.(this.#connection.held)
   }
 
+  promiseWitness(): boolean {
+    return this.#parts.steps.promiseWitness?.() === true
+  }
+
   prepare(): Promise<PrepareResult> {
     const state = this.#state
     if ('pending' in state) return state.pending.promise

@@ -39,6 +39,7 @@ export interface BranchSteps<Session extends PooledSession> {
   explainPrepare(refusal: unknown): Error
   /** See `VoteForecast`. */
   prepareObstacle?(held: Session): Promise<string | undefined> | undefined
+  promiseWitness?(): boolean
   /** See `DecisionStore`. @throws what the driver threw */
   insertCommitRow?(held: Session, table: string, row: CommitRow): Promise<InsertResult>
   /** See `DecisionStore`. */

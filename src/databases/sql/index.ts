@@ -134,9 +134,11 @@ export type {
   PreparedBranch,
   PreparedBranches,
   SettleResult,
+  WitnessEntry,
+  WitnessRange,
   WitnessRows,
 } from './prepared-branches.ts'
-export { committedSiblings, newestWitnessRows } from './prepared-branches.ts'
+export { committedSiblings, witnessRowsIn } from './prepared-branches.ts'
 export type { PreparedSlots } from './prepared-slot-gate.ts'
 export { admissionLimit, checkPreparedMax, PreparedSlotGate } from './prepared-slot-gate.ts'
 export type {

@@ -56,16 +56,18 @@ export interface PreparedBranches {
   evidence(identity: BranchIdentity, token: string | undefined): Promise<Evidence>
   /** Those of `gids` that have a witness row, which proves that they committed. Without this method, none has. */
   witnessed?(gids: readonly Gid[]): Promise<readonly Gid[]>
-  /** Up to `limit` gids of `cluster` that have a witness row and sort before `before`, the newest first. */
-  newestWitnessed?(cluster: ClusterId, before: Gid | undefined, limit: number): Promise<readonly Gid[]>
-  /** Forgets evidence kept in the database (witness rows) of transactions made before `beforeMs` (txid time). */
-  forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void>
-  /** Absent if branches write no witness rows that could be compared with the coordinators' log. */
+  /**
+   * Forgets evidence kept in the database (witness rows) of transactions made before `beforeMs` (txid time).
+   *
+   * @param options `needsHorizon`: whether `WitnessRows.horizonMs` must show the deletion. That needs the privilege INSERT
+   */
+  forgetEvidence(cluster: ClusterId, beforeMs: number, options?: { readonly needsHorizon?: boolean }): Promise<void>
+  /** Absent if branches write no witness rows that could be compared with the decisions. */
   readonly witnesses?: WitnessRows | undefined
   close(): Promise<void>
 }
 
-/** Lets the coordinators find witness rows that a failover lost. Every call may throw ResourceUnavailableError. */
+/** Reveals commits that a failover lost. Every call may throw ResourceUnavailableError, also if rows may be hidden from this user. */
 export interface WitnessRows {
   /** Identifies this run of the server. Changes after a restart, a failover or a restore. */
   serverRun(): Promise<string>
@@ -75,12 +77,29 @@ export interface WitnessRows {
    * @param table the table that their evidence names; empty if the database has only one
    */
   missing(gids: readonly Gid[], table: string): Promise<readonly Gid[]>
+  /** The first rows of a range, in the order of their txids. Undefined if the table is optional, and this user may not use it. */
+  page(range: WitnessRange): Promise<readonly WitnessEntry[] | undefined>
+  /** Rows of txids that were made before this time may have been deleted. Undefined if no deletion is recorded, and one may have occurred. */
+  horizonMs(cluster: ClusterId): Promise<number | undefined>
 }
 
-/** The end of a SELECT from a witness table, for `newestWitnessed`. A txid begins with a hexadecimal digit. */
-export function newestWitnessRows(cluster: ClusterId, before: Gid | undefined, limit: number): string {
-  const prefix = `${GID_PREFIX}${cluster}_`
-  return `WHERE gid >= '${prefix}' AND gid < '${before ?? `${prefix}g`}' ORDER BY gid DESC LIMIT ${limit}`
+export interface WitnessRange {
+  readonly cluster: ClusterId
+  readonly after: Txid
+  readonly last: Txid
+  readonly limit: number
+}
+
+export interface WitnessEntry {
+  readonly txid: Txid
+  /** In MySQL the only branch of a transaction writes a row too, and commits without a decision. */
+  readonly commit: 'prepared' | 'alone' | 'either'
+}
+
+/** The end of a SELECT from a witness table, for `WitnessRows.page`. */
+export function witnessRowsIn({ cluster, after, last, limit }: WitnessRange): string {
+  const behind = (txid: Txid): string => `'${GID_PREFIX}${cluster}_${txid}_z'`
+  return `WHERE gid > ${behind(after)} AND gid < ${behind(last)} ORDER BY gid LIMIT ${limit}`
 }
 
 /** The branches of a transaction whose witness rows prove that they committed. Never rejects. */

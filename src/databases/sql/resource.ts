@@ -172,6 +172,8 @@ export interface VoteForecast {
   isReadOnly(): Promise<boolean>
   /** Why the server would refuse PREPARE, and what to do, in full sentences. Nothing if it is known to accept it. */
   prepareObstacle(): Promise<string | undefined> | undefined
+  /** Whether its writes will commit together with a witness row. If so, it no longer votes read-only. Call it before `prepare`. */
+  promiseWitness(): boolean
 }
 
 /**

@@ -68,10 +68,12 @@ function print({ findings, counts }: DoctorReport, isQuiet: boolean): void {
   printLine(error > 0 ? red(summary) : warning > 0 ? yellow(summary) : green(summary))
 }
 
-function printFinding({ level, what, message, advice }: Finding): void {
+function printFinding({ level, what, message, advice, txids = [] }: Finding): void {
   const lines = wrap(`${message} [${what}]`)
   printLine(INDENT.slice(7), mark(level), ` ${lines[0] ?? ''}`)
   for (const line of lines.slice(1)) printLine(`${INDENT} ${line}`)
+  if (level !== 'ok' && !txids.every((txid) => message.includes(txid)))
+    for (const txid of txids) printLine(`${INDENT}   ${txid}`)
   if (advice === undefined) return
   const [first, ...rest] = wrap(`→ ${advice}`)
   printLine(`${INDENT} `, cyan(first ?? ''))

@@ -20,6 +20,8 @@ export interface DeploymentOptions {
   readonly decideIn: string
   readonly resources: readonly string[]
   readonly table: string | undefined
+  /** The table of witness rows in each database, if it is not the default one. */
+  readonly witness?: string | undefined
   readonly synchronousFailover: boolean
   /** How long to wait for each answer. */
   readonly waitMs: number
@@ -78,7 +80,7 @@ export class Deployment {
   static async open(options: DeploymentOptions): Promise<Deployment> {
     const table = tableOptions(DEFAULT_DECISION_TABLE).table(options.table, '--table')
     const [first, ...rest] = readNamedUrls(options.decideIn, options.resources)
-    const openSql = ({ name, url }: NamedUrl) => resourceFromUrl(url, { name, witness: true })
+    const openSql = ({ name, url }: NamedUrl) => resourceFromUrl(url, { name, witness: options.witness ?? true })
     const deciding = isMongodbUrl(first!.url) ? await openMongodb(first!, options.waitMs) : await openSql(first!)
     return new Deployment(deciding, await Promise.all(rest.map(openSql)), table, options)
   }

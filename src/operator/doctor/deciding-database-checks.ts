@@ -40,6 +40,12 @@ function addForDeciding(findings: Findings, observation: Observation, synchronou
     if (synchronousFailover)
       findings.add('error', what, `${loss}. With synchronousFailover that goes unnoticed.`, advice)
     else findings.add(level, what, `${loss}, and branches in doubt then wait for an operator.`, advice)
+  } else if (what === 'synchronousReplicas' && !synchronousFailover) {
+    findings.warning(
+      'synchronousFailoverOff',
+      `${message} But without synchronousFailover, the branches of a replica that dies at a failover wait for an operator.`,
+      'If only a synchronous standby is ever promoted, set synchronousFailover: true, and pass --synchronous-failover to this command.',
+    )
   } else if (what === 'fsyncOff' || what === 'flushOff') {
     findings.add(level, what, `${message} It also loses decisions, and recovery can’t notice that.`, advice)
   } else {

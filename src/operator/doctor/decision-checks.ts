@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto'
 import { type IssuerId, makeTxid, toError, txidTimeMs } from '../../base/index.ts'
-import { HIDDEN_TIMELINE, type Resource } from '../../databases/sql/index.ts'
-import { type Deployment, type DeploymentBranch, findLostCommits, type LostCommit } from '../direct-databases/index.ts'
-import { type Finding, Findings } from './finding.ts'
+import { HIDDEN_TIMELINE } from '../../databases/sql/index.ts'
+import type { Deployment, DeploymentBranch } from '../direct-databases/index.ts'
+import { type Finding, Findings, some } from './finding.ts'
+import { checkWitnesses } from './witness-checks.ts'
 
 const BRANCHES_READ_MAX = 1_000
 /** Rows that can't be deleted become the oldest ones. */
 const OLDEST_ROWS = 10_000
-const NAMED_MAX = 5
 const LONG_MS = 60_000
 
 const OPERATING = 'Follow "Operating" in docs/guides/deciding-database.md.'
@@ -19,7 +19,7 @@ export async function checkDecisions(deployment: Deployment): Promise<readonly F
     await checkTables(findings, deployment)
     await checkNames(findings, deployment)
     await checkBranches(findings, deployment)
-    for (const database of deployment.others) await checkWitnesses(findings, deployment, database)
+    await checkWitnesses(findings, deployment)
   } catch (thrown) {
     const advice = 'Use the primary, and the user of the application. Then run doctor again, for the remaining checks.'
     findings.error('tablesUnusable', toError(thrown).message, advice)
@@ -93,6 +93,7 @@ async function checkBranches(findings: Findings, deployment: Deployment): Promis
       'needsOperator',
       `Prepared branches keep their locks, and these tables can’t decide them: ${some(waiting.map(describe))}.`,
       `See concordat in-doubt. Unless they belong to another application: ${OPERATING}`,
+      [...new Set(waiting.map(({ txid }) => txid))],
     )
   const refusing = resources.filter(({ resolverError }) => resolverError !== undefined)
   for (const { name, resolverError } of refusing)
@@ -109,48 +110,6 @@ async function checkBranches(findings: Findings, deployment: Deployment): Promis
     )
   if (waiting.length + refusing.length + old.length === 0 && resources.every(({ error }) => error === undefined))
     findings.ok('inDoubt', 'No branch waits for an operator, or has been in doubt for long.')
-}
-
-async function checkWitnesses(findings: Findings, deployment: Deployment, database: Resource<unknown>): Promise<void> {
-  const { name } = database
-  const compared = await findLostCommits(deployment, database).catch(toError)
-  if (compared instanceof Error) {
-    const advice = 'Name a database in the URL, and a user that may read concordat_witness.'
-    return findings.warning(
-      'witnessUnusable',
-      `The witness rows of ${name} were not compared: ${compared.message}`,
-      advice,
-    )
-  }
-  const { lost, rows, inconclusive, stoppedAtMs } = compared
-  if (rows === 0)
-    return findings.ok('noWitnessRows', `${name} has no witness rows, so lost commits can’t be found there.`)
-  const limits = [
-    stoppedAtMs === undefined ? '' : ` Rows from before ${timeOf(stoppedAtMs)} were not compared.`,
-    inconclusive.length === 0
-      ? ''
-      : ` ${inconclusive.length} without a commit row prove nothing: their transactions may have used only ${name}.`,
-  ].join('')
-  const describe = (found: readonly LostCommit[]): string =>
-    `Transactions committed in ${name}, and have no commit row: ${some(found.map(({ txid }) => txid))}.`
-  const foreign = lost.filter(({ verdict }) => verdict === 'foreign')
-  const own = lost.filter(({ verdict }) => verdict !== 'foreign')
-  const repair = 'Compare the data of these transactions in all databases, and repair it.'
-  if (own.length > 0)
-    findings.error('commitsLost', `${describe(own)} Their work in the deciding database is missing.${limits}`, repair)
-  if (foreign.length > 0)
-    findings.warning(
-      'commitsForeign',
-      `${describe(foreign)} They were not begun against these tables: a restore lost them, or another application ran them.${limits}`,
-      `After a restore: ${repair}`,
-    )
-  if (lost.length === 0)
-    findings.ok('witnessRows', `No lost commit was found in ${rows} witness rows of ${name}.${limits}`)
-}
-
-function some(items: readonly string[]): string {
-  const more = items.length > NAMED_MAX ? ` and ${items.length - NAMED_MAX} more` : ''
-  return `${items.slice(0, NAMED_MAX).join(', ')}${more}`
 }
 
 function timeOf(wallMs: number): string {

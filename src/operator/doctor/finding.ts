@@ -17,6 +17,16 @@ export interface Finding {
   readonly message: string
   /** What to do; undefined if nothing. */
   readonly advice: string | undefined
+  /** All transactions that it is about. The message names only the first few. */
+  readonly txids?: readonly string[]
+}
+
+const NAMED_MAX = 5
+
+/** The first few items, for a message. */
+export function some(items: readonly string[]): string {
+  const more = items.length > NAMED_MAX ? ` and ${items.length - NAMED_MAX} more` : ''
+  return `${items.slice(0, NAMED_MAX).join(', ')}${more}`
 }
 
 /** Collects the findings about one subject. */
@@ -36,15 +46,15 @@ export class Findings {
     this.add('ok', what, message, undefined)
   }
 
-  warning(what: string, message: string, advice: string): void {
-    this.add('warning', what, message, advice)
+  warning(what: string, message: string, advice: string, txids?: readonly string[]): void {
+    this.add('warning', what, message, advice, txids)
   }
 
-  error(what: string, message: string, advice: string): void {
-    this.add('error', what, message, advice)
+  error(what: string, message: string, advice: string, txids?: readonly string[]): void {
+    this.add('error', what, message, advice, txids)
   }
 
-  add(level: Level, what: string, message: string, advice: string | undefined): void {
-    this.#found.push({ subject: this.#subject, level, what, message, advice })
+  add(level: Level, what: string, message: string, advice: string | undefined, txids?: readonly string[]): void {
+    this.#found.push({ subject: this.#subject, level, what, message, advice, ...(txids && { txids }) })
   }
 }

@@ -78,7 +78,7 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
     const names = this.#isOpen ? this.#names : await this.#open(query)
     if (names === undefined) return undefined
     try {
-      await this.#dialect.begin(query, session, names)
+      await this.#dialect.begin(query, session, Object.values(names))
       const result = await work(new SqlDecisionTables(this.#access.resource, query, this.#dialect, names))
       // With MySQL's `completion_type = CHAIN` a plain COMMIT would begin another transaction.
       await query('COMMIT AND NO CHAIN')
@@ -105,7 +105,7 @@ export class SqlDecisionStore<Session extends PooledSession> implements Decision
   async #find(query: Query): Promise<TableNames | undefined> {
     const { table } = this.#options
     const given = this.#namesOf(table, '')
-    const schema = await this.#dialect.locate(query, given.meta, given)
+    const schema = await this.#dialect.locate(query, given.meta, Object.values(given))
     if (schema === undefined) return undefined
     const names = this.#namesOf(table.split('.').at(-1)!, `${schema}.`)
     return (await query(`SELECT 1 FROM ${names.meta} LIMIT 1`)).length > 0 ? names : undefined

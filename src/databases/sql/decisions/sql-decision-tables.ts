@@ -39,10 +39,10 @@ export interface DecisionDialect<Session = never> {
    *
    * @param visible the tables of which the user must see every row
    */
-  locate(query: Query, table: string, visible?: TableNames): Promise<string | undefined>
+  locate(query: Query, table: string, visible: readonly string[]): Promise<string | undefined>
   create(query: Query, statements: readonly string[]): Promise<void>
   /** Begins a transaction with a short lock timeout and a durable commit. A statement in it fails if rows of `visible` may be hidden. */
-  begin(query: Query, session: Session, visible?: TableNames): Promise<void>
+  begin(query: Query, session: Session, visible: readonly string[]): Promise<void>
   /** A SELECT list for the meta table with the columns `server`, `tables` and `timeline` of a `StoreState`. */
   identity(names: TableNames): string
   /** For servers whose own timeline can return. Runs when `identity` has a column `has_moved` that is 1. */

@@ -92,7 +92,7 @@ export class SqlKeyStore<Session extends PooledSession> implements KeyStore {
   async #find(query: Query): Promise<string | undefined> {
     const { dialect } = this.#parts
     const { table } = this.#options
-    const schema = await dialect.locate(query, quoted(dialect.kind, table))
+    const schema = await dialect.locate(query, quoted(dialect.kind, table), [quoted(dialect.kind, table)])
     return schema && `${schema}.${quoted(dialect.kind, table.split('.').at(-1)!)}`
   }
 
@@ -109,7 +109,7 @@ export class SqlKeyStore<Session extends PooledSession> implements KeyStore {
       return { rows: [], count: ids.length }
     }
     try {
-      await dialect.begin(query, session)
+      await dialect.begin(query, session, [table])
       const where = `expires_ms < (SELECT ${nowOf(dialect.kind)})`
       const rows = await query(`SELECT id FROM ${table} WHERE ${where} ORDER BY expires_ms LIMIT ${EXPIRED_KEYS_MAX}`)
       const keys = rows.map(({ id }) => [String(id).replace(/\W/g, '')])
@@ -131,6 +131,7 @@ export class SqlKeyStore<Session extends PooledSession> implements KeyStore {
     const { access, dialect } = this.#parts
     const problem = dialect.problemOf(cause)
     if (problem === 'missing') return this.#missing(toError(cause).message, cause)
+    if (problem === 'hidden') return new KeyTableError(access.resource, toError(cause).message)
     if (problem !== 'denied') return undefined
     const advice = `Let a user with the privilege create it, and grant SELECT, INSERT, UPDATE and DELETE on it:\n${this.schema}`
     return new KeyTableError(access.resource, `${toError(cause).message}. ${advice}`, { cause })

@@ -6,6 +6,7 @@ export interface DecidingFlags {
   readonly decideIn?: string
   readonly resources?: readonly string[]
   readonly table?: string
+  readonly witness?: string
   readonly synchronousFailover?: boolean
   readonly timeout: number
   readonly json?: boolean
@@ -13,7 +14,7 @@ export interface DecidingFlags {
 
 export const HELP_GROUP = 'With a deciding database, instead of coordinators:'
 
-const NEED_DECIDE_IN = ['resources', 'table', 'synchronousFailover', 'trustHistory']
+const NEED_DECIDE_IN = ['resources', 'table', 'witness', 'synchronousFailover', 'trustHistory']
 /** Only on the command line: a shell may have the variables of a fleet. */
 const EXCLUDE_DECIDE_IN = ['coordinators', 'config', 'database', 'acknowledge', 'approve', 'alone']
 
@@ -29,6 +30,7 @@ export function addDecidingOptions(command: Command): Command {
       "another database, with the application's name for it; repeat it for each",
     ).argParser((text: string, earlier: readonly string[] = []) => [...earlier, text]),
     new Option('--table <name>', 'the decision table, if it is not concordat_decision'),
+    new Option('--witness <name>', 'the table of witness rows, if it is not concordat_witness'),
     new Option('--synchronous-failover', 'the application sets synchronousFailover'),
   ]
   for (const option of options) command.addOption(option.helpGroup(HELP_GROUP))
@@ -53,8 +55,8 @@ export async function withDeployment<T>(
   work: (deployment: Deployment) => Promise<T>,
 ): Promise<T> {
   const { Deployment } = await import('../../direct-databases/index.ts')
-  const { decideIn = '', resources = [], table, synchronousFailover = false, timeout: waitMs } = flags
-  const deployment = await Deployment.open({ decideIn, resources, table, synchronousFailover, waitMs })
+  const { decideIn = '', resources = [], table, witness, synchronousFailover = false, timeout: waitMs } = flags
+  const deployment = await Deployment.open({ decideIn, resources, table, witness, synchronousFailover, waitMs })
   try {
     return await work(deployment)
   } finally {

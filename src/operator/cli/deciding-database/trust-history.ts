@@ -47,21 +47,17 @@ export function trustHistory(flags: SettleFlags, meant: Meant): Promise<void> {
 }
 
 async function assertNoLoss(deployment: Deployment, affected: readonly DeploymentBranch[]): Promise<void> {
-  const { findLostCommits } = await import('../../direct-databases/index.ts')
+  const { findLostCommits, txidsWith } = await import('../../direct-databases/index.ts')
   const lost = new Set(affected.filter(({ committedSiblings }) => committedSiblings?.length).map(({ txid }) => txid))
   const prepared = new Set(affected.map(({ txid }) => txid))
-  for (const database of deployment.others) {
-    const compared = await findLostCommits(deployment, database)
-    for (const { txid, verdict } of compared.lost) if (verdict === 'otherHistory') lost.add(txid)
+  for (const [name, compared] of await findLostCommits(deployment)) {
+    if (compared.error !== undefined) throw compared.error
+    for (const txid of txidsWith(compared, 'decisionLost')) lost.add(txid)
     // A transaction that has a prepared branch did not use that database alone.
-    for (const txid of compared.inconclusive) if (prepared.has(txid)) lost.add(txid)
-    if (compared.lost.some(({ verdict }) => verdict === 'foreign'))
+    for (const txid of txidsWith(compared, 'maybeAlone')) if (prepared.has(txid)) lost.add(txid)
+    if (txidsWith(compared, 'foreign').length > 0)
       printMessage(
-        `${database.name} has commits that these tables don't know. Unless another application made them, commits were lost`,
-      )
-    if (compared.stoppedAtMs !== undefined)
-      printMessage(
-        `witness rows of ${database.name} from before ${new Date(compared.stoppedAtMs).toISOString()} were not compared`,
+        `${name} has commits that these tables don't know. Unless another application made them, commits were lost`,
       )
   }
   if (lost.size === 0) return

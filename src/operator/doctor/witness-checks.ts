@@ -1,0 +1,61 @@
+import { type Comparison, isDamage } from '../../client/index.ts'
+import { type Deployment, findLostCommits, txidsWith } from '../direct-databases/index.ts'
+import { type Findings, some } from './finding.ts'
+
+const REPAIR = 'Compare the data of these transactions in all databases, and repair it.'
+
+/** Names the transactions that a failover or a restore has damaged, and separately those that it may have damaged. */
+export async function checkWitnesses(findings: Findings, deployment: Deployment): Promise<void> {
+  for (const [name, comparison] of await findLostCommits(deployment)) {
+    const { witnessRows, error } = comparison
+    if (error !== undefined) {
+      const advice = 'Name a database in the URL, and a user that may read every row of concordat_witness.'
+      findings.warning('witnessUnusable', `The witness rows of ${name} were not compared: ${error.message}`, advice)
+    }
+    if (witnessRows > 0) addMismatches(findings, name, comparison)
+    else if (error === undefined) addWithoutRows(findings, name, comparison)
+  }
+}
+
+function addMismatches(findings: Findings, name: string, comparison: Comparison): void {
+  const { mismatches, witnessRows, error } = comparison
+  const branches = txidsWith(comparison, 'branchLost')
+  if (branches.length > 0) {
+    const message = `Transactions committed, and their work in ${name} is missing: ${some(branches)}.`
+    findings.error('branchesLost', message, REPAIR, branches)
+  }
+  const [lost, foreign] = [txidsWith(comparison, 'decisionLost'), txidsWith(comparison, 'foreign')]
+  const start = `Transactions committed in ${name}, and have no commit row`
+  if (lost.length > 0)
+    findings.error(
+      'commitsLost',
+      `${start}: ${some(lost)}. Their work in the deciding database is missing.`,
+      REPAIR,
+      lost,
+    )
+  if (foreign.length > 0) {
+    const message = `${start}: ${some(foreign)}. These tables do not know their processes: a failover or a restore lost them, or another application ran them.`
+    findings.warning('commitsForeign', message, `Unless it was another application: ${REPAIR}`, foreign)
+  }
+  const isDamaged = [...mismatches.values()].some(isDamage)
+  const unclear = txidsWith(comparison, 'unwitnessed', 'maybeAlone')
+  if (unclear.length > 0) {
+    const message = `For these transactions the rows prove nothing: ${some(unclear)}. They may have used only ${name}, or have left no witness row there.`
+    // Branches that only lock leave none in a healthy system too.
+    if (isDamaged || txidsWith(comparison, 'maybeAlone').length > 0)
+      findings.warning('commitsInconclusive', message, `After a failover or a restore: ${REPAIR}`, unclear)
+    else findings.add('ok', 'commitsInconclusive', message, undefined, unclear)
+  }
+  if (!isDamaged && foreign.length === 0 && error === undefined)
+    findings.ok('witnessRows', `No lost commit was found in ${witnessRows} witness rows of ${name}.`)
+}
+
+/** The command may be reading another table than the applications write. */
+function addWithoutRows(findings: Findings, name: string, comparison: Comparison): void {
+  const txids = [...comparison.mismatches.keys()]
+  if (txids.length === 0)
+    return findings.ok('noWitnessRows', `${name} has no witness rows, so lost commits can’t be found there.`)
+  const message = `Transactions wrote witness rows in ${name}, and none at all was found: ${some(txids)}.`
+  const advice = `If the applications use another table, name it with --witness. Otherwise their work in ${name} is missing. ${REPAIR}`
+  findings.warning('commitsInconclusive', message, advice, txids)
+}
