@@ -10,6 +10,7 @@ import { KERNEL_NEEDS } from './kernel.mjs'
 import { fetchedMysql, fetchMysql } from './mysql.mjs'
 import { fetchNodeVersions, NODE_MAJORS, nodeOfMajor } from './node-versions.mjs'
 import { hasPackages, installedPackages } from './packages.mjs'
+import { installedPatroni, installPatroni } from './patroni.mjs'
 import { buildPgNative, builtPgNative } from './pg-native.mjs'
 import { PLATFORM_NEEDS } from './platforms.mjs'
 import { RELEASE_NEEDS } from './releases.mjs'
@@ -110,6 +111,7 @@ export const NEEDS = {
   mongodb: named('CONCORDAT_MONGOD', fromConda('MongoDB', 'mongodb', 'mongodb', 'mongod')),
   // Debian's server goes first in `findPostgres`, so that the two have the same version.
   'pg-dump': installed('PostgreSQL with pg_dump', ['postgresql'], debianPgDump),
+  patroni: program('Patroni', installedPatroni, installPatroni, 'Run: sudo apt-get install python3-venv'),
   pgbouncer: unpacked('PgBouncer', 'pgbouncer', 'usr/sbin/pgbouncer', ['libc-ares2', 'libevent-2.1-7']),
   'pg-native': program('pg-native', builtPgNative, buildPgNative, 'Run: sudo apt-get install g++ make libpq-dev'),
   promtool: unpacked("Prometheus's promtool", 'prometheus', 'usr/bin/promtool'),
