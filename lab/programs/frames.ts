@@ -1,3 +1,4 @@
+import type { Transaction } from '../../src/exports/concordat.ts'
 import type { Application } from './application.ts'
 import { type Handle, type Interpreter, replied } from './interpreter.ts'
 import type { Frame, Program, Side } from './program.ts'
@@ -18,10 +19,17 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
   const transact = (earlier?: Handle): Promise<void> =>
     finish(
       app.concordat.transaction({ attempts }, (tx) => {
-        const attempt: Attempt = { mayAbort: frame.kind === 'abandoned', mustAbort: undefined, lateEscapes: new Map() }
+        const attempt: Attempt = {
+          mayAbort: frame.kind === 'abandoned' || frame.kind === 'crowded',
+          mustAbort: undefined,
+          lateEscapes: new Map(),
+        }
         trace.attempts.push(attempt)
         // An abort ends `transaction()` while the callback still runs.
-        return interpreter.track(interpreter.run(body, { tx, attempt, earlier }))
+        const work = interpreter.run(body, { tx, attempt, earlier })
+        return interpreter.track(
+          frame.kind === 'crowded' ? work.then(() => crowd(app, interpreter, tx, frame.side)) : work,
+        )
       }),
     )
   if (fault !== undefined) app.proxies[fault.side].arm(interpreter.tag, fault)
@@ -35,6 +43,15 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
 /** Takes every connection of a pool, which succeeds only if none has leaked. */
 export function borrowAll({ databases, setup }: Application, side: Side): Promise<Connection[]> {
   return Promise.all(Array.from({ length: setup.poolSize }, databases[side].borrow))
+}
+
+async function crowd(app: Application, interpreter: Interpreter, tx: Transaction, side: Side): Promise<void> {
+  const { resource, ofConnection } = app.databases[side]
+  const client = ofConnection(await tx.enlist(resource))
+  const requests = app.outside(() => borrowAll(app, side))
+  void interpreter.track(requests.then((connections) => connections.forEach(({ release }) => void release())))
+  const isPostgres = app.setup.stacks[side].server === 'postgres'
+  await client.sql(isPostgres ? 'select pg_terminate_backend(pg_backend_pid())' : 'kill connection_id()')
 }
 
 async function around(

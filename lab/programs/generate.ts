@@ -16,7 +16,7 @@ import type {
   Side,
   Via,
 } from './program.ts'
-import { CALL_STYLES, HAZARDS, HELPER_STYLES, SIDES, WRAPPED_STYLES } from './program.ts'
+import { CALL_STYLES, FRAMING_HAZARDS, HAZARDS, HELPER_STYLES, SIDES, WRAPPED_STYLES } from './program.ts'
 import { drawSql } from './spellings.ts'
 
 /** Narrows what is generated. */
@@ -78,6 +78,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
     // A dropped connection in the application's own transaction would test the driver, not Concordat.
     case 'abandoned':
     case 'around':
+    case 'crowded':
       return !hasProxy
     case 'loose-send':
       return isStrict && !hasProxy
@@ -104,8 +105,7 @@ class ProgramGenerator {
   constructor(random: Prng, setup: Setup, hazards: readonly Hazard[]) {
     this.#random = random
     this.#setup = setup
-    // These determine the frame, so they exclude all others.
-    const framing = hazards.find((hazard) => ['abandoned', 'around', 'loose-send'].includes(hazard))
+    const framing = hazards.find((hazard) => FRAMING_HAZARDS.includes(hazard))
     this.#hazards = framing === undefined ? hazards : [framing]
   }
 
@@ -126,6 +126,7 @@ class ProgramGenerator {
     const [hazard] = this.#hazards
     const side = random.pick(SIDES)
     if (hazard === 'around') return { kind: hazard, side, end: random.pick(['commit', 'throw']) }
+    if (hazard === 'crowded') return { kind: hazard, side }
     if (hazard === 'abandoned') {
       const by = this.#setup.stacks[side].server === 'postgres' ? 'begin' : random.pick(['begin', 'set autocommit = 0'])
       const sessions = random.chance(0.25) ? 'all' : 'one'

@@ -19,10 +19,14 @@ export const HAZARDS = [
   'trigger',
   'abandoned',
   'around',
+  'crowded',
   'loose-send',
   'network',
 ] as const
 export type Hazard = (typeof HAZARDS)[number]
+
+/** These determine a program's frame, so they exclude all others. */
+export const FRAMING_HAZARDS: readonly Hazard[] = ['abandoned', 'around', 'crowded', 'loose-send']
 
 /** The ways to call a driver. A client that lacks one uses `query`. */
 export const CALL_STYLES = ['query', 'text', 'callback', 'prepared', 'events'] as const
@@ -85,6 +89,8 @@ export type Frame =
   | { readonly kind: 'request' }
   /** In `transaction()`, inside a transaction of the ORM or the driver. */
   | { readonly kind: 'around'; readonly side: Side; readonly end: 'commit' | 'throw' }
+  /** In `transaction()`, whose session the server ends after the body, while other requests wait for the pool. */
+  | { readonly kind: 'crowded'; readonly side: Side }
   /** In `transaction()`, after a request has released sessions with uncommitted writes. */
   | {
       readonly kind: 'abandoned'

@@ -4,7 +4,7 @@ import { borrowAll, runProgram } from './frames.ts'
 import { Inspector } from './inspector.ts'
 import { Interpreter } from './interpreter.ts'
 import { judge, type Outcome, outcomeOf, type Violation } from './oracle.ts'
-import { flatten, type Program, type Round, type Setup, SIDES, type Side } from './program.ts'
+import { FRAMING_HAZARDS, flatten, type Program, type Round, type Setup, SIDES, type Side } from './program.ts'
 import type { Connection, Untyped } from './stacks/client.ts'
 import type { Trace } from './trace.ts'
 
@@ -90,7 +90,7 @@ async function runAll(app: Application, programs: readonly Program[], patienceMs
 
 /** Whether it would spoil the sessions of other programs, or could deadlock with them over a second connection. */
 function runsAlone({ hazards, body }: Program, { poolSize }: Setup): boolean {
-  if (hazards.some((hazard) => ['abandoned', 'around', 'loose-send'].includes(hazard))) return true
+  if (hazards.some((hazard) => FRAMING_HAZARDS.includes(hazard))) return true
   if (poolSize >= POOL_WITH_SPARE) return false
   return (
     hazards.some((hazard) => ['original', 'helper', 'cursor-callback'].includes(hazard)) ||

@@ -198,6 +198,20 @@ export const MUTANTS: readonly ProgramMutant[] = [
     ],
   },
   {
+    name: "the application's reserve() that postgres.js 3 loses when a branch's connection closes",
+    cell: POSTGRES_JS,
+    hazard: 'crowded',
+    check: 'hang',
+    edits: [
+      edit(
+        `${POSTGRES_JS_FOLDER}/raw-pool.ts`,
+        'const { unsafe, file, begin }',
+        'const { unsafe, file, begin, reserve }',
+      ),
+      edit(`${POSTGRES_JS_FOLDER}/raw-pool.ts`, 'reservations.take()', 'reserve.call(sql)'),
+    ],
+  },
+  {
     name: "a failed write whose error another sender's rollback clears",
     cell: MARIADB,
     hazard: 'beside',
