@@ -338,6 +338,12 @@ describe.each([
     session.release()
   })
 
+  test('after end(), recovery opens no connection that would keep the process alive', async () => {
+    const { database, pool } = open(driver)
+    await pool.end()
+    await expect(database.inDoubt.list('shop' as never)).rejects.toThrow(/ended/i)
+  })
+
   test('the version of the driver is found, although it is an ES module', () => {
     const { pool } = open(driver)
     expect(versionOfSql(pool as never, pool``.constructor)).toMatch('batch' in pool ? /^4\./ : /^3\./)

@@ -22,7 +22,8 @@ interface Waiter {
  * resolves. So a waiter is not tied to one `reserve()`. Another call is made whenever a connection closes, the oldest
  * waiter gets the next session, and a surplus session is released.
  *
- * Version 3 also keeps the error with which a server ended a session, and rejects one later `reserve()` with it.
+ * Version 3 also keeps the error with which a server ended a session, and rejects one later `reserve()` with it. And after `end()`,
+ * `reserve()` opens a connection that nothing closes, so the process would never exit.
  */
 export class JsReservations {
   static readonly #made = new WeakMap<JsSqlShape, JsReservations>()
@@ -54,6 +55,7 @@ export class JsReservations {
 
   take(): Promise<JsReservedShape> {
     if (!isVersion3(this.#sql)) return this.#reserve()
+    if (this.#isEnding) return Promise.reject(ended())
     return new Promise((resolve, reject) => {
       this.#waiters.add({ resolve, reject, spared: 0 })
       void this.#ask()
@@ -87,6 +89,8 @@ export class JsReservations {
   }
 
   #askAgain(): void {
+    if (this.#isEnding)
+      for (let waiter = this.#next(); waiter !== undefined; waiter = this.#next()) waiter.reject(ended())
     if (this.#waiters.size > 0) void this.#ask()
   }
 
@@ -95,4 +99,8 @@ export class JsReservations {
     if (oldest !== undefined) this.#waiters.delete(oldest)
     return oldest
   }
+}
+
+function ended(): Error {
+  return new Error('CONNECTION_ENDED: the pool has been ended')
 }
