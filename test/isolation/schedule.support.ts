@@ -28,6 +28,8 @@ const POLL_MS = 2
 export class Schedule {
   readonly #setting: Setting
   readonly #actors: Actor[] = []
+  /** Those whose first commit was cut. Their repeated commits are only held. */
+  readonly #cut = new Set<Actor>()
 
   constructor(setting: Setting) {
     this.#setting = setting
@@ -60,7 +62,8 @@ export class Schedule {
       const held = busy.filter(({ txid }) => txid !== undefined && databases[1].gate.holds(txid))
       const prepared = held.length === 0 ? '' : (await databases[0].prepared()).join()
       if (held.some(({ txid }) => prepared.includes(txid!))) continue
-      if (phaseTwo === 'cut' && held.length > 0) {
+      if (phaseTwo === 'cut' && held.some((actor) => !this.#cut.has(actor))) {
+        for (const actor of held) this.#cut.add(actor)
         databases[1].gate.dropHeld()
         continue
       }
