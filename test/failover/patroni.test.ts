@@ -37,7 +37,7 @@ describe('under Patroni', { tags: ['slow', 'patroni', 'etcd', 'pg-dump'] }, () =
   test('D18: planned switchovers split nothing and need no operator while the applications survive', async ({
     annotate,
   }) => {
-    const app = await site.application({ witness: true })
+    const app = await site.application({})
     app.start()
     for (let round = 0; round < SWITCHOVERS; round++) {
       await app.confirms(6)
@@ -107,7 +107,7 @@ describe('under Patroni', { tags: ['slow', 'patroni', 'etcd', 'pg-dump'] }, () =
     annotate,
   }) => {
     await Promise.all([site.orders, site.payments].map((cluster) => cluster.makeSynchronous()))
-    const app = await site.application({ synchronousFailover: true })
+    const app = await site.application({ synchronousFailover: true, witness: true })
     let abandoned = 0
     app.start()
     for (let round = 0; round < SWITCHOVERS; round++) {
