@@ -47,7 +47,12 @@ async function lowestCounts(concordat, ...databases) {
 }
 
 const pools = [leftUrl, rightUrl].map(countingPool)
-for (const pool of pools) await pool.query('create table accounts as select 0 as balance')
+for (const pool of pools) {
+  const client = await pool.connect()
+  await client.query('create table accounts as select 0 as balance')
+  // So that a branch gets a connection that is new.
+  client.release(true)
+}
 const resources = pools.map((pool, index) => postgres(pool, { name: ['left', 'right'][index] }))
 const [left] = resources
 const result = {

@@ -48,7 +48,7 @@ class Pool {
 
   /** A transaction that holds a session and needs a second one may use the reserved one, or it could wait forever. */
   freeFor({ sessions }: SessionOwner): number {
-    return (sessions.has(this) ? this.#size() : this.max()) - this.held
+    return (sessions.includes(this) ? this.#size() : this.max()) - this.held
   }
 
   /** Sessions that one transaction may want. */
@@ -65,7 +65,8 @@ class Pool {
 /** A transaction, including those begun within its `outside()`: their sessions count as its own. */
 interface SessionOwner {
   readonly txid: Txid
-  readonly sessions: Map<Pool, number>
+  /** The pool of each session that it holds. */
+  readonly sessions: Pool[]
   readonly waiters: Waiter[]
 }
 
@@ -155,8 +156,8 @@ export class SessionAllocator {
   giveBack(txid: Txid, { key }: SharedPool): void {
     const pool = this.#pools.get(key)!
     const owner = this.#owners.get(txid)!
-    count(owner, pool, -1)
-    if (owner.sessions.size === 0) remove(this.#holders, owner)
+    drop(owner, pool)
+    if (owner.sessions.length === 0) remove(this.#holders, owner)
     pool.lone += 1
     this.#forget(owner, pool)
     this.#share()
@@ -192,9 +193,12 @@ export class SessionAllocator {
 
   #note(txid: Txid, pool: Pool): SessionOwner {
     this.#active.add(pool)
-    const owner = this.#owners.get(txid) ?? { txid, sessions: new Map<Pool, number>(), waiters: [] }
-    this.#owners.set(txid, owner)
-    for (const other of owner.sessions.keys()) {
+    let owner = this.#owners.get(txid)
+    if (owner === undefined) {
+      owner = { txid, sessions: [], waiters: [] }
+      this.#owners.set(txid, owner)
+    }
+    for (const other of owner.sessions) {
       if (other === pool) continue
       other.isCombined = true
       pool.isCombined = true
@@ -219,7 +223,7 @@ export class SessionAllocator {
     const candidates: Waiter[] = []
     for (const { waiters } of this.#holders) for (const waiter of waiters) candidates.push(waiter)
     for (const { waiters } of this.#active) {
-      const first = waiters.find(({ owner }) => owner.sessions.size === 0)
+      const first = waiters.find(({ owner }) => owner.sessions.length === 0)
       if (first !== undefined) candidates.push(first)
     }
     return candidates.sort(({ owner: a }, { owner: b }) => (a.txid < b.txid ? -1 : Number(a.txid > b.txid)))
@@ -231,7 +235,7 @@ export class SessionAllocator {
     for (const waiter of candidates) {
       const { owner, pool } = waiter
       if (pool.freeFor(owner) <= 0) continue
-      if (isOnePassedOver && owner.sessions.size === 0 && pool.free <= pool.wanted) continue
+      if (isOnePassedOver && owner.sessions.length === 0 && pool.free <= pool.wanted) continue
       if (this.#isSafe(owner, pool)) return waiter
       isOnePassedOver = true
     }
@@ -256,8 +260,8 @@ export class SessionAllocator {
   /** A quick test for the usual case under load, in which `#deadlocked` would find nothing: a running transaction has the session. */
   #willBeServed({ owner, pool }: Waiter): boolean {
     const free = pool.freeFor(owner)
-    if (owner.sessions.size === 0 || free > 0) return true
-    return free === 0 && this.#holders.some((holder) => !isWaiting(holder) && holder.sessions.has(pool))
+    if (owner.sessions.length === 0 || free > 0) return true
+    return free === 0 && this.#holders.some((holder) => !isWaiting(holder) && holder.sessions.includes(pool))
   }
 
   /** Holders of sessions that wait for one another, even after all other transactions have ended. */
@@ -268,7 +272,7 @@ export class SessionAllocator {
       before = left.size
       for (const holder of left) {
         if (holder.waiters.some(({ pool }) => free.get(pool)! + pool.freeFor(holder) - pool.free <= 0)) continue
-        for (const [pool, held] of holder.sessions) free.set(pool, free.get(pool)! + held)
+        for (const pool of holder.sessions) free.set(pool, free.get(pool)! + 1)
         left.delete(holder)
       }
     }
@@ -277,10 +281,10 @@ export class SessionAllocator {
 
   /** Whether some transaction can still run to completion if `owner` gets one more session of `pool`. */
   #isSafe(owner: SessionOwner, pool: Pool): boolean {
-    count(owner, pool, 1)
+    hold(owner, pool)
     const shortages = this.#shortages()
     const isSafe = canEnd(owner, shortages) || this.#holders.some((holder) => canEnd(holder, shortages))
-    count(owner, pool, -1)
+    drop(owner, pool)
     return isSafe
   }
 
@@ -300,8 +304,8 @@ export class SessionAllocator {
   }
 
   #give(owner: SessionOwner, pool: Pool): void {
-    if (owner.sessions.size === 0) this.#holders.push(owner)
-    count(owner, pool, 1)
+    if (owner.sessions.length === 0) this.#holders.push(owner)
+    hold(owner, pool)
   }
 
   #refuse(waiter: Waiter, error: unknown): void {
@@ -317,7 +321,7 @@ export class SessionAllocator {
   }
 
   #forget(owner: SessionOwner, pool: Pool): void {
-    if (owner.sessions.size === 0 && !isWaiting(owner)) this.#owners.delete(owner.txid)
+    if (owner.sessions.length === 0 && !isWaiting(owner)) this.#owners.delete(owner.txid)
     if (pool.held === 0 && pool.waiters.length === 0) this.#active.delete(pool)
   }
 }
@@ -325,19 +329,21 @@ export class SessionAllocator {
 /** Whether a transaction holds what each pool lacks. One that uses only a pool that is never combined needs no other. */
 function canEnd({ sessions }: SessionOwner, shortages: readonly Shortage[]): boolean {
   for (const { pool, missing } of shortages) {
-    const held = sessions.get(pool) ?? 0
+    const held = sessions.reduce((sum, each) => sum + Number(each === pool), 0)
     if (held >= missing) continue
-    if (held > 0 || sessions.size !== 1 || !sessions.keys().next().value!.isAlone) return false
+    if (held > 0 || sessions[0]?.isAlone !== true || sessions.some((each) => each !== sessions[0])) return false
   }
   return true
 }
 
-/** Counts one session more or less for a transaction and its pool. */
-function count({ sessions }: SessionOwner, pool: Pool, change: 1 | -1): void {
-  const held = (sessions.get(pool) ?? 0) + change
-  if (held === 0) sessions.delete(pool)
-  else sessions.set(pool, held)
-  pool.held += change
+function hold({ sessions }: SessionOwner, pool: Pool): void {
+  sessions.push(pool)
+  pool.held += 1
+}
+
+function drop({ sessions }: SessionOwner, pool: Pool): void {
+  removeUnordered(sessions, pool)
+  pool.held -= 1
 }
 
 function isWaiting({ waiters }: SessionOwner): boolean {
@@ -346,6 +352,11 @@ function isWaiting({ waiters }: SessionOwner): boolean {
 
 function remove<T>(list: T[], item: T): void {
   list.splice(list.indexOf(item), 1)
+}
+
+function removeUnordered<T>(list: T[], item: T): void {
+  list[list.indexOf(item)] = list.at(-1)!
+  list.pop()
 }
 
 /** One per process, because all users of a pool must share it. */

@@ -40,7 +40,7 @@ const REPLACED_MAX = 100
 const watchedPools = new WeakSet<object>()
 
 /** See `DriverSession.cancelledWaits`. */
-const cancelledWaits = new WeakMap<object, number>()
+const cancelledWaits = new WeakMap<object, { count: number }>()
 
 /** Adapts a `pg` pool. */
 export function pgDriver<Client>(pool: PgPoolShape, clock = systemClock): PostgresDriver<Client> {
@@ -83,6 +83,7 @@ class PgSession<Client> implements DriverSession<Client> {
   readonly #pool: PgPoolShape
   readonly #clock: Clock
   readonly #watch: ConnectionWatch<PgClientShape>
+  readonly #waits: { readonly count: number } | undefined
   readonly #onError = (error: Error): void => {
     this.#lost ??= error
   }
@@ -92,12 +93,15 @@ class PgSession<Client> implements DriverSession<Client> {
   /** Concordat's latest statement, until the server has answered it. */
   #unanswered: string | undefined
   #isDiscarded = false
+  #attached: PgPipeline | undefined
 
   constructor(client: PgClientShape, pool: PgPoolShape, clock: Clock) {
     this.#client = client
     this.#clock = clock
     this.#pool = pool
     this.#watch = ConnectionWatch.start(client, pool, PG_CLIENTS)
+    // pg-native prints warnings, and does not pass them on.
+    if (client.native === undefined) this.#waits = cancelledWaits.get(client) ?? countCancelledWaits(client)
     // A checked-out client has no other listener: without one, a lost connection would end the process.
     client.on('error', this.#onError)
   }
@@ -137,12 +141,8 @@ class PgSession<Client> implements DriverSession<Client> {
     return this.#lost
   }
 
-  /** pg-native prints warnings, and does not pass them on. */
   get cancelledWaits(): number | undefined {
-    const client = this.#client
-    if (client.native !== undefined) return undefined
-    if (!cancelledWaits.has(client)) countCancelledWaits(client)
-    return cancelledWaits.get(client)
+    return this.#waits?.count
   }
 
   get canCancel(): boolean {
@@ -152,7 +152,13 @@ class PgSession<Client> implements DriverSession<Client> {
   get pipeline(): PgPipeline | undefined {
     // P1: nothing waits for a stream, and a wrapper of `query` may still hold it. A PREPARE that overtook it would leave it to commit by itself.
     if (this.#lost !== undefined || this.#queue?.work.hasStreamed === true) return undefined
-    return PgPipeline.of(this.#client, this.#pool)
+    return this.#pipeline
+  }
+
+  /** Not in the constructor: a new client is handed out before it has all of its members. */
+  get #pipeline(): PgPipeline | undefined {
+    this.#attached ??= PgPipeline.of(this.#client, this.#pool)
+    return this.#attached
   }
 
   lend(queue: StatementQueue): Lendable {
@@ -169,7 +175,7 @@ class PgSession<Client> implements DriverSession<Client> {
   readonly run: Run = (sql) => {
     return new Promise((resolve, reject) => {
       // The session is closed, as `pool.query` does after an error.
-      if (mayLackSync.delete(this.#client) && PgPipeline.of(this.#client, this.#pool)?.isIdle !== true)
+      if (mayLackSync.delete(this.#client) && this.#pipeline?.isIdle !== true)
         this.#lost ??= new Error('the session is not ready after a failed query')
       if (this.#lost !== undefined) return reject(this.#lost)
       const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }
@@ -191,7 +197,7 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 
   wasTerminatedInTransaction(error: unknown): boolean {
-    return isTermination(error) && PgPipeline.of(this.#client, this.#pool)?.isInTransaction === true
+    return isTermination(error) && this.#pipeline?.isInTransaction === true
   }
 
   release(): void {
@@ -209,7 +215,7 @@ class PgSession<Client> implements DriverSession<Client> {
     this.#isDiscarded = true
     this.#use.end()
     const [client, lost] = [this.#client, this.#lost]
-    const unanswered = PgPipeline.of(client, this.#pool)?.unanswered ?? this.#unanswered
+    const unanswered = this.#pipeline?.unanswered ?? this.#unanswered
     const isBusy = unanswered !== undefined || mayBeBusy(client)
     this.#lost ??= new Error('the session was closed')
     const close = (): void => {
@@ -255,9 +261,11 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 }
 
-function countCancelledWaits(client: PgClientShape): void {
-  cancelledWaits.set(client, 0)
+function countCancelledWaits(client: PgClientShape): { readonly count: number } {
+  const waits = { count: 0 }
+  cancelledWaits.set(client, waits)
   client.on('notice', ({ routine }) => {
-    if (routine === WAIT_ROUTINE) cancelledWaits.set(client, cancelledWaits.get(client)! + 1)
+    if (routine === WAIT_ROUTINE) waits.count += 1
   })
+  return waits
 }
