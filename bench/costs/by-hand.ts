@@ -19,8 +19,13 @@ const { writeBatch } = await built<typeof sqlModule>('databases/sql')
 
 // The statements that src/databases/postgres/branch-statements.ts sends with PREPARE.
 const MARKER = { text: `SELECT current_setting('concordat.branch', true) AS branch` }
-const EVIDENCE = { text: `${MARKER.text}, pg_current_xact_id_if_assigned()::text AS xid${WITH_CACHED_POSITION}` }
-const ROLE_RESET = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = 'none'` }]
+const IDENTIFY = `${MARKER.text}, pg_current_xact_id_if_assigned()::text AS xid`
+const EVIDENCE = { text: `${IDENTIFY}${WITH_CACHED_POSITION}` }
+const RESET = `CASE WHEN current_setting('role') <> 'none' THEN set_config('role', 'none', true) END AS role`
+const WITH_ROLE_RESET = [
+  { text: 'SET CONSTRAINTS ALL IMMEDIATE' },
+  { text: `${IDENTIFY}, ${RESET}${WITH_CACHED_POSITION}` },
+]
 
 type Prepare = (session: pg.PoolClient, gid: Gid) => Promise<unknown>
 
@@ -51,8 +56,8 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
     ),
     marker: transfer(beginMarked, prepareAfter([MARKER])),
     evidence: transfer(beginMarked, prepareAfter([EVIDENCE])),
-    role: transfer(beginMarked, prepareAfter([EVIDENCE, ...ROLE_RESET])),
-    batches: transfer(beginMarked, prepareAfter([EVIDENCE, ...ROLE_RESET]), 2),
+    role: transfer(beginMarked, prepareAfter(WITH_ROLE_RESET)),
+    batches: transfer(beginMarked, prepareAfter(WITH_ROLE_RESET), 2),
     async oneByHand(account) {
       const session = await left.connect()
       await session.query('BEGIN')

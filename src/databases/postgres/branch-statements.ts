@@ -1,7 +1,7 @@
 import type { Clock, Gid } from '../../base/index.ts'
 import { type CommitRow, formatNames, type StatementRules } from '../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from './decisions.ts'
-import { literal, type OwnStatement } from './driver.ts'
+import { FIRE_TRIGGERS, literal, type OwnStatement } from './driver.ts'
 import { CHECK_CONNECTION, type ServerProfile } from './setup-check.ts'
 import { PROBE, ProbeSchedule } from './standby-wait.ts'
 import { postgresRules } from './statement-rules.ts'
@@ -32,9 +32,10 @@ export class BranchStatements {
   readonly witness: PostgresWitness | undefined
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
-  /** If a method gets `probes`, its first statement also selects a probe; see standby-wait.ts. */
+  /** If a method gets `probes`, its SELECT also has a probe; see standby-wait.ts. */
   readonly probes: ProbeSchedule
-  readonly #withPosition: string
+  /** Ends the SELECT before a PREPARE. */
+  readonly #beforePrepare: string
   readonly #identify: OwnStatement
   /**
    * Continues the probe before a COMMIT. That is never cancelled, but its deferred constraints may wait for a lock. Unlike a cancel
@@ -54,10 +55,13 @@ export class BranchStatements {
     this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
-    this.#withPosition = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
+    const role = literal(profile.role)
+    // Most branches keep their role, and an unconditional SET costs a twentieth of a small transaction.
+    const reset = `, CASE WHEN current_setting('role') <> ${role} THEN set_config('role', ${role}, true) END AS role`
+    this.#beforePrepare = `${profile.maySetConfig ? reset : ''}${this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition}`
     this.#check = profile.checksConnection ? `, ${CHECK_CONNECTION} AS checks` : ''
-    this.#identify = { text: `${IDENTIFY.text}${this.#withPosition}` }
-    this.#resetRole = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = ${literal(profile.role)}` }]
+    this.#identify = { text: `${IDENTIFY.text}${this.#beforePrepare}` }
+    this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${role}` }]
   }
 
   /**
@@ -70,9 +74,9 @@ export class BranchStatements {
     const more = `${countsSlots ? `, ${SLOTS}` : ''}${probes ? `, ${PROBE.beforePrepare}` : ''}`
     const identify =
       assignsXid || more !== ''
-        ? { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#withPosition}` }
+        ? { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#beforePrepare}` }
         : this.#identify
-    const statements = [identify, ...this.#resetRole]
+    const statements = this.profile.maySetConfig ? [FIRE_TRIGGERS, identify] : [identify, ...this.#resetRole]
     if (this.witness !== undefined) statements.push({ text: this.witness.insertion(gid), isUnnamed: true })
     statements.push({ text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true })
     return statements

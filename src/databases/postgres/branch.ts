@@ -341,7 +341,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     readonly isOurs: boolean
     readonly place: unknown
   } {
-    const { xid, branch, place } = reply.rows[0] ?? {}
+    // Without its row, a branch that has written would count as read-only.
+    assert(reply.rows[0] !== undefined, 'the SELECT that identifies a branch has a row')
+    const { xid, branch, place } = reply.rows[0]
     return {
       xid: typeof xid === 'string' ? xid : undefined,
       isOurs: this.#opening !== undefined || branch === this.#gid,

@@ -108,6 +108,17 @@ describe.each(Object.keys(drivers))('over %s', (driver) => {
   })
 })
 
+test('the role is also reset where set_config is revoked', async () => {
+  await admin.query('REVOKE EXECUTE ON FUNCTION set_config FROM public')
+  onTestFinished(async () => void (await admin.query('GRANT EXECUTE ON FUNCTION set_config TO public')))
+  const { resource, send } = drivers.pg!('app')
+  const branch = await resource.begin(newIdentity())
+  await send(branch.session, 'SET LOCAL ROLE tenant; INSERT INTO t DEFAULT VALUES')
+  expect(await branch.prepare()).toMatchObject({ kind: 'commit' })
+  expect(await all('SELECT owner FROM pg_prepared_xacts')).toEqual(['app'])
+  expect(await branch.commit()).toEqual({ kind: 'done' })
+})
+
 test('a pool whose sessions take a role when they connect keeps it, and its branches commit', async () => {
   const pool = poolOf('app')
   onTestFinished(() => pool.end())

@@ -32,16 +32,21 @@ function reusedOf(text: string): Reused {
  * Encodes statements that the server runs in order. After an error it skips all messages up to the next Sync.
  *
  * @param prepared the texts that the session has prepared; new ones are added. Undefined: prepare none
- * @param describes whether to ask for the columns of the first statement
+ * @param described the statement for whose columns to ask
  */
 export function encodeStatements(
   statements: readonly OwnStatement[],
   prepared: Set<string> | undefined,
-  { describes, syncs }: { readonly describes: boolean; readonly syncs: boolean },
+  { described, syncs }: { readonly described: OwnStatement | undefined; readonly syncs: boolean },
 ): Buffer {
   const first = statements[0]!
   // A lone BEGIN or COMMIT always has the same bytes.
-  if (statements.length === 1 && !describes && first.values === undefined && prepared?.has(first.text) === true) {
+  if (
+    statements.length === 1 &&
+    described === undefined &&
+    first.values === undefined &&
+    prepared?.has(first.text) === true
+  ) {
     const { execution, executionAndSync } = reusedOf(first.text)
     return syncs ? executionAndSync : execution
   }
@@ -56,7 +61,7 @@ export function encodeStatements(
       writer.begin('C').string(`S${name}`).end().parse(name, text)
       prepared.add(text)
     }
-    if (describes && statement === first) writer.bind(name, values).begin('D').string('P').end().execute()
+    if (statement === described) writer.bind(name, values).begin('D').string('P').end().execute()
     else if (known !== undefined && values === undefined) writer.copy(known.execution)
     else writer.bind(name, values).execute()
   }

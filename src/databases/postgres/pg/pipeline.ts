@@ -1,6 +1,6 @@
 import { startTimeout, systemClock, type Timer } from '../../../base/index.ts'
 import { mayUseInternals, POSTGRES_SYNTAX, splitStatements, versionOf, writeBatch } from '../../sql/index.ts'
-import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
+import { mainIndex, type OwnStatement, type Pipeline, type PostgresResult, type Row } from '../driver.ts'
 import { noteSurvived, sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
 import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
@@ -41,7 +41,10 @@ interface Column {
 interface Batch {
   readonly resolve: (result: PostgresResult) => void
   readonly reject: (error: unknown) => void
-  readonly first: OwnStatement
+  /** The statement whose rows are returned. */
+  readonly main: OwnStatement
+  /** How many statements before it are not complete; negative once it is. */
+  ahead: number
   /** Enforces the client's `query_timeout`. */
   readonly timer: Timer | undefined
   readonly rows: Row[]
@@ -131,19 +134,20 @@ export class PgPipeline implements Pipeline {
 
   run(statements: readonly OwnStatement[]): Promise<PostgresResult> {
     return new Promise((resolve, reject) => {
-      const first = statements[0]!
-      const columns = columnsByText.get(first.text)
-      const bytes = encodeStatements(statements, this.#reusable, { describes: columns === undefined, syncs: true })
+      const ahead = mainIndex(statements[0]!.text)
+      const main = statements[ahead]!
+      const columns = columnsByText.get(main.text)
+      const bytes = encodeStatements(statements, this.#reusable, { described: columns ? undefined : main, syncs: true })
       this.unanswered = statements.at(-1)!.text
       const timer = this.#startQueryTimeout(reject)
-      this.#batch = { resolve, reject, first, timer, rows: [], columns: columns ?? [], command: undefined }
+      this.#batch = { resolve, reject, main, ahead, timer, rows: [], columns: columns ?? [], command: undefined }
       writeBatch.hold(this.#stream)
       this.#stream.write(bytes)
     })
   }
 
   precede<T>(statements: readonly OwnStatement[], query: () => T, ended: Prelude['ended']): T {
-    const bytes = encodeStatements(statements, this.#reusable, { describes: false, syncs: false })
+    const bytes = encodeStatements(statements, this.#reusable, { described: undefined, syncs: false })
     this.#prelude = { ended, left: statements.length }
     this.#stream.cork()
     try {
@@ -239,13 +243,14 @@ export class PgPipeline implements Pipeline {
       case 'noData':
       case 'rowDescription':
         batch.columns = (message as { fields?: readonly Column[] }).fields ?? []
-        if (batch.first.isUnnamed !== true) columnsByText.set(batch.first.text, batch.columns)
+        if (batch.main.isUnnamed !== true) columnsByText.set(batch.main.text, batch.columns)
         return true
       case 'dataRow':
-        if (batch.command === undefined) batch.rows.push(rowOf(batch.columns, message))
+        if (batch.ahead === 0) batch.rows.push(rowOf(batch.columns, message))
         return true
       case 'commandComplete':
         batch.command = (message as { text: string }).text
+        batch.ahead -= 1
         return true
       case 'errorMessage':
         this.#forgetPrepared(message)

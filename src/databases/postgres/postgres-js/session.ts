@@ -8,7 +8,7 @@ import {
   type StatementQueue,
 } from '../../sql/index.ts'
 import { requestCancel } from '../cancel-request.ts'
-import type { DriverSession, PostgresResult, Run } from '../driver.ts'
+import { type DriverSession, mainIndex, type PostgresResult, type Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { type JsListResult, namedRows } from '../result-values.ts'
@@ -161,7 +161,7 @@ export class JsSession<Client> implements DriverSession<Client> {
       const result = await (hasValues ? query.values() : query.raw())
       this.#connection.assertWatched()
       const results = isList(result) ? result : [result as JsResult]
-      const [first] = results
+      const main = results[mainIndex(text)]
       this.#id = results.at(-1)?.state?.pid?.toString()
       const parserOf = (type: number) => (text: string) => {
         const value = parsers?.[type] === undefined ? text : parsers[type](text)
@@ -169,7 +169,7 @@ export class JsSession<Client> implements DriverSession<Client> {
       }
       return {
         command: results.at(-1)?.command ?? '',
-        rows: first === undefined ? [] : namedRows(first, transform?.column?.from, hasValues ? parserOf : undefined),
+        rows: main === undefined ? [] : namedRows(main, transform?.column?.from, hasValues ? parserOf : undefined),
       }
     } catch (error) {
       if (sqlStateOf(error) === undefined) this.#lose(error as Error)
