@@ -2,7 +2,7 @@ import { type Deferred, deferred, type Txid, toError } from '../../base/index.ts
 import type { Decisions, Verdict } from './decisions.ts'
 
 /** An inquiry takes about nine round trips, and a dead replica leaves a transaction for each of its callers. */
-const CONCURRENCY = 4
+const [CONCURRENCY_MIN, CONCURRENCY_MAX] = [4, 16]
 
 /** `wasAsked` is false if it was given up because another inquiry failed. */
 export type Answer = { readonly verdict: Verdict } | { readonly error: Error; readonly wasAsked: boolean }
@@ -19,12 +19,15 @@ interface Inquiry extends Deferred<Answer> {
 export class InquiryQueue {
   readonly #decisions: Pick<Decisions, 'inquire'>
   readonly #isClosed: () => boolean
+  readonly #concurrency: number
   /** Waiting or running. */
   readonly #inquiries = new Map<Txid, Inquiry>()
   /** In the order of their attempts. */
   readonly #waiting: Inquiry[] = []
 
-  constructor(decisions: Pick<Decisions, 'inquire'>, isClosed: () => boolean) {
+  /** @param sessionsMax the size of the deciding database's pool. In a large one, half remains for the application */
+  constructor(decisions: Pick<Decisions, 'inquire'>, isClosed: () => boolean, sessionsMax = 0) {
+    this.#concurrency = Math.max(CONCURRENCY_MIN, Math.min(CONCURRENCY_MAX, Math.floor(sessionsMax / 2)))
     this.#decisions = decisions
     this.#isClosed = isClosed
   }
@@ -45,7 +48,7 @@ export class InquiryQueue {
     if (this.#isClosed()) return this.#giveUp(new Error('the client has been closed'))
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const running = this.#inquiries.size - this.#waiting.length
-      if (running >= (next.attempts === 0 ? CONCURRENCY : 1)) return
+      if (running >= (next.attempts === 0 ? this.#concurrency : 1)) return
       void this.#run(this.#waiting.shift()!)
     }
   }

@@ -69,7 +69,7 @@ export class Recovery {
     const { settings, decisions, clock, logger } = parts
     const { decideIn, resources, keepMs } = settings
     const isClosed = (): boolean => this.#isClosed
-    const inquiries = new InquiryQueue(decisions, isClosed)
+    const inquiries = new InquiryQueue(decisions, isClosed, parts.settings.decideIn.sessionsMax)
     const shared = { decideIn: decideIn.name, inquiries, clock, logger, onChange: () => this.#onChange() }
     const scanned = resources.length > 1 ? resources : []
     const answering = (): readonly AnyResource<unknown>[] =>
