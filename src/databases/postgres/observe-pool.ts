@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events'
 import type { PoolWatch } from '../sql/index.ts'
-import { announceUse, track, trackerOf } from '../sql/index.ts'
+import { announceUse, POSTGRES_SYNTAX, track, trackerOf } from '../sql/index.ts'
 import { RawSqlWatch } from './postgres-js/raw-pool.ts'
 
 const UTF8 = /^(?:utf-?8|unicode)$/i
@@ -15,7 +15,7 @@ export function observePgPool(pool: object, watch: PoolWatch): void {
   announceUse(pool, 'connect', watch)
   ;(pool as Partial<EventEmitter>).on?.('acquire', (client: PgClient) => {
     if (trackerOf(client)?.pool !== undefined) return
-    const tracker = track(client)
+    const tracker = track(client, POSTGRES_SYNTAX)
     tracker.pool = watch.open
     client.once('end', () => tracker.end())
     client.connection?.on('parameterStatus', (status: { parameterName: string; parameterValue: string }) => {

@@ -1,6 +1,14 @@
 import { InvalidOptionsError } from '../../base/index.ts'
 import type { Send, SqlKind } from '../../databases/sql/index.ts'
-import { LENDABLE, type Lendable, type TransactionTracker, track, trackerOf } from '../../databases/sql/index.ts'
+import {
+  LENDABLE,
+  type Lendable,
+  MYSQL_SYNTAX,
+  POSTGRES_SYNTAX,
+  type TransactionTracker,
+  track,
+  trackerOf,
+} from '../../databases/sql/index.ts'
 import { type MysqlConnection, mysqlSend } from './mysql-send.ts'
 import { rawSqlSend } from './postgres-send.ts'
 
@@ -54,6 +62,8 @@ interface Handle {
   readonly connection?: object
   readonly [LENDABLE]?: Lendable
 }
+
+const SYNTAX = { postgres: POSTGRES_SYNTAX, mysql: MYSQL_SYNTAX }
 
 const EXPECTED =
   "the handle of an open transaction in this database, such as the argument of an ORM's transaction callback"
@@ -116,7 +126,7 @@ function ofDriver(handle: Handle, kind: SqlKind, over: (client: unknown) => Send
   if (isPostgres !== (kind === 'postgres')) throw refusedHandle(OTHER_DATABASE)
   const core = isPostgres ? handle : (handle.connection ?? handle)
   const lent = handle[LENDABLE]
-  const tracker = lent !== undefined || isJs ? trackerOf(core) : track(core)
+  const tracker = lent !== undefined || isJs ? trackerOf(core) : track(core, SYNTAX[kind])
   return { send: over(handle), identity: core, tracker, branchOf: lent?.queue.resource, isSingleUse: false }
 }
 
@@ -144,7 +154,7 @@ async function ofKysely(handle: Required<Handle>, kind: SqlKind): Promise<Handle
           query: async (text, values) => (await execute(text, values)).rows,
           execute: async (text, values) => Number((await execute(text, values)).numAffectedRows ?? 0),
         })
-  return { send, identity: connection, tracker: track(connection, 'executeQuery'), isSingleUse: true }
+  return { send, identity: connection, tracker: track(connection, SYNTAX[kind], 'executeQuery'), isSingleUse: true }
 }
 
 /** Prisma itself refuses statements after the end of the transaction. */

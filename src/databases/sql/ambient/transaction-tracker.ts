@@ -69,10 +69,10 @@ export function setTracker(connection: object, tracker: TransactionTracker): voi
 }
 
 /** Tracks a connection from now on. @param method the one through which all its statements pass */
-export function track(connection: object, method = 'query'): TransactionTracker {
+export function track(connection: object, syntax: Syntax, method = 'query'): TransactionTracker {
   const known = trackers.get(connection)
   if (known !== undefined) return known
-  const tracker = new TransactionTracker()
+  const tracker = new TransactionTracker(syntax)
   trackers.set(connection, tracker)
   intercept(connection, method, (args, send) => {
     tracker.note(textOf(args[0]))
