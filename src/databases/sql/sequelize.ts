@@ -18,6 +18,8 @@ export interface SequelizeShape {
 interface Connection {
   release: Method
   destroy: Method
+  /** The socket, in mysql2. */
+  readonly stream?: EventEmitter
   readonly [LENDABLE]?: unknown
 }
 
@@ -161,8 +163,12 @@ function pgPool(manager: ConnectionManager): EventEmitter {
 /** The same for mysql2. */
 function mysqlPool(manager: ConnectionManager): EventEmitter {
   const pool = manager.lib.createPool({ connectionLimit: manager.config.pool.max })
+  const watched = new WeakSet<Connection>()
   const getConnection = (callback: Method): void =>
     void manager.getConnection({}).then((connection) => {
+      // The pool's `query` and `execute` never release a connection that is lost, because the driver's own removes itself.
+      if (!watched.has(connection)) connection.stream?.once('close', () => destroy(manager, connection))
+      watched.add(connection)
       connection.release = () => manager.releaseConnection(connection)
       connection.destroy = () => {
         // Sequelize alone would wait for a running statement.
