@@ -87,9 +87,10 @@ function version3Connection(session: JsFunction, pool: JsSqlShape, lost: (error:
   }
   const onexecute = (found: Connection3): boolean => {
     connection = Object.assign(found, { onclose })
-    const known = sockets.get(found)
-    if (known === undefined || known.socket?.destroyed === true) sockets.set(found, watchSocket(found, session))
-    watched ??= sockets.get(found)
+    if (watched !== undefined) return true
+    // Also if the last search has failed, as it does in a connection that was lost before its first query.
+    if (sockets.get(found)?.socket?.destroyed !== false) sockets.set(found, watchSocket(found, session))
+    watched = sockets.get(found)
     return true
   }
   return {
