@@ -1,7 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
+import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { Kysely, MysqlDialect, sql } from 'kysely'
 import mysql2, { type PoolConnection, type PoolOptions, type RowDataPacket } from 'mysql2'
 import type { Connection } from 'mysql2/promise'
 import { Sequelize } from 'sequelize'
@@ -15,6 +17,7 @@ import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { outside, PoolWatch } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { outbox } from '../../src/exports/messages.ts'
 import { mysqlSend } from '../../src/workflows/sql-tables/mysql-send.ts'
 
 const SCHEMA = `
@@ -72,6 +75,36 @@ eachProduct(
       await admin?.end()
       await servers.close()
       rmSync(dataDir, { recursive: true, force: true })
+    })
+
+    test('a connection of Sequelize that is lost in a query of the wrapped pool frees its place', async () => {
+      const sequelize = new Sequelize(uri.replace(/^mariadb/, 'mysql'), { logging: false, pool: { max: 1 } })
+      const { pool } = mysql(sequelize, { name: 'hotels' }) as unknown as { pool: mysql2.Pool }
+      const [[session]] = await pool.promise().query<RowDataPacket[]>('SELECT CONNECTION_ID() AS id')
+      const connection = await promisify(pool.getConnection.bind(pool))()
+      connection.release()
+      const failure = new Promise((resolve) => pool.execute('SELECT SLEEP(600)', resolve))
+      const running = `SELECT 1 FROM information_schema.processlist WHERE info = 'SELECT SLEEP(600)'`
+      await expect.poll(async () => (await admin.query(running))[0]).toHaveLength(1)
+      ;(connection as unknown as { stream: Socket }).stream.destroy()
+      expect(await failure).toMatchObject({ fatal: true })
+      await admin.query(`KILL ${session!.id}`).catch(ignore)
+      await sequelize.authenticate()
+      await sequelize.close()
+    })
+
+    test("a COMMIT in a # comment does not end Kysely's transaction for the outbox", async () => {
+      const pool = mysql2.createPool({ uri })
+      const hotels = mysql(pool, { name: 'hotels' })
+      const db = new Kysely({ dialect: new MysqlDialect({ pool: hotels.pool as never }) })
+      const messages = outbox(concordat, { database: hotels, name: 'hotels', create: true })
+      onTestFinished(() => messages.close().then(() => pool.promise().end()))
+      await db.transaction().execute(async (transaction) => {
+        await messages.send({ topic: 'before', value: '' }, { transaction })
+        await sql.raw('DO 0 # ; commit').execute(transaction)
+        await messages.send({ topic: 'after', value: '' }, { transaction })
+      })
+      expect(await messages.list()).toHaveLength(2)
     })
 
     function open(options?: PoolOptions) {
