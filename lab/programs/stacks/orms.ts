@@ -103,7 +103,10 @@ const sequelize: OpenOrm = async (instance) => {
     handle: transaction,
     insert: (row) => Booking.create(row, { transaction }),
     sql: (text) => instance.query(text, { transaction }),
-    transaction: (work) => instance.transaction({ transaction }, (inner: Untyped) => work(clientOf(inner))),
+    // At the third level, Sequelize 6 reuses the name of the second level's savepoint. The program then sets its own.
+    transaction: transaction?.parent
+      ? undefined
+      : (work) => instance.transaction({ transaction }, (inner: Untyped) => work(clientOf(inner))),
   })
   return clientOf()
 }
