@@ -59,16 +59,16 @@ export function cutAnywhere(bytes: Buffer, prng: Prng, pieceBytesMax = 1 + prng.
 
 /** Fails a test in which one input takes very long each time that it is tried, or very much memory. */
 export class FuzzGuard {
-  readonly #startBytes = usedBytes()
-
   run<T>(input: Buffer, read: () => T): T {
+    // For each input, because the garbage of earlier ones may not be collected yet.
+    const startBytes = usedBytes()
     let result = timed(read)
     for (let tries = 1; result.tookMs > WATCHDOG_MS; tries++) {
       if (tries === 3)
         throw new Error(`an input took ${result.tookMs} ms of CPU time, three times: ${input.toString('hex')}`)
       result = timed(read)
     }
-    const growth = usedBytes() - this.#startBytes
+    const growth = usedBytes() - startBytes
     if (growth > GROWTH_BYTES_MAX) throw new Error(`memory grew by ${growth} bytes at ${input.toString('hex')}`)
     return result.value
   }
