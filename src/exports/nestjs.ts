@@ -9,4 +9,4 @@ export {
   type HealthResult,
   InjectParticipant,
   type Participants,
-} from '../client/nestjs/index.ts'
+} from '../integrations/nestjs/index.ts'

@@ -67,9 +67,9 @@ function cycleIn(nodes: Iterable<string>, next: (node: string) => readonly strin
   return [...nodes].reduce<string | undefined>((cycle, node) => cycle ?? visit(node, []), undefined)
 }
 
-test('ARCHITECTURE.md names every folder of src, and there are at most twelve', () => {
+test('ARCHITECTURE.md names every folder of src, and there are at most thirteen', () => {
   expect([...mayImport.keys()].sort()).toEqual(readdirSync(`${root}src`).sort())
-  expect(mayImport.size).toBeLessThanOrEqual(12)
+  expect(mayImport.size).toBeLessThanOrEqual(13)
 })
 
 test('every import points to a folder that the table allows, and none to test code', () => {

@@ -1,7 +1,7 @@
 import { Inject } from '@nestjs/common'
 import { option } from '../../base/index.ts'
+import { Concordat, currentTransaction, type TransactionOptions } from '../../client/index.ts'
 import { outside } from '../../databases/sql/index.ts'
-import { Concordat, currentTransaction, type TransactionOptions } from '../index.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: the parameters are those of the application's method
 type OfCall<T> = (...args: any[]) => T

@@ -2,7 +2,7 @@ import 'reflect-metadata'
 import { Test } from '@nestjs/testing'
 import { expect, onTestFinished, test } from 'vitest'
 import { ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
-import { Concordat } from '../index.ts'
+import { Concordat } from '../../client/index.ts'
 import { ConcordatHealth, ConcordatModule } from './index.ts'
 
 test('the health indicator is up while the coordinators can decide, and changes nothing', async () => {

@@ -1,6 +1,6 @@
 import { Inject, Injectable } from '@nestjs/common'
 import { toError } from '../../base/index.ts'
-import { Concordat } from '../index.ts'
+import { Concordat } from '../../client/index.ts'
 
 /** The result type of `@nestjs/terminus`. */
 export type HealthResult = Readonly<Record<string, { readonly status: 'up' | 'down'; readonly message?: string }>>

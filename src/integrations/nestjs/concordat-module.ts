@@ -7,7 +7,7 @@ import {
   type Provider,
 } from '@nestjs/common'
 import { InvalidOptionsError } from '../../base/index.ts'
-import { Concordat, type ConcordatOptions, type DecidingDatabaseOptions } from '../index.ts'
+import { Concordat, type ConcordatOptions, type DecidingDatabaseOptions } from '../../client/index.ts'
 import { ConcordatHealth } from './concordat-health.ts'
 
 /** Databases and other participants, by the names under which classes ask for them. */
