@@ -4,9 +4,11 @@ import {
   type AnyResource,
   type BranchSession,
   detached,
+  type Hook,
   type IsolationLevel,
   LazyBeginOptions,
   type RawUse,
+  type Savepoint,
 } from '../databases/sql/index.ts'
 import type { DeadlockVictim, ReportedBranch } from '../protocol/index.ts'
 import { type Branch, databasesIn, hasSession, joinedBranch } from './branches/branch.ts'
@@ -20,6 +22,7 @@ import { type CallOptions, OutgoingCalls } from './calls/outgoing-calls.ts'
 import type { Service } from './calls/service.ts'
 import { noteRawUse } from './direct-pool-calls.ts'
 import { TooManyBranchesError, TransactionEndedError } from './errors.ts'
+import { Hooks } from './hooks.ts'
 import type { Unawaited } from './not-awaited.ts'
 import type { Transaction } from './transaction.ts'
 import { TransactionLifecycle } from './transaction-lifecycle.ts'
@@ -36,6 +39,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   readonly #committed: (() => void)[] = []
   readonly #numbers = new BranchNumbers(this.parts.numbers)
   #calls: OutgoingCalls | undefined
+  #hooks: Hooks | 'taken' | undefined
 
   /** Whether it is the part of a service in its caller's transaction. */
   get isJoined(): boolean {
@@ -80,6 +84,39 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
 
   joined(answer: AnswerHeaders): void {
     this.#calling().joined(answer)
+  }
+
+  afterCommit(hook: Hook): void {
+    this.hooks.afterCommit(hook, this.#savepoints())
+  }
+
+  afterRollback(hook: Hook): void {
+    this.hooks.afterRollback(hook, this.#savepoints())
+  }
+
+  /** @throws TransactionEndedError after `takeHooks` */
+  get hooks(): Hooks {
+    if (this.#hooks === 'taken') throw new TransactionEndedError(this.txid)
+    this.#hooks ??= new Hooks()
+    return this.#hooks
+  }
+
+  /** See `Hooks.objection`. */
+  get hooksObjection(): Error | undefined {
+    return this.#hooks === 'taken' ? undefined : this.#hooks?.objection
+  }
+
+  /** Returns the hooks once, if there are any, and refuses further ones. */
+  takeHooks(): Hooks | undefined {
+    const hooks = this.#hooks
+    this.#hooks = 'taken'
+    return hooks === 'taken' ? undefined : hooks
+  }
+
+  /** Whether two participants are at work. */
+  hasParallelWork(): boolean {
+    const busy = this.branches.filter((branch) => hasSession(branch) && branch.objection() === 'running')
+    return busy.length + (this.#calls?.awaited.length ?? 0) > 1
   }
 
   /** The calls to services that join the transaction; undefined when there were none. */
@@ -189,6 +226,10 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** Called when every database has committed, or the caller has stopped waiting for that. */
   hasCommitted(): void {
     for (const listener of this.#committed) listener()
+  }
+
+  #savepoints(): readonly Savepoint[] {
+    return databasesIn(this.branches).flatMap(({ session }) => session?.savepoint ?? [])
   }
 
   #calling(): OutgoingCalls {

@@ -5,18 +5,23 @@ import {
   ambientTransaction,
   atPlace,
   type Enlistable,
+  type Hook,
   neededSite,
+  type OrmHooks,
   type RawUse,
   usualSite,
 } from '../databases/sql/index.ts'
 import type { ActiveTransaction } from './active-transaction.ts'
-import { NestedTransactionError, TransactionEndedError } from './errors.ts'
+import { NestedTransactionError, TransactionEndedError, TransactionRequiredError } from './errors.ts'
 import { notAwaited, type Unawaited } from './not-awaited.ts'
 import type { Transaction } from './transaction.ts'
 
 /** The parts of a transaction that this file uses. */
 type SurroundingTransaction = Transaction &
-  Pick<ActiveTransaction, 'branchIn' | 'isDeciding' | 'abortWith' | 'isolationOf' | 'usedRaw'>
+  Pick<
+    ActiveTransaction,
+    'branchIn' | 'isDeciding' | 'abortWith' | 'isolationOf' | 'usedRaw' | 'hooks' | 'hasParallelWork'
+  >
 
 /** How many statements run in one resource, and which line started the first, if that was recorded. */
 interface UnderWay {
@@ -60,6 +65,14 @@ export class Ambient implements AmbientTransaction {
   /** The transaction, while its callback runs. */
   get transaction(): Transaction | undefined {
     return this.#isClosed ? undefined : this.#tx
+  }
+
+  get hooks(): OrmHooks | undefined {
+    return this.#tx?.hooks
+  }
+
+  hasParallelWork(): boolean {
+    return this.#tx?.hasParallelWork() === true
   }
 
   enlist<Session>(participant: Enlistable<Session>): Promise<Session> {
@@ -207,6 +220,46 @@ function saysTransactionEnded(thrown: unknown, txid: Txid): boolean {
  */
 export function currentTransaction(): Transaction | undefined {
   return ambientTransaction()?.transaction as Transaction | undefined
+}
+
+/**
+ * Calls `afterCommit` of the current transaction.
+ *
+ * @throws TransactionRequiredError outside of a transaction
+ * @example
+ * import { afterCommit } from 'concordat'
+ *
+ * await concordat.transaction(async () => {
+ *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
+ *   afterCommit(() => console.log('booked'))
+ * })
+ */
+export function afterCommit(hook: Hook): void {
+  requiredTransaction('afterCommit()').afterCommit(hook)
+}
+
+/**
+ * Calls `afterRollback` of the current transaction.
+ *
+ * @throws TransactionRequiredError outside of a transaction
+ * @example
+ * import { afterRollback } from 'concordat'
+ *
+ * await concordat.transaction(async () => {
+ *   afterRollback(() => console.log('not booked'))
+ *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
+ * })
+ */
+export function afterRollback(hook: Hook): void {
+  requiredTransaction('afterRollback()').afterRollback(hook)
+}
+
+/** @throws TransactionRequiredError, TransactionEndedError */
+export function requiredTransaction(what: string): Transaction {
+  const ambient = ambientTransaction()
+  if (ambient === undefined) throw new TransactionRequiredError(what)
+  if (ambient.transaction === undefined) throw new TransactionEndedError(ambient.txid)
+  return ambient.transaction as Transaction
 }
 
 /** @throws NestedTransactionError inside the callback of a running transaction */

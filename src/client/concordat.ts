@@ -158,6 +158,7 @@ export class Concordat {
         clusterId: () => this.#clusterId,
       }),
       escapes: new Escapes(logger, outcomes),
+      logger,
       outcomes,
       deadlockDetection,
       isStrict: settings.strict,

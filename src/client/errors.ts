@@ -113,6 +113,15 @@ export class TransactionEndedError extends ConcordatError {
   }
 }
 
+/** A call that needs a transaction was made outside of one. Nothing was done. */
+export class TransactionRequiredError extends ConcordatError {
+  readonly code = 'TXN_REQUIRED'
+
+  constructor(what: string) {
+    super(`${what} needs a transaction; call it inside the callback of concordat.transaction()`)
+  }
+}
+
 /**
  * `transaction()` was called inside the callback of another transaction. The inner one would stay committed if the outer one rolled back,
  * and it could wait for the outer one's locks for ever. Nothing was done.

@@ -1,6 +1,6 @@
 /** One transaction over many databases: what applications import as `concordat`. */
 
-export { currentTransaction } from './ambient.ts'
+export { afterCommit, afterRollback, currentTransaction } from './ambient.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { AnswerHeaders } from './calls/answer-headers.ts'
 export { JoinedTransaction } from './calls/joined-transaction.ts'

@@ -1,14 +1,15 @@
-import { ChurnMap, type Clock, type ClusterId, type Txid, waitAtMost } from '../base/index.ts'
+import { ChurnMap, type Clock, type ClusterId, type Logger, type Txid, waitAtMost } from '../base/index.ts'
 import { type Cancellation, within } from '../databases/sql/index.ts'
 import type { OutcomeSource } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import type { Committer } from './commit/committer.ts'
-import type { Escapes } from './commit/escapes.ts'
+import { type Escapes, escapesOf } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
 import { StatementWatch, type StatementWatchParts } from './deciding-database/statement-watch.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, TransactionAbortedError } from './errors.ts'
+import type { Ending, Hooks } from './hooks.ts'
 import { LockWaitReporter } from './lock-wait-reporter.ts'
 import { notAwaited } from './not-awaited.ts'
 import type { CheckedTransactionOptions } from './options.ts'
@@ -29,6 +30,7 @@ export interface TransactionRunnerParts {
   readonly txids: TxidSource
   readonly committer: Committer
   readonly escapes: Escapes
+  readonly logger: Logger
   readonly outcomes: Pick<Outcomes, 'remember'>
   readonly deadlockDetection: boolean
   readonly isStrict: boolean
@@ -48,6 +50,8 @@ export class TransactionRunner {
   readonly #lockWaits: LockWaitReporter | StatementWatch | undefined
   readonly #reporter: RunningReporter
   #whenIdle: (() => void)[] = []
+  /** How many ended transactions still run their hooks. */
+  #inHooks = 0
   #isClosing = false
 
   constructor(parts: TransactionRunnerParts) {
@@ -76,12 +80,17 @@ export class TransactionRunner {
         const tx = this.#begin(options, leftMs)
         const ambient = new Ambient(tx, this.#parts.isStrict)
         let failure: unknown
+        let ending: Ending = 'committed'
         try {
           return await tracing.transaction(tx.txid, () => this.#runAndCommit(tx, ambient, callback))
         } catch (error) {
           failure = error
+          ending = isRolledBack(tx, error) && escapesOf(tx).length === 0 ? 'rolledBack' : 'unknown'
         } finally {
           this.#end(tx, ambient)
+          const hooks = tx.takeHooks()
+          if (hooks !== undefined) await this.#runHooks(hooks, ending, tx.txid)
+          if (this.#isIdle) for (const resolve of this.#whenIdle.splice(0)) resolve()
         }
         const pauseMs = backoffMs(attempt, random())
         if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
@@ -118,7 +127,12 @@ export class TransactionRunner {
     ambient.release()
     tx.dispose()
     this.#running.delete(tx.txid)
-    if (this.#running.size === 0) for (const resolve of this.#whenIdle.splice(0)) resolve()
+  }
+
+  async #runHooks(hooks: Hooks, ending: Ending, txid: Txid): Promise<void> {
+    this.#inHooks += 1
+    await hooks.run(ending, txid, this.#parts.logger)
+    this.#inHooks -= 1
   }
 
   async #runAndCommit<T>(tx: ActiveTransaction, ambient: Ambient, callback: TransactionCallback<T>): Promise<T> {
@@ -133,6 +147,7 @@ export class TransactionRunner {
       tx.end()
       ambient.end()
       if (running !== undefined) throw notAwaited(tx.txid, running)
+      if (tx.hooksObjection !== undefined) throw tx.hooksObjection
       await committer.commit(tx)
       tx.hasCommitted()
       return value
@@ -143,14 +158,22 @@ export class TransactionRunner {
       await committer.rollBack(tx)
       if (tx.explaining !== undefined) await tx.explaining
       const failure = escapes.errorOf(tx, error)
-      if (!tx.isDeciding || error instanceof TransactionAbortedError) outcomes.remember(tx.txid, { kind: 'aborted' })
+      if (isRolledBack(tx, error)) outcomes.remember(tx.txid, { kind: 'aborted' })
       markRetryable(failure, tx.branches)
       throw failure
     }
   }
 
+  get #isIdle(): boolean {
+    return this.#running.size === 0 && this.#inHooks === 0
+  }
+
   #idle(): Promise<void> {
-    if (this.#running.size === 0) return Promise.resolve()
+    if (this.#isIdle) return Promise.resolve()
     return new Promise((resolve) => this.#whenIdle.push(resolve))
   }
+}
+
+function isRolledBack(tx: ActiveTransaction, error: unknown): boolean {
+  return !tx.isDeciding || error instanceof TransactionAbortedError
 }

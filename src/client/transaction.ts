@@ -1,6 +1,6 @@
 import type { Txid } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
-import type { AnyResource, IsolationLevel } from '../databases/sql/index.ts'
+import type { AnyResource, Hook, IsolationLevel } from '../databases/sql/index.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
 import type { AnswerHeaders } from './calls/answer-headers.ts'
 import type { CallOptions } from './calls/outgoing-calls.ts'
@@ -75,6 +75,22 @@ export interface Transaction {
    * @throws TransactionAbortedError with reason `callFailed` when the headers have no report of an open call
    */
   joined(answer: AnswerHeaders): void
+
+  /**
+   * Runs `hook` after the transaction has committed, and before `transaction()` returns. It does not run if its attempt or a nested
+   * transaction around this call is rolled back, or if the outcome is unknown. Its error is logged, and does not change the outcome. A
+   * crash loses it: send what must not be lost through an outbox.
+   *
+   * @throws TransactionEndedError
+   */
+  afterCommit(hook: Hook): void
+
+  /**
+   * As `afterCommit`, but runs `hook` when its attempt has ended, if that attempt or a nested transaction around this call was rolled back.
+   *
+   * @throws TransactionEndedError
+   */
+  afterRollback(hook: Hook): void
 
   /**
    * Aborts the transaction and throws. It stays aborted even if the callback catches the error.

@@ -9,6 +9,8 @@ export {
 } from '../base/index.ts'
 export {
   type AnswerHeaders,
+  afterCommit,
+  afterRollback,
   type CallOptions,
   type CommonOptions,
   Concordat,

@@ -1,4 +1,5 @@
 import { assert, ConcordatError, deferred, type Gid, unreachable, waitAtMost } from '../../base/index.ts'
+import type { Savepoint } from './ambient/savepoints.ts'
 import { LENDABLE, type Lendable } from './ambient/statement-gate.ts'
 import { BranchConnection } from './branch-connection.ts'
 import { type BranchEvent, type BranchState, nextBranchState, type Reply } from './branch-state.ts'
@@ -52,6 +53,10 @@ export class BranchLifecycle<Client, Session extends PooledSession>
 
   get poisonedBy(): Error | undefined {
     return this.#parts.queue.work.poisonedBy
+  }
+
+  get savepoint(): Savepoint | undefined {
+    return this.#parts.queue.work.savepoint
   }
 
   get isBusy(): boolean {

@@ -1,8 +1,10 @@
 import { toError } from '../../base/index.ts'
+import { ambientTransaction } from './ambient/context.ts'
+import { nextSavepoint, type Savepoint, type SavepointEvent } from './ambient/savepoints.ts'
 import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
 import { type Syntax, splitStatements } from './split-statements.ts'
-import { BLANK, markStarts, START } from './sql-text.ts'
+import { BLANK, LEADING, markStarts, START } from './sql-text.ts'
 import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-state.ts'
 
 /** How to classify the statements of one kind of database. */
@@ -30,6 +32,8 @@ export interface StatementRules {
 const READING_COMMANDS = new Set(['SELECT', 'SHOW', 'SET', 'SAVEPOINT', 'RELEASE', 'ROLLBACK', 'LOCK', 'LOCK TABLE'])
 
 const SAVEPOINT_COMMANDS = new Set(['SAVEPOINT', 'RELEASE', 'ROLLBACK'])
+
+const SAVEPOINT_STATEMENT = new RegExp(`${LEADING}(?:savepoint|release|rollback)\\b`, 'i')
 
 const NAME = '("[^"]*"|`[^`]*`|[\\w$]+)'
 const SET = new RegExp(`\\bsavepoint(?<!\\b(?:to|release)\\s+savepoint)\\s+${NAME}`, 'i')
@@ -70,6 +74,8 @@ export class BranchWork {
   rollbacks = 0
   /** Whether the driver was given a cursor, a stream or a query object that the queue does not wait for. */
   hasStreamed = false
+  /** The innermost open savepoint. */
+  savepoint: Savepoint | undefined
 
   constructor(rules: StatementRules) {
     this.#rules = rules
@@ -119,9 +125,8 @@ export class BranchWork {
 
   /** The keyword of the first statement that would end the transaction. */
   endingIn(text: string): string | undefined {
-    const { syntax, refused } = this.#rules
-    for (const statement of syntax === undefined ? [text] : splitStatements(text, syntax)) {
-      const match = refused.exec(statement)
+    for (const statement of this.#split(text)) {
+      const match = this.#rules.refused.exec(statement)
       if (match !== null) return match[1]?.toUpperCase() ?? 'this statement'
     }
     return undefined
@@ -134,7 +139,11 @@ export class BranchWork {
   succeeded(commands: readonly string[], text: string | undefined): void {
     if (commands.length === 0 || !commands.every((tag) => READING_COMMANDS.has(tag))) this.#mayHaveWritten = true
     if (commands.includes('ROLLBACK')) this.rollbacks += 1
-    if (text !== undefined && commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) this.#apply(savepointEvent(text))
+    if (text === undefined || !commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) return
+    this.#apply(savepointEvent(text))
+    const hasParallelWork = ambientTransaction()?.hasParallelWork?.() === true
+    for (const statement of this.#split(text).filter((each) => SAVEPOINT_STATEMENT.test(each)))
+      this.savepoint = nextSavepoint(this.savepoint, savepointEvent(statement), hasParallelWork)
   }
 
   poison(thrown: unknown): void {
@@ -151,12 +160,17 @@ export class BranchWork {
     this.#apply({ kind: 'escape', cause })
   }
 
+  #split(text: string): readonly string[] {
+    const { syntax } = this.#rules
+    return syntax === undefined ? [text] : splitStatements(text, syntax)
+  }
+
   #apply(event: WorkEvent): void {
     this.#state = nextWorkState(this.#state, event)
   }
 }
 
-export function savepointEvent(text: string): Extract<WorkEvent, { name: string }> {
+export function savepointEvent(text: string): SavepointEvent {
   const [to, set] = [nameIn(ROLLBACK_TO, text), nameIn(SET, text)]
   // A string that sets a savepoint and rolls back to it undoes no earlier error.
   if (to !== undefined && (to !== set || text.search(ROLLBACK_TO) < text.search(SET)))

@@ -1,6 +1,6 @@
 /** What the SQL adapters share: the `Resource` interface, the lifecycle of a branch, and ambient transactions. */
 
-export type { RawUse, UsedSession } from './ambient/ambient-transaction.ts'
+export type { Hook, OrmHooks, RawUse, UsedSession } from './ambient/ambient-transaction.ts'
 export { type AmbientTransaction, type Enlistable, inBranch, refuseUnsafe } from './ambient/ambient-transaction.ts'
 export type { Lender } from './ambient/borrowed-connection.ts'
 export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './ambient/borrowed-connection.ts'
@@ -22,6 +22,7 @@ export { announceUse, PoolWatch, type RunStatement } from './ambient/pool-watch.
 export type { Method, Own } from './ambient/proxies.ts'
 export { facade, view } from './ambient/proxies.ts'
 export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './ambient/raw-pool.ts'
+export { type Savepoint, withOuter } from './ambient/savepoints.ts'
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
 export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/statement-gate.ts'
 export {

@@ -1,4 +1,5 @@
 import type { Gid } from '../../base/index.ts'
+import type { Savepoint } from './ambient/savepoints.ts'
 import type { DecidingSession, DecisionStore, DecisionStoreOptions } from './decisions/decision-store.ts'
 import type { DatabaseInspector } from './inspection.ts'
 import type { KeyedSession, KeyStore, KeyStoreOptions } from './keys/key-store.ts'
@@ -105,6 +106,8 @@ export interface BranchSession<Session>
    * databases.md).
    */
   readonly poisonedBy: Error | undefined
+  /** The innermost open savepoint. */
+  readonly savepoint?: Savepoint | undefined
   /** Absent if a prepared branch keeps all its locks. */
   readonly unpreparedLocks?: UnpreparedLocks
 

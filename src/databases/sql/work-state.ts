@@ -1,4 +1,5 @@
 import { unreachable } from '../../base/index.ts'
+import type { SavepointEvent } from './ambient/savepoints.ts'
 
 /**
  * Whether the application's statements in a branch may commit.
@@ -22,7 +23,7 @@ export type WorkState =
 export type WorkEvent =
   | { readonly kind: 'error'; readonly cause: Error; readonly isFatal: boolean }
   | { readonly kind: 'escape'; readonly cause: Error }
-  | { readonly kind: 'savepoint' | 'release' | 'rollbackTo'; readonly name: string }
+  | SavepointEvent
 
 export const SOUND: WorkState = { kind: 'sound' }
 

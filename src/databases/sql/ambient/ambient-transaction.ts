@@ -7,6 +7,20 @@ export type Enlistable<Session> =
   | AnyResource<Session>
   | { readonly kind: 'kv'; readonly name: string; readonly begin: (...args: never[]) => Promise<Session> }
 
+/** Runs after a transaction, outside of it. A promise that it returns is awaited. */
+export type Hook = () => unknown
+
+/** What the integration of an ORM can ask of one attempt. The ORM knows its own savepoints, so these hooks ignore them. */
+export interface OrmHooks {
+  afterCommit(hook: Hook): void
+  afterRollback(hook: Hook): void
+  /**
+   * Calls `restore` unless the attempt reports a commit, so that a repeat does not skip the save of an object that believes it is
+   * saved. The last one is called first, and all before the hooks.
+   */
+  restoreOnFailure(restore: () => void): void
+}
+
 /** The running transaction, for plain calls of a resource anywhere in its callback. */
 export interface AmbientTransaction {
   readonly txid: Txid
@@ -25,6 +39,10 @@ export interface AmbientTransaction {
    * @throws TransactionEndedError when the transaction has ended
    */
   started(participant: string): () => void
+  /** Undefined once the transaction has ended. */
+  readonly hooks?: OrmHooks | undefined
+  /** Whether two participants are at work. */
+  hasParallelWork?(): boolean
   /** The option `strict`. */
   readonly isStrict?: boolean
   /** Makes the transaction abort with `error`, even if its callback goes on and returns. */
