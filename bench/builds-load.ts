@@ -6,7 +6,8 @@ import type * as adapter from '../src/exports/postgres.ts'
 import { credit, debit, driveAccounts, openPool } from './lib/accounts.ts'
 import { perSecondOf } from './lib/samples.ts'
 
-export type Mode = 'deciding' | 'embedded' | 'fleet'
+/** `single` is no transfer: it has a deciding database, and only debits an account there. */
+export type Mode = 'deciding' | 'embedded' | 'fleet' | 'single'
 
 interface BuildOptions {
   /** A built clone or an installed package. */
@@ -37,7 +38,7 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
       : new Concordat(mode === 'fleet' ? { coordinators } : { decideIn: left, resources, create: true })
   const transfer = (account: number): Promise<void> =>
     concordat.transaction(async () => {
-      await Promise.all([left.query(debit(account)), right.query(credit(account))])
+      await Promise.all([left.query(debit(account)), mode !== 'single' && right.query(credit(account))])
     })
   return {
     rate: async (callers: number, seconds: number): Promise<number> =>

@@ -21,6 +21,7 @@ const HELP = `Compares the transfer rates of built clones, in interleaved rounds
 BUILD is PATH[,node=PROGRAM][,VARIABLE=VALUE …]. The path "previous" is the previous release. Default: previous and this clone.
 Ratios are medians over the rounds, relative to the first build, with 95% intervals. Name a build twice to see the noise
 between processes. --seconds is the total time under load, so filters narrow the intervals. The fleet runs this clone.
+The further mode "single" measures a transaction with one statement in one database.
 The variable DRIVER=postgres selects postgres.js instead of pg.`
 
 const MODES: readonly Mode[] = ['deciding', 'embedded', 'fleet']
@@ -41,7 +42,7 @@ const { values, positionals } = parseArgs({
 const modes = values.modes.split(',') as Mode[]
 const levels = values.callers.split(',').map(Number)
 const areCounts = [...levels, Number(values.seconds)].every((each) => Number.isInteger(each) && each > 0)
-if (values.help || !areCounts || !modes.every((mode) => MODES.includes(mode))) {
+if (values.help || !areCounts || !modes.every((mode) => mode === 'single' || MODES.includes(mode))) {
   console.error(HELP)
   process.exit(values.help ? 0 : 2)
 }
