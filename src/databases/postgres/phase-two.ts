@@ -5,8 +5,6 @@ import { type DriverSession, literal, type Run } from './driver.ts'
 import { isReadOnly, sqlStateOf, standbyError } from './errors.ts'
 import { confirmWait } from './standby-wait.ts'
 
-const DONE: SettleResult = { kind: 'done' }
-
 /**
  * COMMIT PREPARED or ROLLBACK PREPARED.
  *
@@ -14,7 +12,7 @@ const DONE: SettleResult = { kind: 'done' }
  * @param sync the session's probe; see standby-wait.ts
  * @throws what the driver threw when the answer is neither success, 42704 (unknown) nor 55000 (busy)
  */
-export function endPrepared(
+export async function endPrepared(
   session: DriverSession<unknown>,
   verb: PhaseTwoVerb,
   gid: Gid,
@@ -22,12 +20,17 @@ export function endPrepared(
   sync: unknown,
 ): Promise<SettleResult> {
   const { run, cancelledWaits } = session
-  const done = () => confirmWait(session, cancelledWaits, sync)?.then(() => DONE) ?? DONE
   // A gid has only [A-Za-z0-9_-]: it needs no escaping. The statement takes no parameters.
   const end = () => withCrashPoints(phaseTwoStep(verb), gid, resource, () => run(`${verb} PREPARED '${gid}'`))
-  return end().then(done, (error) =>
-    sqlStateOf(error) === '42501' ? asOwner(run, gid, end, error).then(done, refused) : refused(error),
-  )
+  try {
+    await end()
+  } catch (error) {
+    const refusal = sqlStateOf(error) === '42501' ? await asOwner(run, gid, end, error).catch(refused) : refused(error)
+    if (refusal !== undefined) return refusal
+  }
+  const waiting = confirmWait(session, cancelledWaits, sync)
+  if (waiting !== undefined) await waiting
+  return { kind: 'done' }
 }
 
 function refused(error: unknown): SettleResult {
@@ -43,7 +46,7 @@ function refused(error: unknown): SettleResult {
  *
  * @throws `refusal` when it may not
  */
-async function asOwner(run: Run, gid: Gid, end: () => Promise<unknown>, refusal: unknown): Promise<void> {
+async function asOwner(run: Run, gid: Gid, end: () => Promise<unknown>, refusal: unknown): Promise<undefined> {
   const owner = `SELECT current_setting('role') AS role, set_config('role', owner::text, false) AS owner
     FROM pg_prepared_xacts WHERE gid = '${gid}' AND database = current_database()`
   const taken = (await run(owner).catch(() => undefined))?.rows[0]
