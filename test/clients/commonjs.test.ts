@@ -17,6 +17,7 @@ const PLACES = [
     'messages',
     'nestjs',
     'testing',
+    'brokers',
     'otel',
   ].map((name) => `concordat/${name}`),
 ]

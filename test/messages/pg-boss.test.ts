@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { pgBossIn } from '../../src/integrations/brokers/index.ts'
 import { Refused, sagas } from '../../src/workflows/saga/index.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -18,9 +19,6 @@ interface Boss {
   on(event: 'error', listener: () => void): unknown
   createQueue(name: string): Promise<unknown>
   send(queue: string, data: object, options: object): Promise<string | null>
-}
-const { joining } = (await import('../../examples/messages/pg-boss.mjs' as string)) as {
-  readonly joining: (database: unknown) => object
 }
 
 describe('a job of pg-boss exists if and only if its transaction has committed', {
@@ -88,7 +86,7 @@ describe('a job of pg-boss exists if and only if its transaction has committed',
     const trips = sagas(concordat, { journal: shop, create: true })
     const write = trips.define('write', (saga, { refuse }: { refuse: boolean }) =>
       saga.step('letter', async () => {
-        await boss.send('letters', { id: saga.id }, joining(shop))
+        await boss.send('letters', { id: saga.id }, pgBossIn(shop))
         if (refuse) throw new Refused('no paper is left')
       }),
     )

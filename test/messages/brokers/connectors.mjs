@@ -1,13 +1,13 @@
-// The example's adapters, each with the client that it needs.
-import { toBullMq } from '../../../examples/messages/bullmq.mjs'
-import { toKafka } from '../../../examples/messages/kafka.mjs'
-import { toNats } from '../../../examples/messages/nats.mjs'
-import { toKafka as toKafkaWithPlatformatic } from '../../../examples/messages/platformatic-kafka.mjs'
-import { toRabbitMq } from '../../../examples/messages/rabbitmq.mjs'
+// The adapters, each with the client that it needs.
+import { toBullMq, toKafka, toNats, toRabbitMq } from 'concordat/brokers'
 
 /** Each returns `publish`, and may pass a function that closes its client to `onClose`. */
 export const connectors = {
-  rabbitmq: (load, url) => toRabbitMq(() => load('amqplib').connect(url)),
+  rabbitmq: (load, url, onClose) => {
+    const publish = toRabbitMq(() => load('amqplib').connect(url))
+    onClose?.(() => publish.close())
+    return publish
+  },
   nats: async (load, url, onClose) => {
     const connection = await load('@nats-io/transport-node').connect({ servers: url, maxReconnectAttempts: -1 })
     onClose?.(() => connection.close())
@@ -30,6 +30,6 @@ export const connectors = {
     const options = { serializers: stringSerializers, partitioner: compatibilityPartitioner }
     const producer = new Producer({ clientId: 'shop', bootstrapBrokers: [url], ...options })
     onClose?.(() => producer.close())
-    return toKafkaWithPlatformatic(producer)
+    return toKafka(producer)
   },
 }
