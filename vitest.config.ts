@@ -32,6 +32,7 @@ export default defineConfig({
     // Examples import the package by its name, as its users do; tests that load them want what is here now.
     alias: [
       { find: /^concordat$/, replacement: source('concordat') },
+      { find: 'concordat/prisma', replacement: source('prisma') },
       { find: 'concordat/postgres', replacement: source('postgres') },
       { find: 'concordat/mysql', replacement: source('mysql') },
       { find: 'concordat/mongodb', replacement: source('mongodb') },

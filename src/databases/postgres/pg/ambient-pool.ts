@@ -13,6 +13,7 @@ import {
   withCallback,
 } from '../../sql/index.ts'
 import { clientMembers, commandsOf, pgCall, pgQuery } from './guarded-client.ts'
+import { PRISMA_WATCH, PrismaWatch } from './prisma-watch.ts'
 import type { PgClientShape } from './shapes.ts'
 
 /**
@@ -33,10 +34,13 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
     Object.defineProperty(own, LENDABLE, { get: () => loan.lease.lendable })
     return facade(loan.lease.lendable.client, own)
   })
-  const plain = pool as Record<'query' | 'connect', Method>
+  const plain = pool as Record<'query' | 'connect' | 'addListener', Method>
+  const prisma = new PrismaWatch(pool, resource.name)
   const query = (...args: unknown[]): unknown => {
     const tx = ambientTransaction()
     if (tx === undefined) return plain.query(...bindCallback(args))
+    const refusal = prisma.refusal(tx)
+    if (refusal !== undefined) return withCallback(callbackOf(args), () => Promise.reject(refusal))
     return withCallback(callbackOf(args), () => runBorrowed(tx, lender, pgCall(args[0], args[1])))
   }
   const connect = (...args: unknown[]): unknown => {
@@ -44,6 +48,8 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
     if (tx === undefined) return plain.connect(...bindCallback(args))
     let done: Method | undefined
     const take = async (): Promise<PgClientShape> => {
+      const refusal = prisma.refusal(tx)
+      if (refusal !== undefined) throw refusal
       const lease = await borrow(tx, lender)
       const client = lend(lease)
       // Unlike the client, this function belongs to one borrower.
@@ -52,5 +58,10 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
     }
     return withCallback(callbackOf(args), take, (client) => [client, done])
   }
-  return facade(pool, { query, connect })
+  const on = (event: unknown, listener: unknown): unknown => {
+    prisma.noteListener(event, listener)
+    return (self as typeof plain).addListener(event, listener)
+  }
+  const self = facade(pool, { query, connect, ...('addListener' in pool && { on }), [PRISMA_WATCH]: prisma })
+  return self
 }

@@ -1,0 +1,2 @@
+export { mariadbPool } from './mariadb-pool.ts'
+export { type PrismaClientShape, protectPrisma } from './protect-prisma.ts'

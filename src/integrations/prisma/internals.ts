@@ -1,0 +1,70 @@
+// Every private member of Prisma that Concordat uses. Prisma has no public way to separate its batches.
+import { DriverMissingError } from '../../databases/sql/index.ts'
+
+/** One call of the application, as it waits for its batch. */
+export interface Request {
+  readonly transaction?: { readonly kind: 'batch' | 'itx' }
+}
+
+/** The functions through which Prisma's data loader groups and sends requests. */
+export interface Loaders {
+  /** Called in the caller's context. Requests with the same key form a batch, and one without a key is sent at once. */
+  batchBy(request: Request): string | undefined
+  singleLoader(request: Request): Promise<unknown>
+  batchLoader(requests: readonly Request[]): Promise<unknown>
+}
+
+/** What the application passes as `adapter`. */
+export interface AdapterFactory {
+  readonly adapterName: string
+  /** Of `PrismaPg`. It is null if the adapter creates its own pool. */
+  readonly externalPool?: object | null
+  connect(): Promise<Adapter>
+}
+
+/** A connected adapter. Its members are public. */
+export interface Adapter {
+  underlyingDriver(): object
+  dispose(): Promise<void>
+  startTransaction(level?: string): Promise<AdapterTransaction>
+}
+
+export interface AdapterTransaction {
+  queryRaw(query: { readonly sql: string }): Promise<unknown>
+  executeRaw(query: { readonly sql: string }): Promise<unknown>
+  rollback(): Promise<void>
+}
+
+interface Client {
+  readonly _clientVersion?: unknown
+  readonly _engineConfig?: { readonly adapter?: AdapterFactory }
+  readonly _requestHandler?: { readonly dataloader?: { readonly options?: Loaders } }
+  /** Of Prisma 8. */
+  readonly contract?: unknown
+}
+
+const TESTED_MAJOR = 7
+
+/** A client shares both objects with every client that `$extends` makes of it. @throws DriverMissingError */
+export function internalsOf(given: unknown): { readonly loaders: Loaders; readonly factory: AdapterFactory } {
+  const client = (given ?? {}) as Client
+  const version = client._clientVersion
+  if (typeof version !== 'string') {
+    const isPrisma8 = client.contract !== undefined
+    throw unsupported(
+      isPrisma8 ? 'a client of Prisma 8. Give that one the wrapped pool as its option pg' : 'something else',
+    )
+  }
+  if (Number.parseInt(version, 10) !== TESTED_MAJOR) throw unsupported(`one of Prisma ${version}`)
+  const loaders = client._requestHandler?.dataloader?.options
+  const functions = [loaders?.batchBy, loaders?.singleLoader, loaders?.batchLoader]
+  if (loaders === undefined || functions.some((each) => typeof each !== 'function'))
+    throw unsupported(`one of Prisma ${version}, which batches queries in an unknown way. Use Prisma 7.10`)
+  const factory = client._engineConfig?.adapter
+  if (typeof factory?.connect !== 'function') throw unsupported('one without a driver adapter')
+  return { loaders, factory }
+}
+
+function unsupported(got: string): DriverMissingError {
+  return new DriverMissingError(`protectPrisma() needs a client of Prisma ${TESTED_MAJOR}, but got ${got}.`)
+}
