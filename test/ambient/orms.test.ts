@@ -9,6 +9,7 @@ import { PrismaClient } from '../../examples/orm/prisma/generated/client.ts'
 import * as prisma from '../../examples/orm/prisma/prisma.ts'
 import * as sequelize from '../../examples/orm/sequelize.ts'
 import * as typeorm from '../../examples/orm/typeorm.ts'
+import { bookingClient } from '../../lab/support/prisma-client.ts'
 import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
 import { Concordat } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
@@ -57,6 +58,12 @@ const CASES: readonly Case[] = [
     mariadb: false,
     takenCode: 'P2002',
     open: () => prisma.overPostgres(world.pg().pool),
+  },
+  {
+    name: 'Prisma over mysql2',
+    mariadb: true,
+    takenCode: 'P2002',
+    open: () => prisma.overMysql(world.promises().pool, (options) => bookingClient('mysql', options)),
   },
 ]
 
@@ -212,7 +219,7 @@ test('an ORM itself, and a transaction in another database that has an outbox to
   expect([await events.list(), await others.list()]).toEqual([[], []])
 })
 
-/** These are the alternatives to a direct `findUnique()` that docs/guides/orms.md recommends. */
+/** The released recipe, without `protectPrisma()`, and its alternatives to a direct `findUnique()`. */
 test('concurrent transactions read their own writes with Prisma’s findFirst(), and with findUnique() in $transaction', async () => {
   const adapter = new PrismaPg(world.pg().database.pool)
   await using client = disposing(new PrismaClient({ adapter }))

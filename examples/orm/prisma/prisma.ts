@@ -1,14 +1,26 @@
+import { PrismaMariaDb } from '@prisma/adapter-mariadb'
 import { PrismaPg } from '@prisma/adapter-pg'
+import { mysql } from 'concordat/mysql'
 import { postgres } from 'concordat/postgres'
-import { protectPrisma } from 'concordat/prisma'
+import { mariadbPool, protectPrisma } from 'concordat/prisma'
+import type { Pool as MysqlPool } from 'mysql2/promise'
 import type { Pool as PgPool } from 'pg'
 import type { Bookings } from '../bookings.ts'
 import { PrismaClient } from './generated/client.ts'
 
-/** Prisma 7 works over `pg` through its driver adapter. `generated` is what `prisma generate` made of schema.prisma. */
+/** `generated` is what `prisma generate` made of schema.prisma. */
 export function overPostgres(pool: PgPool): Bookings {
   const flights = postgres(pool, { name: 'flights' })
-  const prisma = protectPrisma(new PrismaClient({ adapter: new PrismaPg(flights.pool) }))
+  return bookings(protectPrisma(new PrismaClient({ adapter: new PrismaPg(flights.pool) })))
+}
+
+/** @param create calls the constructor that `prisma generate` makes of the same schema with the provider `mysql` */
+export function overMysql(pool: MysqlPool, create: (options: { adapter: PrismaMariaDb }) => PrismaClient): Bookings {
+  const hotels = mysql(pool, { name: 'hotels' })
+  return bookings(protectPrisma(create({ adapter: new PrismaMariaDb(mariadbPool(hotels)) })))
+}
+
+function bookings(prisma: PrismaClient): Bookings {
   return {
     add: (id, who) => prisma.booking.create({ data: { id, who } }),
     addNested: (id, who, fail) =>

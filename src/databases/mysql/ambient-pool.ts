@@ -25,6 +25,7 @@ import { type MysqlResult, mysqlCall, mysqlQuery, type QueryMethod, sendInTurn }
 import { isPromisePool } from './driver.ts'
 import { connectionView } from './guarded-connection.ts'
 import type { CoreConnectionShape, PromisePoolShape } from './shapes.ts'
+import { assertMysql2Call } from './statements/statement-arguments.ts'
 import { commandsOf } from './statements/statement-text.ts'
 
 type MysqlLender = Lender<CoreConnectionShape>
@@ -57,6 +58,7 @@ function promisePool(pool: PromisePoolShape, core: CorePool, lender: MysqlLender
     (method: QueryMethod) =>
     (...args: unknown[]): unknown => {
       const tx = ambientTransaction()
+      if (tx === undefined) assertMysql2Call(args[0])
       return tx === undefined ? plain[method](...args) : runBorrowed(tx, lender, mysqlCall(method, args))
     }
   const getConnection = (): Promise<unknown> => {
@@ -80,6 +82,7 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
       return sendInTurn({ run: (call) => runBorrowed(tx, lender, call) }, 'query', args)
     },
     execute: (...args: unknown[]): unknown => {
+      assertMysql2Call(args[0])
       const tx = ambientTransaction()
       if (tx === undefined) return pool.execute(...bindCallback(args))
       const run = (): Promise<unknown> => runBorrowed(tx, lender, mysqlCall('execute', args))

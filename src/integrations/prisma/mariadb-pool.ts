@@ -1,5 +1,6 @@
 import { ambientTransaction, DriverMissingError, type Method, refuseUnsafe } from '../../databases/sql/index.ts'
-import { type ParameterTypes, RESULT_OPTIONS, toParameter, toResult } from './mariadb-values.ts'
+import { answerThroughPrisma } from '../../workflows/sql-tables/index.ts'
+import { type ParameterTypes, RESULT_OPTIONS, stringResult, toParameter, toResult } from './mariadb-values.ts'
 
 /** The key of the function with which `protectPrisma()` takes a pool into use. Two copies of this package share it. */
 export const ACTIVATE = Symbol.for('concordat.mariadbPool.1')
@@ -76,10 +77,14 @@ export function mariadbPool<Pool = unknown>(database: { readonly name: string; r
 function connectionOver(connection: PromiseConnection, types: ParameterTypes): MariadbConnection {
   return {
     async query({ sql }, values) {
+      const own = answerThroughPrisma(connection, sql)
+      if (own !== undefined) return stringResult(await own)
       const [result, columns] = await connection.query({ sql, ...RESULT_OPTIONS }, values)
       return toResult(result, columns)
     },
     async execute({ sql }, values = []) {
+      const own = answerThroughPrisma(connection, sql)
+      if (own !== undefined) return stringResult(await own)
       const options = { sql, ...RESULT_OPTIONS }
       const parameters = values.map((value) => toParameter(value, types))
       try {

@@ -32,6 +32,8 @@ const LOW_TYPES =
   )
 const HIGH_TYPES = 'JSON NEWDECIMAL ENUM SET TINY_BLOB MEDIUM_BLOB LONG_BLOB BLOB VAR_STRING STRING GEOMETRY'.split(' ')
 const FIRST_HIGH_TYPE = 245
+const VAR_STRING = 253
+const UTF8MB4 = 45
 
 /** They override every option of the application's pool that changes a result. */
 export const RESULT_OPTIONS = {
@@ -63,6 +65,11 @@ export function toResult(result: unknown, columns: readonly unknown[] | undefine
   // A procedure returns several results, and Prisma can show only one.
   if (columns[0] === undefined || Array.isArray(columns[0])) return toResult((result as unknown[])[0], columns[0])
   return Object.assign(result as unknown[], { meta: (columns as readonly Column[]).map(toColumn) })
+}
+
+/** A result with one string. */
+export function stringResult(value: string): unknown {
+  return toResult([[value]], [{ name: 'value', columnType: VAR_STRING, characterSet: UTF8MB4, flags: 0 }])
 }
 
 function toColumn({ name, columnType, characterSet, flags, extendedFormat }: Column): object {

@@ -115,7 +115,7 @@ function mayBeRecoded(sql: string, [result, fields]: Answer): boolean {
 }
 
 /** Each option is explicit, because the pool may have another default. */
-function ask(connection: MysqlConnection, sql: string): Promise<Answer> {
+export function ask(connection: MysqlConnection, sql: string): Promise<Answer> {
   return connection.query({ sql, values: [], rowsAsArray: true, nestTables: false, typeCast: mysqlValue })
 }
 

@@ -11,6 +11,7 @@ import {
 } from '../../databases/sql/index.ts'
 import { type MysqlConnection, mysqlSend } from './mysql-send.ts'
 import { rawSqlSend } from './postgres-send.ts'
+import { connectionThroughPrisma } from './prisma-mysql.ts'
 
 /** The connection behind the handle of an ORM's or a driver's transaction. */
 export interface HandleConnection {
@@ -160,10 +161,11 @@ async function ofKysely(handle: Required<Handle>, kind: SqlKind): Promise<Handle
 /** Prisma itself refuses statements after the end of the transaction. */
 function ofPrisma(handle: Required<Handle>, kind: SqlKind): HandleConnection {
   if (handle.$connect !== undefined) throw refusedHandle(ROOT)
-  if (kind !== 'postgres') throw refusedHandle('one of Prisma, which is supported with PostgreSQL only')
-  const send = rawSqlSend({
-    query: (text, values) => handle.$queryRawUnsafe(text, ...values),
-    execute: (text, values) => handle.$executeRawUnsafe(text, ...values),
-  })
+  const query = (text: string, values: readonly unknown[] = []): Promise<object[]> =>
+    handle.$queryRawUnsafe(text, ...values)
+  const send =
+    kind === 'mysql'
+      ? mysqlSend(connectionThroughPrisma(query))
+      : rawSqlSend({ query, execute: (text, values) => handle.$executeRawUnsafe(text, ...values) })
   return { send, identity: handle, isSingleUse: true }
 }

@@ -1,4 +1,4 @@
-import { snapshot } from '../../sql/index.ts'
+import { DriverMissingError, snapshot } from '../../sql/index.ts'
 import type { CoreConnectionShape } from '../shapes.ts'
 import { sqlOf } from './statement-text.ts'
 
@@ -10,10 +10,19 @@ const DEPTH_MAX = 4
  * them while the statement waits for its turn.
  */
 export function copyArguments(method: string, [given, values]: readonly unknown[]): readonly unknown[] {
+  assertMysql2Call(given)
   const copy = method === 'query' ? copyValue : snapshot
   const statement = snapshot(given) as { values?: unknown }
   if (statement !== given && statement.values !== undefined) statement.values = copy(statement.values)
   return values === undefined || typeof values === 'function' ? [statement] : [statement, copy(values)]
+}
+
+/** Prisma's adapter takes any pool for one of the driver `mariadb`, and would misread every result. Only that driver has this option. */
+export function assertMysql2Call(statement: unknown): void {
+  if (typeof statement !== 'object' || statement === null || !('bitOneIsBoolean' in statement)) return
+  throw new DriverMissingError(
+    "Prisma's adapter cannot use a mysql2 pool directly. Use new PrismaMariaDb(mariadbPool(database)) and protectPrisma(), both of concordat/prisma.",
+  )
 }
 
 /** The error that the driver's `execute` throws during the call, in its words. The callback gets any other one. */

@@ -1,0 +1,269 @@
+import { PrismaMariaDb } from '@prisma/adapter-mariadb'
+import { PrismaPg } from '@prisma/adapter-pg'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { prismaClass } from '../../lab/support/prisma-client.ts'
+import { deferred } from '../../src/base/index.ts'
+import { Concordat } from '../../src/client/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
+import { mariadbPool, protectPrisma } from '../../src/exports/prisma.ts'
+import { outbox } from '../../src/workflows/messages/index.ts'
+import { AmbientWorld } from './ambient.support.ts'
+
+const MODELS = `model Trip {\n id Int @id\n legs Leg[]\n @@map("trips")\n}
+  model Leg {\n id Int @id\n tripid Int\n trip Trip @relation(fields: [tripid], references: [id])\n @@map("legs")\n}`
+const CLASSES = { postgres: prismaClass('postgresql', MODELS), mariadb: prismaClass('mysql', MODELS) }
+const BREAK = new Error('the application changed its mind')
+
+type Client = InstanceType<typeof CLASSES.postgres>
+interface Query {
+  readonly args: object
+  readonly query: (args: object) => Promise<unknown>
+}
+
+let world: AmbientWorld
+beforeAll(async () => {
+  world = await AmbientWorld.start()
+  await world.createTable('trips (id int PRIMARY KEY)')
+  await world.createTable('legs (id int PRIMARY KEY, tripid int NOT NULL)')
+})
+afterAll(() => world?.close())
+
+let lastId = 0
+const freshIds = (count: number): number[] => Array.from({ length: count }, () => ++lastId)
+
+/** A function whose `size` callers continue in the same tick, in the order of their places. */
+function meeting(size: number): (place: number) => Promise<void> {
+  const gates = Array.from({ length: size }, () => deferred<void>())
+  let arrived = 0
+  return (place) => {
+    if (++arrived === size) queueMicrotask(() => gates.map((gate) => gate.resolve()))
+    return gates[place]!.promise
+  }
+}
+
+function strictConcordat(database: ConstructorParameters<typeof Concordat>[0]['decideIn'] & object): Concordat {
+  const concordat = new Concordat({ decideIn: database, resources: [], create: true, strict: true })
+  onTestFinished(() => concordat.close())
+  return concordat
+}
+
+function disconnecting(client: Client): Client {
+  onTestFinished(() => client.$disconnect())
+  return client
+}
+
+for (const kind of ['postgres', 'mariadb'] as const) {
+  describe(`a protected client on ${kind}`, { tags: kind === 'postgres' ? ['slow'] : ['slow', kind] }, () => {
+    const open = () => {
+      const { database } = kind === 'postgres' ? world.pg(6) : world.callbacks()
+      const adapter =
+        kind === 'postgres' ? new PrismaPg(database.pool as never) : new PrismaMariaDb(mariadbPool(database))
+      const bare = disconnecting(
+        new CLASSES[kind]({ adapter, transactionOptions: { maxWait: 600_000, timeout: 600_000 } }),
+      )
+      return { bare, concordat: strictConcordat(database), database }
+    }
+    const existing = async (prisma: Client, ids: readonly number[]): Promise<number[]> =>
+      (await prisma.trip.findMany({ where: { id: { in: ids } }, orderBy: { id: 'asc' } })).map(
+        ({ id }: { id: number }) => id,
+      )
+
+    /** Prisma's recipe for row-level security wraps each query in a batch. */
+    const withTenant = (prisma: Client): Client =>
+      prisma.$extends({
+        query: {
+          $allModels: {
+            $allOperations: async ({ args, query }: Query) => {
+              const first =
+                kind === 'postgres'
+                  ? prisma.$executeRaw`select set_config('app.tenant', 'a', true)`
+                  : prisma.$queryRaw`select 1`
+              return (await prisma.$transaction([first, query(args)]))[1]
+            },
+          },
+        },
+      })
+
+    test('P10: the batches of one tick run in the transactions of their own callers, or in none, also at the first connect', async () => {
+      const { bare, concordat } = open()
+      const before = withTenant(bare)
+      const prisma = protectPrisma(protectPrisma(bare.$extends({})))
+      const writes = [
+        (id: number) => prisma.$transaction([prisma.trip.create({ data: { id } })]),
+        (id: number) =>
+          prisma.$transaction([prisma.$executeRaw`insert into trips values (${id})`, prisma.trip.count()]),
+        (id: number) => before.trip.create({ data: { id, legs: { create: [{ id }] } } }),
+        (id: number) => withTenant(bare).trip.create({ data: { id } }),
+      ]
+      for (const [turn, write] of writes.entries()) {
+        const ids = freshIds(4)
+        const meet = meeting(4)
+        // Each kind of caller is the first of the tick once.
+        const book = (index: number) => meet((index + turn) % 4).then(() => write(ids[index]!))
+        const fail = () => Promise.reject(BREAK)
+        await Promise.all([
+          expect(concordat.transaction(() => book(0).then(fail))).rejects.toBe(BREAK),
+          concordat.transaction(() => book(1)),
+          book(2),
+          expect(concordat.transaction(() => outside(() => book(3)).then(fail))).rejects.toBe(BREAK),
+        ])
+        expect(await existing(bare, ids)).toEqual(ids.slice(1))
+      }
+    })
+
+    test('findUnique() and the fluent API see the writes of their own transaction only, and are still merged within it', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const ids = freshIds(2)
+      const [written, read] = [meeting(3), meeting(3)]
+      const look = async (place: number) => {
+        await written(place)
+        const trips = ids.map((id) => prisma.trip.findUnique({ where: { id } }))
+        const legs = ids.map((id) => prisma.trip.findUnique({ where: { id } }).legs())
+        const found = await Promise.all([...trips, ...legs])
+        await read(place)
+        return found.map((each) => each !== null)
+      }
+      const book = (place: number) =>
+        concordat.transaction(async () => {
+          await prisma.trip.create({ data: { id: ids[place], legs: { create: [{ id: ids[place] }] } } })
+          return look(place)
+        })
+      const batches = vi.spyOn(bare._engine, 'requestBatch')
+      expect(await Promise.all([book(0), book(1), look(2)])).toEqual([
+        [true, false, true, false],
+        [false, true, false, true],
+        [false, false, false, false],
+      ])
+      expect(batches).toHaveBeenCalledTimes(6)
+    })
+
+    test('nested interactive transactions are savepoints, and take their messages and hooks with them', async () => {
+      const { bare, concordat, database } = open()
+      const prisma = protectPrisma(bare)
+      const events = outbox(concordat, { database, name: 'trips', create: true })
+      onTestFinished(() => events.close())
+      await events.list()
+      const ids = freshIds(3)
+      const committed: number[] = []
+      await concordat.transaction(async (tx) => {
+        const book = async (trx: Client, id: number): Promise<void> => {
+          await trx.trip.create({ data: { id } })
+          await events.send({ topic: `é${id}`, value: id }, { transaction: trx })
+          tx.afterCommit(() => committed.push(id))
+        }
+        await prisma.$transaction(async (trx: Client) => {
+          await book(trx, ids[0]!)
+          await expect(
+            trx.$transaction((inner: Client) => book(inner, ids[1]!).then(() => Promise.reject(BREAK))),
+          ).rejects.toBe(BREAK)
+          await trx.$transaction((inner: Client) => book(inner, ids[2]!))
+        })
+      })
+      const kept = [ids[0], ids[2]]
+      expect([await existing(prisma, ids), committed]).toEqual([kept, kept])
+      expect((await events.list()).map(({ topic }) => topic).sort()).toEqual(kept.map((id) => `é${id}`).sort())
+    })
+
+    test('P10: a nested write whose interactive transaction times out leaves no part of itself', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const [id] = freshIds(1)
+      const timeout = 987_654
+      const timers = vi.spyOn(globalThis, 'setTimeout')
+      onTestFinished(() => timers.mockRestore())
+      // Another session holds the key of the trip, so the timeout strikes between the two inserts.
+      const [held, mayEnd] = [deferred<void>(), deferred<void>()]
+      const holder = prisma.$transaction(async (trx: Client) => {
+        await trx.trip.create({ data: { id } })
+        held.resolve()
+        await mayEnd.promise.then(() => Promise.reject(BREAK))
+      })
+      holder.catch(() => {})
+      await held.promise
+      await concordat.transaction(async () => {
+        const write = async (trx: Client): Promise<void> => {
+          const writing = trx.trip.create({ data: { id, legs: { create: [{ id }] } } }).then()
+          await new Promise(setImmediate)
+          const expire = timers.mock.calls.find(([, ms]) => ms === timeout)![0] as () => Promise<void>
+          const expiring = expire()
+          await new Promise(setImmediate)
+          mayEnd.resolve()
+          await Promise.all([writing, expiring])
+        }
+        await expect(prisma.$transaction(write, { timeout })).rejects.toMatchObject({ code: 'P2028' })
+      })
+      expect([await existing(prisma, [id!]), await prisma.leg.count({ where: { id } })]).toEqual([[], 0])
+    })
+
+    test('a batch that an extension spreads over two transactions is refused whole', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare).$extends({
+        query: { leg: { create: ({ args, query }: Query) => outside(() => query(args)) } },
+      })
+      const [id] = freshIds(1)
+      const batch = () =>
+        prisma.$transaction([prisma.leg.create({ data: { id, tripid: id } }), prisma.trip.create({ data: { id } })])
+      await expect(concordat.transaction(batch)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+      expect([await existing(prisma, [id!]), await prisma.leg.count({ where: { id } })]).toEqual([[], 0])
+    })
+
+    test('a client without protection is refused under strict, and a subclass can protect itself', async () => {
+      const { bare, concordat, database } = open()
+      const [refused, kept] = freshIds(2)
+      const unsafe = concordat.transaction(() => bare.$transaction([bare.trip.create({ data: { id: refused } })]))
+      await expect(unsafe).rejects.toThrow('protectPrisma()')
+      await bare.$disconnect()
+      const PrismaClient = CLASSES[kind]
+      class PrismaService extends PrismaClient {
+        constructor() {
+          super({
+            adapter:
+              kind === 'postgres' ? new PrismaPg(database.pool as never) : new PrismaMariaDb(mariadbPool(database)),
+          })
+          protectPrisma(this as Client)
+        }
+      }
+      const service = disconnecting(new PrismaService())
+      await service.$connect()
+      await service.$disconnect()
+      await concordat.transaction(() => service.trip.create({ data: { id: kept } }))
+      expect(await existing(service, [refused!, kept!])).toEqual([kept])
+    })
+  })
+}
+
+describe('mistakes in the set-up', { tags: ['slow'] }, () => {
+  test('without strict, a client of the released recipe works, with a warning', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const prisma = disconnecting(new CLASSES.postgres({ adapter: new PrismaPg(world.pg().database.pool) }))
+    const [id] = freshIds(1)
+    await world.concordat.transaction(() => prisma.trip.create({ data: { id } }))
+    expect(await prisma.trip.count({ where: { id } })).toBe(1)
+    expect(warn).toHaveBeenCalledWith(expect.stringContaining('protectPrisma()'), 'ConcordatWarning')
+  })
+
+  test('a client over another pool, another version of Prisma, and something else are refused', () => {
+    for (const pool of [world.pg().pool, { connectionString: world.firstUrl }])
+      expect(() => protectPrisma(new CLASSES.postgres({ adapter: new PrismaPg(pool) }))).toThrow('another pool')
+    expect(() => protectPrisma({ _clientVersion: '6.19.0' } as never)).toThrow('Prisma 6.19.0')
+    expect(() => protectPrisma({ _clientVersion: '7.99.0' } as never)).toThrow('unknown way')
+    expect(() => protectPrisma({ contract: {} } as never)).toThrow('Prisma 8')
+    expect(() => protectPrisma(undefined as never)).toThrow('something else')
+    expect(() => mariadbPool(world.pg().database)).toThrow('the result of mysql(')
+  })
+
+  test('the MariaDB adapter is refused without mariadbPool()', { tags: ['mariadb'] }, async () => {
+    const { database } = world.promises()
+    expect(() => mariadbPool(database.pool as never)).toThrow('the result of mysql(')
+    const open = () => disconnecting(new CLASSES.mariadb({ adapter: new PrismaMariaDb(database.pool as never) }))
+    const prisma = open()
+    const [id] = freshIds(1)
+    await expect(prisma.trip.count()).rejects.toThrow('mariadbPool(')
+    await expect(world.concordat.transaction(() => prisma.trip.create({ data: { id } }))).rejects.toThrow(
+      'mariadbPool(',
+    )
+    await expect(protectPrisma(open()).$connect()).rejects.toThrow('mariadbPool(')
+  })
+})
