@@ -46,7 +46,13 @@ export async function openApplication(setup: Setup, environment: Environment): P
     const kind = kindOf(setup, name)
     const wrap = (await load(environment, kind))[kind]
     const url = setup.hasProxy ? await proxies[name].listen() : urls[name]
-    return openDatabase(stacks[name], url, poolSize, (pool) => wrap(pool, { name }))
+    return openDatabase(
+      stacks[name],
+      url,
+      poolSize,
+      (pool) => wrap(pool, { name }),
+      (entry) => load(environment, entry),
+    )
   })
 
   const { Concordat, outside }: typeof Core = await load(environment, 'concordat')

@@ -25,7 +25,7 @@ export const STACKS: readonly Stack[] = [
   ...stacks(['postgres'], 'pg', ['drizzle', 'kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize', 'prisma']),
   ...stacks(['postgres'], 'postgres3', ['drizzle']),
   ...stacks(['postgres'], 'postgres4', ['drizzle']),
-  ...stacks(['mariadb', 'mysql'], 'mysql2-promise', ['drizzle']),
+  ...stacks(['mariadb', 'mysql'], 'mysql2-promise', ['drizzle', 'prisma']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-callback', ['kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize']),
 ]
 

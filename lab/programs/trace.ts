@@ -63,7 +63,12 @@ export function causesOf(error: unknown): Thrown[] {
 }
 
 export function isDuplicate(error: unknown): boolean {
-  return causesOf(error).some(({ code }) => code === '23505' || code === 'ER_DUP_ENTRY' || code === 'P2002')
+  const isRawDuplicate = ({ code, message }: Thrown): boolean => code === 'P2010' && message.includes('Code: `1062`')
+  const chain = causesOf(error)
+  return (
+    chain.some(isRawDuplicate) ||
+    chain.some(({ code }) => code === '23505' || code === 'ER_DUP_ENTRY' || code === 'P2002')
+  )
 }
 
 export function isRefusal(error: unknown): boolean {

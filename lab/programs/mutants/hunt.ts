@@ -58,7 +58,9 @@ async function bundle(mutant: ProgramMutant, outdir: string): Promise<void> {
     setup: ({ onLoad }) => onLoad({ filter }, ({ path }) => ({ contents: sources.get(path)!, loader: 'ts' })),
   }
   await build({
-    entryPoints: ['concordat', 'postgres', 'mysql', 'messages'].map((name) => join(ROOT, `src/exports/${name}.ts`)),
+    entryPoints: ['concordat', 'postgres', 'mysql', 'messages', 'prisma'].map((name) =>
+      join(ROOT, `src/exports/${name}.ts`),
+    ),
     outdir,
     bundle: true,
     splitting: true,

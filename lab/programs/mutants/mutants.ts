@@ -225,4 +225,11 @@ export const MUTANTS: readonly ProgramMutant[] = [
       ),
     ],
   },
+  {
+    name: "a batch of Prisma that is sent in another caller's transaction",
+    cell: 'pg/prisma/deciding/on',
+    hazard: 'failure',
+    check: 'lost-write',
+    edits: [edit('src/integrations/prisma/protect-prisma.ts', '() => separateBatches(loaders)', '() => {}')],
+  },
 ]

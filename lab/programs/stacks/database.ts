@@ -2,6 +2,7 @@ import type { DriverName, Stack } from '../matrix.ts'
 import { bracket, type Client, type Connection, type Driver, type Untyped, type Work } from './client.ts'
 import { ORMS } from './orms.ts'
 import { postgresJs } from './postgres-js.ts'
+import { openPrisma } from './prisma.ts'
 
 /** One database of an application, with every way to reach it. */
 export interface Database {
@@ -23,12 +24,16 @@ const DRIVERS: Readonly<Record<DriverName, () => Promise<Driver>>> = {
   'mysql2-callback': async () => (await import('./mysql2.ts')).mysqlDriver(false),
 }
 
-/** @param wrap calls `postgres()` or `mysql()` */
+/**
+ * @param wrap calls `postgres()` or `mysql()`
+ * @param load imports an entry point of the build under test
+ */
 export async function openDatabase(
   stack: Stack,
   url: string,
   size: number,
   wrap: (pool: Untyped) => Untyped,
+  load: (name: string) => Promise<Untyped>,
 ): Promise<Database> {
   const driver = await DRIVERS[stack.driver]()
   const sequelize = stack.orm === 'sequelize' ? await openSequelize(url, size) : undefined
@@ -45,7 +50,12 @@ export async function openDatabase(
   const pool: Client = { transaction, ...driver.ofPool(resource.pool) }
   return {
     resource,
-    orm: stack.orm === 'no-orm' ? pool : await ORMS[stack.orm](sequelize ?? resource.pool, stack),
+    orm:
+      stack.orm === 'no-orm'
+        ? pool
+        : stack.orm === 'prisma'
+          ? await openPrisma(resource, stack, await load('prisma'))
+          : await ORMS[stack.orm](sequelize ?? resource.pool, stack),
     pool,
     original: sequelize === undefined ? driver.ofPool(original) : pool,
     ofConnection: driver.ofConnection,

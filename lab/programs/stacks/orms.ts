@@ -111,27 +111,11 @@ const sequelize: OpenOrm = async (instance) => {
   return clientOf()
 }
 
-const prisma: OpenOrm = async (pool) => {
-  const { PrismaPg } = await load('@prisma/adapter-pg')
-  const { PrismaClient } = await load('../../../examples/orm/prisma/generated/client.ts')
-  const transactionOptions = { maxWait: 600_000, timeout: 600_000 }
-  const root = new PrismaClient({ adapter: new PrismaPg(pool), transactionOptions })
-  const clientOf = (db: Untyped): Client => ({
-    handle: db,
-    insert: (data) => db.booking.create({ data }),
-    sql: (text) => db.$executeRawUnsafe(text),
-    transaction: db === root ? (work) => db.$transaction((trx: Untyped) => work(clientOf(trx))) : undefined,
-  })
-  await root.$connect()
-  return clientOf(root)
-}
-
-export const ORMS: Readonly<Record<Exclude<OrmName, 'no-orm'>, OpenOrm>> = {
+export const ORMS: Readonly<Record<Exclude<OrmName, 'no-orm' | 'prisma'>, OpenOrm>> = {
   drizzle,
   kysely,
   knex,
   typeorm,
   'mikro-orm': mikroOrm,
   sequelize,
-  prisma,
 }
