@@ -6,3 +6,4 @@ export interface Versions {
 }
 
 export const VERSIONS: Readonly<Record<'oldest' | 'newest', Versions>>
+export const PRISMA_8: Readonly<Record<string, string>>

@@ -62,11 +62,14 @@ export const VERSIONS = {
     suites: [...DRIVER_SUITES, 'test/interruptions/'],
   },
   newest: {
-    packages: { pg: '8.23.1', postgres: '4.4.0', mysql2: '3.27.0', mongodb: '8.0.0' },
+    packages: { pg: '8.23.1', postgres: '4.4.0', mysql2: '3.27.0', kysely: '0.29.10', mongodb: '8.0.0' },
     programs: { nodejs: '24', postgresql: '18' },
     suites: [...DRIVER_SUITES, ...CORE_SUITES],
   },
 }
+
+/** Its packages have other names than those of Prisma 7, so its test installs them beside the others. */
+export const PRISMA_8 = { '@prisma/orm-postgres': '8.0.1', pg: '8.23.1' }
 
 /** The command of each package from conda-forge, and the variables that make the tests use it. */
 const PROGRAMS = {

@@ -1,2 +1,2 @@
-/** `concordat/prisma`: Prisma 7 on PostgreSQL, MySQL and MariaDB. */
-export { mariadbPool, type PrismaClientShape, protectPrisma } from '../integrations/prisma/index.ts'
+/** `concordat/prisma`: Prisma 7 on PostgreSQL, MySQL and MariaDB, and Prisma 8 on PostgreSQL. */
+export { mariadbPool, type PrismaClientShape, pgPool, protectPrisma } from '../integrations/prisma/index.ts'

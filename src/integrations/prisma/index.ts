@@ -1,2 +1,3 @@
 export { mariadbPool } from './mariadb-pool.ts'
+export { pgPool } from './pg-pool.ts'
 export { type PrismaClientShape, protectPrisma } from './protect-prisma.ts'

@@ -52,7 +52,7 @@ export function internalsOf(given: unknown): { readonly loaders: Loaders; readon
   if (typeof version !== 'string') {
     const isPrisma8 = client.contract !== undefined
     throw unsupported(
-      isPrisma8 ? 'a client of Prisma 8. Give that one the wrapped pool as its option pg' : 'something else',
+      isPrisma8 ? 'a client of Prisma 8. Give that one the option { pg: pgPool(flights) } instead' : 'something else',
     )
   }
   if (Number.parseInt(version, 10) !== TESTED_MAJOR) throw unsupported(`one of Prisma ${version}`)

@@ -19,6 +19,7 @@ import {
 import { sqlStateOf } from '../errors.ts'
 import { withParameters } from '../local-settings.ts'
 import { PgPipeline } from './pipeline.ts'
+import { setsIsoDates } from './prisma-watch.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 
 type PgResults = PgResultShape | PgResultShape[]
@@ -116,7 +117,7 @@ export function pgCall(first: unknown, second: unknown): Call<PgClientShape> {
   const text = textOf(config)
   const given = values ?? (config as Config | undefined)?.values
   return {
-    text,
+    text: setsIsoDates(text, given) ? 'SELECT' : text,
     isExtended: (Array.isArray(given) && given.length > 0) || Boolean((config as Config | undefined)?.name),
     withValues: () => withParameters(text ?? '', given),
     // Tracing libraries recognize an object whose text they have changed, so the copy is used only if it is needed.

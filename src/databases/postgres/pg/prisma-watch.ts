@@ -54,3 +54,11 @@ export class PrismaWatch {
     return this.#unprotected.filter((listener) => listeners.includes(listener))
   }
 }
+
+/**
+ * Prisma 8 sends this on each connection that it takes, in or outside of a transaction. It may stay in the session, because `pg` can parse
+ * dates in no other style. As any other setting, it would cost a new connection for each transaction.
+ */
+export function setsIsoDates(text: string | undefined, values: unknown): boolean {
+  return text === 'SELECT set_config($1, $2, false)' && String(values) === 'DateStyle,ISO'
+}
