@@ -54,6 +54,7 @@ export class JsSession<Client> implements DriverSession<Client> {
     this.#sql = sql
     this.#pool = pool
     this.#connection = connectionOf(sql, pool, (error) => this.#lose(error))
+    if (isVersion3(sql)) process.nextTick(() => this.#watchIfUnused())
   }
 
   get id(): string | undefined {
@@ -97,9 +98,7 @@ export class JsSession<Client> implements DriverSession<Client> {
   release(): void {
     if (this.#state === 'returned') return
     if (this.#lost !== undefined || isReadOnly(this.#branch?.queue.work.poisonedBy)) return this.discard()
-    this.#state = 'returned'
-    this.#connection.unwatch()
-    JsReservations.of(this.#pool).release(this.#sql)
+    this.#giveBack()
   }
 
   /** RESET returns to the pool's settings, because they are startup parameters of the connection. */
@@ -109,11 +108,22 @@ export class JsSession<Client> implements DriverSession<Client> {
 
   discard(): void {
     if (this.#state === 'returned') return
-    const isUsed = this.#state === 'used'
+    const isIntact = this.#state === 'unused' && this.#lost === undefined
     this.#state = 'returned'
     this.#lose(new Error('the session was closed'))
-    if (isUsed) detached(() => this.#cancelAndClose()).catch(() => {})
-    else JsReservations.of(this.#pool).release(this.#sql)
+    if (isIntact) this.#giveBack()
+    else detached(() => this.#cancelAndClose()).catch(() => {})
+  }
+
+  #giveBack(): void {
+    this.#state = 'returned'
+    this.#connection.unwatch()
+    JsReservations.of(this.#pool).release(this.#sql)
+  }
+
+  /** Only a query reveals the connection. Without one its loss would go unnoticed, and the next write to it would end the process. */
+  #watchIfUnused(): void {
+    if (this.#state === 'unused') this.#connection.query(';').catch((error: Error) => this.#lose(error))
   }
 
   /** Both versions take a closed connection back by themselves. */
