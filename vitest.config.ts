@@ -67,7 +67,8 @@ export default defineConfig({
     // Modules are loaded once for each worker, not for each file: a minute less. So no file may leave anything behind.
     isolate: false,
     // More than two cores: tests of processes and databases wait for half of their time, for elections, deadlines and disks.
-    maxWorkers: 4,
+    // The slow ones wait even more.
+    maxWorkers: process.env.CONCORDAT_TESTS === 'slow' ? 5 : 4,
     execArgv: process.versions.node.startsWith('20.') ? NODE_20_FLAGS : [],
     sequence: { sequencer: LongestFirst },
   },
