@@ -156,7 +156,7 @@ export type {
 export { ISOLATION_LEVELS } from './resource.ts'
 export { databaseCodesOf, isFromDatabase, isRetryable, sayRetryable } from './retryable.ts'
 export type { SequelizeShape } from './sequelize.ts'
-export { isSequelize, overSequelize } from './sequelize.ts'
+export { isSequelize, overSequelize, poolOver } from './sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
 export { beginInSession } from './session-request.ts'

@@ -73,7 +73,7 @@ export function overSequelize<Wrapped extends Resource<unknown> & { readonly poo
     releaseConnection: manager.releaseConnection.bind(manager),
     destroyConnection: manager.destroyConnection.bind(manager),
   }
-  const pool = (database === 'postgres' ? pgPool : mysqlPool)({ ...manager, ...own })
+  const pool = poolOver(database, { ...manager, ...own })
   const resource = wrap(pool as never)
   const lend = (resource.pool as Record<string, Method>)[database === 'postgres' ? 'connect' : 'getConnection']!
   const overrides: typeof own = {
@@ -144,8 +144,19 @@ function assertShape(database: Database, sequelize: SequelizeShape): void {
   }
 }
 
+/** The connections of an ORM that has a pool of its own. */
+export type ConnectionSource = Pick<
+  ConnectionManager,
+  'lib' | 'config' | 'getConnection' | 'releaseConnection' | 'destroyConnection'
+>
+
+/** A driver's pool that hands out the connections of `source`. */
+export function poolOver(database: Database, source: ConnectionSource): EventEmitter {
+  return (database === 'postgres' ? pgPool : mysqlPool)(source)
+}
+
 /** A pg Pool that hands out Sequelize's connections, and opens none itself. */
-function pgPool(manager: ConnectionManager): EventEmitter {
+function pgPool(manager: ConnectionSource): EventEmitter {
   const pool = new manager.lib.Pool({ max: manager.config.pool.max })
   const take = async (): Promise<Connection> => {
     const client = await manager.getConnection({})
@@ -161,7 +172,7 @@ function pgPool(manager: ConnectionManager): EventEmitter {
 }
 
 /** The same for mysql2. */
-function mysqlPool(manager: ConnectionManager): EventEmitter {
+function mysqlPool(manager: ConnectionSource): EventEmitter {
   const pool = manager.lib.createPool({ connectionLimit: manager.config.pool.max })
   const watched = new WeakSet<Connection>()
   const getConnection = (callback: Method): void =>
@@ -182,7 +193,7 @@ function mysqlPool(manager: ConnectionManager): EventEmitter {
 }
 
 /** A connection that fails while it closes is gone as well. */
-function destroy(manager: ConnectionManager, connection: Connection): void {
+function destroy(manager: ConnectionSource, connection: Connection): void {
   manager.destroyConnection(connection).catch(() => {})
 }
 
