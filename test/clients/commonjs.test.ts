@@ -16,6 +16,8 @@ const PLACES = [
     'saga',
     'messages',
     'nestjs',
+    'typeorm',
+    'mikro-orm',
     'testing',
     'brokers',
     'otel',

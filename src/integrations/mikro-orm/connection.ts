@@ -1,0 +1,151 @@
+// The private members of MikroORM's connection that Concordat uses. Tested with 6.6 (Knex) and 7.2 (Kysely).
+import { type MysqlOptions, mysql } from '../../databases/mysql/index.ts'
+import { type PostgresOptions, postgres } from '../../databases/postgres/index.ts'
+import {
+  ambientTransaction,
+  DriverMissingError,
+  type Method,
+  poolOver,
+  type Resource,
+  refuseUnsafe,
+} from '../../databases/sql/index.ts'
+
+export interface Driver {
+  readonly config: { get(key: string): unknown }
+  getConnection(type?: string): Connection
+}
+
+type Connection = Record<'connect' | 'close' | 'begin' | 'commit' | 'rollback', Method> &
+  Partial<Record<'getKnex' | 'getClient' | 'getNativeClient' | 'createKyselyDialect', Method>>
+
+interface Broadcaster {
+  dispatchEvent(event: string, transaction: unknown): Promise<void>
+}
+
+type Database = 'postgres' | 'mysql'
+type Pool = Record<'connect' | 'getConnection' | 'end', Method>
+type Wrapped = Resource<unknown> & { readonly pool: Pool }
+type Wrap = (pool: object) => Wrapped
+
+const DATABASES: Readonly<Record<string, Database>> = { PostgreSqlConnection: 'postgres', MySqlConnection: 'mysql' }
+
+export function unsupportedVersion(): DriverMissingError {
+  return new DriverMissingError('mikroOrm() supports MikroORM 6 and 7.2 or later, but got another version.')
+}
+
+/** Makes the driver take its connections from a wrapped pool. They keep MikroORM's type parsers and the application's settings. */
+export async function wrapConnection(driver: Driver, options: PostgresOptions | MysqlOptions): Promise<Wrapped> {
+  const connection = driver.getConnection('write')
+  const database = databaseOf(connection)
+  const wrap: Wrap = (pool) => (database === 'postgres' ? postgres : mysql)(pool as never, options) as Wrapped
+  const getter = connection.getKnex === undefined ? 'getClient' : 'getKnex'
+  const resource =
+    getter === 'getKnex' ? overKnex(connection, database, wrap) : await overKysely(driver, connection, database, wrap)
+
+  const getClient = connection[getter]!.bind(connection)
+  const client: unknown = getClient()
+  connection[getter] = () => {
+    const tx = ambientTransaction()
+    if (tx === undefined || getClient() === client) return getClient()
+    throw refuseUnsafe(tx, `MikroORM has reconnected to "${resource.name}"; create a new instance instead`)
+  }
+  // A replica has neither the transaction's writes nor its locks.
+  const getConnection = driver.getConnection.bind(driver)
+  driver.getConnection = (type) => getConnection(ambientTransaction() === undefined ? type : 'write')
+  deferEvents(connection)
+  return resource
+}
+
+function databaseOf(connection: object): Database {
+  for (let each = Object.getPrototypeOf(connection); each !== null; each = Object.getPrototypeOf(each)) {
+    const { name } = each.constructor
+    if (Object.hasOwn(DATABASES, name)) return DATABASES[name]!
+  }
+  throw new DriverMissingError(
+    `mikroOrm() needs the driver @mikro-orm/postgresql or @mikro-orm/mysql, which also serves MariaDB, but got a ${connection.constructor.name}.`,
+  )
+}
+
+/** Knex keeps its own pool, and branches use its connections. */
+function overKnex(connection: Connection, database: Database, wrap: Wrap): Wrapped {
+  const { client } = connection.getKnex!()
+  if (typeof client?.pool?.max !== 'number' || client.driver === undefined) throw unsupportedVersion()
+  const release = client.releaseConnection.bind(client)
+  const resource = wrap(
+    poolOver(database, {
+      lib: client.driver,
+      config: { pool: { max: client.pool.max } },
+      getConnection: client.acquireConnection.bind(client),
+      releaseConnection: release,
+      async destroyConnection(raw) {
+        // Knex then drops it from the pool.
+        Object.assign(raw, { __knex__disposed: 'closed by Concordat' })
+        await Promise.all([client.destroyRawConnection(raw), release(raw)])
+      },
+    }),
+  )
+  const { pool } = resource
+  client.acquireConnection = (): Promise<unknown> =>
+    database === 'postgres'
+      ? pool.connect()
+      : new Promise((resolve, reject) =>
+          pool.getConnection((error: unknown, taken: unknown) => (error ? reject(error) : resolve(taken))),
+        )
+  client.releaseConnection = async (taken: { release(): void }) => taken.release()
+  return resource
+}
+
+/** Kysely's pool can't be replaced. So MikroORM creates a second one, and the first only forwards to it. */
+async function overKysely(driver: Driver, connection: Connection, database: Database, wrap: Wrap): Promise<Wrapped> {
+  if (!connection.getClient || !connection.getNativeClient || !connection.createKyselyDialect)
+    throw unsupportedVersion()
+  if (database === 'mysql' && typeof driver.config.get('password') === 'function')
+    throw new DriverMissingError('mikroOrm() does not support a function as the password of MySQL in MikroORM 7.')
+  const first: Pool = await connection.getNativeClient()
+  const given = driver.config.get('driverOptions')
+  await connection.createKyselyDialect(typeof given === 'function' ? given() : given)
+  const second: Pool = await connection.getNativeClient()
+  if (second === first) throw unsupportedVersion()
+  const resource = wrap(second)
+  const end = (pool: Pool): Promise<unknown> => new Promise((resolve) => pool.end(resolve))
+  const take = database === 'postgres' ? 'connect' : 'getConnection'
+  first[take] = (...args) => resource.pool[take](...args)
+  await end(first)
+  first.end = async (callback?: () => void) => callback?.()
+  const close = connection.close.bind(connection)
+  connection.close = async (...args) => {
+    await close(...args)
+    await end(second)
+  }
+  return resource
+}
+
+/**
+ * Holds back the event at the end of an outermost MikroORM transaction that is a savepoint in a branch. Those of inner transactions are
+ * about savepoints without Concordat too, and are not delayed.
+ */
+function deferEvents(connection: Connection): void {
+  const owners = new WeakMap<object, ReturnType<typeof ambientTransaction>>()
+  const begin = connection.begin.bind(connection)
+  connection.begin = async (options?: { readonly ctx?: unknown }) => {
+    const context: object = await begin(options)
+    if (!options?.ctx) owners.set(context, ambientTransaction())
+    return context
+  }
+  for (const method of ['commit', 'rollback'] as const) {
+    const end = connection[method].bind(connection)
+    connection[method] = (context: object, broadcaster: Broadcaster | undefined, ...rest: unknown[]) => {
+      const tx = owners.get(context)
+      if (tx === undefined || broadcaster === undefined) return end(context, broadcaster, ...rest)
+      const later = (event: string) => () => broadcaster.dispatchEvent(event, context)
+      const dispatchEvent = async (event: string): Promise<void> => {
+        if (!event.startsWith('after')) return broadcaster.dispatchEvent(event, context)
+        // The transaction has ended with this work unfinished, so it has aborted.
+        if (tx.hooks === undefined) return later('afterTransactionRollback')()
+        tx.hooks.afterCommit(later(event))
+        tx.hooks.afterRollback(later('afterTransactionRollback'))
+      }
+      return end(context, Object.assign(Object.create(broadcaster), { dispatchEvent }), ...rest)
+    }
+  }
+}

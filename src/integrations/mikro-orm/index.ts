@@ -1,0 +1,1 @@
+export { type MikroOrmInstance, type MikroOrmOptions, mikroOrm } from './mikro-orm.ts'

@@ -1,0 +1,188 @@
+// The private members of MikroORM's unit of work that Concordat uses. Tested with 6.6 and 7.2.
+import { isDeepStrictEqual } from 'node:util'
+import {
+  type AmbientTransaction,
+  ambientTransaction,
+  refuseUnsafe,
+  UnsafeCallError,
+} from '../../databases/sql/index.ts'
+import { unsupportedVersion } from './connection.ts'
+
+interface Entity {
+  readonly __helper: { readonly __initialized: boolean; readonly __originalEntityData?: Record<string, unknown> }
+  readonly __meta: { readonly props: readonly { readonly name: string }[] }
+}
+
+interface UnitOfWork {
+  getIdentityMap(): Iterable<Entity> & { delete(entity: Entity): void }
+  getPersistStack(): Set<Entity>
+  getRemoveStack(): Set<Entity>
+  getOrphanRemoveStack(): Set<Entity>
+  getChangeSets(): readonly { readonly entity: Entity }[]
+  getCollectionUpdates(): readonly { readonly owner: Entity }[]
+}
+
+export interface Manager {
+  readonly global: boolean
+  readonly config: { get(key: string): unknown }
+  getContext(validate?: boolean): Manager
+  getUnitOfWork(useContext: false): UnitOfWork
+  getComparator(): { prepareEntity(entity: Entity): Record<string, unknown> }
+  getEventManager(): { registerSubscriber(subscriber: object): void }
+  flush(): Promise<void>
+  transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown>
+}
+
+/**
+ * An attempt's use of an `EntityManager`. A unit of work believes that what it has flushed is stored, and flushes the changes of all of
+ * its users. Therefore:
+ *
+ * 1. An `EntityManager` serves one transaction at a time, and only that one may flush it.
+ * 2. After a failed attempt, the entities that it added are detached, so that the next attempt loads them again.
+ * 3. Those, and older entities that it changed, are stale. No transaction may use a stale entity.
+ */
+interface Use {
+  readonly tx: AmbientTransaction
+  /** The entities that it had before, and whether each was initialized. */
+  readonly older: ReadonlyMap<Entity, boolean>
+  readonly flushed: Set<Entity>
+}
+
+const uses = new WeakMap<Manager, Use>()
+const stale = new WeakSet<Entity>()
+/** The number of running flushes outside of transactions. MikroORM would run a further one in their async context. */
+const flushesOutside = new WeakMap<Manager, number>()
+
+const LEAVING = ['requires_new', 'not_supported', 'never']
+const READERS = ['getIdentityMap', 'getPersistStack', 'getRemoveStack', 'getOrphanRemoveStack', 'getCollectionUpdates']
+
+const SHARED =
+  'an EntityManager of MikroORM is shared between a transaction and other work, and would flush the changes of both; ' +
+  'give each its own with em.fork()'
+const STALE =
+  'an entity of MikroORM is out of date, because a transaction that used it has failed; ' +
+  'call em.fork() in the callback, and load or create the entity there'
+
+/** Protects the global `EntityManager` and its future forks, which MikroORM creates with the same constructor. */
+export function protectManagers(root: Manager): void {
+  if (!READERS.every((method) => method in root.getUnitOfWork(false))) throw unsupportedVersion()
+  const Base = root.constructor as new () => Manager
+  class EntityManager extends Base {
+    // MikroORM validates the context in each method that uses the identity map. So does its constructor, before there is one.
+    override getContext(validate = true): Manager {
+      const em = super.getContext(validate)
+      if (validate && this.getUnitOfWork(false) !== undefined) claim(em)
+      return em
+    }
+
+    override async flush(): Promise<void> {
+      const em = this.getContext()
+      if (ambientTransaction() !== undefined) return super.flush()
+      if (uses.get(em)?.tx.transaction !== undefined) throw new UnsafeCallError(SHARED)
+      flushesOutside.set(em, (flushesOutside.get(em) ?? 0) + 1)
+      try {
+        await super.flush()
+      } finally {
+        flushesOutside.set(em, flushesOutside.get(em)! - 1)
+      }
+    }
+
+    override async transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown> {
+      const tx = ambientTransaction()
+      const propagation = options?.propagation ?? ''
+      if (tx !== undefined && LEAVING.includes(propagation))
+        throw refuseUnsafe(tx, `the propagation ${propagation} of MikroORM would leave the transaction; use outside()`)
+      // The fork starts with this one's entities, and hands its own back.
+      const em = this.getContext(false)
+      if (!em.global || em.config.get('allowGlobalContext')) claim(em)
+      return super.transactional(work, options)
+    }
+  }
+  Object.setPrototypeOf(root, EntityManager.prototype)
+  const subscriber = { onFlush: ({ em }: { readonly em: Manager }) => noteFlush(em) }
+  root.getEventManager().registerSubscriber(subscriber)
+  // For forks with `freshEventManager`. MikroORM 6 has an array here, and 7 a set.
+  const subscribers = root.config.get('subscribers') as object[] | Set<object>
+  if (Array.isArray(subscribers)) subscribers.push(subscriber)
+  else subscribers.add(subscriber)
+}
+
+function claim(em: Manager): Use | undefined {
+  const tx = ambientTransaction()
+  if (tx?.hooks === undefined) return undefined
+  const last = uses.get(em)
+  if (last?.tx === tx) return last
+  if (last?.tx.transaction !== undefined || flushesOutside.get(em)) throw refuseUnsafe(tx, SHARED)
+  const entities = freshEntitiesOf(em, tx)
+  const older = new Map(entities.map((entity) => [entity, entity.__helper.__initialized]))
+  const use: Use = { tx, older, flushed: new Set() }
+  uses.set(em, use)
+  tx.hooks.restoreOnFailure(() => invalidate(em, use))
+  return use
+}
+
+/** By now, the stacks also hold the entities that are reached by cascades. */
+function noteFlush(em: Manager): void {
+  const use = claim(em)
+  if (use === undefined) return
+  freshEntitiesOf(em, use.tx)
+  const work = em.getUnitOfWork(false)
+  for (const { entity } of work.getChangeSets()) use.flushed.add(entity)
+  for (const { owner } of work.getCollectionUpdates()) use.flushed.add(owner)
+}
+
+function freshEntitiesOf(em: Manager, tx: AmbientTransaction): readonly Entity[] {
+  const entities = collectionsOf(em).flatMap((collection) => [...collection])
+  if (entities.some((entity) => stale.has(entity))) throw refuseUnsafe(tx, STALE)
+  return entities
+}
+
+function collectionsOf(em: Manager): readonly ReturnType<UnitOfWork['getIdentityMap']>[] {
+  const work = em.getUnitOfWork(false)
+  return [work.getIdentityMap(), work.getPersistStack(), work.getRemoveStack(), work.getOrphanRemoveStack()]
+}
+
+function invalidate(em: Manager, use: Use): void {
+  const { older, flushed } = use
+  // A later transaction may have begun to use it while this one tried to commit.
+  if (uses.get(em) !== use) uses.get(em)!.tx.abortWith?.(new UnsafeCallError(SHARED))
+  const work = em.getUnitOfWork(false)
+  for (const entity of flushed) stale.add(entity)
+  for (const [entity, wasInitialized] of older) {
+    const isRemoved = work.getRemoveStack().has(entity) || work.getOrphanRemoveStack().has(entity)
+    if (isRemoved || entity.__helper.__initialized !== wasInitialized || isDirty(em, entity)) stale.add(entity)
+  }
+  for (const collection of collectionsOf(em)) {
+    for (const entity of [...collection].filter((each) => !older.has(each))) {
+      collection.delete(entity)
+      if (entity.__helper.__originalEntityData !== undefined) detach(entity)
+    }
+  }
+}
+
+function isDirty(em: Manager, entity: Entity): boolean {
+  const { __initialized, __originalEntityData: stored } = entity.__helper
+  if (!__initialized || stored === undefined) return false
+  const hasChangedCollection = Object.values(entity).some((value) => value?.isDirty?.() === true)
+  const values = Object.entries(em.getComparator().prepareEntity(entity))
+  return hasChangedCollection || values.some(([key, value]) => !isDeepStrictEqual(value ?? null, stored[key] ?? null))
+}
+
+/** No flush looks at a detached entity, so an assignment to one that the callback has kept would be lost. */
+function detach(entity: Entity): void {
+  stale.add(entity)
+  for (const { name } of entity.__meta.props) {
+    const own = Object.getOwnPropertyDescriptor(entity, name)
+    if (own?.configurable !== true) continue
+    let value: unknown = own.value
+    Object.defineProperty(entity, name, {
+      get: own.get ?? (() => value),
+      set(next: unknown) {
+        const tx = ambientTransaction()
+        if (tx !== undefined) throw refuseUnsafe(tx, STALE)
+        value = next
+        own.set?.call(entity, next)
+      },
+    })
+  }
+}

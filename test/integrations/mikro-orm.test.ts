@@ -1,0 +1,158 @@
+import * as onMysql from '@mikro-orm/mysql'
+import * as onPostgres from '@mikro-orm/postgresql'
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { deferred } from '../../src/base/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
+import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
+import { ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
+
+const { EntitySchema, RequestContext, TransactionPropagation } = onPostgres
+const { transact, abort, url } = ormWorld()
+
+for (const server of SERVERS) {
+  describe(`MikroORM on ${server}`, tagsOf(server), () => {
+    class Account {
+      id!: number
+      balance = 100
+      opened = '2020-02-29'
+    }
+    const schema = new EntitySchema<Account>({
+      class: Account,
+      properties: { id: { type: 'integer', primary: true }, balance: { type: 'integer' }, opened: { type: 'date' } },
+    })
+    type Manager = onPostgres.EntityManager
+    let orm: onPostgres.MikroORM
+    let events: string[]
+    const balances = async () =>
+      (await orm.em.fork().findAll(Account, { orderBy: { id: 'asc' } })).map(({ balance }) => balance)
+    const debit = async (em: Manager) => {
+      const account = await em.findOneOrFail(Account, 1001)
+      account.balance -= 10
+      await em.flush()
+    }
+    beforeAll(async () => {
+      const subscriber = {
+        afterTransactionCommit: () => void events?.push('commit'),
+        afterTransactionRollback: () => void events?.push('rollback'),
+      }
+      const { MikroORM } = (server === 'postgres' ? onPostgres : onMysql) as typeof onPostgres
+      const clientUrl = url(server)
+      orm = await MikroORM.init({ clientUrl, replicas: [{ clientUrl }], entities: [schema], subscribers: [subscriber] })
+      await mikroOrm(orm, { name: `mikro-${server}` })
+      await orm.em.execute('create table account (id serial primary key, balance int, opened date)')
+    })
+    beforeEach(async () => {
+      await orm.em.execute('delete from account')
+      await orm.em.execute("insert into account values (1001, 100, '2020-02-29'), (1002, 100, '2020-02-29')")
+      events = []
+    })
+    afterAll(() => orm?.close())
+
+    test("a flush commits and rolls back with the transaction, which reads its own writes with MikroORM's types", async () => {
+      await transact(() => debit(orm.em.fork()))
+      await abort(async () => {
+        await debit(orm.em.fork())
+        expect(await balances()).toEqual([80, 100])
+        expect(await orm.em.execute('select min(opened) as day from account')).toEqual([{ day: '2020-02-29' }])
+      })
+      expect(await balances()).toEqual([90, 100])
+    })
+
+    test("a retry with the request's EntityManager loads its entities again", async () => {
+      await RequestContext.create(orm.em, async () => {
+        await orm.em.findOneOrFail(Account, 1002)
+        await transact(() => debit(orm.em), 1)
+      })
+      await RequestContext.create(orm.em, () => transact(() => orm.em.transactional(debit), 2))
+      expect(await balances()).toEqual([80, 100])
+    })
+
+    test('a retry does not flush what the failed attempt only persisted', async () => {
+      const em = orm.em.fork()
+      await transact((attempt) => (attempt === 1 ? em.persist(new Account()) : em.persist(new Account()).flush()), 1)
+      expect(await balances()).toHaveLength(3)
+    })
+
+    const STALE_USES: Record<string, (em: Manager, older: Account, kept: { account?: Account }) => unknown> = {
+      'changes an older entity': (em, older) => em.persist(Object.assign(older, { balance: 0 })).flush(),
+      'changes an older entity in a fork': (em, older) => em.transactional(async () => (older.balance = 0)),
+      'removes an older entity': (em, older) => em.remove(older).flush(),
+      'inserts the same object'(_em, _older, kept) {
+kept.account ??= new Account()
+return orm.em.fork().persist(kept.account).flush()
+},
+      async 'changes an entity of the failed attempt'(em, _older, kept) {
+        kept.account ??= await em.findOneOrFail(Account, 1002)
+        kept.account.balance = 0
+        await em.flush()
+      },
+      async 'changes an older entity, which the failed attempt did not flush'(em) {
+        const account = await em.findOneOrFail(Account, 1001)
+        account.balance -= 10
+      },
+    }
+    test.for(Object.keys(STALE_USES))('a retry is refused if it %s', async (name) => {
+      const em = orm.em.fork()
+      const older = await em.findOneOrFail(Account, 1001)
+      const kept = {}
+      await expect(transact(() => STALE_USES[name]!(em, older, kept), 1)).rejects.toMatchObject(refusal('out of date'))
+      em.clear()
+      await transact(() => debit(em))
+      expect(await balances()).toEqual([90, 100])
+    })
+
+    test('an EntityManager serves one transaction at a time', async () => {
+      const em = orm.em.fork()
+      const [changed, tried] = [deferred<void>(), deferred<void>()]
+      const first = abort(async () => {
+        const account = await em.findOneOrFail(Account, 1002)
+        account.balance = 0
+        changed.resolve()
+        await tried.promise
+      })
+      await changed.promise
+      await expect(transact(() => debit(em))).rejects.toMatchObject(refusal('shared'))
+      await expect(em.flush()).rejects.toMatchObject(refusal('shared'))
+      tried.resolve()
+      await first
+      expect(await balances()).toEqual([100, 100])
+    })
+
+    test('a transaction does not queue its flush behind one from outside', async () => {
+      const em = orm.em.fork()
+      const work = () => Promise.all([outside(() => em.flush()), em.flush()])
+      await expect(transact(work)).rejects.toMatchObject(refusal('shared'))
+    })
+
+    test('subscribers learn the real outcome', async () => {
+      await transact(async (attempt) => {
+        await debit(orm.em.fork())
+        expect(events).toHaveLength(attempt - 1)
+      }, 1)
+      const undone = () => orm.em.transactional(() => Promise.reject(new Error('undo')))
+      await transact(() => undone().catch(() => {}))
+      await debit(orm.em.fork())
+      expect(events).toEqual(['rollback', 'commit', 'rollback', 'commit'])
+    })
+
+    test('a propagation that would leave the transaction is refused, and works in outside()', async () => {
+      const { REQUIRES_NEW, NOT_SUPPORTED, NEVER } = TransactionPropagation
+      for (const propagation of [REQUIRES_NEW, NOT_SUPPORTED, NEVER]) {
+        const method = () => orm.em.fork().transactional(debit, { propagation })
+        await expect(transact(method)).rejects.toMatchObject(refusal(propagation))
+        await abort(() => outside(method))
+      }
+      expect(await balances()).toEqual([70, 100])
+    })
+
+    test('mikroOrm() says what is wrong with its argument', async () => {
+      await expect(mikroOrm({} as never, { name: 'a' })).rejects.toThrow('MikroORM.init')
+      await expect(mikroOrm(orm, { name: 'another' })).rejects.toThrow('has already')
+    })
+
+    test('a transaction refuses an instance that has reconnected', async () => {
+      await orm.reconnect()
+      await expect(transact(() => debit(orm.em.fork()))).rejects.toThrow('reconnected')
+    })
+  })
+}

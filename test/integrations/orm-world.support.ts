@@ -1,0 +1,53 @@
+import { afterAll, beforeAll, expect } from 'vitest'
+import { AmbientWorld } from '../ambient/ambient.support.ts'
+
+/** Servers for one test file, and a second participant beside the ORM's database. */
+export function ormWorld() {
+  let world: AmbientWorld
+  let other: ReturnType<AmbientWorld['second']>
+  let count = 0
+  beforeAll(async () => {
+    world = await AmbientWorld.start()
+    other = world.second()
+  })
+  afterAll(() => world?.close())
+
+  /** Runs `work` in a transaction that also writes to the other database. The first `failures` attempts fail after `work`. */
+  async function transact(work: (attempt: number) => unknown, failures = 0, attempts = failures + 1) {
+    const note = `transaction ${++count}.`
+    let attempt = 0
+    const error = await world.concordat
+      .transaction({ attempts }, async () => {
+        await other.database.query('INSERT INTO notes VALUES ($1)', [note])
+        await work(++attempt)
+        if (attempt <= failures) throw Object.assign(new Error('conflict'), { retryable: true })
+      })
+      .then(
+        () => undefined,
+        (thrown: unknown) => thrown as Error,
+      )
+    const { rowCount } = await other.pool.query('SELECT FROM notes WHERE what = $1', [note])
+    if (rowCount !== (error === undefined ? 1 : 0)) throw new Error(`the other database disagrees with ${error}`)
+    if (error !== undefined) throw error
+  }
+  return {
+    transact,
+    /** The same for a transaction that fails for good. */
+    abort: (work: () => unknown) =>
+      transact(work, 1, 1).catch((error: Error) => {
+        if (error.message !== 'conflict') throw error
+      }),
+    url: (server: string) => (server === 'postgres' ? world.firstUrl : world.eastUrl!.replace(/^\w+/, 'mysql')),
+  }
+}
+
+export const SERVERS = ['postgres', 'mariadb'] as const
+
+export function tagsOf(server: string): { tags: string[] } {
+  return { tags: server === 'postgres' ? ['slow'] : ['slow', server] }
+}
+
+/** Matches an `UnsafeCallError` with these words. */
+export function refusal(words: string): { code: string; message: unknown } {
+  return { code: 'UNSAFE_CALL', message: expect.stringContaining(words) }
+}
