@@ -62,9 +62,18 @@ export const VERSIONS = {
     suites: [...DRIVER_SUITES, 'test/interruptions/'],
   },
   newest: {
-    packages: { pg: '8.23.1', postgres: '4.4.0', mysql2: '3.27.0', kysely: '0.29.10', mongodb: '8.0.0' },
+    packages: {
+      pg: '8.23.1',
+      postgres: '4.4.0',
+      mysql2: '3.27.0',
+      kysely: '0.29.10',
+      mongodb: '8.0.0',
+      '@mikro-orm/core': '7.2.16',
+      '@mikro-orm/mysql': '7.2.16',
+      '@mikro-orm/postgresql': '7.2.16',
+    },
     programs: { nodejs: '24', postgresql: '18' },
-    suites: [...DRIVER_SUITES, ...CORE_SUITES],
+    suites: [...DRIVER_SUITES, ...CORE_SUITES, 'test/integrations/mikro-orm.test.ts'],
   },
 }
 
@@ -122,7 +131,12 @@ export function copyWithPackages(end) {
   }
   // The bundle in this folder contains the drivers.
   rmSync(join(copy, 'dist/tests'), { recursive: true, force: true })
-  for (const name of readdirSync(join(root, 'node_modules'))) {
+  const scopes = new Set(Object.keys(packages).flatMap((name) => (name.startsWith('@') ? name.split('/')[0] : [])))
+  const inScope = (scope) => readdirSync(join(root, 'node_modules', scope)).map((name) => `${scope}/${name}`)
+  for (const scope of scopes) mkdirSync(join(copy, 'node_modules', scope))
+  for (const name of readdirSync(join(root, 'node_modules')).flatMap((each) =>
+    scopes.has(each) ? inScope(each) : each,
+  )) {
     const source = Object.hasOwn(packages, name) ? replacements : root
     symlinkSync(join(source, 'node_modules', name), join(copy, 'node_modules', name), 'junction')
   }
