@@ -52,6 +52,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
       poolSize,
       (pool) => wrap(pool, { name }),
       (entry) => load(environment, entry),
+      name,
     )
   })
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { Prng } from '../../src/base/prng.ts'
-import { type Cell, cellName, type Stack } from './matrix.ts'
+import { type Cell, cellName, hasOriginalPool, type Stack } from './matrix.ts'
 import type {
   Body,
   Effect,
@@ -65,7 +65,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
     case 'network':
       return hasProxy
     case 'original':
-      return orm !== 'sequelize'
+      return hasOriginalPool(orm)
     case 'cursor-callback':
       return isStrict && driver.startsWith('postgres')
     case 'non-transactional':

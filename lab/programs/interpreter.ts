@@ -1,5 +1,6 @@
 import type { Transaction } from '../../src/exports/concordat.ts'
 import type { Application } from './application.ts'
+import { hasOriginalPool } from './matrix.ts'
 import type { Body, Nested, Operation, Route, Side } from './program.ts'
 import { bracket, type Client, CURSOR_SQL, type Row, type Work } from './stacks/client.ts'
 import { type Attempt, describeError, isDuplicate, isRefusal, PlannedError, type Reply, type Trace } from './trace.ts'
@@ -118,8 +119,8 @@ export class Interpreter {
       return replied((reply) => earlier.client.insert(this.newRow(side, reply, owner), style))
     }
     const { isStrict, stacks } = this.#app.setup
-    // A closure holds the raw object. For a pool that is the original pool, which Sequelize does not have.
-    const isPoolClosure = via === 'pool' && style === 'closure' && stacks[side].orm !== 'sequelize'
+    // A closure holds the raw object. For a pool that is the original pool, which some ORMs do not have.
+    const isPoolClosure = via === 'pool' && style === 'closure' && hasOriginalPool(stacks[side].orm)
     const isOriginal = nested?.[side] === undefined && (via === 'original' || isPoolClosure)
     if (isOriginal ? isStrict : style === 'closure' || style === 'super') permitAbort(context)
     const owner: Context = isOriginal && !isStrict ? {} : context

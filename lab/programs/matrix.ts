@@ -17,6 +17,11 @@ export interface Cell extends Stack {
   readonly internals: 'on' | 'off'
 }
 
+/** Whether the application has a driver's pool besides the wrapped one. These ORMs keep their connections themselves. */
+export function hasOriginalPool(orm: OrmName): boolean {
+  return orm !== 'sequelize' && orm !== 'mikro-orm'
+}
+
 function stacks(servers: readonly Server[], driver: DriverName, orms: readonly OrmName[]): Stack[] {
   return servers.flatMap((server) => ['no-orm' as const, ...orms].map((orm) => ({ server, driver, orm })))
 }

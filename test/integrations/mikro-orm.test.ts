@@ -78,9 +78,9 @@ for (const server of SERVERS) {
       'changes an older entity in a fork': (em, older) => em.transactional(async () => (older.balance = 0)),
       'removes an older entity': (em, older) => em.remove(older).flush(),
       'inserts the same object'(_em, _older, kept) {
-kept.account ??= new Account()
-return orm.em.fork().persist(kept.account).flush()
-},
+        kept.account ??= new Account()
+        return orm.em.fork().persist(kept.account).flush()
+      },
       async 'changes an entity of the failed attempt'(em, _older, kept) {
         kept.account ??= await em.findOneOrFail(Account, 1002)
         kept.account.balance = 0

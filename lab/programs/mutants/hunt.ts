@@ -58,7 +58,7 @@ async function bundle(mutant: ProgramMutant, outdir: string): Promise<void> {
     setup: ({ onLoad }) => onLoad({ filter }, ({ path }) => ({ contents: sources.get(path)!, loader: 'ts' })),
   }
   await build({
-    entryPoints: ['concordat', 'postgres', 'mysql', 'messages', 'prisma'].map((name) =>
+    entryPoints: ['concordat', 'postgres', 'mysql', 'messages', 'prisma', 'typeorm', 'mikro-orm'].map((name) =>
       join(ROOT, `src/exports/${name}.ts`),
     ),
     outdir,

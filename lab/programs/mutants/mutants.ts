@@ -38,6 +38,20 @@ export const MUTANTS: readonly ProgramMutant[] = [
     edits: [IGNORE_GUEST_WORK, edit(`${SQL}/ambient/statement-gate.ts`, "? lendable : 'guest'", "? 'guest' : 'guest'")],
   },
   {
+    name: 'an entity of TypeORM that keeps the id of a failed attempt',
+    cell: 'pg/typeorm/deciding/on',
+    hazard: 'failure',
+    check: 'lost-write',
+    edits: [edit('src/integrations/typeorm/entity-snapshots.ts', '!known.has(entity)', 'false')],
+  },
+  {
+    name: "an entity of a failed attempt in MikroORM's identity map",
+    cell: 'pg/mikro-orm/deciding/on',
+    hazard: 'failure',
+    check: 'lost-write',
+    edits: [edit('src/integrations/mikro-orm/unit-of-work.ts', '() => invalidate(em, use)', '() => {}')],
+  },
+  {
     name: 'a message that is lost beside a nested rollback',
     cell: PG,
     hazard: 'beside',

@@ -1,8 +1,11 @@
 import type { DriverName, Stack } from '../matrix.ts'
 import { bracket, type Client, type Connection, type Driver, type Untyped, type Work } from './client.ts'
+import type { Joined, Joining } from './integration.ts'
+import { joinMikroOrm } from './mikro-orm.ts'
 import { ORMS } from './orms.ts'
 import { postgresJs } from './postgres-js.ts'
 import { openPrisma } from './prisma.ts'
+import { joinTypeOrm } from './typeorm.ts'
 
 /** One database of an application, with every way to reach it. */
 export interface Database {
@@ -24,6 +27,11 @@ const DRIVERS: Readonly<Record<DriverName, () => Promise<Driver>>> = {
   'mysql2-callback': async () => (await import('./mysql2.ts')).mysqlDriver(false),
 }
 
+const JOINS: Readonly<Record<string, (joining: Joining) => Promise<Joined>>> = {
+  typeorm: joinTypeOrm,
+  'mikro-orm': joinMikroOrm,
+}
+
 /**
  * @param wrap calls `postgres()` or `mysql()`
  * @param load imports an entry point of the build under test
@@ -34,11 +42,14 @@ export async function openDatabase(
   size: number,
   wrap: (pool: Untyped) => Untyped,
   load: (name: string) => Promise<Untyped>,
+  name: string,
 ): Promise<Database> {
   const driver = await DRIVERS[stack.driver]()
   const sequelize = stack.orm === 'sequelize' ? await openSequelize(url, size) : undefined
-  const original = sequelize ?? driver.createPool(url, size)
-  const resource = wrap(original)
+  const createPool = (): Untyped => driver.createPool(url, size)
+  const joined = await JOINS[stack.orm]?.({ name, load, stack, url, size, createPool })
+  const original = joined === undefined ? (sequelize ?? createPool()) : joined.original
+  const resource = joined?.resource ?? wrap(original)
   const borrow = async (): Promise<Connection> => {
     const connection = await driver.connect(resource.pool)
     return { ...driver.ofConnection(connection), release: () => connection.release() }
@@ -51,16 +62,14 @@ export async function openDatabase(
   return {
     resource,
     orm:
-      stack.orm === 'no-orm'
-        ? pool
-        : stack.orm === 'prisma'
-          ? await openPrisma(resource, stack, await load('prisma'))
-          : await ORMS[stack.orm](sequelize ?? resource.pool, stack),
+      stack.orm === 'prisma'
+        ? await openPrisma(resource, stack, await load('prisma'))
+        : (joined?.orm ?? (await ORMS[stack.orm]?.(sequelize ?? resource.pool, stack)) ?? pool),
     pool,
-    original: sequelize === undefined ? driver.ofPool(original) : pool,
+    original: sequelize === undefined && original !== undefined ? driver.ofPool(original) : pool,
     ofConnection: driver.ofConnection,
     borrow,
-    close: () => sequelize?.close() ?? driver.endPool(original),
+    close: () => (joined ?? sequelize)?.close() ?? driver.endPool(original),
   }
 }
 

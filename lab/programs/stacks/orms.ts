@@ -1,6 +1,6 @@
 // The set-ups of examples/orm, over any build of Concordat. Each library is loaded when a cell first needs it.
 import type { OrmName, Stack } from '../matrix.ts'
-import { type Client, fromCallback, type Untyped } from './client.ts'
+import type { Client, Untyped } from './client.ts'
 
 /** @param pool the wrapped pool, or the instance of Sequelize */
 type OpenOrm = (pool: Untyped, stack: Stack) => Promise<Client>
@@ -47,55 +47,6 @@ const knex: OpenOrm = async (pool, { server }) => {
   )
 }
 
-const typeorm: OpenOrm = async (pool, { server }) => {
-  const { DataSource, EntitySchema } = await load('typeorm')
-  const columns = { id: { type: Number, primary: true }, who: { type: String } }
-  const Booking = new EntitySchema({ name: 'Booking', tableName: 'bookings', columns })
-  function Pool(): unknown {
-    return pool
-  }
-  const driver = { Pool, createPool: Pool }
-  const source = new DataSource({ type: server, driver, entities: [Booking], installExtensions: false })
-  const clientOf = (manager: Untyped): Client => ({
-    handle: manager,
-    insert: (row, style) => manager[style === 'prepared' ? 'save' : 'insert'](Booking, { ...row }),
-    sql: (text) => manager.query(text),
-    transaction: (work) => manager.transaction((inner: Untyped) => work(clientOf(inner))),
-  })
-  return clientOf((await source.initialize()).manager)
-}
-
-const mikroOrm: OpenOrm = async (pool, { server }) => {
-  const isPostgres = server === 'postgres'
-  const library = await load(isPostgres ? '@mikro-orm/postgresql' : '@mikro-orm/mysql')
-  class Dialect extends (isPostgres ? library.PostgreSqlKnexDialect : library.MySqlKnexDialect) {
-    acquireConnection(): Promise<unknown> {
-      return isPostgres ? pool.connect() : fromCallback((done) => pool.getConnection(done))
-    }
-    async releaseConnection(connection: Untyped): Promise<void> {
-      connection.release()
-    }
-  }
-  const properties = { id: { type: 'integer', primary: true, autoincrement: false }, who: { type: 'string' } }
-  const Booking = new library.EntitySchema({ name: 'Booking', tableName: 'bookings', properties })
-  const options = { entities: [Booking], dbName: 'programs', ensureDatabase: false, driverOptions: { client: Dialect } }
-  // Without a name of its own, an instance would take the other database's transaction from the async context.
-  const orm = await library.MikroORM.init({ ...options, contextName: crypto.randomUUID() })
-  const fork = (): Untyped => orm.em.fork({ disableContextResolution: true })
-  const clientOf = (em?: Untyped): Client => ({
-    handle: em,
-    insert(row, style) {
-      if (em !== undefined || style !== 'prepared') return (em ?? fork()).insert(Booking, { ...row })
-      const unitOfWork = fork()
-      unitOfWork.create(Booking, row)
-      return unitOfWork.flush()
-    },
-    sql: (text) => (em ?? fork()).execute(text),
-    transaction: (work) => (em ?? fork()).transactional((inner: Untyped) => work(clientOf(inner))),
-  })
-  return clientOf()
-}
-
 const sequelize: OpenOrm = async (instance) => {
   const columns = { id: { type: 'INTEGER', primaryKey: true }, who: { type: 'TEXT' } }
   const Booking = instance.define('Booking', columns, { tableName: 'bookings', timestamps: false })
@@ -111,11 +62,9 @@ const sequelize: OpenOrm = async (instance) => {
   return clientOf()
 }
 
-export const ORMS: Readonly<Record<Exclude<OrmName, 'no-orm' | 'prisma'>, OpenOrm>> = {
+export const ORMS: Readonly<Partial<Record<OrmName, OpenOrm>>> = {
   drizzle,
   kysely,
   knex,
-  typeorm,
-  'mikro-orm': mikroOrm,
   sequelize,
 }

@@ -1,0 +1,54 @@
+import type { Client, Row, Untyped } from './client.ts'
+import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
+
+/** MikroORM with units of work, lazy references, subscribers, and an `EntityManager` that outlives an attempt. */
+export async function joinMikroOrm({ stack, name, url, size, load }: Joining): Promise<Joined> {
+  const library: Untyped = await (stack.server === 'postgres'
+    ? import('@mikro-orm/postgresql')
+    : import('@mikro-orm/mysql'))
+  const { currentTransaction } = await load('concordat')
+  const properties = { id: { type: 'integer', primary: true, autoincrement: false }, who: { type: 'string' } }
+  const Booking = new library.EntitySchema({ name: 'Booking', tableName: 'bookings', properties })
+  const orm = await library.MikroORM.init({
+    entities: [Booking],
+    clientUrl: url,
+    ensureDatabase: false,
+    multipleStatements: true,
+    pool: { min: 0, max: size },
+    driverOptions: { log: { warn() {} } },
+    subscribers: [impatientSubscriber(currentTransaction)],
+    // Without a name of its own, an instance would take the other database's transaction from the async context.
+    contextName: crypto.randomUUID(),
+  })
+  const resource = await (await load('mikro-orm')).mikroOrm(orm, { name })
+  const fork = (em = orm.em): Untyped => em.fork({ disableContextResolution: true, keepTransactionContext: true })
+  const flush = (em: Untyped, row: Row): Promise<void> => em.persist(em.create(Booking, row)).flush()
+
+  /** The `EntityManager` of each program's request while it is idle, and its last write. */
+  const requests = new Map<string, { readonly em: Untyped; readonly tx: unknown; readonly id: number }>()
+  async function inRequest(row: Row): Promise<void> {
+    const tx = currentTransaction()
+    if (tx === undefined) return flush(fork(), row)
+    const last = requests.get(row.who)
+    requests.delete(row.who)
+    const em = last?.em ?? fork()
+    // Finds or creates: a booking of the failed attempt must not count.
+    if (last === undefined || last.tx === tx || (await em.findOne(Booking, last.id)) === null) await flush(em, row)
+    requests.set(row.who, { em, tx, id: row.id })
+  }
+  async function afterLazyLoad(em: Untyped, row: Row): Promise<void> {
+    await em.getReference(Booking, -1, { wrapped: true }).load({ dataloader: true })
+    await flush(em, row)
+  }
+  const clientOf = (em?: Untyped): Client => ({
+    handle: em,
+    insert(row, style) {
+      if (style === 'query') return (em ?? fork()).insert(Booking, { ...row })
+      if (style === 'callback') return afterLazyLoad(fork(em), row)
+      return em === undefined ? inRequest(row) : flush(fork(em), row)
+    },
+    sql: (text) => (em ?? fork()).execute(text),
+    transaction: (work) => (em ?? fork()).transactional((inner: Untyped) => work(clientOf(inner))),
+  })
+  return { resource, orm: clientOf(), close: () => orm.close() }
+}

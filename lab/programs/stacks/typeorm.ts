@@ -1,0 +1,64 @@
+import type { Client, Row, Untyped } from './client.ts'
+import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
+
+/** TypeORM with query builders, batches, lazy relations, subscribers, and entities that outlive an attempt. */
+export async function joinTypeOrm({ stack, name, createPool, load }: Joining): Promise<Joined> {
+  const { DataSource, EntitySchema }: Untyped = await import('typeorm')
+  const { currentTransaction } = await load('concordat')
+  const columns = { id: { type: Number, primary: true }, who: { type: String } }
+  const Booking = new EntitySchema({ name: 'Booking', tableName: 'bookings', columns })
+  class Linked {}
+  const self = { type: 'many-to-one', target: 'Linked', lazy: true, joinColumn: { name: 'id' } }
+  const linked = new EntitySchema({
+    name: 'Linked',
+    target: Linked,
+    tableName: 'bookings',
+    columns,
+    relations: { self },
+  })
+  const original = createPool()
+  function Pool(): unknown {
+    return original
+  }
+  const options = { type: stack.server, driver: { Pool, createPool: Pool }, entities: [Booking, linked] }
+  const source = await new DataSource(options).initialize()
+  source.subscribers.push(impatientSubscriber(currentTransaction), {
+    // Generates an id, as a sequence would.
+    beforeInsert({ entity }: Untyped) {
+      entity.id ??= entity.nextId
+    },
+  })
+
+  /** The entity that each program saved last, for its next attempt. */
+  const drafts = new Map<string, { readonly tx: unknown; readonly draft: object }>()
+  async function saveDraft(manager: Untyped, { id, who }: Row): Promise<void> {
+    const tx = currentTransaction()
+    const last = tx === undefined ? undefined : drafts.get(who)
+    const draft = last !== undefined && last.tx !== tx && drafts.delete(who) ? last.draft : { who }
+    await manager.save(Booking, Object.assign(draft, { nextId: id }))
+    if (tx !== undefined) drafts.set(who, { tx, draft })
+  }
+  async function saveBatch(manager: Untyped, row: Row): Promise<void> {
+    // A lazy relation never loads in a transaction of TypeORM.
+    if (manager.queryRunner === undefined) await (await manager.findOneByOrFail(Linked, { id: -1 })).self
+    await manager.getRepository(Booking).save([{ ...row }], { chunk: 1 })
+  }
+  const clientOf = (manager: Untyped): Client => ({
+    handle: manager,
+    insert(row, style) {
+      if (style === 'query') return manager.insert(Booking, { ...row })
+      if (style === 'callback') return saveBatch(manager, row)
+      if (style !== 'text') return saveDraft(manager, row)
+      return manager
+        .createQueryBuilder()
+        .insert()
+        .into(Booking)
+        .values({ ...row })
+        .execute()
+    },
+    sql: (text) => manager.query(text),
+    transaction: (work) => manager.transaction((inner: Untyped) => work(clientOf(inner))),
+  })
+  const resource = (await load('typeorm')).typeorm(source, { name })
+  return { resource, orm: clientOf(source.manager), original, close: () => source.destroy() }
+}
