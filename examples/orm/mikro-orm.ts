@@ -1,3 +1,4 @@
+// How to put this ORM on a pool that you have wrapped yourself. Prefer `concordat/mikro-orm`, which also protects hooks and retries.
 import { EntitySchema, MySqlKnexDialect, MikroORM as MysqlOrm, type SqlEntityManager } from '@mikro-orm/mysql'
 import { MikroORM as PgOrm, PostgreSqlKnexDialect } from '@mikro-orm/postgresql'
 import { mysql } from 'concordat/mysql'

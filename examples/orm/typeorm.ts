@@ -1,3 +1,4 @@
+// How to put this ORM on a pool that you have wrapped yourself. Prefer `concordat/typeorm`, which also protects hooks and retries.
 import { mysql } from 'concordat/mysql'
 import { postgres } from 'concordat/postgres'
 import type { Pool as MysqlPool } from 'mysql2'
