@@ -74,7 +74,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
   }
   assertShape(source, key)
   const { driver } = source
-  const resource = key === 'master' ? postgres(driver[key] as never, options) : mysql(driver[key] as never, options)
+  const resource: Resource<unknown> = (key === 'master' ? postgres : mysql)(driver[key] as never, options)
   const { pool } = resource as unknown as { readonly pool: object }
   driver[key] = pool
 
