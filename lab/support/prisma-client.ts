@@ -25,7 +25,7 @@ export function prismaClass(provider: Provider, models: string): ClientClass {
     runtimeDataModel: { models: Object.fromEntries(described), enums: {}, types: {} },
     parameterizationSchema: { strings: [], graph: 'AAAA' },
     compilerWasm: compilerOf(provider),
-  })
+  }) as ClientClass
 }
 
 /** The generated client of examples/orm, with its model `booking`, for either provider. */

@@ -4,13 +4,14 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { prismaClass } from '../../lab/support/prisma-client.ts'
 import { deferred } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
-import { outside } from '../../src/databases/sql/index.ts'
+import { outside, type Resource } from '../../src/databases/sql/index.ts'
 import { mariadbPool, protectPrisma } from '../../src/exports/prisma.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 const MODELS = `model Trip {\n id Int @id\n legs Leg[]\n @@map("trips")\n}
   model Leg {\n id Int @id\n tripid Int\n trip Trip @relation(fields: [tripid], references: [id])\n @@map("legs")\n}`
+const PATIENT = { maxWait: 600_000, timeout: 600_000 }
 const CLASSES = { postgres: prismaClass('postgresql', MODELS), mariadb: prismaClass('mysql', MODELS) }
 const BREAK = new Error('the application changed its mind')
 
@@ -41,7 +42,7 @@ function meeting(size: number): (place: number) => Promise<void> {
   }
 }
 
-function strictConcordat(database: ConstructorParameters<typeof Concordat>[0]['decideIn'] & object): Concordat {
+function strictConcordat(database: Resource<unknown>): Concordat {
   const concordat = new Concordat({ decideIn: database, resources: [], create: true, strict: true })
   onTestFinished(() => concordat.close())
   return concordat
@@ -58,9 +59,7 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       const { database } = kind === 'postgres' ? world.pg(6) : world.callbacks()
       const adapter =
         kind === 'postgres' ? new PrismaPg(database.pool as never) : new PrismaMariaDb(mariadbPool(database))
-      const bare = disconnecting(
-        new CLASSES[kind]({ adapter, transactionOptions: { maxWait: 600_000, timeout: 600_000 } }),
-      )
+      const bare = disconnecting(new CLASSES[kind]({ adapter, transactionOptions: PATIENT }))
       return { bare, concordat: strictConcordat(database), database }
     }
     const existing = async (prisma: Client, ids: readonly number[]): Promise<number[]> =>
@@ -252,6 +251,21 @@ describe('mistakes in the set-up', { tags: ['slow'] }, () => {
     expect(() => protectPrisma({ contract: {} } as never)).toThrow('Prisma 8')
     expect(() => protectPrisma(undefined as never)).toThrow('something else')
     expect(() => mariadbPool(world.pg().database)).toThrow('the result of mysql(')
+  })
+
+  test('the handle of a client of the other kind of database is refused', { tags: ['mariadb'] }, async () => {
+    const [flights, hotels] = [world.pg().database, world.promises().database]
+    const pairs = [
+      [hotels, new CLASSES.postgres({ adapter: new PrismaPg(flights.pool) })],
+      [flights, new CLASSES.mariadb({ adapter: new PrismaMariaDb(mariadbPool(hotels)) })],
+    ] as const
+    for (const [database, client] of pairs) {
+      const events = outbox(world.concordat, { database, name: 'other', create: true })
+      onTestFinished(() => events.close())
+      const send = (transaction: object) => events.send({ topic: 'trips', value: 1 }, { transaction })
+      const sending = disconnecting(protectPrisma(client)).$transaction(send, PATIENT)
+      await expect(sending).rejects.toThrow('one of another database')
+    }
   })
 
   test('the MariaDB adapter is refused without mariadbPool()', { tags: ['mariadb'] }, async () => {

@@ -14,8 +14,8 @@ const NO_TRANSACTION = new Set<unknown>([
   'P2028',
   'CONNECTION_RELEASED',
 ])
-/** The error codes with which PostgreSQL and MySQL reject each other's SQL. */
-const OTHER_DIALECT = new Set<unknown>(['42601', '42703', '42883', 'ER_PARSE_ERROR'])
+/** The error codes with which PostgreSQL and MySQL reject each other's SQL. Prisma has MySQL's as a number. */
+const OTHER_DIALECT = new Set<unknown>(['42601', '42703', '42883', 'ER_PARSE_ERROR', 1064])
 
 /** For single-use handles: how many transactions had ended on the connection when the handle was first seen. */
 const firstSeen = new WeakMap<object, number>()

@@ -1,7 +1,5 @@
 // Prisma prepares each raw statement and converts its result, but MySQL cannot prepare all of Concordat's statements. So these carry a
 // mark, `mariadbPool()` sends them as they are, and the driver's answer returns through Prisma as one JSON string.
-import { withCauses } from '../../base/index.ts'
-import { databaseCodesOf } from '../../databases/sql/index.ts'
 import { ask, type MysqlConnection } from './mysql-send.ts'
 
 /** It is no SQL, so a client without `mariadbPool()` runs nothing. */
@@ -13,23 +11,12 @@ type Answer = Awaited<ReturnType<MysqlConnection['query']>>
 export function connectionThroughPrisma(queryRaw: (sql: string) => Promise<object[]>): MysqlConnection {
   return {
     async query(options) {
-      const [row] = await queryRaw(MARK + (options as { readonly sql: string }).sql).catch(rethrow)
+      const [row] = await queryRaw(MARK + (options as { readonly sql: string }).sql)
       const { answer, error } = JSON.parse(Object.values(row!)[0]) as { answer: Answer; error?: { message: string } }
       if (error !== undefined) throw Object.assign(new Error(error.message), error)
       return answer
     },
   }
-}
-
-/** A server has got the mark, so the client belongs to another database or pool. */
-function rethrow(error: unknown): never {
-  const codes = [...withCauses(error)].map(databaseCodesOf)
-  const isSyntax = codes.some(({ code, errno }) => code === '42601' || errno === 1064)
-  throw isSyntax
-    ? Object.assign(new Error('the Prisma client does not use mariadbPool()', { cause: error }), {
-        code: 'ER_PARSE_ERROR',
-      })
-    : error
 }
 
 /** The other end. @returns undefined for a statement of the application */
