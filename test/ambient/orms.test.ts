@@ -63,7 +63,10 @@ const CASES: readonly Case[] = [
     name: 'Prisma over mysql2',
     mariadb: true,
     takenCode: 'P2002',
-    open: () => prisma.overMysql(world.promises().pool, (options) => bookingClient('mysql', options)),
+    open: () =>
+      prisma.overMysql(world.promises().pool, (options) =>
+        bookingClient('mysql', { ...options, transactionOptions: { maxWait: 600_000, timeout: 600_000 } }),
+      ),
   },
 ]
 
