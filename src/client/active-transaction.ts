@@ -7,6 +7,7 @@ import {
   type Hook,
   type IsolationLevel,
   LazyBeginOptions,
+  type OrmHooks,
   type RawUse,
   type Savepoint,
 } from '../databases/sql/index.ts'
@@ -27,6 +28,22 @@ import type { Unawaited } from './not-awaited.ts'
 import type { Transaction } from './transaction.ts'
 import { TransactionLifecycle } from './transaction-lifecycle.ts'
 
+/** The nested transactions that span all databases: see nested-scopes.ts. */
+export interface Scopes {
+  /** The one in which the calling code runs. */
+  readonly current: Savepoint | undefined
+  /** Hooks that share the fate of `current`. */
+  readonly ormHooks: OrmHooks | undefined
+  /** Why the transaction must not commit. */
+  readonly objection: Error | undefined
+  /** Why they have aborted the transaction. */
+  readonly refusal: Error | undefined
+  /** Aborts the transaction if the calling code runs in one that was rolled back. */
+  checkCaller(): void
+  /** Sets their savepoints in a new branch. */
+  follow(branch: Branch): void
+}
+
 /** A transaction's branches and calls, from the start of its callback to the request for its decision. */
 export class ActiveTransaction extends TransactionLifecycle implements Transaction {
   readonly branches: Branch[] = []
@@ -36,6 +53,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   readonly prepareHooks: (() => Promise<void>)[] = []
   /** Resolves when the error of the deadline names the prepared branches that were in the way. */
   explaining: Promise<void> | undefined
+  scopes: Scopes | undefined
   readonly #committed: (() => void)[] = []
   readonly #numbers = new BranchNumbers(this.parts.numbers)
   #calls: OutgoingCalls | undefined
@@ -101,9 +119,9 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return this.#hooks
   }
 
-  /** See `Hooks.objection`. */
-  get hooksObjection(): Error | undefined {
-    return this.#hooks === 'taken' ? undefined : this.#hooks?.objection
+  /** Why the transaction must not commit, although its callback has returned. */
+  get objection(): Error | undefined {
+    return this.scopes?.objection ?? (this.#hooks === 'taken' ? undefined : this.#hooks?.objection)
   }
 
   /** Returns the hooks once, if there are any, and refuses further ones. */
@@ -229,17 +247,20 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   }
 
   #savepoints(): readonly Savepoint[] {
-    return databasesIn(this.branches).flatMap(({ session }) => session?.savepoint ?? [])
+    const inDatabases = databasesIn(this.branches).flatMap(({ session }) => session?.savepoint ?? [])
+    return inDatabases.concat(this.scopes?.current ?? [])
   }
 
   #calling(): OutgoingCalls {
+    this.scopes?.checkCaller()
     this.#calls ??= new OutgoingCalls(this, this.#numbers)
     return this.#calls
   }
 
   /** Returns the participant's branch, or opens one. Returns an error when the transaction has ended, or has too many. */
   #branchOf(participant: Participant<unknown>): EnlistedBranch | Error {
-    if (!this.isOpen) return new TransactionEndedError(this.txid)
+    this.scopes?.checkCaller()
+    if (!this.isOpen) return this.scopes?.refusal ?? new TransactionEndedError(this.txid)
     for (const known of this.branches) if (isBranchOf(known, participant)) return known
     const number = this.#numbers.take()
     if (number === undefined) {
@@ -251,6 +272,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     const branch = openBranch(this, participant, number, onFailure)
     this.branches.push(branch)
     this.enlisted.push(branch)
+    this.scopes?.follow(branch)
     return branch
   }
 

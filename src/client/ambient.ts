@@ -20,7 +20,7 @@ import type { Transaction } from './transaction.ts'
 type SurroundingTransaction = Transaction &
   Pick<
     ActiveTransaction,
-    'branchIn' | 'isDeciding' | 'abortWith' | 'isolationOf' | 'usedRaw' | 'hooks' | 'hasParallelWork'
+    'branchIn' | 'isDeciding' | 'abortWith' | 'isolationOf' | 'usedRaw' | 'hooks' | 'scopes' | 'hasParallelWork'
   >
 
 /** How many statements run in one resource, and which line started the first, if that was recorded. */
@@ -68,7 +68,11 @@ export class Ambient implements AmbientTransaction {
   }
 
   get hooks(): OrmHooks | undefined {
-    return this.#tx?.hooks
+    return this.#tx?.scopes?.ormHooks ?? this.#tx?.hooks
+  }
+
+  get scope(): object | undefined {
+    return this.#tx?.scopes?.current
   }
 
   hasParallelWork(): boolean {

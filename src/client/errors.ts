@@ -131,9 +131,12 @@ export class NestedTransactionError extends ConcordatError {
   /** The outer transaction. */
   readonly txid: Txid
 
-  constructor(txid: Txid) {
+  /** @param method a method that must not run in a transaction, if that is the reason */
+  constructor(txid: Txid, method?: string) {
     super(
-      `transaction() was called within transaction ${txid}; work in that one instead (currentTransaction()), or begin one of its own with outside(() => concordat.transaction(…))`,
+      method === undefined
+        ? `transaction() was called within transaction ${txid}; work in that one instead (currentTransaction()), or begin one of its own with outside(() => concordat.transaction(…))`
+        : `${method} has the propagation "never", but was called within transaction ${txid}; call it after that one, or in outside()`,
     )
     this.txid = txid
   }

@@ -147,7 +147,7 @@ export class TransactionRunner {
       tx.end()
       ambient.end()
       if (running !== undefined) throw notAwaited(tx.txid, running)
-      if (tx.hooksObjection !== undefined) throw tx.hooksObjection
+      if (tx.objection !== undefined) throw tx.objection
       await committer.commit(tx)
       tx.hasCommitted()
       return value

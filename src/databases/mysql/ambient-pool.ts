@@ -21,7 +21,7 @@ import {
   withBorrowed,
   withCallback,
 } from '../sql/index.ts'
-import { type MysqlResult, mysqlCall, mysqlQuery, type QueryMethod, sendInTurn } from './commands.ts'
+import { type MysqlResult, mysqlCall, type QueryMethod, sendInTurn, sendText } from './commands.ts'
 import { isPromisePool } from './driver.ts'
 import { connectionView } from './guarded-connection.ts'
 import type { CoreConnectionShape, PromisePoolShape } from './shapes.ts'
@@ -43,7 +43,7 @@ interface CorePool extends Record<QueryMethod | 'getConnection' | 'releaseConnec
 export function ambientMysqlPool<Pool extends object>(pool: Pool, resource: Resource<unknown>): Pool {
   const lender: MysqlLender = {
     resource,
-    send: (core, sql) => mysqlQuery(core, 'query', [sql]),
+    send: sendText,
     commandsOf,
     answer: (): MysqlResult => [{ fieldCount: 0, affectedRows: 0, insertId: 0, warningStatus: 0 }, undefined],
   }

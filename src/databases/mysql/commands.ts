@@ -195,3 +195,7 @@ class CallbackCall {
       .finally(() => this.#emit('end'))
   }
 }
+
+export function sendText(connection: CoreConnectionShape, sql: string): Promise<MysqlResult> {
+  return mysqlQuery(connection, 'query', [sql])
+}

@@ -9,6 +9,7 @@ import {
   SessionUse,
   warnOfAbandonedWork,
 } from '../sql/index.ts'
+import { sendText } from './commands.ts'
 import { Errno, errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
 import { destroySocket, sendQueued } from './internals.ts'
@@ -174,7 +175,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     })
     Reflect.set(this.#core, SENDER, this.#sender)
     this.#use.begin()
-    watched.watch.branch = { client: this.#core, queue }
+    watched.watch.branch = { client: this.#core, queue, send: sendText }
     return watched.watch.branch
   }
 

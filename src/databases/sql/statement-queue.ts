@@ -32,6 +32,8 @@ export interface Statement<T> {
   /** The command tags of its result; see `BranchWork.succeeded`. */
   readonly commandsOf: (result: T) => readonly string[]
   readonly nesting?: Nesting
+  /** Whether it sets or ends the savepoint of a nested transaction over all databases, which tracks its own work and hooks. */
+  readonly isOfScope?: boolean
   /** Whether the driver sends it in PostgreSQL's extended protocol, so that other statements can share its Sync. */
   readonly isExtended?: boolean | undefined
 }
@@ -67,6 +69,8 @@ interface Waiting {
   readonly refuse: (error: Error) => void
 }
 
+type Observer = (text: string | undefined, isOfScope?: boolean) => void
+
 interface QueueParts {
   readonly gid: Gid
   /** The name of the database, for error messages. */
@@ -97,7 +101,7 @@ export class StatementQueue {
   readonly #parts: QueueParts
   readonly #waiting: Waiting[] = []
   #nested: Nested | undefined
-  #observers: Set<(text: string | undefined) => void> | undefined
+  #observers: Set<Observer> | undefined
   #isSending = false
   /** Statements that run or wait. */
   #pending = 0
@@ -145,7 +149,10 @@ export class StatementQueue {
    * @throws what `send` throws, with the caller's stack; BranchEndedError, BranchStatementRefusedError or
    * NestedTransactionOpenError with nothing sent; BranchEscapedError
    */
-  async run<T>({ text, send, commandsOf, nesting, isExtended }: Statement<T>, sender: Sender = this): Promise<T> {
+  async run<T>(
+    { text, send, commandsOf, nesting, isExtended, isOfScope }: Statement<T>,
+    sender: Sender = this,
+  ): Promise<T> {
     if (this.#ended) throw new BranchEndedError(this.gid)
     const forbidden = this.work.forbids(text)
     if (forbidden !== undefined) throw this.refuse(forbidden)
@@ -159,11 +166,13 @@ export class StatementQueue {
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
       if (obstacle !== undefined) throw obstacle
       // Also if it fails, because the owner's rollback would clear its error.
-      if (this.#nested !== undefined && sender !== this.#nested.owner && !PLAIN_READ.test(text ?? ''))
+      if (this.#nested !== undefined && sender !== this.#nested.owner && !isOfScope && !PLAIN_READ.test(text ?? ''))
         this.#nested.afterGuest = new Set()
-      if (this.#observers !== undefined) for (const observer of this.#observers) observer(text)
+      if (this.#observers !== undefined) for (const observer of this.#observers) observer(text, isOfScope)
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
+      const { savepoint } = this.work
       this.#succeeded(commandsOf(result), text, sender)
+      if (isOfScope) this.work.savepoint = savepoint
       // An interrupted SLEEP() or GET_LOCK() of MySQL returns as usual.
       if (this.#lost !== undefined) throw this.#lost
       return result
@@ -202,7 +211,7 @@ export class StatementQueue {
   }
 
   /** Reports each statement as it is sent, in the async context of its caller, until the returned function is called. */
-  observe(observer: (text: string | undefined) => void): () => void {
+  observe(observer: Observer): () => void {
     this.#observers = (this.#observers ?? new Set()).add(observer)
     return () => void this.#observers?.delete(observer)
   }

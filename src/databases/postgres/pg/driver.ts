@@ -33,7 +33,7 @@ import { isReadOnly, isSurvived, isTermination, noteSurvived, sqlStateOf } from 
 import { PostgresSettings } from '../local-settings.ts'
 import { OWN_TYPES, reparsed } from '../result-values.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
-import { guardPgClient, mayLackSync, PG_CLIENTS, passQuery } from './guarded-client.ts'
+import { guardPgClient, mayLackSync, PG_CLIENTS, passQuery, pgQuery } from './guarded-client.ts'
 import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
 import { canCancel, cancelTarget, destroySocket, mayBeBusy } from './socket.ts'
@@ -171,7 +171,7 @@ class PgSession<Client> implements DriverSession<Client> {
   lend(queue: StatementQueue): Lendable {
     this.#queue = queue
     this.#use.begin()
-    this.#watch.branch = { client: this.#client, queue, settings: new PostgresSettings(this.run) }
+    this.#watch.branch = { client: this.#client, queue, send: pgQuery, settings: new PostgresSettings(this.run) }
     return this.#watch.branch
   }
 

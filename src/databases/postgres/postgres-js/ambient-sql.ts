@@ -13,7 +13,7 @@ import {
   runBorrowed,
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
-import { type BranchSql, commandsOf, type Route } from './branch-sql.ts'
+import { type BranchSql, commandsOf, type Route, sendText } from './branch-sql.ts'
 import { routeInCursor } from './cursor.ts'
 import { internalsOf, openLargeObject } from './internals.ts'
 import { uncancellable } from './raw-pool.ts'
@@ -93,10 +93,6 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
   })
   // The wrapper inherits the members that the original gets later.
   return Object.setPrototypeOf(Object.assign(wrapper, own), sql) as Sql
-}
-
-async function sendText({ sql }: BranchSql, text: string): Promise<unknown> {
-  return sql.unsafe(text)
 }
 
 /**

@@ -104,3 +104,7 @@ export function commandsOf(result: unknown, text = ''): readonly string[] {
   // In version 3, a statement without rows overwrites the tag before it.
   return statements.map((statement) => /^\w*/.exec(statement)![0].toUpperCase())
 }
+
+export async function sendText({ sql }: BranchSql, text: string): Promise<unknown> {
+  return sql.unsafe(text)
+}

@@ -13,7 +13,7 @@ import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { type JsListResult, namedRows } from '../result-values.ts'
 import { behindGuard, runFirst } from './abandoned-work.ts'
-import { BranchSql } from './branch-sql.ts'
+import { BranchSql, sendText } from './branch-sql.ts'
 import { connectionOf, type JsConnection } from './connection.ts'
 import { guardSql } from './guarded-sql.ts'
 import { internalsOf } from './internals.ts'
@@ -71,7 +71,7 @@ export class JsSession<Client> implements DriverSession<Client> {
 
   lend(queue: StatementQueue): Lendable {
     if (this.#branch?.queue !== queue) this.#branch = new BranchSql(this.#sql, queue, this.run)
-    return { client: this.#branch, queue, settings: new PostgresSettings(this.run) }
+    return { client: this.#branch, queue, send: sendText, settings: new PostgresSettings(this.run) }
   }
 
   guarded(lendable: Lendable): Client {

@@ -41,6 +41,8 @@ export interface AmbientTransaction {
   started(participant: string): () => void
   /** Undefined once the transaction has ended. */
   readonly hooks?: OrmHooks | undefined
+  /** Identifies the nested transaction over all databases in which the calling code runs, if there is one. */
+  readonly scope?: object | undefined
   /** Whether two participants are at work. */
   hasParallelWork?(): boolean
   /** The option `strict`. */

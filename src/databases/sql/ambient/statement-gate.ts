@@ -8,6 +8,8 @@ export interface Lendable<Client = unknown> {
   /** The driver's own client. */
   readonly client: Client
   readonly queue: StatementQueue
+  /** Sends SQL in `client`, during a turn of the queue. */
+  send?(this: void, client: Client, sql: string): Promise<unknown>
   /** Absent if the database has no settings that end with a transaction. */
   readonly settings?: BranchSettings
 }

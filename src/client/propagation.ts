@@ -1,0 +1,57 @@
+import { toError } from '../base/index.ts'
+import { ambientTransaction, warnOnce, within } from '../databases/sql/index.ts'
+import { ActiveTransaction } from './active-transaction.ts'
+import { requiredTransaction } from './ambient.ts'
+import { TransactionAbortedError, UnsupportedTransactionError } from './errors.ts'
+import { NestedScopes } from './nested-scopes.ts'
+import { mayRunAgain } from './retryable.ts'
+import type { Transaction } from './transaction.ts'
+
+/**
+ * Runs `work` in the caller's transaction. If it fails, only its own work is rolled back.
+ *
+ * @throws TransactionRequiredError, and what `work` throws
+ */
+export async function runNested<T>(work: () => T | PromiseLike<T>): Promise<T> {
+  const tx = requiredTransaction('a nested transaction')
+  if (!(tx instanceof ActiveTransaction))
+    throw new UnsupportedTransactionError('another copy of this package began the transaction; install only one')
+  const ambient = ambientTransaction()!
+  const done = ambient.started('a nested transaction')
+  try {
+    return await NestedScopes.of(tx).run(() => within(ambient, work))
+  } finally {
+    done()
+  }
+}
+
+/**
+ * Runs `work` as a part of the caller's transaction. If it fails, it may be half done. So the nested transaction around it, or else
+ * the whole one, is rolled back even if the caller catches the error. Spring calls this rollback-only.
+ *
+ * @param name of the method, for messages
+ * @param mayCommit whether released programs rely on the commit. Without `strict` they get it, with a warning
+ */
+export async function runJoined<T>(name: string, work: () => T | PromiseLike<T>, mayCommit = false): Promise<T> {
+  const tx = requiredTransaction(name)
+  const ambient = ambientTransaction()!
+  try {
+    return await within(ambient, work)
+  } catch (error) {
+    if (ambient.transaction === undefined) throw error
+    const what = `${name} failed inside its caller's transaction, and the error was caught`
+    if (!mayCommit || ambient.isStrict === true || ambient.scope !== undefined) markRollbackOnly(tx, what, error)
+    else
+      tx.afterCommit(() => warnOnce(`${what}, so a part of its work may be committed. ${ADVICE}, or set strict: true.`))
+    throw error
+  }
+}
+
+const ADVICE = 'To continue after its failure, give it the propagation "nested"'
+
+function markRollbackOnly(tx: Transaction, what: string, cause: unknown): void {
+  const details = { txid: tx.txid, reason: 'requested', retryable: mayRunAgain(cause), cause } as const
+  const error = new TransactionAbortedError(`${what} (${toError(cause).message}). ${ADVICE}`, details)
+  if (tx instanceof ActiveTransaction) NestedScopes.of(tx).object(error)
+  else ambientTransaction()?.abortWith?.(error)
+}
