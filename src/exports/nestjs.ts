@@ -8,5 +8,10 @@ export {
   type GlobalTransactionOptions,
   type HealthResult,
   InjectParticipant,
+  type OptionsFactory,
+  OUTBOX,
   type Participants,
+  type Propagation,
+  SAGAS,
+  type WorkerOptions,
 } from '../integrations/nestjs/index.ts'

@@ -1,14 +1,8 @@
-import {
-  type DynamicModule,
-  Inject,
-  Module,
-  type ModuleMetadata,
-  type OnApplicationShutdown,
-  type Provider,
-} from '@nestjs/common'
-import { InvalidOptionsError } from '../../base/index.ts'
+import { type DynamicModule, Inject, Module, type OnApplicationShutdown, type Provider } from '@nestjs/common'
+import { InvalidOptionsError, option } from '../../base/index.ts'
 import { Concordat, type ConcordatOptions, type DecidingDatabaseOptions } from '../../client/index.ts'
 import { ConcordatHealth } from './concordat-health.ts'
+import { type OptionsFactory, type WorkerOptions, workerProviders } from './workers.ts'
 
 /** Databases and other participants, by the names under which classes ask for them. */
 export type Participants = Readonly<Record<string, unknown>>
@@ -19,16 +13,21 @@ export type ConcordatModuleOptions = (
   | DecidingDatabaseOptions
   | { readonly concordat: Concordat }
 ) & {
+  /** Injectable besides `decideIn` and `resources`, which are injectable by their own names. */
   readonly participants?: Participants
+  /** Whether to end the pools of all these SQL databases at the shutdown, after Concordat has closed. Default false. */
+  readonly closePools?: boolean
 }
 
-export interface ConcordatModuleAsyncOptions extends Pick<ModuleMetadata, 'imports'> {
-  /** What `useFactory` gets. */
-  readonly inject?: readonly unknown[]
-  // biome-ignore lint/suspicious/noExplicitAny: what is injected is the application's
-  readonly useFactory: (...injected: any[]) => ConcordatModuleOptions | Promise<ConcordatModuleOptions>
+export interface ConcordatModuleAsyncOptions extends OptionsFactory<ConcordatModuleOptions>, WorkerOptions {
   /** The names of the participants that `useFactory` returns: classes are wired before it runs. */
   readonly participants?: readonly string[]
+}
+
+/** A pool of any SQL driver. mysql2's pool with callbacks has `promise`. */
+interface Pool {
+  end(): Promise<unknown>
+  promise?(): Pool
 }
 
 const OPTIONS = Symbol('concordat.options')
@@ -41,21 +40,29 @@ const OPTIONS = Symbol('concordat.options')
  * import { Module } from '@nestjs/common'
  * import { ConcordatModule } from 'concordat/nestjs'
  *
- * const options = { decideIn: flights, resources: [flights, hotels], strict: true, participants: { flights, hotels } }
+ * const options = { decideIn: flights, resources: [flights, hotels], strict: true, closePools: true }
  *
  * \@Module({ imports: [ConcordatModule.forRoot(options)] })
  * export class AppModule {}
  */
 export class ConcordatModule implements OnApplicationShutdown {
   readonly #concordat: Concordat
+  readonly #pools: ReadonlySet<Pool>
+  #closing: Promise<void> | undefined
 
-  constructor(concordat: Concordat) {
+  constructor(concordat: Concordat, options: ConcordatModuleOptions = { concordat }) {
     this.#concordat = concordat
+    this.#pools = option.flag(options.closePools ?? false, 'closePools') ? poolsOf(options) : new Set()
   }
 
-  static forRoot(options: ConcordatModuleOptions): DynamicModule {
-    const participants = Object.keys(options.participants ?? {})
-    return ConcordatModule.forRootAsync({ useFactory: () => options, participants })
+  static forRoot({ outbox, sagas, ...options }: ConcordatModuleOptions & WorkerOptions): DynamicModule {
+    const participants = Object.keys(participantsOf(options))
+    return ConcordatModule.forRootAsync({
+      useFactory: () => options,
+      participants,
+      ...(outbox && { outbox }),
+      ...(sagas && { sagas }),
+    })
   }
 
   static forRootAsync({
@@ -63,29 +70,39 @@ export class ConcordatModule implements OnApplicationShutdown {
     inject = [],
     useFactory,
     participants = [],
+    ...rest
   }: ConcordatModuleAsyncOptions): DynamicModule {
+    const workers = workerProviders(rest, OPTIONS)
     const providers: Provider[] = [
       { provide: OPTIONS, useFactory, inject: [...inject] as never[] },
       { provide: Concordat, useFactory: concordatOf, inject: [OPTIONS] },
       ConcordatHealth,
+      ...workers.providers,
       ...participants.map((name) => ({
         provide: participantToken(name),
         useFactory: (options: ConcordatModuleOptions) => participantOf(options, name),
         inject: [OPTIONS],
       })),
     ]
-    const exports = [Concordat, ConcordatHealth, ...participants.map(participantToken)]
-    return { module: ConcordatModule, global: true, imports, providers, exports }
+    const exports = [Concordat, ConcordatHealth, ...participants.map(participantToken), ...workers.exports]
+    return { module: ConcordatModule, global: true, imports: [...imports, ...workers.imports], providers, exports }
   }
 
   onApplicationShutdown(): Promise<void> {
-    return this.#concordat.close()
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  async #close(): Promise<void> {
+    await this.#concordat.close()
+    await Promise.all([...this.#pools].map((pool) => (pool.promise?.() ?? pool).end()))
   }
 }
 
 // Applied by calls, because this package is compiled without decorator syntax.
 Module({})(ConcordatModule)
 Inject(Concordat)(ConcordatModule, undefined, 0)
+Inject(OPTIONS)(ConcordatModule, undefined, 1)
 
 /**
  * Injects a participant of `ConcordatModule`.
@@ -109,14 +126,42 @@ function participantToken(name: string): string {
   return `concordat participant ${name}`
 }
 
-function concordatOf({ participants: _participants, ...options }: ConcordatModuleOptions): Concordat {
+function concordatOf({
+  participants: _participants,
+  closePools: _closePools,
+  ...options
+}: ConcordatModuleOptions): Concordat {
+  for (const name of ['outbox', 'sagas'].filter((each) => each in options))
+    throw new InvalidOptionsError(
+      name,
+      'given to forRootAsync() beside useFactory, because classes are wired before that runs',
+      'in its result',
+    )
   if (!('concordat' in options)) return new Concordat(options)
   if ('strict' in options && options.strict === true && !options.concordat.isStrict)
     throw new InvalidOptionsError('strict', 'set where the given Concordat is created', options.strict)
   return options.concordat
 }
 
-function participantOf({ participants = {} }: ConcordatModuleOptions, name: string): unknown {
+function participantsOf(options: ConcordatModuleOptions): Participants {
+  const { decideIn, resources } = options as Partial<DecidingDatabaseOptions>
+  const databases = [decideIn, resources]
+    .flat()
+    .flatMap((each) => (each?.name === undefined ? [] : [[each.name, each]]))
+  return { ...Object.fromEntries(databases), ...options.participants }
+}
+
+function poolsOf(options: ConcordatModuleOptions): ReadonlySet<Pool> {
+  const { decideIn, resources } = options as Partial<DecidingDatabaseOptions>
+  const all = [decideIn, resources, Object.values(options.participants ?? {})].flat() as (
+    | { readonly pool?: Pool }
+    | undefined
+  )[]
+  return new Set(all.flatMap((each) => (typeof each?.pool?.end === 'function' ? [each.pool] : [])))
+}
+
+function participantOf(options: ConcordatModuleOptions, name: string): unknown {
+  const participants = participantsOf(options)
   if (Object.hasOwn(participants, name)) return participants[name]
   throw new Error(`useFactory of ConcordatModule returned no participant "${name}"`)
 }

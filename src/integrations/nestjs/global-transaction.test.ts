@@ -17,3 +17,9 @@ test('a fixed key or fingerprint is refused, because every call would have it', 
       `option ${name} must be a function of the method's arguments`,
     )
 })
+
+test('an unknown propagation is refused, and so is a key for a method that never begins a transaction', () => {
+  expect(() => GlobalTransaction({ propagation: 'REQUIRES_NEW' as never })).toThrow('one of "required", "requiresNew"')
+  for (const propagation of ['supports', 'notSupported', 'mandatory', 'never'] as const)
+    expect(() => GlobalTransaction({ propagation, key: String })).toThrow('one that begins a transaction')
+})

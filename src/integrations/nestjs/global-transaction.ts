@@ -1,7 +1,7 @@
 import { Inject } from '@nestjs/common'
-import { option } from '../../base/index.ts'
-import { Concordat, currentTransaction, type TransactionOptions } from '../../client/index.ts'
-import { outside } from '../../databases/sql/index.ts'
+import { InvalidOptionsError, option } from '../../base/index.ts'
+import { Concordat, type TransactionOptions } from '../../client/index.ts'
+import { checkPropagation, type Propagation, propagate } from './propagation.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: the parameters are those of the application's method
 type OfCall<T> = (...args: any[]) => T
@@ -14,12 +14,8 @@ export interface GlobalTransactionOptions extends Omit<TransactionOptions, 'key'
   readonly key?: OfCall<TransactionOptions['key']>
   /** Returns a call's fingerprint from the method's arguments. */
   readonly fingerprint?: OfCall<TransactionOptions['fingerprint']>
-  /**
-   * What happens when the caller runs in a transaction already. `required`: the method's work belongs to it.
-   * `requiresNew`: the method has one of its own, which stays committed when the caller's is rolled back. Default
-   * `required`.
-   */
-  readonly propagation?: 'required' | 'requiresNew'
+  /** How the method relates to its caller's transaction. Default `required`: it joins that one, or else begins its own. */
+  readonly propagation?: Propagation
 }
 
 type Method = (this: unknown, ...args: unknown[]) => unknown
@@ -30,6 +26,8 @@ const ofCall = option.optional(
     (value) => typeof value === 'function',
   ),
 )
+
+const BEGINNING: readonly Propagation[] = ['required', 'requiresNew', 'nested']
 
 const CONCORDAT = Symbol('concordat')
 
@@ -58,7 +56,15 @@ export function GlobalTransaction({
 }: GlobalTransactionOptions = {}): MethodDecorator {
   ofCall(key, 'key')
   ofCall(fingerprint, 'fingerprint')
-  return (target, _name, descriptor: PropertyDescriptor) => {
+  checkPropagation(propagation, 'propagation')
+  if (key !== undefined && !BEGINNING.includes(propagation))
+    throw new InvalidOptionsError(
+      'propagation',
+      'one that begins a transaction, because the method has a key',
+      propagation,
+    )
+  return (target, property, descriptor: PropertyDescriptor) => {
+    const name = `${target.constructor.name}.${String(property)}()`
     Inject(Concordat)(target, CONCORDAT)
     const method = descriptor.value as Method
     const inTransaction = async function (this: { [CONCORDAT]: Concordat }, ...args: unknown[]): Promise<unknown> {
@@ -67,9 +73,8 @@ export function GlobalTransaction({
         key === undefined
           ? fixed
           : { ...fixed, key: key.apply(this, args), fingerprint: fingerprint?.apply(this, args) }
-      if (propagation === 'requiresNew') return outside(() => this[CONCORDAT].transaction(options, work))
-      const joins = currentTransaction() !== undefined && (options.key ?? undefined) === undefined
-      return joins ? work() : this[CONCORDAT].transaction(options, work)
+      const begin = (): Promise<unknown> => this[CONCORDAT].transaction(options, work)
+      return propagate(propagation, { name, work, begin, hasKey: (options.key ?? undefined) !== undefined })
     }
     keepMetadata(method, inTransaction)
     // Guards, interceptors and Swagger read the name of a handler.

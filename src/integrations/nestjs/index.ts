@@ -7,3 +7,5 @@ export {
   type Participants,
 } from './concordat-module.ts'
 export { GlobalTransaction, type GlobalTransactionOptions } from './global-transaction.ts'
+export type { Propagation } from './propagation.ts'
+export { type OptionsFactory, OUTBOX, SAGAS, type WorkerOptions } from './workers.ts'
