@@ -18,6 +18,7 @@ const PLACES = [
     'nestjs',
     'typeorm',
     'mikro-orm',
+    'nestjs-cls',
     'testing',
     'brokers',
     'otel',

@@ -47,7 +47,7 @@ test.each(INSTALLED)('what is installed from %s can be imported, required and ru
   }
   const names = Object.keys(manifest.exports)
     // Only applications of NestJS and of OpenTelemetry have what these import.
-    .filter((name) => !name.endsWith('.json') && name !== './nestjs' && name !== './otel')
+    .filter((name) => !name.endsWith('.json') && !name.startsWith('./nestjs') && name !== './otel')
     .map((name) => `concordat${name.slice(1)}`)
   expect(names).toContain('concordat/kv')
   const imports = `for (const name of ${JSON.stringify(names)}) await import(name)

@@ -1,0 +1,5 @@
+export {
+  ClsPluginConcordat,
+  type ClsPluginConcordatOptions,
+  type ConcordatAdapter,
+} from './cls-plugin-concordat.ts'
