@@ -13,46 +13,21 @@ import { type Branch, databasesIn } from './branches/branch.ts'
 import { DatabaseBranch } from './branches/database-branch.ts'
 import { TransactionAbortedError } from './errors.ts'
 import { mayRunAgain } from './retryable.ts'
-
-/** A transaction, or a scope in it. */
-interface Level {
-  /** Settles when the last scope that was started directly in it has ended. */
-  turn: Promise<unknown>
-  /** Why it must not commit. */
-  objection: Error | undefined
-}
-
-/** One nested transaction. To hooks it is one savepoint, however many databases it uses. */
-class Scope implements Level, Savepoint {
-  readonly hasParallelWork = false
-  readonly restores: (() => void)[] = []
-  readonly owner: NestedScopes
-  readonly outer: Scope | undefined
-  readonly name: string
-  state: 'open' | 'released' | 'rolledBack' = 'open'
-  turn: Promise<unknown> = Promise.resolve()
-  objection: Error | undefined
-  hooks: OrmHooks | undefined
-  /** A database in which other code sent a statement after its savepoint. */
-  sharedDatabase: string | undefined
-
-  constructor(owner: NestedScopes, outer: Scope | undefined, name: string) {
-    this.owner = owner
-    this.outer = outer
-    this.name = name
-  }
-
-  get isRolledBack(): boolean {
-    return this.state === 'rolledBack'
-  }
-}
+import { type Level, Scope } from './scope.ts'
 
 /** A branch that has savepoints. */
 interface Database {
   readonly queue: StatementQueue
   readonly send: (sql: string) => Promise<unknown>
-  /** The scopes whose savepoints exist for the statement that is sent next. */
-  readonly scopes: Set<Scope>
+  /** The scopes whose savepoints exist for the next statement, and whether each began inside of an ORM's own transaction. */
+  readonly scopes: Map<Scope, boolean>
+}
+
+/** Statements that set or end a savepoint. */
+interface Control {
+  readonly statements: readonly string[]
+  readonly sender: object | 'guest'
+  readonly onSent: () => unknown
 }
 
 /** The scopes around the calling code, innermost first. They may belong to several transactions. */
@@ -94,18 +69,7 @@ export class NestedScopes implements Scopes {
   }
 
   get ormHooks(): OrmHooks | undefined {
-    const [scope] = this.#callers()
-    if (scope === undefined) return undefined
-    const { hooks } = this.#tx
-    scope.hooks ??= {
-      afterCommit: (hook) => hooks.afterCommit(hook, [scope]),
-      afterRollback: (hook) => hooks.afterRollback(hook, [scope]),
-      restoreOnFailure: (restore) => {
-        hooks.restoreOnFailure(restore)
-        for (let each: Scope | undefined = scope; each !== undefined; each = each.outer) each.restores.push(restore)
-      },
-    }
-    return scope.hooks
+    return this.#callers()[0]?.bind(this.#tx.hooks)
   }
 
   checkCaller(): void {
@@ -168,31 +132,39 @@ export class NestedScopes implements Scopes {
       const what = `the rollback of a nested transaction also undid a parallel statement in "${scope.sharedDatabase}"`
       this.#refuse(new UnsafeCallError(`${what}. ${AWAIT_IT}`))
     }
-    for (const restore of scope.restores.toReversed()) restore()
+    scope.restoreObjects()
   }
 
   #end(scope: Scope, state: Scope['state'], statements: readonly string[]): Promise<unknown> {
     assert(this.#open.pop() === scope, 'the innermost scope ends first')
     scope.state = state
-    return this.#inAll((database) => this.#send(database, statements, () => database.scopes.delete(scope)))
+    return this.#inAll((database) => {
+      // It waits for an ORM's transaction that began later, because it would remove that one's savepoint too.
+      const sender = database.scopes.get(scope) === true ? 'guest' : scope
+      return this.#send(database, scope, { statements, sender, onSent: () => database.scopes.delete(scope) })
+    })
   }
 
-  async #set(database: Database, scope: Scope): Promise<void> {
-    await this.#send(database, [`SAVEPOINT ${scope.name}`], () => database.scopes.add(scope))
+  /** As a guest, because the caller may be inside of an ORM's own transaction. */
+  #set(database: Database, scope: Scope): Promise<void> {
+    const onSent = (): unknown => database.scopes.set(scope, database.queue.isOwned)
+    return this.#send(database, scope, { statements: [`SAVEPOINT ${scope.name}`], sender: 'guest', onSent })
   }
 
   /** Never rejects: without its savepoint a scope is not atomic, so a failure aborts the transaction. */
-  async #send({ queue, send }: Database, statements: readonly string[], onSent: () => void): Promise<void> {
+  async #send({ queue, send }: Database, scope: Scope, { statements, sender, onSent }: Control): Promise<void> {
     const sendAll = async (): Promise<void> => {
       onSent()
       for (const text of statements) await send(text)
     }
     const commandsOf = (): readonly string[] => statements.map((text) => text.slice(0, text.indexOf(' ')))
     try {
-      // As a guest, because the scope may be inside of an ORM's own transaction.
-      await queue.run({ text: statements.join('; '), send: sendAll, commandsOf, isOfScope: true }, 'guest')
+      await queue.run({ text: statements.join('; '), send: sendAll, commandsOf, isOfScope: true }, sender)
     } catch (error) {
-      this.#abort(`a nested transaction lost its savepoint in "${queue.resource}"`, queue.work.poisonedBy ?? error)
+      const what = `a nested transaction lost its savepoint in "${queue.resource}"`
+      const cause = queue.work.poisonedBy ?? error
+      if (scope.sharedDatabase === undefined || mayRunAgain(cause)) this.#abort(what, cause)
+      else this.#refuse(new UnsafeCallError(`${what}, while other statements ran in parallel. ${AWAIT_IT}`))
     }
   }
 
@@ -213,7 +185,7 @@ export class NestedScopes implements Scopes {
     const opened = branch.session as Lending
     const { client, queue, send } = opened?.[LENDABLE] ?? opened?.session?.[LENDABLE] ?? {}
     if (queue === undefined || send === undefined) return
-    const database: Database = { queue, send: (sql) => send(client, sql), scopes: new Set() }
+    const database: Database = { queue, send: (sql) => send(client, sql), scopes: new Map() }
     this.#databases.set(branch, database)
     queue.observe((_text, isOfScope) => isOfScope || this.#check(database))
     for (const scope of this.#open) void this.#set(database, scope)
@@ -223,7 +195,7 @@ export class NestedScopes implements Scopes {
   #check({ queue, scopes }: Database): void {
     const callers = this.#callers()
     if (callers.some((scope) => scope.isRolledBack && !scopes.has(scope))) throw this.#refuseLateWork()
-    for (const scope of scopes) if (!callers.includes(scope)) scope.sharedDatabase ??= queue.resource
+    for (const scope of scopes.keys()) if (!callers.includes(scope)) scope.sharedDatabase ??= queue.resource
   }
 
   /** @throws the reason why the transaction can't commit now, such as a failed statement whose error was caught */

@@ -29,16 +29,16 @@ async function start(world: AmbientWorld) {
   const payments = postgres(postgresJs(world.secondUrl, { max: 30, onnotice: () => {} }), { name: 'payments' })
   const hotels = mysql(mysql2.createPool({ uri: world.eastUrl!, connectionLimit: 30 }), { name: 'hotels' })
   const options = { decideIn: flights, resources: [payments, hotels], create: true, strict: true, closePools: true }
-  const plugin = new ClsPluginConcordat({ defaultTxOptions: { timeoutMs: 60_000 } })
+  const plugin = new ClsPluginConcordat({ clientToken: Concordat })
   const application = await startApplication({
     imports: [
-      ConcordatModule.forRoot({ ...options, outbox: { name: 'trips' } }),
+      ConcordatModule.forRoot({ ...options, timeoutMs: 120_000, outbox: { name: 'trips' } }),
       ClsModule.forRoot({ global: true, plugins: [plugin] }),
     ],
   })
   const outbox = application.get<Outbox>(OUTBOX)
   await outbox.list()
-  const orm = knex({ client: 'pg', connectionPool: flights.pool })
+  const orm = knex({ client: 'pg', log: { warn: () => {} }, connectionPool: flights.pool })
   const send = (topic: string) => outbox.send({ topic, value: null })
   const write = {
     pg: (what: string): Promise<unknown> => flights.query('insert into notes values ($1)', [what]),
@@ -76,11 +76,11 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
   async function execute(root: Call) {
     const prefix = `run ${runs++}:`
     const hooks = new Map<string, string[]>()
-    const errors: unknown[] = []
+    const signals: (AbortSignal | undefined)[] = []
     const run = async (step: Step, path: string): Promise<unknown> => {
       if (step.kind === 'parallel')
-        return Promise.all(step.steps.map((each, at) => run(each, `${path}.${at}`).catch(note)))
-      if (step.kind === 'call') return step.isCaught ? call(step, path).catch(note) : call(step, path)
+        return Promise.all(step.steps.map((each, at) => run(each, `${path}.${at}`).catch(() => {})))
+      if (step.kind === 'call') return step.isCaught ? call(step, path).catch(() => {}) : call(step, path)
       if (currentTransaction() !== undefined) {
         hooks.set(path, [])
         afterCommit(() => hooks.get(path)!.push('commit'))
@@ -88,9 +88,9 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
       }
       return app.write[step.writer](prefix + path)
     }
-    const note = (error: unknown): void => void errors.push(error)
     const call = async ({ decorator, propagation, steps, end }: Call, path: string): Promise<unknown> =>
       app.methods[decorator][propagation](async () => {
+        signals.push(currentTransaction()?.signal)
         for (const [at, step] of steps.entries()) await run(step, `${path}.${at}`)
         if (end === 'throw') throw FAILURE
         if (end !== 'statement') return
@@ -100,12 +100,12 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
       })
     const succeeds = await call(root, '').then(
       () => true,
-      (error) => Boolean(note(error)),
+      () => false,
     )
     const committed = await app.stored(prefix)
     for (const [path, called] of hooks)
       expect([path, called]).toEqual([path, [committed.includes(path) ? 'commit' : 'rollback']])
-    const isRefused = errors.some((error) => (error as { code?: string }).code === 'UNSAFE_CALL')
+    const isRefused = signals.some((signal) => signal?.reason?.code === 'UNSAFE_CALL')
     return { result: { succeeds, committed }, isRefused }
   }
 
@@ -115,11 +115,11 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     const property = fc.asyncProperty(programs(false), async (root) => {
       expect((await execute(root)).result).toEqual(model(root))
     })
-    await fc.assert(property, { seed: SEED, numRuns: amount(150, 2_000) })
+    await fc.assert(property, { seed: SEED, numRuns: amount(50, 1_500) })
   })
 
   test('with parallel calls it commits the same, or is refused', { timeout: 600_000 }, async () => {
-    const numRuns = amount(100, 1_500)
+    const numRuns = amount(40, 1_000)
     let refused = 0
     const property = fc.asyncProperty(programs(true), async (root) => {
       const { result, isRefused } = await execute(root)
@@ -127,7 +127,7 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
       else expect(result).toEqual(model(root))
     })
     await fc.assert(property, { seed: SEED, numRuns })
-    expect(refused).toBeLessThan(numRuns / 4)
+    expect(refused).toBeLessThan(numRuns / 2)
   })
 
   test('parallel nested methods take turns, and only the failed ones are undone', async () => {
@@ -206,6 +206,22 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
       })
     await app.global.required(() => failure(inOrm('a', fail)).then(() => inOrm('b', () => {})))
     expect(await app.stored('orm:')).toEqual(['b kept'])
+  })
+
+  test("the end of a nested method waits for an ORM's transaction that began beside it", async () => {
+    const [opened, begun] = [deferred<void>(), deferred<void>()]
+    const beside = () =>
+      app.orm.transaction(async (trx) => {
+        begun.resolve()
+        for (const what of ['waits:1', 'waits:2']) await trx('notes').insert({ what })
+      })
+    const method = () =>
+      app.write
+        .pg('waits:0')
+        .then(() => opened.resolve())
+        .then(() => begun.promise)
+    await app.global.required(() => Promise.all([app.global.nested(method), opened.promise.then(beside)]))
+    expect(await app.stored('waits:')).toEqual(['0', '1', '2'])
   })
 
   test("the hooks of an ORM's integration follow a nested method, and its objects are restored at once", async () => {

@@ -124,6 +124,11 @@ export class StatementQueue {
     return this.#parts.opening?.failure !== undefined
   }
 
+  /** Whether a sender has an open nested transaction. */
+  get isOwned(): boolean {
+    return this.#nested !== undefined
+  }
+
   get isStopped(): boolean {
     return this.#lost !== undefined
   }
