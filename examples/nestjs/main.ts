@@ -17,7 +17,7 @@ const hotels = postgres(new pg.Pool({ connectionString: process.env.HOTELS_URL }
       resources: [flights, hotels],
       create: true,
       strict: true,
-      participants: { flights, hotels },
+      closePools: true,
     }),
   ],
   controllers: [Trips],

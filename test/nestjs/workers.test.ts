@@ -39,7 +39,10 @@ test('sagas and the outbox use providers, start with the application, and stop b
     outbox: {
       imports: [BrokerModule],
       inject: [Broker],
-      useFactory: (broker: Broker) => ({ name: 'trips', publish: (messages) => broker.publish(messages) }),
+      useFactory: (broker: Broker) => ({
+        name: 'trips',
+        publish: Object.assign(broker.publish, { close: () => events.push('closed') }),
+      }),
     },
   })
   const define = (sagas: Sagas, outbox: Outbox, database: unknown) => {
@@ -52,7 +55,7 @@ test('sagas and the outbox use providers, start with the application, and stop b
   await application.get<SagaDefinition<string, string>>('trips').run('trip-1', 'booked')
   await publishing.promise
   await application.close()
-  expect([events, pool.ended]).toEqual([['connected', 'published booked', 'disconnected'], true])
+  expect([events, pool.ended]).toEqual([['connected', 'published booked', 'closed', 'disconnected'], true])
   await application.close()
 })
 

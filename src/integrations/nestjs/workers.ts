@@ -21,7 +21,7 @@ type Given<Options> = Options | OptionsFactory<Options>
 
 /** Background work that starts and stops with the application. Its database defaults to `decideIn`, and `create` to the module's. */
 export interface WorkerOptions {
-  /** The options of `outbox()`. It publishes if it has `publish`. Inject it as `OUTBOX`. */
+  /** The options of `outbox()`. It publishes if it has `publish`, and calls `publish.close()`, if any, at the end. Inject it as `OUTBOX`. */
   readonly outbox?: Given<Partial<OutboxOptions>>
   /** The options of `sagas()`. Inject them as `SAGAS`. */
   readonly sagas?: Given<Partial<SagasOptions>>
@@ -31,7 +31,7 @@ type Defaults = Partial<Pick<DecidingDatabaseOptions, 'decideIn' | 'create'>>
 
 interface Worker {
   start(): Promise<void>
-  close(): Promise<void>
+  close(): Promise<unknown>
 }
 
 /** Starts the workers when all modules are initialized, and stops them in the first phase of the shutdown. */
@@ -41,7 +41,11 @@ export class Workers implements OnApplicationBootstrap, OnModuleDestroy {
   async outbox(concordat: Concordat, { decideIn, create }: Defaults, given: Partial<OutboxOptions>): Promise<Outbox> {
     const { outbox } = await import('../../workflows/messages/index.ts')
     const made = outbox(concordat, { database: decideIn, create, ...given } as OutboxOptions)
-    this.#workers.push(given.publish === undefined ? { start: async () => {}, close: () => made.close() } : made)
+    const publish = given.publish as { close?(): unknown } | undefined
+    this.#workers.push({
+      start: async () => publish && made.start(),
+      close: () => made.close().then(() => publish?.close?.()),
+    })
     return made
   }
 
