@@ -46,6 +46,17 @@ const CORE_SUITES = [
   'test/fleet/decisions.test.ts',
 ]
 
+const NEWEST_NESTJS = {
+  '@nestjs/common': '12.7.2',
+  '@nestjs/core': '12.7.0',
+  '@nestjs/microservices': '12.6.3',
+  '@nestjs/platform-express': '12.6.3',
+  '@nestjs/testing': '12.6.3',
+  // The installed version, but this copy finds the packages above.
+  '@nestjs-cls/transactional': '3.3.0',
+  'nestjs-cls': '7.0.2',
+}
+
 /** `packages` come from npm and `programs` from conda-forge. Everything else is the same as in the other tests. */
 export const VERSIONS = {
   oldest: {
@@ -71,9 +82,10 @@ export const VERSIONS = {
       '@mikro-orm/core': '7.2.16',
       '@mikro-orm/mysql': '7.2.16',
       '@mikro-orm/postgresql': '7.2.16',
+      ...NEWEST_NESTJS,
     },
     programs: { nodejs: '24', postgresql: '18' },
-    suites: [...DRIVER_SUITES, ...CORE_SUITES, 'test/integrations/mikro-orm.test.ts'],
+    suites: [...DRIVER_SUITES, ...CORE_SUITES, 'test/integrations/mikro-orm.test.ts', 'test/nestjs/'],
   },
 }
 
@@ -122,7 +134,9 @@ export function installPrograms(end) {
  */
 export function copyWithPackages(end) {
   const { packages } = VERSIONS[end]
-  const replacements = installedPackages(`${end}-drivers`, packages)
+  // @nestjs-cls/transactional works with nestjs-cls 7, but does not list it as a peer.
+  const env = { ...process.env, npm_config_legacy_peer_deps: 'true' }
+  const replacements = installedPackages(`${end}-drivers`, packages, env)
   const copy = join(root, '.tmp', end)
   rmSync(copy, { recursive: true, force: true })
   mkdirSync(join(copy, 'node_modules'), { recursive: true })
