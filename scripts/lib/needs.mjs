@@ -15,6 +15,8 @@ import { buildPgNative, builtPgNative } from './pg-native.mjs'
 import { PLATFORM_NEEDS } from './platforms.mjs'
 import { RELEASE_NEEDS } from './releases.mjs'
 
+const SEQUELIZE_7 = { '@sequelize/core': '7.0.0-alpha.48', '@sequelize/postgres': '7.0.0-alpha.48' }
+
 const PYTHON_CHECK =
   'import sys, sqlite3, ensurepip; sys.exit(sys.version_info < (3, 9) or sqlite3.sqlite_version_info < (3, 33))'
 const CONDA_HINT = 'Put micromamba on PATH, so that it can be installed from conda-forge'
@@ -131,6 +133,12 @@ export const NEEDS = {
     what: 'the clients of message brokers',
     isMet: () => hasPackages('broker-clients', BROKER_CLIENTS),
     install: () => installedPackages('broker-clients', BROKER_CLIENTS),
+    hint: 'Check that npm can reach its registry',
+  },
+  'sequelize-7': {
+    what: 'Sequelize 7',
+    isMet: () => hasPackages('sequelize-7', SEQUELIZE_7),
+    install: () => installedPackages('sequelize-7', SEQUELIZE_7),
     hint: 'Check that npm can reach its registry',
   },
   rabbitmq: fromConda('RabbitMQ', 'rabbitmq', 'rabbitmq-server=4.2', 'erl', ['+V']),

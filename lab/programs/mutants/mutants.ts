@@ -178,11 +178,18 @@ export const MUTANTS: readonly ProgramMutant[] = [
     ],
   },
   {
+    name: 'an instance of Sequelize that is not restored after a failed attempt',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'failure',
+    check: 'lost-write',
+    edits: [edit(`${SQL}/sequelize/protections.ts`, '  restoreInstances(library.Model.prototype)', '')],
+  },
+  {
     name: 'a commit after a refused query of Sequelize',
     cell: 'pg/sequelize/deciding/on',
     hazard: 'around',
     check: 'ignored-failure',
-    edits: [edit(`${SQL}/sequelize.ts`, '.abortWith', '.ignore')],
+    edits: [edit(`${SQL}/sequelize/sequelize.ts`, '.abortWith', '.ignore')],
   },
   {
     name: 'a commit after a refused string that starts with BEGIN',

@@ -1,6 +1,7 @@
 // The set-ups of examples/orm, over any build of Concordat. Each library is loaded when a cell first needs it.
 import type { OrmName, Stack } from '../matrix.ts'
 import type { Client, Untyped } from './client.ts'
+import { sequelize } from './sequelize.ts'
 
 /** @param pool the wrapped pool, or the instance of Sequelize */
 type OpenOrm = (pool: Untyped, stack: Stack) => Promise<Client>
@@ -45,21 +46,6 @@ const knex: OpenOrm = async (pool, { server }) => {
   return clientOf(
     (await load('knex')).default({ client: server === 'postgres' ? 'pg' : 'mysql2', connectionPool: pool }),
   )
-}
-
-const sequelize: OpenOrm = async (instance) => {
-  const columns = { id: { type: 'INTEGER', primaryKey: true }, who: { type: 'TEXT' } }
-  const Booking = instance.define('Booking', columns, { tableName: 'bookings', timestamps: false })
-  const clientOf = (transaction?: Untyped): Client => ({
-    handle: transaction,
-    insert: (row) => Booking.create(row, { transaction }),
-    sql: (text) => instance.query(text, { transaction }),
-    // At the third level, Sequelize 6 reuses the name of the second level's savepoint. The program then sets its own.
-    transaction: transaction?.parent
-      ? undefined
-      : (work) => instance.transaction({ transaction }, (inner: Untyped) => work(clientOf(inner))),
-  })
-  return clientOf()
 }
 
 export const ORMS: Readonly<Partial<Record<OrmName, OpenOrm>>> = {

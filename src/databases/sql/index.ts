@@ -112,6 +112,9 @@ export { SqlKeyStore } from './keys/sql-key-store.ts'
 export type { LockWait, LockWaitSource } from './lock-waits.ts'
 export { LOCK_QUERY_MS_MAX, sessionNumbers } from './lock-waits.ts'
 export { once } from './once.ts'
+export { interceptMethods, missingMember } from './orm-objects/intercept.ts'
+export { Restorer } from './orm-objects/restorer.ts'
+export { isMutable, Snapshot } from './orm-objects/snapshot.ts'
 export {
   type Access,
   type ApplicationSession,
@@ -155,8 +158,8 @@ export type {
 } from './resource.ts'
 export { ISOLATION_LEVELS } from './resource.ts'
 export { databaseCodesOf, isFromDatabase, isRetryable, sayRetryable } from './retryable.ts'
-export type { SequelizeShape } from './sequelize.ts'
-export { isSequelize, overSequelize, poolOver } from './sequelize.ts'
+export type { SequelizeShape } from './sequelize/sequelize.ts'
+export { isSequelize, overSequelize, poolOver } from './sequelize/sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
 export { beginInSession } from './session-request.ts'

@@ -1,11 +1,13 @@
 import type { EventEmitter } from 'node:events'
-import { ambience, ambientTransaction } from './ambient/context.ts'
-import { PoolWatch } from './ambient/pool-watch.ts'
-import type { Method } from './ambient/proxies.ts'
-import { LENDABLE } from './ambient/statement-gate.ts'
-import { BranchStatementRefusedError } from './errors.ts'
-import type { Resource } from './resource.ts'
-import { unsupportedPool } from './supported-pools.ts'
+import { ambience, ambientTransaction } from '../ambient/context.ts'
+import { PoolWatch } from '../ambient/pool-watch.ts'
+import type { Method } from '../ambient/proxies.ts'
+import { LENDABLE } from '../ambient/statement-gate.ts'
+import { BranchStatementRefusedError } from '../errors.ts'
+import { missingMember } from '../orm-objects/intercept.ts'
+import type { Resource } from '../resource.ts'
+import { unsupportedPool } from '../supported-pools.ts'
+import { LIBRARY_SHAPE, protect } from './protections.ts'
 
 /** A `Sequelize` instance of version 6. */
 export interface SequelizeShape {
@@ -35,7 +37,7 @@ interface ConnectionManager {
   destroyConnection(connection: Connection): Promise<void>
 }
 
-/** The types of the private members that this file uses. No other file of the adapters uses any. */
+/** The types of the private members that this file uses. */
 const MANAGER_SHAPE: Readonly<Record<string, string>> = {
   getConnection: 'function',
   releaseConnection: 'function',
@@ -99,6 +101,7 @@ export function overSequelize<Wrapped extends Resource<unknown> & { readonly poo
   Object.assign(manager, overrides)
   ;(sequelize as unknown as Record<'addHook', Method>).addHook('beforeQuery', assertSameSide)
   withoutTemporaryFunctions(manager)
+  protect(sequelize)
   return resource
 }
 
@@ -137,11 +140,9 @@ function assertSupported(database: Database, sequelize: SequelizeShape): void {
 /** Sequelize has no public way to lend a connection, so there is no fallback. */
 function assertShape(database: Database, sequelize: SequelizeShape): void {
   const pool = database === 'postgres' ? 'lib.Pool' : 'lib.createPool'
-  for (const [path, type] of Object.entries({ ...MANAGER_SHAPE, [pool]: 'function' })) {
-    const member = path.split('.').reduce((owner: unknown, key) => Object(owner)[key], sequelize.connectionManager)
-    if (typeof member !== type)
-      throw unsupportedPool(database, `another version of Sequelize, without connectionManager.${path}`)
-  }
+  const inManager = missingMember(sequelize.connectionManager, { ...MANAGER_SHAPE, [pool]: 'function' })
+  const missing = inManager ? `connectionManager.${inManager}` : missingMember(sequelize.constructor, LIBRARY_SHAPE)
+  if (missing !== undefined) throw unsupportedPool(database, `another version of Sequelize, without ${missing}`)
 }
 
 /** The connections of an ORM that has a pool of its own. */

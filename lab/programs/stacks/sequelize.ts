@@ -1,0 +1,43 @@
+import { ambientTransaction } from '../../../src/databases/sql/index.ts'
+import type { Style } from '../program.ts'
+import type { Client, Row, Untyped } from './client.ts'
+
+type Insert = (row: Row, options: { readonly transaction: Untyped }) => Promise<unknown>
+
+/** Sequelize in its own idioms, one for each style of call. */
+export async function sequelize(instance: Untyped): Promise<Client> {
+  const columns = { id: { type: 'INTEGER', primaryKey: true }, who: { type: 'TEXT' } }
+  const Booking = instance.define('Booking', columns, { tableName: 'bookings', timestamps: false })
+  // Guests have no table: they are only the source of an association and of a hook.
+  const Guest = instance.define('Guest', { who: { type: 'TEXT', primaryKey: true } }, { timestamps: false })
+  Guest.hasMany(Booking, { foreignKey: 'who', constraints: false })
+  Guest.beforeUpdate((_: unknown, { row, transaction }: Untyped) => Booking.create(row, { transaction }))
+  const guestOf = ({ who }: Row): Untyped => Guest.build({ who }, { isNewRecord: false, raw: true })
+
+  /** Instances whose save was rolled back. A later attempt or program saves them again, under its own id. */
+  const unsaved: Untyped[] = []
+  const saveAgain: Insert = async ({ id, who }, options) => {
+    const booking = unsaved.pop() ?? Booking.build()
+    booking.setDataValue('id', id)
+    await booking.set({ who }).save(options)
+    ambientTransaction()?.hooks?.afterRollback(() => unsaved.push(booking))
+  }
+
+  const idioms: Partial<Record<Style, Insert>> = {
+    text: (row, options) => Booking.bulkCreate([row], options),
+    callback: (row, options) => guestOf(row).save({ ...options, row }),
+    events: (row, options) => guestOf(row).createBooking({ id: row.id }, options),
+    prepared: saveAgain,
+  }
+  const clientOf = (transaction?: Untyped): Client => ({
+    handle: transaction,
+    insert: (row, style) => idioms[style]?.(row, { transaction }) ?? Booking.create(row, { transaction }),
+    sql: (text) => instance.query(text, { transaction }),
+    // Outside of Concordat's transactions, Sequelize 6 names its third level like the second. The program then sets a savepoint itself.
+    transaction:
+      transaction?.parent && ambientTransaction() === undefined
+        ? undefined
+        : (work) => instance.transaction({ transaction }, (inner: Untyped) => work(clientOf(inner))),
+  })
+  return clientOf()
+}

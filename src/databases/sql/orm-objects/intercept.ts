@@ -1,0 +1,26 @@
+import { ambience } from '../ambient/context.ts'
+
+/** Replaces a call. `call` runs the original method, with the same arguments unless it gets others. */
+export type Interceptor<Self> = (self: Self, call: (args?: unknown[]) => unknown, args: unknown[]) => unknown
+
+/** Intercepts methods of an ORM within `transaction()` and `outside()`. Elsewhere they run unchanged. */
+export function interceptMethods<Self>(
+  owner: object,
+  keys: readonly PropertyKey[],
+  interceptor: Interceptor<Self>,
+): void {
+  for (const key of keys) {
+    const original = Reflect.get(owner, key) as (this: Self, ...args: unknown[]) => unknown
+    function intercepted(this: Self, ...args: unknown[]): unknown {
+      if (ambience() === undefined) return original.apply(this, args)
+      return interceptor(this, (others = args) => original.apply(this, others), args)
+    }
+    Reflect.set(owner, key, intercepted)
+  }
+}
+
+/** @param shape the `typeof` of members, by dotted path @returns the first path that `root` lacks */
+export function missingMember(root: unknown, shape: Readonly<Record<string, string>>): string | undefined {
+  const at = (path: string): unknown => path.split('.').reduce((owner, key) => Object(owner)[key], root)
+  return Object.keys(shape).find((path) => typeof at(path) !== shape[path])
+}

@@ -1,0 +1,125 @@
+import { systemClock, waitAtMost } from '../../../base/index.ts'
+import { type AmbientTransaction, refuseUnsafe } from '../ambient/ambient-transaction.ts'
+import { ambience, ambientTransaction } from '../ambient/context.ts'
+import type { Snapshot } from './snapshot.ts'
+
+/** How long the end of a failed attempt waits for its saves. Only the application's own hooks can delay one. */
+const SAVES_WAIT_MS = 1_000
+
+interface Entry {
+  readonly snapshot: Snapshot
+  /** The object's number of saves in `outside()` when the snapshot was taken. */
+  readonly savesOutside: number | undefined
+  /** An object that was only read is not restored, because other requests may share it. */
+  isChanged: boolean
+}
+
+interface Attempt<T> {
+  readonly entries: Map<T, Entry>
+  readonly saves: Map<Promise<unknown>, T>
+}
+
+/**
+ * Undoes what a failed attempt did to the objects of an ORM. Otherwise a repeat would skip the save of an object that believes it is
+ * saved, or apply `balance -= 10` twice.
+ *
+ * 1. An object gets the state that it had before the attempt first changed or saved it.
+ * 2. What was saved in `outside()` is committed, so it is not undone.
+ * 3. No transaction uses an object while a save of a failed attempt still runs.
+ */
+export class Restorer<T extends object> {
+  readonly #capture: (object: T) => Snapshot
+  readonly #attempts = new WeakMap<AmbientTransaction, Attempt<T>>()
+  readonly #savesOutside = new WeakMap<T, number>()
+  readonly #late = new WeakSet<T>()
+  readonly #building = new Set<T>()
+
+  constructor(capture: (object: T) => Snapshot) {
+    this.#capture = capture
+  }
+
+  /** Notes that `object` is being constructed or loaded. That is no change, and ends within this tick. */
+  builds(object: T): void {
+    if (this.#building.size === 0) queueMicrotask(() => this.#building.clear())
+    this.#building.add(object)
+  }
+
+  /** Call this before the application gets a value that it can change in place. */
+  reads(object: T): void {
+    if (!this.#building.has(object)) this.#entry(object)
+  }
+
+  changes(object: T): void {
+    const entry = this.#building.has(object) ? undefined : this.#entry(object)
+    if (entry !== undefined) entry.isChanged = true
+  }
+
+  /** Call this before an operation that updates `objects` from the database, or marks them as saved. */
+  willSave(objects: readonly T[]): void {
+    const tx = ambientTransaction()
+    for (const object of objects) {
+      if (tx !== undefined && this.#late.has(object))
+        throw refuseUnsafe(tx, 'a save of this object from a failed attempt is still running. Load the object again')
+      this.#building.delete(object)
+      this.changes(object)
+    }
+  }
+
+  /** Runs such an operation. */
+  async saves<Result>(objects: readonly T[], save: () => Promise<Result>): Promise<Result> {
+    const context = ambience()
+    this.willSave(objects)
+    const saving = save()
+    const saves = typeof context === 'object' ? this.#attempts.get(context)?.saves : undefined
+    const ends = objects.map((object) => {
+      const ended = saving.then(ignore, ignore)
+      saves?.set(ended, object)
+      return ended
+    })
+    try {
+      const result = await saving
+      if (context === 'outside')
+        for (const object of objects) this.#savesOutside.set(object, (this.#savesOutside.get(object) ?? 0) + 1)
+      return result
+    } finally {
+      for (const ended of ends) saves?.delete(ended)
+    }
+  }
+
+  #entry(object: T): Entry | undefined {
+    const tx = ambientTransaction()
+    if (tx?.hooks === undefined) return undefined
+    const { entries } = this.#attempts.get(tx) ?? this.#begin(tx)
+    const savesOutside = this.#savesOutside.get(object)
+    const known = entries.get(object)
+    if (known !== undefined && known.savesOutside === savesOutside) return known
+    const entry = { snapshot: this.#capture(object), savesOutside, isChanged: false }
+    entries.set(object, entry)
+    return entry
+  }
+
+  #begin(tx: AmbientTransaction): Attempt<T> {
+    const attempt: Attempt<T> = { entries: new Map(), saves: new Map() }
+    this.#attempts.set(tx, attempt)
+    // A connection or a timer can keep the attempt's async context alive.
+    tx.hooks!.afterCommit(() => this.#attempts.delete(tx))
+    tx.hooks!.restoreOnFailure(() => this.#restore(attempt).finally(() => this.#attempts.delete(tx)))
+    return attempt
+  }
+
+  async #restore({ entries, saves }: Attempt<T>): Promise<void> {
+    const restore = (object: T): void => {
+      const entry = entries.get(object)
+      if (entry?.isChanged && entry.savesOutside === this.#savesOutside.get(object)) entry.snapshot.restore()
+    }
+    if (saves.size > 0) await waitAtMost(systemClock, SAVES_WAIT_MS, Promise.all(saves.keys()))
+    for (const object of [...entries.keys()].reverse()) restore(object)
+    for (const object of new Set(saves.values())) {
+      this.#late.add(object)
+      const ends = [...saves].filter(([, saved]) => saved === object).map(([ended]) => ended)
+      void Promise.all(ends).then(() => this.#late.delete(object) && restore(object))
+    }
+  }
+}
+
+function ignore(): void {}

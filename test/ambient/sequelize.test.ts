@@ -1,0 +1,218 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import fc from 'fast-check'
+import { DataTypes, Sequelize, type Transaction } from 'sequelize'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import type { Untyped } from '../../lab/programs/stacks/client.ts'
+import { amount, SEED } from '../../lab/support/base/extent.ts'
+import { packagesFolder } from '../../scripts/lib/packages.mjs'
+import { deferred } from '../../src/base/index.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
+import { AmbientWorld } from './ambient.support.ts'
+
+let world: AmbientWorld
+beforeAll(async () => {
+  world = await AmbientWorld.start()
+})
+afterAll(() => world?.close())
+
+const CONFLICT = Object.assign(new Error('a conflict'), { retryable: true })
+
+async function open(dialect: string) {
+  const url = dialect === 'postgres' ? world.firstUrl : world.eastUrl!.replace(/^\w+/, 'mysql')
+  const sequelize = new Sequelize(url, { logging: false })
+  onTestFinished(() => sequelize.close())
+  const columns = { cents: DataTypes.INTEGER, data: DataTypes.JSON }
+  const Account: Untyped = sequelize.define('Account', columns, { paranoid: true, version: true })
+  const Owner: Untyped = sequelize.define('Owner', { name: DataTypes.STRING })
+  Account.belongsTo(Owner, { constraints: false })
+  Owner.hasMany(Account, { constraints: false })
+  // Models may be defined before or after.
+  ;(dialect === 'postgres' ? postgres : mysql)(sequelize, { name: 'bank' })
+  await sequelize.sync({ force: true })
+  return { sequelize, Account, Owner }
+}
+
+/** Runs `work` in two attempts, of which the first fails after it. */
+function retried(work: () => Promise<unknown>): Promise<void> {
+  let attempts = 0
+  return world.concordat.transaction({ attempts: 2 }, async () => {
+    await work()
+    if (++attempts === 1) throw CONFLICT
+  })
+}
+
+const stateOf = (instance: Untyped): unknown =>
+  JSON.parse(JSON.stringify([instance, instance.isNewRecord, instance.changed(), instance.previous()]))
+
+const IDIOMS: Readonly<Record<string, (account: Untyped, owner: Untyped) => Promise<unknown>>> = {
+  save: (account) => account.save(),
+  subtract: (account) => account.set('cents', account.cents - 10).save(),
+  update: (account) => account.update({ cents: 7 }),
+  'change JSON in place': (account) => {
+    account.data.list.push(1)
+    return account.changed('data', true).save()
+  },
+  'set a JSON path': (account) => account.set('data.n', account.data.n + 1).save(),
+  increment: async (account) => (await (await account.save()).increment('cents')).reload({ paranoid: false }),
+  destroy: async (account) => (await account.save()).destroy(),
+  restore: async (account) => (await account.save()).restore(),
+  associate: async (account, owner) => (await account.save()).setOwner(await owner.save()),
+}
+
+describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['slow', 'mariadb'] }, (dialect) => {
+  test('P10: a retried transaction stores what a single run stores, and a failed one leaves its instances as they were', async () => {
+    const { Account, Owner } = await open(dialect)
+    // MariaDB returns JSON as a string.
+    Account.afterFind((found: Untyped) => {
+      if (typeof found?.data === 'string') found.dataValues.data = JSON.parse(found.data)
+    })
+    const steps = fc.array(fc.constantFrom(...Object.keys(IDIOMS)), { minLength: 1, maxLength: 4 })
+    const property = fc.asyncProperty(steps, fc.boolean(), async (names, isStored) => {
+      const prepare = async () => {
+        const [account, owner] = [Account.build({ cents: 1, data: { n: 0, list: [] } }), Owner.build()]
+        if (isStored) await account.save()
+        account.cents = 100
+        const work = async (): Promise<void> => {
+          for (const name of names) await IDIOMS[name]!(account, owner)
+        }
+        const stored = async (): Promise<unknown> => {
+          const { cents, data, version, deletedAt, OwnerId } = await Account.findByPk(account.id, { paranoid: false })
+          return [
+            cents,
+            data,
+            version,
+            deletedAt === null,
+            OwnerId === owner.id,
+            await Owner.count({ where: { id: OwnerId } }),
+          ]
+        }
+        return { work, stored, state: () => [account, owner].map(stateOf) }
+      }
+      const [plain, repeated] = [await prepare(), await prepare()]
+      await plain.work()
+      const before = repeated.state()
+      const failing = world.concordat.transaction(() => repeated.work().then(() => Promise.reject(CONFLICT)))
+      await expect(failing).rejects.toBe(CONFLICT)
+      expect(repeated.state()).toEqual(before)
+      await retried(repeated.work)
+      expect(await repeated.stored()).toEqual(await plain.stored())
+    })
+    await fc.assert(property, { seed: SEED, numRuns: amount(20, 300) })
+  })
+
+  test('a retry inserts included instances again, but not one that was saved in outside()', async () => {
+    const { Account, Owner } = await open(dialect)
+    const owner = Owner.build({ Accounts: [{ cents: 1 }, { cents: 2 }] }, { include: [Account] })
+    const audit = Owner.build()
+    await retried(async () => {
+      audit.name = 'audit'
+      await outside(() => audit.save())
+      await owner.save()
+    })
+    expect([await Owner.count(), await Account.count(), await owner.countAccounts()]).toEqual([2, 2, 2])
+  })
+
+  test('P10: the hooks of nested transactions at any depth run after the commit, if and only if their rows exist', async () => {
+    const { sequelize, Owner } = await open(dialect)
+    type Block = { readonly steps: readonly (Block | 'write')[]; readonly fails: boolean; readonly isManaged: boolean }
+    const { block } = fc.letrec<{ step: Block | 'write'; block: Block }>((tie) => ({
+      step: fc.oneof({ maxDepth: 3 }, fc.constant('write' as const), tie('block')),
+      block: fc.record({
+        steps: fc.array(tie('step'), { minLength: 1, maxLength: 2 }),
+        fails: fc.boolean(),
+        isManaged: fc.boolean(),
+      }),
+    }))
+    let [heard, written]: [string[], number] = [[], 0]
+    Owner.afterCreate(({ name }: Untyped, { transaction }: Untyped) => transaction.afterCommit(() => heard.push(name)))
+    /** @returns the names that it keeps */
+    const run = async ({ steps, fails, isManaged }: Block, parent?: Transaction): Promise<string[]> => {
+      const kept: string[] = []
+      const work = async (transaction: Transaction): Promise<void> => {
+        for (const step of ['write' as const, ...steps]) {
+          if (step !== 'write') kept.push(...(await run(step, transaction)))
+          else kept.push((await Owner.create({ name: `${++written}` }, { transaction })).name)
+        }
+        if (fails && isManaged) throw CONFLICT
+      }
+      const options = { transaction: parent ?? null }
+      if (isManaged) await sequelize.transaction(options, work).catch((error) => expect(error).toBe(CONFLICT))
+      else {
+        const transaction = await sequelize.transaction(options)
+        await work(transaction)
+        await (fails ? transaction.rollback() : transaction.commit())
+      }
+      return fails ? [] : kept
+    }
+    const level = (fails: boolean, ...steps: Block[]): Block => ({ steps, fails, isManaged: true })
+    const property = fc.asyncProperty(block, async (root) => {
+      await Owner.destroy({ where: {} })
+      let kept: string[] = []
+      heard = []
+      await retried(async () => {
+        kept = await run(root)
+        expect(heard).toEqual([])
+      })
+      const names = (await Owner.findAll({ order: ['id'] })).map(({ name }: Untyped) => name)
+      expect([heard, names]).toEqual([kept, kept])
+    })
+    const examples: [Block][] = [[level(false, level(true, level(false)))]]
+    await fc.assert(property, { seed: SEED, numRuns: amount(20, 300), examples })
+  })
+})
+
+describe('Sequelize', { tags: ['slow'] }, () => {
+  test('with CLS, a commit hook waits for the commit, and outside of a transaction runs as before', async () => {
+    const { sequelize, Owner } = await open('postgres')
+    const storage = new AsyncLocalStorage<Map<string, unknown>>()
+    Sequelize.useCLS({
+      run: (work: () => void) => storage.run(new Map(storage.getStore()), work),
+      get: (key: string) => storage.getStore()?.get(key),
+      set: (key: string, value: unknown) => storage.getStore()?.set(key, value),
+      bind: AsyncLocalStorage.bind,
+    })
+    onTestFinished(() => void Reflect.deleteProperty(Sequelize, '_cls'))
+    const counts: number[] = []
+    Owner.afterCreate((_: unknown, { transaction }: Untyped) =>
+      transaction.afterCommit(async () => counts.push(await Owner.count())),
+    )
+    await retried(() =>
+      sequelize.transaction(() => Owner.create().then(() => Owner.findOrCreate({ where: { name: 'Ann' } }))),
+    )
+    await sequelize.transaction(() => Owner.create())
+    expect(counts).toEqual([2, 2, 3])
+  })
+
+  test('a save that outlasts its failed attempt is undone when it ends, and no attempt uses its instance until then', async () => {
+    const { Owner } = await open('postgres')
+    const [inHook, mayEnd] = [deferred<void>(), deferred<void>()]
+    Owner.afterCreate(() => {
+      inHook.resolve()
+      return mayEnd.promise
+    })
+    const owner = Owner.build()
+    const saves: Promise<unknown>[] = []
+    const failing = retried(() => {
+      saves.push(owner.save())
+      return Promise.race([saves.at(-1), saves.length === 1 ? inHook.promise : saves.at(-1)])
+    })
+    await expect(failing).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    mayEnd.resolve()
+    await expect.poll(() => saves[0]!.then(() => owner.isNewRecord)).toBe(true)
+    await world.concordat.transaction(() => owner.save())
+    expect(await Owner.count()).toBe(1)
+  })
+
+  test('version 7 is refused at startup', { tags: ['sequelize-7'] }, () => {
+    const core = createRequire(join(packagesFolder('sequelize-7'), 'package.json'))('@sequelize/core')
+    const sequelize = new core.Sequelize({ dialect: 'postgres', url: world.firstUrl })
+    for (const wrap of [postgres, mysql])
+      expect(() => wrap(sequelize, { name: 'bank' })).toThrow(
+        /a Sequelize 6 instance, but got another version of Sequelize \(7\./,
+      )
+  })
+})
