@@ -28,6 +28,7 @@ import {
   type MongoSessionShape,
   TRANSACTION,
 } from './driver.ts'
+import { FirstCommandGate } from './first-command.ts'
 import { guardedSession } from './guarded-session.ts'
 import { reserveKey, storeResult } from './keys.ts'
 import { killSession } from './kill-session.ts'
@@ -35,6 +36,7 @@ import { killSession } from './kill-session.ts'
 /** How long an abort waits for a running operation. Then the server is asked to stop it, and the abort goes on in the background. */
 const ABORT_WAIT_MS = 500
 const COMMIT_RETRY_MS = 50
+const NOT_AWAITED = 'an operation was about to be sent when the callback returned; await every operation'
 /** Answers to commitTransaction that a committed transaction never gets, even if the command was repeated. */
 const ABORTED: ReadonlySet<number> = new Set([CODES.noSuchTransaction, CODES.writeConflict])
 
@@ -51,6 +53,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
   readonly #client: MongoClientShape<Session>
   /** The driver's session itself, which only this class uses. */
   readonly #own: Session
+  readonly #gate: FirstCommandGate
   readonly #unwatch: () => void
   /** The commands that have been sent and not answered. */
   readonly #running = new Set<Promise<unknown>>()
@@ -66,6 +69,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
     this.#own = client.startSession()
     this.#own.startTransaction(TRANSACTION)
     this.session = guardedSession(this.#own, { admit: () => this.#admit(), poison: (error) => this.#poison(error) })
+    this.#gate = new FirstCommandGate(this.session)
     this.#unwatch = monitor.watch(this.#own, () => {
       const answered = deferred<void>()
       this.#running.add(answered.promise)
@@ -78,7 +82,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
   }
 
   get isBusy(): boolean {
-    return this.#running.size > 0
+    return this.#running.size > 0 || this.#gate.isHolding
   }
 
   /** The driver sends an operation a few ticks after its call. One that was not awaited reaches `#admit` within this turn of the loop. */
@@ -171,6 +175,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
   async #settled(): Promise<void> {
     this.seal()
     await this.#sealed
+    if (this.#gate.isHolding) this.#poison(new Error(NOT_AWAITED))
     await Promise.all(this.#running)
   }
 
@@ -186,7 +191,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
 
   #admit(): void {
     if (this.#sealed === undefined) return
-    this.#poison(new Error('an operation was about to be sent when the callback returned; await every operation'))
+    this.#poison(new Error(NOT_AWAITED))
     throw forDriver(new BranchEndedError(this.gid))
   }
 

@@ -1,5 +1,6 @@
 import { BranchStatementRefusedError } from '../sql/index.ts'
 import type { MongoSessionShape } from './driver.ts'
+import { isDocumentsKey, SavedDocuments } from './mongoose-documents.ts'
 
 export interface SessionGuard {
   /** Called before each operation, and again just before its command is sent. @throws if the branch accepts no more */
@@ -34,10 +35,15 @@ export function guardedSession<Session extends MongoSessionShape>(session: Sessi
   const startTransaction = (): never => {
     throw refusal('startTransaction')
   }
+  let documents: SavedDocuments | undefined
   return new Proxy(session, {
     get(target, key, receiver) {
       if (key === 'inTransaction') return inTransaction
       if (key === 'startTransaction') return startTransaction
+      if (isDocumentsKey(key)) {
+        documents ??= new SavedDocuments()
+        return documents
+      }
       return REFUSED.has(key) ? () => Promise.reject(refusal(key)) : Reflect.get(target, key, receiver)
     },
   })

@@ -20,6 +20,7 @@ import { MongodbBranch } from './branch.ts'
 import { CommandMonitor } from './command-monitor.ts'
 import { MongodbDecisionStore } from './decision-store.ts'
 import { commandIn, type Document, type MongoClientShape, type MongoSessionShape } from './driver.ts'
+import { installGates } from './first-command.ts'
 import { MongodbKeyStore } from './keys.ts'
 import { assertReplicaSet, explainAccess, hello, problemOf } from './server.ts'
 
@@ -70,7 +71,9 @@ export function mongodb<Session extends MongoSessionShape>(
   options: MongodbOptions,
 ): MongodbDatabase<Session> {
   if (typeof client?.startSession !== 'function' || typeof client.db !== 'function')
-    throw new DriverMissingError('mongodb() needs a MongoClient. With Mongoose, pass connection.getClient()')
+    throw new DriverMissingError(
+      'mongodb() needs a MongoClient. For Mongoose, use mongooseDatabase() from concordat/mongoose',
+    )
   if (client.options?.monitorCommands !== true) {
     throw new DriverMissingError(
       'mongodb() needs a MongoClient with the option monitorCommands: true. Otherwise a transaction could commit without an operation that failed, still runs, or lacks the session',
@@ -116,6 +119,7 @@ export class MongodbResource<Session extends MongoSessionShape> implements Mongo
     if (!this.#isReplicaSet) {
       const server = await withSignal(() => this.#hello(), LazyBeginOptions.signalOf(options))
       assertReplicaSet(this.name, server)
+      await installGates(this.#client)
       this.#isReplicaSet = true
     }
     return new MongodbBranch(makeGid(cluster, txid, branch), this.#client, this.#monitor)

@@ -1,0 +1,96 @@
+import { deferred } from '../../base/index.ts'
+import { type Method, mayUseInternals } from '../sql/index.ts'
+import type { MongoClientShape } from './driver.ts'
+
+/** By the session as the driver sees it. */
+const gates = new WeakMap<object, FirstCommandGate>()
+const gatedServers = new WeakSet<object>()
+
+/**
+ * Holds back the commands of a session until one has succeeded.
+ *
+ * The first command starts the transaction on the server. A parallel one uses another connection, and would start it again or arrive
+ * too early. Later commands need no gate, because the server runs those of one session in turn.
+ */
+export class FirstCommandGate {
+  #state: 'unstarted' | Promise<void> | 'started' = 'unstarted'
+  #held = 0
+
+  constructor(session: object) {
+    gates.set(session, this)
+  }
+
+  /** Whether a command that had to wait has not ended yet. */
+  get isHolding(): boolean {
+    return this.#held > 0
+  }
+
+  pass<T>(send: () => Promise<T>): Promise<T> {
+    if (this.#state === 'started') return send()
+    return this.#state === 'unstarted' ? this.#start(send) : this.#hold(this.#state, send)
+  }
+
+  async #start<T>(send: () => Promise<T>): Promise<T> {
+    const answered = deferred<void>()
+    this.#state = answered.promise
+    try {
+      const reply = await send()
+      this.#state = 'started'
+      return reply
+    } catch (error) {
+      // The driver may have refused the command without sending it.
+      this.#state = 'unstarted'
+      throw error
+    } finally {
+      answered.resolve()
+    }
+  }
+
+  async #hold<T>(first: Promise<void>, send: () => Promise<T>): Promise<T> {
+    this.#held += 1
+    try {
+      await first
+      return await this.pass(send)
+    } finally {
+      this.#held -= 1
+    }
+  }
+}
+
+/**
+ * Sends the commands of a connected client through their gates. The driver has no public hook that can delay a command, so this replaces
+ * its private `Server.prototype.command`. Without that, parallel first operations abort their transaction.
+ */
+export async function installGates(client: MongoClientShape): Promise<void> {
+  // A promise from version 7 on. Mongoose appends its own version after a `|`.
+  const { metadata } = client.options as {
+    readonly metadata?: Promise<{ readonly driver?: { readonly version?: string } }>
+  }
+  const [version = ''] = (await metadata)?.driver?.version?.split('|') ?? []
+  if (!mayUseInternals(version, [6, 0, 99], [7, 0, 99], [8, 0, 99])) return
+  const takesCallback = /^6\.[0-3]\./.test(version)
+  const { topology } = client as { readonly topology?: { readonly s?: { readonly servers?: unknown } } }
+  const [server] = Object(topology?.s?.servers).values?.() ?? []
+  const prototype = Object.getPrototypeOf(server ?? {}) as { command?: Method }
+  const { command } = prototype
+  if (typeof command !== 'function' || gatedServers.has(prototype)) return
+  gatedServers.add(prototype)
+  prototype.command = function (this: unknown, ...args: unknown[]) {
+    // The arguments are `(namespace, command, options)`, and in later versions `(operation)`.
+    const gate = gateOf(args[2]) ?? gateOf(args[0])
+    if (gate === undefined) return command.apply(this, args)
+    if (!takesCallback) return gate.pass(() => command.apply(this, args) as Promise<unknown>)
+    const callback = args[3] as Method
+    const send = (): Promise<unknown> =>
+      new Promise((resolve, reject) =>
+        command.call(this, ...args.slice(0, 3), (error: unknown, reply: unknown) =>
+          error ? reject(error) : resolve(reply),
+        ),
+      )
+    return void gate.pass(send).then((reply) => callback(undefined, reply), callback)
+  }
+}
+
+function gateOf(argument: unknown): FirstCommandGate | undefined {
+  return gates.get((argument as { readonly session: object } | undefined)?.session as object)
+}
