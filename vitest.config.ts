@@ -36,6 +36,7 @@ export default defineConfig({
       { find: 'concordat/postgres', replacement: source('postgres') },
       { find: 'concordat/mysql', replacement: source('mysql') },
       { find: 'concordat/mongodb', replacement: source('mongodb') },
+      { find: 'concordat/mongoose', replacement: source('mongoose') },
     ],
   },
   test: {

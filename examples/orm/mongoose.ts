@@ -1,5 +1,5 @@
 import { Concordat } from 'concordat'
-import { mongodb } from 'concordat/mongodb'
+import { mongooseDatabase } from 'concordat/mongoose'
 import { postgres } from 'concordat/postgres'
 import mongoose from 'mongoose'
 import type { Pool } from 'pg'
@@ -11,7 +11,7 @@ export async function openShop(mongodbUrl: string, pool: Pool) {
   // A transaction can't use a collection while Mongoose creates it or its indexes.
   await Order.init()
 
-  const orders = mongodb(connection.getClient(), { name: 'orders' })
+  const orders = mongooseDatabase(connection, { name: 'orders' })
   const payments = postgres(pool, { name: 'payments' })
   const concordat = new Concordat({ decideIn: orders, resources: [payments], create: true, strict: true })
 
@@ -19,17 +19,15 @@ export async function openShop(mongodbUrl: string, pool: Pool) {
     Order,
 
     place: (guest: string, cents: number) =>
-      concordat.transaction({ attempts: 3 }, async (tx) => {
-        const session = await tx.enlist(orders)
-        const order = await new Order({ guest, state: 'new' }).save({ session })
+      concordat.transaction({ attempts: 3 }, async () => {
+        const order = await Order.create({ guest, state: 'new' })
         await payments.query('insert into charges (guest, cents) values ($1, $2)', [guest, cents])
-        // A document remembers its session.
         order.state = 'paid'
         return order.save()
       }),
 
     /** Works in the surrounding transaction, if there is one. */
-    count: async (guest: string) => Order.countDocuments({ guest }, await orders.sessionOptions()),
+    count: (guest: string) => Order.countDocuments({ guest }),
 
     async close() {
       await concordat.close()

@@ -4,12 +4,13 @@ import * as joining from 'concordat/joining'
 import * as kv from 'concordat/kv'
 import * as messages from 'concordat/messages'
 import * as mongodb from 'concordat/mongodb'
+import * as mongoose from 'concordat/mongoose'
 import * as mysql from 'concordat/mysql'
 import * as participant from 'concordat/participant'
 import * as raft from 'concordat/raft'
 import * as saga from 'concordat/saga'
 import * as testing from 'concordat/testing'
 
-for (const library of [http, joining, kv, messages, mongodb, mysql, participant, raft, saga, testing]) {
+for (const library of [http, joining, kv, messages, mongodb, mongoose, mysql, participant, raft, saga, testing]) {
   if (Object.keys(library).length === 0) throw new Error('an import path exports nothing')
 }

@@ -1,0 +1,3 @@
+/** Mongoose in transactions. */
+
+export { type MongooseConnectionShape, mongooseDatabase } from './mongoose.ts'

@@ -1,0 +1,190 @@
+import { toError } from '../../base/index.ts'
+import {
+  type MongoClientShape,
+  type MongodbDatabase,
+  type MongodbOptions,
+  type MongooseDocument,
+  type MongoSessionShape,
+  mongodb,
+  mongooseDocuments,
+  topLevelOf,
+} from '../../databases/mongodb/index.ts'
+import {
+  ambientTransaction,
+  DriverMissingError,
+  inBranch,
+  interceptMethods,
+  isMutable,
+  missingMember,
+  refuseUnsafe,
+} from '../../databases/sql/index.ts'
+import { joinedCollection, withSession } from './joined-collection.ts'
+
+/** A `Connection` of Mongoose. */
+export interface MongooseConnectionShape<Session extends MongoSessionShape = MongoSessionShape> {
+  getClient(): MongoClientShape<Session>
+}
+
+interface Class {
+  readonly prototype: object
+}
+
+/** The module. */
+interface Library {
+  readonly version: string
+  readonly Collection: Class
+  readonly Connection: Class
+  readonly Document: Class
+  readonly Model: Class & (new () => MongooseDocument)
+}
+
+/** The private members that this file uses, from the module. */
+const LIBRARY_SHAPE: Readonly<Record<string, string>> = {
+  'Collection.prototype._getCollection': 'function',
+  'Document.prototype.$__buildDoc': 'function',
+  'Document.prototype.$set': 'function',
+  'Model.prototype.$save': 'function',
+}
+
+/** By client, which the connections of `useDb()` share. */
+const participants = new WeakMap<object, MongodbDatabase<MongoSessionShape>>()
+/** A connection gets a new client when it is opened again. */
+const connections = new WeakSet<object>()
+/** The classes whose methods are intercepted already. Instances of `Mongoose` share them. */
+const adapted = new WeakSet<object>()
+
+/**
+ * A connection of Mongoose 8 or 9 as a participant. From now on, its models work in the surrounding transaction without a `session`
+ * option, and its documents are restored when an attempt fails. The rules of `mongodb()` apply.
+ *
+ * @param connection an open connection with `monitorCommands: true`, or the module for its default connection
+ * @throws DriverMissingError when `connection` is of another kind or version, is not open, or does not monitor commands
+ * @example
+ * import { Concordat } from 'concordat'
+ * import { mongooseDatabase } from 'concordat/mongoose'
+ * import mongoose from 'mongoose'
+ *
+ * await mongoose.connect(process.env.ORDERS_URL!, { monitorCommands: true })
+ * const Order = mongoose.model('Order', new mongoose.Schema({ guest: String }))
+ * const orders = mongooseDatabase(mongoose, { name: 'orders' })
+ * const concordat = new Concordat({ decideIn: orders, resources: [flights], create: true, strict: true })
+ * await concordat.transaction({ attempts: 3 }, async () => {
+ *   await Order.create({ guest: 'Ann' })
+ *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
+ * })
+ */
+export function mongooseDatabase<Session extends MongoSessionShape>(
+  connection: MongooseConnectionShape<Session> | { readonly connection: MongooseConnectionShape<Session> },
+  options: MongodbOptions,
+): MongodbDatabase<Session> {
+  const own = Object(connection).connection ?? connection
+  const library = libraryOf(own)
+  const client = (own as MongooseConnectionShape<Session>).getClient()
+  if (!client)
+    throw new DriverMissingError(
+      'mongooseDatabase() needs an open connection. Await mongoose.connect() or connection.asPromise() first',
+    )
+  const database = mongodb(client, options)
+  participants.set(client, database)
+  connections.add(own)
+  if (!adapted.has(library.Document)) {
+    adapted.add(library.Document)
+    joinOperations(library)
+    restoreDocuments(library)
+  }
+  return database
+}
+
+/** Mongoose has no public way to do this for models that exist already, so there is no fallback. */
+function libraryOf(connection: unknown): Library {
+  const { base, getClient } = Object(connection) as { readonly base?: Library; readonly getClient?: unknown }
+  if (base === undefined || typeof getClient !== 'function')
+    throw new DriverMissingError('mongooseDatabase() needs a connection of Mongoose, or the mongoose module')
+  const missing = missingMember(base, LIBRARY_SHAPE) ?? (getterKey(base) ? undefined : 'the getter of paths')
+  if (/^[89]\./.test(base.version) && missing === undefined) return base
+  throw new DriverMissingError(
+    `mongooseDatabase() needs Mongoose 8 or 9, but got ${base.version}${missing ? `, without ${missing}` : ''}. ` +
+      'Use mongodb(connection.getClient()), and pass the session to every operation',
+  )
+}
+
+function getterKey({ Document }: Library): symbol | undefined {
+  return Object.getOwnPropertySymbols(Document.prototype).find((key) => key.description === 'mongoose#Document#get')
+}
+
+function participantOf(
+  connection: MongooseConnectionShape | undefined,
+): MongodbDatabase<MongoSessionShape> | undefined {
+  const database = participants.get(connection?.getClient?.() as object)
+  const tx = database === undefined && connections.has(connection as object) ? ambientTransaction() : undefined
+  if (tx === undefined) return database
+  throw refuseUnsafe(
+    tx,
+    'the connection of Mongoose has another client than when it was wrapped, so its work would commit on its own. ' +
+      'After you reopen a connection, call mongooseDatabase() again, and create a new Concordat',
+  )
+}
+
+function joinOperations({ Collection, Connection }: Library): void {
+  // Every operation of a model gets the driver's collection here.
+  interceptMethods<{ readonly conn: MongooseConnectionShape }>(
+    Collection.prototype,
+    ['_getCollection'],
+    ({ conn }, call) => {
+      const [collection, tx, database] = [call(), ambientTransaction(), participantOf(conn)]
+      return collection && tx && database ? joinedCollection(collection, tx, database) : collection
+    },
+  )
+  const { prototype } = Connection
+  interceptMethods<MongooseConnectionShape>(
+    prototype,
+    'bulkWrite' in prototype ? ['bulkWrite'] : [],
+    (self, call, args) => {
+      const [tx, database] = [ambientTransaction(), participantOf(self)]
+      return tx && database ? inBranch(tx, database, (session) => call(withSession(tx, args, 1, session))) : call()
+    },
+  )
+  interceptMethods<MongooseConnectionShape>(prototype, ['transaction'], (self, call, [work]) => {
+    const [tx, database] = [ambientTransaction(), participantOf(self)]
+    if (!tx || !database) return call()
+    return inBranch(tx, database, work as (session: unknown) => unknown).catch((error: unknown) => {
+      // MongoDB has no savepoints that could undo only this work.
+      tx.abortWith?.(toError(error))
+      throw error
+    })
+  })
+}
+
+function restoreDocuments(library: Library): void {
+  const { Document, Model } = library
+  const isJoined = (document: unknown): document is MongooseDocument =>
+    document instanceof Model && participantOf((document as { db?: MongooseConnectionShape }).db) !== undefined
+  const note = (document: MongooseDocument, event: 'reads' | 'changes'): void => {
+    const topLevel = topLevelOf(document)
+    if (isJoined(topLevel)) mongooseDocuments[event](topLevel)
+  }
+  const saves = (given: unknown, call: () => unknown): unknown =>
+    mongooseDocuments.saves([given].flat().filter(isJoined), async () => call())
+
+  interceptMethods<MongooseDocument>(Document.prototype, ['$__buildDoc'], (document, call) => {
+    if (isJoined(document)) mongooseDocuments.builds(document)
+    return call()
+  })
+  // An array reports some changes only after it has made them.
+  interceptMethods<MongooseDocument>(Document.prototype, [getterKey(library)!, 'get', '$get'], (document, call) => {
+    const value = call()
+    if (isMutable(value) || Object(value).$isSubdocument) note(document, 'reads')
+    return value
+  })
+  const changing = ['$set', 'set', '$inc', 'markModified', '$isDeleted']
+  interceptMethods<MongooseDocument>(Document.prototype, changing, (document, call, args) => {
+    if (args.length > 0) note(document, 'changes')
+    return call()
+  })
+  interceptMethods<MongooseDocument>(Model.prototype, ['increment'], (document, call) => {
+    note(document, 'changes')
+    return call()
+  })
+  interceptMethods(Model.prototype, ['save', '$save'], saves)
+  interceptMethods(Model, ['insertMany', 'bulkSave'], (_, call, [documents]) => saves(documents, call))
+}
