@@ -41,7 +41,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
     name: 'an entity of TypeORM that keeps the id of a failed attempt',
     cell: 'pg/typeorm/deciding/on',
     hazard: 'failure',
-    check: 'lost-write',
+    check: 'surviving-write',
     edits: [edit('src/integrations/typeorm/entity-snapshots.ts', '!known.has(entity)', 'false')],
   },
   {
