@@ -1,4 +1,4 @@
-import { BRANCHES_MAX, ConcordatError, toError } from '../base/index.ts'
+import { BRANCHES_MAX, type BranchId, ConcordatError, toError } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import {
   type AnyResource,
@@ -58,6 +58,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   readonly #numbers = new BranchNumbers(this.parts.numbers)
   #calls: OutgoingCalls | undefined
   #hooks: Hooks | 'taken' | undefined
+  #failedHooks: Hooks | undefined
 
   /** Whether it is the part of a service in its caller's transaction. */
   get isJoined(): boolean {
@@ -109,7 +110,8 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   }
 
   afterRollback(hook: Hook): void {
-    this.hooks.afterRollback(hook, this.#savepoints())
+    const hooks = this.#failedHooks ?? this.hooks
+    hooks.afterRollback(hook, this.#savepoints())
   }
 
   /** @throws TransactionEndedError after `takeHooks` */
@@ -122,6 +124,20 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** Why the transaction must not commit, although its callback has returned. */
   get objection(): Error | undefined {
     return this.scopes?.objection ?? (this.#hooks === 'taken' ? undefined : this.#hooks?.objection)
+  }
+
+  get hasHooks(): boolean {
+    return this.#hooks instanceof Hooks
+  }
+
+  /** Called when the attempt has failed: `afterRollback` stays possible, because its callback may still run. */
+  keepHooks(): Hooks {
+    this.#failedHooks ??= this.hooks
+    return this.#failedHooks
+  }
+
+  takeBranchNumber(): BranchId | undefined {
+    return this.#numbers.take()
   }
 
   /** Returns the hooks once, if there are any, and refuses further ones. */

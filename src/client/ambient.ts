@@ -45,6 +45,8 @@ interface Unsent {
 export class Ambient implements AmbientTransaction {
   readonly txid: Txid
   readonly isStrict: boolean
+  /** Defined once the attempt has failed. Its callback may still run, and register a clean-up. */
+  failedHooks: OrmHooks | undefined
   /** Defined until `release()`. */
   #tx: SurroundingTransaction | undefined
   #isClosed = false
@@ -255,7 +257,9 @@ export function afterCommit(hook: Hook): void {
  * })
  */
 export function afterRollback(hook: Hook): void {
-  requiredTransaction('afterRollback()').afterRollback(hook)
+  const failed = (ambientTransaction() as Partial<Ambient> | undefined)?.failedHooks
+  const target = failed ?? requiredTransaction('afterRollback()')
+  target.afterRollback(hook)
 }
 
 /** @throws TransactionRequiredError, TransactionEndedError */

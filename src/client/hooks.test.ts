@@ -53,6 +53,7 @@ test('P8: no hook runs after an unknown outcome', async () => {
   })
   await expect(ended).rejects.toMatchObject({ code: 'TXN_OUTCOME_UNKNOWN' })
   expect(events).toEqual(['restored'])
+  expect(logger.warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('did not run'))
 })
 
 test('P10: no hook runs after an escape', async () => {
@@ -63,6 +64,29 @@ test('P10: no hook runs after an escape', async () => {
   })
   await expect(ended).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
   expect(events).toEqual(['restored'])
+})
+
+test('a callback that outlives its attempt still gets its clean-up', async () => {
+  const [uploaded, first, second] = [deferred<void>(), deferred<void>(), deferred<void>()]
+  const ended = concordat.transaction({ timeoutMs: 1 }, async (tx) => {
+    await uploaded.promise
+    afterRollback(() => first.resolve())
+    tx.afterRollback(() => second.resolve(void events.push(String(ambientTransaction()))))
+  })
+  await expect(ended).rejects.toMatchObject({ reason: 'deadline' })
+  uploaded.resolve()
+  await Promise.all([first.promise, second.promise])
+  expect(events).toEqual(['undefined'])
+})
+
+test('a hook does not inherit an ended transaction from the caller of transaction()', async () => {
+  const [firstEnded, secondEnded] = [deferred<void>(), deferred<unknown>()]
+  await concordat.transaction(() => {
+    const second = () => concordat.transaction(() => afterCommit(() => secondEnded.resolve(ambientTransaction())))
+    void firstEnded.promise.then(second)
+  })
+  firstEnded.resolve()
+  expect(await secondEnded.promise).toBeUndefined()
 })
 
 test('close() waits for running hooks', async () => {

@@ -1,5 +1,13 @@
 import { type Logger, option, type Txid, toError, warn } from '../base/index.ts'
-import { type Hook, type OrmHooks, type Savepoint, UnsafeCallError, withOuter } from '../databases/sql/index.ts'
+import {
+  ambientTransaction,
+  detached,
+  type Hook,
+  type OrmHooks,
+  type Savepoint,
+  UnsafeCallError,
+  withOuter,
+} from '../databases/sql/index.ts'
 
 /** How an attempt has ended. It is also `unknown` after an escape, because a part of the work may be committed. */
 export type Ending = 'committed' | 'rolledBack' | 'unknown'
@@ -18,11 +26,13 @@ const aFunction = option.rule('a function', (value) => typeof value === 'functio
  *
  * 1. A hook shares the fate of the savepoints that were open when it was registered: after a rollback to one of them, it counts as
  *    rolled back although the transaction commits.
- * 2. No hook runs after an unknown outcome, and none can change the outcome.
+ * 2. No hook runs after an unknown outcome, which is logged, and none can change the outcome.
+ * 3. A callback may outlive its failed attempt, for example after a timeout. Its `afterRollback` hooks then run at once.
  */
 export class Hooks implements OrmHooks {
   readonly #registered: Registered[] = []
   readonly #restores: (() => void)[] = []
+  #ended: { readonly ending: Ending; readonly txid: Txid; readonly logger: Logger } | undefined
 
   afterCommit(hook: Hook, savepoints: readonly Savepoint[] = []): void {
     aFunction(hook, 'hook')
@@ -32,6 +42,7 @@ export class Hooks implements OrmHooks {
   afterRollback(hook: Hook, savepoints: readonly Savepoint[] = []): void {
     aFunction(hook, 'hook')
     this.#registered.push({ after: 'rolledBack', hook, savepoints })
+    if (this.#ended !== undefined) void this.run(this.#ended.ending, this.#ended.txid, this.#ended.logger)
   }
 
   restoreOnFailure(restore: () => void): void {
@@ -41,35 +52,41 @@ export class Hooks implements OrmHooks {
   /** An error if a hook would be dropped or run because of a savepoint to which it may not belong. */
   get objection(): Error | undefined {
     const isUnclear = ({ savepoints }: Registered): boolean =>
-      isUndone(savepoints) && savepoints.flatMap(withOuter).some(({ hasParallelWork }) => hasParallelWork)
+      isUndone(savepoints) && savepoints.flatMap(withOuter).some((each) => each.isUnclear)
     if (!this.#registered.some(isUnclear)) return undefined
     return new UnsafeCallError(
-      'afterCommit() or afterRollback() was called while a nested transaction and other work ran in parallel, and the nested ' +
-        'transaction was rolled back, so it is unclear whether the hook belongs to it. Await one before you start the other',
+      'a nested transaction was rolled back, and it is unclear whether a hook of afterCommit() or afterRollback() belongs to it. ' +
+        'Run no other work in parallel with a nested transaction, and write the name of a savepoint in plain ASCII, not as a placeholder',
     )
   }
 
   /** Runs the hooks one after the other. Never throws. */
   async run(ending: Ending, txid: Txid, logger: Logger): Promise<void> {
-    const report = (thrown: unknown): void => {
-      const err = toError(thrown)
-      warn(
-        logger,
-        { txid, err },
-        `a hook of transaction ${txid} failed, which does not change its outcome: ${err.message}`,
-      )
+    this.#ended = { ending, txid, logger }
+    const [registered, restores] = [this.#registered.splice(0), this.#restores.splice(0)]
+    if (ending !== 'committed') for (const restore of restores.toReversed()) await runHook(restore, txid, logger)
+    if (ending === 'unknown') {
+      if (registered.length === 0) return
+      // Sagas, inboxes and joined calls have no caller that receives the error.
+      return warn(logger, { txid }, `the hooks of transaction ${txid} did not run, because its outcome is unknown here`)
     }
-    const restores = ending === 'committed' ? [] : this.#restores.toReversed()
-    const due = this.#registered.filter(
-      ({ after, savepoints }) => ending !== 'unknown' && after === (isUndone(savepoints) ? 'rolledBack' : ending),
+    for (const { after, hook, savepoints } of registered) {
+      if (after === (isUndone(savepoints) ? 'rolledBack' : ending)) await runHook(hook, txid, logger)
+    }
+  }
+}
+
+async function runHook(hook: Hook, txid: Txid, logger: Logger): Promise<void> {
+  try {
+    // The context may belong to a transaction that has ended, and would refuse the hook's queries.
+    await (ambientTransaction() === undefined ? hook() : detached(async () => await hook()))
+  } catch (thrown) {
+    const err = toError(thrown)
+    warn(
+      logger,
+      { txid, err },
+      `a hook of transaction ${txid} failed, which does not change its outcome: ${err.message}`,
     )
-    for (const hook of [...restores, ...due.map(({ hook }) => hook)]) {
-      try {
-        await hook()
-      } catch (error) {
-        report(error)
-      }
-    }
   }
 }
 

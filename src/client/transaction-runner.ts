@@ -153,6 +153,7 @@ export class TransactionRunner {
       return value
     } catch (error) {
       tx.end()
+      ambient.failedHooks = tx.keepHooks()
       const namesRunningCall = error instanceof TransactionAbortedError && error.reason === 'notAwaited'
       ambient.close(namesRunningCall || tx.isBusy)
       await committer.rollBack(tx)

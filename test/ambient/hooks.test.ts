@@ -32,6 +32,14 @@ function ofKnex(db: knex.Knex): Handle {
   return { write: (what) => db('notes').insert({ what }), nested: (work) => db.transaction((trx) => work(ofKnex(trx))) }
 }
 
+// biome-ignore lint/suspicious/noExplicitAny: a pool or a transaction
+function ofPostgresJs(db: any): Handle {
+  return {
+    write: (what) => db`insert into notes values (${what})`,
+    nested: (work) => (db.savepoint ?? db.begin)((scope: unknown) => work(ofPostgresJs(scope))),
+  }
+}
+
 /** Savepoints in SQL, all with one name. */
 function ofSql(send: (text: string) => Promise<unknown>): Handle {
   const handle: Handle = {
@@ -91,6 +99,7 @@ async function expectHooksToFollowRows(root: Handle): Promise<void> {
 test.for([
   ['Drizzle over pg', () => ofDrizzle(drizzlePg(world.pg().database.pool))],
   ['Drizzle over postgres.js', () => ofDrizzle(drizzleJs(world.js().database.pool))],
+  ['postgres.js', () => ofPostgresJs(world.js().database.pool)],
   ['Knex', () => ofKnex(knex({ client: 'pg', connectionPool: world.pg().database.pool }))],
   ['savepoints in SQL', (database = world.pg().database) => ofSql((text) => database.query(text))],
 ] as const)('with %s, afterCommit runs for the rows that exist, and afterRollback for the others', ([, open]) =>
@@ -122,4 +131,18 @@ test('a transaction aborts if a hook may or may not belong to a nested transacti
   expect([await world.notes('unclear'), emails]).toEqual([[], 0])
   await run('clear', false, () => emails++)
   expect(emails).toBe(1)
+})
+
+test('a transaction with a hook aborts after a rollback to a savepoint whose name is not in the SQL', {
+  tags: ['mariadb'],
+}, async () => {
+  const { database } = world.promises()
+  let emails = 0
+  const ended = world.concordat.transaction(async () => {
+    await database.query('savepoint ??', ['a'])
+    afterCommit(() => emails++)
+    await database.query('rollback to savepoint ??', ['a'])
+  })
+  await expect(ended).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+  expect(emails).toBe(0)
 })

@@ -33,7 +33,7 @@ const READING_COMMANDS = new Set(['SELECT', 'SHOW', 'SET', 'SAVEPOINT', 'RELEASE
 
 const SAVEPOINT_COMMANDS = new Set(['SAVEPOINT', 'RELEASE', 'ROLLBACK'])
 
-const SAVEPOINT_STATEMENT = new RegExp(`${LEADING}(?:savepoint|release|rollback)\\b`, 'i')
+const SAVEPOINT_STATEMENT = new RegExp(`${LEADING}(?<verb>savepoint|release|rollback)\\b`, 'i')
 
 const NAME = '("[^"]*"|`[^`]*`|[\\w$]+)'
 const SET = new RegExp(`\\bsavepoint(?<!\\b(?:to|release)\\s+savepoint)\\s+${NAME}`, 'i')
@@ -142,8 +142,12 @@ export class BranchWork {
     if (text === undefined || !commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) return
     this.#apply(savepointEvent(text))
     const hasParallelWork = ambientTransaction()?.hasParallelWork?.() === true
-    for (const statement of this.#split(text).filter((each) => SAVEPOINT_STATEMENT.test(each)))
-      this.savepoint = nextSavepoint(this.savepoint, savepointEvent(statement), hasParallelWork)
+    for (const statement of this.#split(text)) {
+      const verb = SAVEPOINT_STATEMENT.exec(statement)?.groups?.verb?.toLowerCase()
+      if (verb === undefined) continue
+      const kind = verb === 'rollback' ? 'rollbackTo' : (verb as 'savepoint' | 'release')
+      this.savepoint = nextSavepoint(this.savepoint, { kind, name: savepointEvent(statement).name }, hasParallelWork)
+    }
   }
 
   poison(thrown: unknown): void {

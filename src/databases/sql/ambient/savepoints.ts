@@ -2,13 +2,17 @@
 export interface Savepoint {
   readonly name: string
   readonly outer: Savepoint | undefined
-  /** Whether the transaction had parallel work when it was set. Then code that runs while it is open may not belong to it. */
-  readonly hasParallelWork: boolean
+  /**
+   * Whether code that runs while it is open may not share its fate: the transaction had parallel work when it was set, or a rollback
+   * had an unknown target.
+   */
+  isUnclear: boolean
   isRolledBack: boolean
 }
 
 export interface SavepointEvent {
   readonly kind: 'savepoint' | 'release' | 'rollbackTo'
+  /** Empty if the SQL does not show it. */
   readonly name: string
 }
 
@@ -18,9 +22,12 @@ export function nextSavepoint(
   { kind, name }: SavepointEvent,
   hasParallelWork: boolean,
 ): Savepoint | undefined {
-  if (kind === 'savepoint') return { name, outer: innermost, hasParallelWork, isRolledBack: false }
-  const named = withOuter(innermost).find((each) => each.name === name)
-  if (named === undefined) return innermost
+  if (kind === 'savepoint') return { name, outer: innermost, isUnclear: hasParallelWork, isRolledBack: false }
+  const named = name === '' ? undefined : withOuter(innermost).find((each) => each.name === name)
+  if (named === undefined) {
+    if (kind === 'rollbackTo') for (const each of withOuter(innermost)) each.isRolledBack = each.isUnclear = true
+    return innermost
+  }
   if (kind === 'release') return named.outer
   named.isRolledBack = true
   // The savepoint still exists, and later work in it may commit.
