@@ -19,7 +19,7 @@ import type { ServiceBranch } from './branches/service-branch.ts'
 import type { WorkingBranch } from './branches/session-branch.ts'
 import type { AnswerHeaders } from './calls/answer-headers.ts'
 import { BranchNumbers } from './calls/branch-numbers.ts'
-import { type CallOptions, OutgoingCalls } from './calls/outgoing-calls.ts'
+import { type CallOptions, OutgoingCalls, type SendCall } from './calls/outgoing-calls.ts'
 import type { Service } from './calls/service.ts'
 import { noteRawUse } from './direct-pool-calls.ts'
 import { TooManyBranchesError, TransactionEndedError } from './errors.ts'
@@ -95,6 +95,10 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
 
   fetch(input: string | URL | Request, init?: RequestInit, options?: CallOptions): Promise<Response> {
     return this.#calling().fetch(input, init, options)
+  }
+
+  call<T>(send: SendCall<T>, options?: CallOptions): Promise<T> {
+    return this.#calling().call(send, options)
   }
 
   headers(options?: CallOptions): Promise<Record<string, string>> {

@@ -3,9 +3,10 @@
 export { afterCommit, afterRollback, currentTransaction } from './ambient.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { AnswerHeaders } from './calls/answer-headers.ts'
-export { JoinedTransaction } from './calls/joined-transaction.ts'
+export { type JoinedHome, JoinedTransaction } from './calls/joined-transaction.ts'
 export { type JoinedResource, JoinedWork } from './calls/joined-work.ts'
-export type { CallOptions } from './calls/outgoing-calls.ts'
+export type { CallOptions, SendCall, ServiceCall } from './calls/outgoing-calls.ts'
+export { type Carried, carriedString, packReport } from './calls/portable-report.ts'
 export { type Service, service } from './calls/service.ts'
 export {
   beforePrepare,

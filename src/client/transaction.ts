@@ -3,7 +3,7 @@ import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import type { AnyResource, Hook, IsolationLevel } from '../databases/sql/index.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
 import type { AnswerHeaders } from './calls/answer-headers.ts'
-import type { CallOptions } from './calls/outgoing-calls.ts'
+import type { CallOptions, SendCall } from './calls/outgoing-calls.ts'
 import type { Service } from './calls/service.ts'
 
 /** The running transaction, as the callback receives it. Use it only until the callback has ended. */
@@ -62,6 +62,16 @@ export interface Transaction {
   fetch(input: string | URL | Request, init?: RequestInit, options?: CallOptions): Promise<Response>
 
   /**
+   * Calls a service that joins the transaction over any transport (docs/guides/services.md). `send` sends the ticket with its request, and
+   * passes the report of the service's `joins.run()` to `report`. The call fails if `send` throws, or the service has not joined.
+   *
+   * @returns what `send` returns
+   * @throws what `send` throws; TransactionAbortedError with reason `callFailed` if the service has not joined
+   * @throws as `fetch` does before it sends anything
+   */
+  call<T>(send: SendCall<T>, options?: CallOptions): Promise<T>
+
+  /**
    * Returns the header `concordat-tx` for a call with another HTTP client (axios, got, undici, …). Take new headers for each call, don't
    * follow redirects with them, and pass the answer's headers to `joined()`; otherwise the transaction aborts.
    *
@@ -77,7 +87,7 @@ export interface Transaction {
   joined(answer: AnswerHeaders): void
 
   /**
-   * Runs `hook` after the transaction has committed, and before `transaction()` returns. It does not run if its attempt or a nested
+   * Runs `hook` after the transaction has committed, and before `transaction()` returns; in a joined call, after the answer. It does not run if its attempt or a nested
    * transaction around this call is rolled back, or if the outcome is unknown. Its error is logged, and does not change the outcome. A
    * crash loses it: send what must not be lost through an outbox.
    *
@@ -87,6 +97,7 @@ export interface Transaction {
 
   /**
    * As `afterCommit`, but runs `hook` when its attempt has ended, if that attempt or a nested transaction around this call was rolled back.
+   * If the attempt has failed already, it runs at once.
    *
    * @throws TransactionEndedError
    */

@@ -1,4 +1,12 @@
 /** `concordat/joining`: services that run their handlers in the transactions of their callers. */
 
-export type { Transaction } from '../client/index.ts'
-export { Joining, type JoiningOptions, joining } from '../participant/joining/index.ts'
+export type { Carried, SendCall, ServiceCall, Transaction } from '../client/index.ts'
+export {
+  type JoinHandler,
+  Joining,
+  type JoiningOptions,
+  JoinRefusedError,
+  type JoinResult,
+  joining,
+  type RunOptions,
+} from '../participant/joining/index.ts'

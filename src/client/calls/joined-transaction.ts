@@ -1,6 +1,6 @@
-import type { BranchId, Timer, Txid } from '../../base/index.ts'
-import { calledWithin } from '../../databases/sql/index.ts'
-import type { BranchRecord, Decision, Vote } from '../../protocol/index.ts'
+import { type BranchId, makeGid, type Timer, type Txid } from '../../base/index.ts'
+import { type AnyResource, calledWithin } from '../../databases/sql/index.ts'
+import type { BranchRecord, CoordinatorClient, Decision, Vote } from '../../protocol/index.ts'
 import {
   type CallReport,
   type CallTicket,
@@ -13,11 +13,13 @@ import {
 import { ActiveTransaction } from '../active-transaction.ts'
 import { Ambient } from '../ambient.ts'
 import { databasesIn, hasSession } from '../branches/branch.ts'
-import type { DatabaseBranch } from '../branches/database-branch.ts'
+import { DatabaseBranch } from '../branches/database-branch.ts'
 import type { WorkingBranch } from '../branches/session-branch.ts'
 import { escapesOf, logEscape } from '../commit/escapes.ts'
+import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
+import { emptySession, JoinedHooks } from './joined-hooks.ts'
 import type { JoinedResource, JoinedWork } from './joined-work.ts'
 
 export interface JoinedParts {
@@ -29,6 +31,13 @@ export interface JoinedParts {
   readonly slackMs: number
   /** The option `strict`. */
   readonly isStrict?: boolean
+  /** For hooks: the database under whose name a call without a branch receives PREPARE, and where to ask for the outcome. */
+  readonly home?: JoinedHome | undefined
+}
+
+export interface JoinedHome {
+  readonly resource: AnyResource<unknown>
+  readonly coordinators: Pick<CoordinatorClient, 'inquire'>
 }
 
 /** How long, in ms, to keep a decided branch that its database can't end yet. */
@@ -61,6 +70,8 @@ export class JoinedTransaction {
   readonly #hangUp = new AbortController()
   /** Running rollbacks. */
   #rollbacks = 0
+  #hooks: JoinedHooks | undefined
+  #objected: Error | undefined
 
   constructor(parts: JoinedParts) {
     const { ticket, work, slackMs } = parts
@@ -89,6 +100,11 @@ export class JoinedTransaction {
     return this.#phase
   }
 
+  /** Why the call has failed although its handler succeeded. */
+  get failure(): Error {
+    return this.#objected ?? this.#tx.abortCause ?? new TransactionEndedError(this.txid)
+  }
+
   /** The branches in databases of this process. */
   get branches(): readonly DatabaseBranch[] {
     return databasesIn(this.#tx.branches)
@@ -107,7 +123,8 @@ export class JoinedTransaction {
   /** Whether this process can forget the call. The coordinators' resolver ends branches that could not end here. */
   isSpent(nowMs: number): boolean {
     if (this.#phase === 'working' || this.#rollbacks > 0) return false
-    return nowMs - this.#decidedMs > KEEP_MS || this.branches.every(({ phase }) => phase === 'ended')
+    if (nowMs - this.#decidedMs > KEEP_MS) return true
+    return this.#hooks?.isPending !== true && this.branches.every(({ phase }) => phase === 'ended')
   }
 
   /** Runs the handler. Its plain calls of databases are part of the transaction, as in `transaction()`. */
@@ -123,12 +140,14 @@ export class JoinedTransaction {
    */
   seal(succeeded: boolean): string {
     if (this.#phase === 'working') {
-      const objection = succeeded ? this.#objection() : undefined
+      const objection = succeeded ? (this.#objection() ?? this.#ensureBranchForHooks()) : undefined
+      this.#objected = objection
       this.#ambient.close()
       this.#ambient.release()
       this.#tx.end()
       this.#tx.dispose()
       this.#phase = succeeded && objection === undefined ? 'joined' : 'failed'
+      this.#takeHooks()
       const { txid, work } = { txid: this.txid, work: this.#parts.work }
       if (objection !== undefined)
         work.logger.warn({ txid, err: objection }, 'a joined call can not take part in its transaction')
@@ -180,7 +199,7 @@ export class JoinedTransaction {
   }
 
   /** Ends a branch as decided and sends the ACK. If the database does not allow it yet, it retries in the background. */
-  async decide(branch: BranchId, decision: Decision): Promise<void> {
+  async decide(branch: BranchId, decision: Decision, isForgotten = false): Promise<void> {
     const found = this.#find(branch)
     if (found === undefined || this.#phase === 'working') return
     await this.#votes.get(branch)
@@ -191,6 +210,8 @@ export class JoinedTransaction {
       this.#decidedMs = this.#parts.work.clock.monotonicMs()
       // `finish` sends the ACK.
       await resource?.finisher.finish({ txid: this.txid, branches: [found] }, decision)
+      // A forgotten transaction may have committed, if the resolver ended this branch.
+      this.#hooks?.ended([branch], isForgotten ? 'unknown' : decision === 'commit' ? 'committed' : 'rolledBack')
     } else if (decision === 'abort' || this.#decisions.get(branch) === 'commit') {
       // A repeated decision. A branch that ended without a vote did not commit, so it must not acknowledge a commit.
       resource?.ack(this.txid, [branch])
@@ -204,6 +225,7 @@ export class JoinedTransaction {
 
   /** Lets the call leave memory before its deadline, unless a branch may still need that. */
   dispose(): void {
+    this.#hooks?.abandon()
     if (this.branches.every(({ phase }) => phase !== 'open')) this.#parts.work.clock.cancel(this.#deadline)
   }
 
@@ -235,6 +257,31 @@ export class JoinedTransaction {
     for (const branch of this.branches) this.#parts.resource(branch.resource.name)?.finisher.handOver([branch])
   }
 
+  /** Gives a call with hooks a branch if it has none: see `JoinedHooks`. @returns an error if that is impossible */
+  #ensureBranchForHooks(): Error | undefined {
+    const { home } = this.#parts
+    if (!this.#tx.hasHooks || this.branches.length > 0 || home === undefined) return undefined
+    const number = this.#tx.takeBranchNumber()
+    if (number === undefined) {
+      return new TooManyBranchesError(
+        'a joined call with afterCommit() or afterRollback() needs a branch of its own; let its caller reserve one more with { branches }',
+      )
+    }
+    const session = emptySession(makeGid(this.ticket.cluster, this.txid, number))
+    this.#tx.branches.push(new DatabaseBranch(number, home.resource, Promise.resolve(session)))
+    return undefined
+  }
+
+  #takeHooks(): void {
+    if (this.#phase === 'failed') this.#ambient.failedHooks = this.#tx.keepHooks()
+    const hooks = this.#tx.takeHooks()
+    if (hooks === undefined) return
+    const { ticket, work, home } = this.#parts
+    const branches = this.branches.map(({ branchId }) => branchId)
+    const hasEscaped = (): boolean => escapesOf(this.#tx).length > 0
+    this.#hooks = new JoinedHooks({ hooks, ticket, work, branches, coordinators: home?.coordinators, hasEscaped })
+  }
+
   #objection(): Error | undefined {
     const { abortCause, calls, branches } = this.#tx
     if (abortCause !== undefined) return abortCause
@@ -249,7 +296,7 @@ export class JoinedTransaction {
       if (objection !== undefined)
         return objection === 'running' ? notAwaited({ kind: 'running', participant }) : objection
     }
-    return calls?.unreported()
+    return calls?.unreported() ?? this.#tx.hooksObjection
   }
 
   #report(): CallReport {
@@ -279,17 +326,21 @@ export class JoinedTransaction {
         'a joined branch can not commit',
       )
     }
+    if (branch.phase === 'ended')
+      this.#hooks?.ended([branch.branchId], result.kind === 'readOnly' ? 'readOnly' : 'rolledBack')
     return result.kind === 'unknown' ? 'abort' : result.kind
   }
 
   /** Rolls back all branches that are not prepared. */
   #rollBack(): void {
     this.#rollbacks += 1
+    const unprepared = this.branches.filter(({ phase }) => phase === 'open').map(({ branchId }) => branchId)
     // The coordinators send the abort to key-value stores that were reported. A store that has voted ignores this process.
     const rollbacks = Promise.all(this.#tx.branches.filter(hasSession).map((branch) => branch.rollBackUnprepared()))
     this.#parts.work.background.track(
       rollbacks.finally(() => {
         this.#rollbacks -= 1
+        this.#hooks?.ended(unprepared, 'rolledBack')
       }),
     )
   }

@@ -16,6 +16,7 @@ import { notAwaited } from '../not-awaited.ts'
 import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
 import { followSignal } from './follow-signal.ts'
+import { type Carried, unpackReport } from './portable-report.ts'
 
 /** Options of a call to a service that joins the transaction. */
 export interface CallOptions {
@@ -27,6 +28,19 @@ export interface CallOptions {
   /** How many branches the service, and the services that it calls, may need: 1 to 64. Default: a quarter of the free ones, at most 8. */
   readonly branches?: number
 }
+
+/** One call to a service that joins the transaction, over any transport. */
+export interface ServiceCall {
+  /** Send it with the request, once. It is printable ASCII. */
+  readonly ticket: string
+  /** Fires when the transaction can no longer commit. Cancel the request then. */
+  readonly signal: AbortSignal
+  /** Takes the report that came with the response, also with a failure. */
+  readonly report: (report: Carried) => void
+}
+
+/** Sends a request, and passes on the report before it resolves or throws. */
+export type SendCall<T> = (call: ServiceCall) => T | PromiseLike<T>
 
 /** The parts of a transaction that this file uses. */
 export interface CallingTransaction {
@@ -68,7 +82,7 @@ export class OutgoingCalls {
   readonly #tx: CallingTransaction
   readonly #numbers: BranchNumbers
   readonly #open = new Map<number, OpenCall>()
-  /** Where the running `fetch` calls that are not optional began. */
+  /** Where the running calls of `fetch` and `call` that are not optional began. */
   readonly #fetches = new Set<Error>()
   #count = 0
   #anyFailed = false
@@ -96,15 +110,48 @@ export class OutgoingCalls {
   }
 
   /** See `Transaction.fetch`. */
-  async fetch(input: string | URL | Request, init: RequestInit = {}, options: CallOptions = {}): Promise<Response> {
-    if (options.optional === true) return this.#fetch(input, init, options)
+  fetch(input: string | URL | Request, init: RequestInit = {}, options: CallOptions = {}): Promise<Response> {
+    return this.#awaited(options, () => this.#fetch(input, init, options))
+  }
+
+  /** See `Transaction.call`. */
+  call<T>(send: SendCall<T>, options: CallOptions = {}): Promise<T> {
+    return this.#awaited(options, () => this.#call(send, options))
+  }
+
+  async #awaited<T>(options: CallOptions, call: () => Promise<T>): Promise<T> {
+    if (options.optional === true) return call()
     const site = callSite()
     this.#fetches.add(site)
     try {
-      return await this.#fetch(input, init, options)
+      return await call()
     } finally {
       this.#fetches.delete(site)
     }
+  }
+
+  async #call<T>(send: SendCall<T>, options: CallOptions): Promise<T> {
+    if (typeof send !== 'function') throw new InvalidOptionsError('send', 'a function that sends the request', send)
+    const { call, headers } = await this.#begin(options)
+    const { signal } = this.#enderOf(call, undefined)
+    let own: CallReport | undefined
+    const report = (carried: Carried): void => {
+      const read = this.#read(unpackReport(carried))
+      if (read?.call === call) own = read
+    }
+    let value: T
+    try {
+      value = await send({ ticket: headers[BRANCH_HEADER]!, signal, report })
+    } catch (error) {
+      // The application sees a failure and may repeat the call, so its work must not commit even if the service has joined.
+      if (own === undefined) this.#failed(call, 'got no answer', true, error)
+      else this.#take({ ...own, state: 'failed' }, undefined)
+      throw error
+    }
+    const what = own === undefined ? 'brought no report; pass the report of joins.run() to report()' : 'failed'
+    if (own === undefined) this.#failed(call, what, true, undefined)
+    else if (this.#take(own, undefined)) return value
+    throw this.#aborted(`call ${call} ${what}`, true, undefined)
   }
 
   async #fetch(input: string | URL | Request, init: RequestInit, options: CallOptions): Promise<Response> {
@@ -213,13 +260,14 @@ export class OutgoingCalls {
     return report
   }
 
-  #take(report: CallReport, status: number | undefined): void {
+  /** @returns whether the call has become a part of the transaction */
+  #take(report: CallReport, status: number | undefined): boolean {
     const open = this.#open.get(report.call)
     const used = new Set(report.branches.map(({ branch }) => branch))
     const isItsOwn = open !== undefined && used.size === report.branches.length && isSubset(used, open.numbers)
     if (!isItsOwn) return this.#failed(report.call, 'was answered with branches that are not its own', true, undefined)
     // An answer that comes after the callback has ended has no effect.
-    if (!this.#tx.isOpen && report.state === 'joined') return
+    if (!this.#tx.isOpen && report.state === 'joined') return false
     // The coordinators send the abort to branches that a failed call reported. If the call was optional, the service asks them instead.
     if (report.state === 'joined' || !open.optional) this.#tx.accept(report.branches)
     if (report.state === 'failed') {
@@ -233,18 +281,20 @@ export class OutgoingCalls {
     }
     this.#open.delete(report.call)
     this.#numbers.giveBack(open.numbers.filter((number) => !used.has(number)))
+    return true
   }
 
   /** Aborts the transaction, unless the call is optional. The call's branch numbers stay taken: a service may still hold such branches. */
-  #failed(call: number, what: string, retryable: boolean, cause: unknown): void {
+  #failed(call: number, what: string, retryable: boolean, cause: unknown): false {
     const open = this.#open.get(call)
     this.#open.delete(call)
     this.#anyFailed = true
-    if (open?.optional === true) return
+    if (open?.optional === true) return false
     this.#abortedBy ??= call
     // The service has the same deadline as this transaction, and may notice it a moment earlier.
     if (this.#tx.remainingMs === 0) this.#tx.expire()
     this.#tx.abortWith(this.#aborted(`call ${call} ${what}`, retryable, cause))
+    return false
   }
 
   #aborted(what: string, retryable: boolean, cause: unknown): TransactionAbortedError {

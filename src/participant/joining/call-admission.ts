@@ -1,4 +1,4 @@
-import type { ClusterId, Logger } from '../../base/index.ts'
+import { type ClusterId, ConcordatError, type Logger } from '../../base/index.ts'
 import type { JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
 import {
   BRANCH_HEADER,
@@ -16,9 +16,24 @@ export interface RefusedCall {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly body: string
+  /** The same for transports other than HTTP. */
+  readonly error: JoinRefusedError
+  readonly report: string | undefined
 }
 
 type JoinRefusal = 'JOIN_BAD_HEADER' | 'JOIN_WRONG_CLUSTER' | 'JOIN_REPEATED' | 'JOIN_OVER' | 'JOIN_BUSY'
+
+/** The service has refused a call, and did not run its handler. */
+export class JoinRefusedError extends ConcordatError {
+  readonly code: JoinRefusal
+  override readonly retryable: boolean
+
+  constructor(code: JoinRefusal, message: string) {
+    super(message)
+    this.code = code
+    this.retryable = code === 'JOIN_BUSY'
+  }
+}
 
 /** Whether a call is admitted. `plain`: it is not part of a transaction. */
 export type Admitted =
@@ -60,7 +75,7 @@ export class CallAdmission {
     if (header === undefined) return { kind: 'plain' }
     const ticket = ticketOf(header)
     if (ticket === undefined) {
-      const message = `the header ${BRANCH_HEADER} is malformed, so the call was refused; pass it on exactly as tx.fetch or tx.headers() created it`
+      const message = `the ticket (the header ${BRANCH_HEADER}) is malformed, so the call was refused; pass it on exactly as tx.fetch, tx.headers() or tx.call() created it`
       return this.#refuse(400, 'JOIN_BAD_HEADER', message, undefined)
     }
     return this.#refusalFor(ticket) ?? this.#join(request, ticket)
@@ -111,7 +126,8 @@ export class CallAdmission {
   #refuse(status: number, code: JoinRefusal, message: string, report: string | undefined): RefusedCall {
     this.#parts.logger.warn({ code }, message)
     const headers = { ...ANSWER_HEADERS, ...(report !== undefined && { [REPORT_HEADER]: report }) }
-    return { kind: 'refused', status, headers, body: JSON.stringify({ code, message }) }
+    const error = new JoinRefusedError(code, message)
+    return { kind: 'refused', status, headers, body: JSON.stringify({ code, message }), error, report }
   }
 }
 

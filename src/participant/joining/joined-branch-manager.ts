@@ -36,9 +36,9 @@ export class JoinedBranchManager implements LocalParticipant {
   /**
    * Returns no end for a known branch, because the client sends the ACK itself once the database has ended the branch.
    */
-  async decide({ txid, branch }: BranchKey, decision: Decision): Promise<BranchEnd | undefined> {
+  async decide({ txid, branch }: BranchKey, decision: Decision, isForgotten: boolean): Promise<BranchEnd | undefined> {
     const joined = this.#calls.find(txid, branch)
-    await joined?.decide(branch, decision)
+    await joined?.decide(branch, decision, isForgotten)
     // The participant name belongs to this process only, so a branch that is missing here was rolled back.
     return joined === undefined && decision === 'abort' ? 'aborted' : undefined
   }

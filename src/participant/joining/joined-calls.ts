@@ -1,5 +1,5 @@
 import type { BranchId, Clock, Txid } from '../../base/index.ts'
-import { type JoinedResource, JoinedTransaction, type JoinedWork } from '../../client/index.ts'
+import { type JoinedHome, type JoinedResource, JoinedTransaction, type JoinedWork } from '../../client/index.ts'
 import type { CallTicket } from '../../protocol/index.ts'
 import { JOINING_DEFAULTS } from './options.ts'
 
@@ -11,10 +11,12 @@ export class JoinedCalls {
   readonly #work: JoinedWork
   readonly #resources: ReadonlyMap<string, JoinedResource>
   readonly #isStrict: boolean
+  readonly #home: JoinedHome | undefined
   readonly #calls = new Set<JoinedTransaction>()
   readonly #byBranch = new Map<string, JoinedTransaction>()
 
-  constructor(work: JoinedWork, resources: ReadonlyMap<string, JoinedResource>, isStrict = false) {
+  constructor(work: JoinedWork, resources: ReadonlyMap<string, JoinedResource>, isStrict = false, home?: JoinedHome) {
+    this.#home = home
     this.#isStrict = isStrict
     this.#work = work
     this.#resources = resources
@@ -44,6 +46,7 @@ export class JoinedCalls {
       work: this.#work,
       slackMs,
       isStrict: this.#isStrict,
+      home: this.#home,
       resource: (name) => this.#resources.get(name),
     })
     this.#calls.add(joined)

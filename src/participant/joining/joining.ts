@@ -1,5 +1,11 @@
 import { awake, type Clock, parseClusterId, silentLogger, sleep, withPoints } from '../../base/index.ts'
-import { type JoinedResource, JoinedWork, LockWaitReporter, type Transaction } from '../../client/index.ts'
+import {
+  type Carried,
+  type JoinedResource,
+  JoinedWork,
+  LockWaitReporter,
+  type Transaction,
+} from '../../client/index.ts'
 import { stopIntercepting } from '../../databases/sql/index.ts'
 import { joinedName } from '../../protocol/index.ts'
 import { JOINED_ACK_POINTS } from '../crash-points.ts'
@@ -21,6 +27,7 @@ import {
   joinNode,
 } from './middleware.ts'
 import { checkJoiningOptions, type JoiningOptions } from './options.ts'
+import { type JoinHandler, type JoinResult, type RunOptions, runCall } from './run-call.ts'
 import { SelfDeadlockDetector } from './self-deadlock-detector.ts'
 
 /** Random bytes in the process's participant names. */
@@ -55,7 +62,6 @@ export class Joining {
     this.#work = new JoinedWork(clock, () => randomFraction(seams), logger)
     const instance = Buffer.from(randomIdBytes(seams)).toString('hex', 0, INSTANCE_BYTES)
     const joinedResources = new Map<string, JoinedResource>()
-    this.#calls = new JoinedCalls(this.#work, joinedResources, strict)
     for (const resource of resources) {
       const name = joinedName(instance, resource.name)
       const endpoint = new ConnectedEndpoint({ ...options, name, logger }, seams)
@@ -66,8 +72,10 @@ export class Joining {
       joinedResources.set(resource.name, { participant: name, finisher, ack })
     }
     const isClosing = (): boolean => this.#closing !== undefined
-    const calls = this.#calls
     const [first] = this.#endpoints.values()
+    const home = { resource: resources[0]!, coordinators: first!.coordinators }
+    const calls = new JoinedCalls(this.#work, joinedResources, strict, home)
+    this.#calls = calls
     const waits = new LockWaitReporter({ coordinators: first!.coordinators, clock, running: calls })
     this.#waits = waits
     this.#admission = new CallAdmission({ clusterId, calls, waits, openMax, timeoutMaxMs, isClosing, logger })
@@ -118,6 +126,22 @@ export class Joining {
     return fetchJoining(this.#admission, handler)
   }
 
+  /**
+   * For any transport: runs `handler` in the transaction of `ticket`, or as an ordinary call if there is none. If it throws, its work is
+   * rolled back. Send the result's `report` to the caller's `tx.call()`, also with a failure. It rejects only for invalid arguments.
+   *
+   * @example
+   * import type { Joining } from 'concordat/joining'
+   *
+   * async function onRequest(joins: Joining, { ticket, seat }: { ticket?: string; seat: number }) {
+   *   const { ok, error, report } = await joins.run(ticket, () => flights.query('insert into seats values ($1)', [seat]))
+   *   return { report, error: ok ? undefined : String(error) }
+   * }
+   */
+  run<T>(ticket: Carried, handler: JoinHandler<T>, options: RunOptions = {}): Promise<JoinResult<T>> {
+    return runCall(this.#admission, ticket, handler, options)
+  }
+
   /** The number of joined calls that have not ended. */
   get openCount(): number {
     return this.#calls.size
@@ -146,6 +170,7 @@ export class Joining {
     for (const joined of this.#calls.values()) joined.leave()
     background.stop()
     await background.idle(this.#closeTimeoutMs)
+    for (const joined of this.#calls.values()) joined.dispose()
     await Promise.all([...this.#endpoints.values()].map((endpoint) => endpoint.close()))
   }
 }

@@ -1,0 +1,252 @@
+import 'reflect-metadata'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { status } from '@grpc/grpc-js'
+import { Controller, Module } from '@nestjs/common'
+import { NestFactory } from '@nestjs/core'
+import { ClientProxyFactory, MessagePattern, Transport } from '@nestjs/microservices'
+import { firstValueFrom, of } from 'rxjs'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { deferred } from '../../src/base/index.ts'
+import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
+import { Concordat, currentTransaction, type SendCall } from '../../src/client/index.ts'
+import { BranchEscapedError, outside } from '../../src/databases/sql/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
+import type { Joining, JoinResult } from '../../src/participant/joining/index.ts'
+import { program, root } from '../support/program.support.ts'
+import { TestProcess } from '../support/test-process.support.ts'
+import { grpcClient, refusingOnce, serveGrpc } from './grpc.support.ts'
+import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
+
+describe('joining without HTTP', { tags: ['slow'] }, () => {
+  let places: Places
+  let fleet: LoneCoordinator
+  let concordat: Concordat
+  let joins: Joining
+  let stock: Places['stock']
+
+  beforeAll(async () => {
+    places = await Places.start()
+    fleet = await LoneCoordinator.start(places)
+    stock = places.stock
+  })
+  afterAll(async () => {
+    await fleet.stop()
+    await places.close()
+  })
+  beforeEach(async () => {
+    await places.clear()
+    // No deadline may do the work of a rollback or a cancellation.
+    concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, strict: true })
+    onTestFinished(() => concordat.close())
+    joins = await joiningOf(fleet, { resources: [stock], strict: true, timeoutMaxMs: NEVER_MS })
+  })
+
+  const note = (what: string) => stock.query('insert into entries values ($1)', [what])
+
+  /** A transaction that writes an entry itself, and makes one call. */
+  const order = <T>(send: SendCall<T>, signal?: AbortSignal): Promise<T> =>
+    concordat.transaction({ signal }, async (tx) => {
+      await note('caller')
+      return tx.call(send)
+    })
+
+  async function expectEntries(...entries: string[]): Promise<void> {
+    await places.quiet()
+    expect(await places.entries()).toEqual(entries)
+  }
+
+  describe('over gRPC', () => {
+    test('the work of a chain of services commits with the caller, and reports with commas arrive whole', async () => {
+      const last = grpcClient(await serveGrpc(await joiningOf(fleet, { resources: [stock] }), note))
+      const middle = await serveGrpc(joins, async (what) => {
+        await note(what)
+        await currentTransaction()!.call(last('last'))
+      })
+      expect(await order(grpcClient(middle)('middle'))).toBe('noted')
+      await expectEntries('caller', 'last', 'middle')
+    })
+
+    test('a failure brings its report, so the abort reaches the services behind it', async () => {
+      const last = grpcClient(await serveGrpc(await joiningOf(fleet, { resources: [stock] }), note))
+      const middle = await serveGrpc(joins, async () => {
+        await currentTransaction()!.call(last('last'))
+        throw Object.assign(new Error('sold out'), { code: status.FAILED_PRECONDITION })
+      })
+      const reports: unknown[] = []
+      const send = grpcClient(middle)('middle')
+      const ordered = order((call) =>
+        send({
+          ...call,
+          report: (report) => {
+            reports.push(report)
+            call.report(report)
+          },
+        }),
+      )
+      await expect(ordered).rejects.toMatchObject({ code: status.FAILED_PRECONDITION, details: 'sold out' })
+      expect(reports).toEqual([[expect.stringMatching(/;failed;\d+:s:/)]])
+      await expectEntries()
+    })
+
+    test('a deadline of gRPC aborts the transaction even if its error is caught', async () => {
+      const send = grpcClient(await serveGrpc(joins, (what, signal) => note(what).then(() => once(signal, 'abort'))))
+      const ended = concordat.transaction(async (tx) => {
+        await note('caller')
+        const error = await tx.call(send('late', { deadline: Date.now() + 300 })).catch((thrown) => thrown)
+        expect(error.code).toBe(status.DEADLINE_EXCEEDED)
+      })
+      await expect(ended).rejects.toMatchObject({ reason: 'callFailed' })
+      await expectEntries()
+    })
+
+    test('a cancelled call is rolled back while its handler still runs', async () => {
+      const caller = new AbortController()
+      const address = await serveGrpc(joins, async (what) => {
+        await note(what)
+        caller.abort()
+        await new Promise(() => {})
+      })
+      await expect(order(grpcClient(address)('service'), caller.signal)).rejects.toMatchObject({ reason: 'cancelled' })
+      await expectEntries()
+    })
+
+    test('a transparent retry joins once', async () => {
+      const proxy = await refusingOnce(await serveGrpc(joins, note))
+      await order(grpcClient(proxy.address)('service'))
+      expect(proxy.streams()).toBe(2)
+      await expectEntries('caller', 'service')
+    })
+
+    test('under a retry policy, only the attempt that succeeded commits', async () => {
+      const backoff = { initialBackoff: '0.1s', maxBackoff: '0.1s', backoffMultiplier: 1 }
+      const retryPolicy = { maxAttempts: 2, retryableStatusCodes: ['UNAVAILABLE'], ...backoff }
+      let attempts = 0
+      // The repeat reaches another replica. The first one may still remember the ticket, and would refuse it.
+      const replicas = [joins, await joiningOf(fleet, { resources: [stock] })]
+      const balanced: Pick<Joining, 'run'> = { run: (...call) => replicas[attempts]!.run(...call) }
+      const address = await serveGrpc(balanced, async () => {
+        await note(`attempt ${++attempts}`)
+        if (attempts === 1) throw Object.assign(new Error('restarting'), { code: status.UNAVAILABLE })
+      })
+      await order(grpcClient(address, { retryPolicy })('service'))
+      await expectEntries('attempt 2', 'caller')
+    })
+
+    test.for(['hang', 'answer'])('a server that is killed leaves nothing behind: %s', async (request) => {
+      program()
+      const orders = { coordinators: fleet.addresses, cluster: fleet.cluster, url: places.stockUrl }
+      const server = TestProcess.node([join(root, 'test/joining/grpc-service.mjs'), JSON.stringify(orders)])
+      const send = grpcClient(`127.0.0.1:${await server.says(/listens on (\d+)/)}`)(request)
+      const ended = order(async (call) => {
+        const answer = send(call)
+        answer.catch(() => {})
+        await (request === 'hang' ? server.says(/(written)/) : answer)
+        await server.kill()
+        return answer
+      })
+      await expect(ended).rejects.toMatchObject(
+        request === 'hang' ? { code: status.UNAVAILABLE } : { reason: 'unreachable' },
+      )
+      await expectEntries()
+    })
+  })
+
+  test('a NestJS microservice over TCP commits and fails with each of its concurrent callers', async () => {
+    class Stock {
+      async note({ ticket, what }: { ticket?: string; what: number }) {
+        const { ok, error, report } = await joins.run(ticket, async () => {
+          await note(`service ${what}`)
+          if (what % 3 === 1) throw new Error('sold out')
+        })
+        return { report, error: ok ? undefined : (error as Error).message }
+      }
+    }
+    class Service {}
+    MessagePattern('note')(Stock.prototype, 'note', Object.getOwnPropertyDescriptor(Stock.prototype, 'note')!)
+    Controller()(Stock)
+    Module({ controllers: [Stock] })(Service)
+    const options = { host: '127.0.0.1', port: (await freePorts(1))[0]! }
+    const service = await NestFactory.createMicroservice(Service, { transport: Transport.TCP, options, logger: false })
+    await service.listen()
+    const client = ClientProxyFactory.create({ transport: Transport.TCP, options })
+    onTestFinished(async () => {
+      await client.close()
+      await service.close()
+    })
+
+    const buy = (what: number) =>
+      concordat.transaction(async (tx) => {
+        await note(`caller ${what}`)
+        await tx.call(async ({ ticket, report }) => {
+          const reply = await firstValueFrom(client.send('note', { ticket, what }))
+          report(reply.report)
+          if (reply.error) throw new Error(reply.error)
+        })
+        if (what % 3 === 2) throw new Error('no money')
+        return 'bought'
+      })
+    const results = await Promise.all([0, 1, 2, 3, 4, 5].map((what) => buy(what).catch(({ message }) => message)))
+    expect(results).toEqual(['bought', 'sold out', 'no money', 'bought', 'sold out', 'no money'])
+    // The connection was opened in a transaction, but a message without a ticket is an ordinary one.
+    expect(await firstValueFrom(client.send('note', { what: 6 }))).toEqual({})
+    await expectEntries('caller 0', 'caller 3', 'service 0', 'service 3', 'service 6')
+  })
+
+  describe('mistakes', () => {
+    /** Calls the service directly, and overlooks its result. */
+    async function overlooking(handler: () => unknown): Promise<{ result: JoinResult<unknown>; error: unknown }> {
+      const answered = deferred<JoinResult<unknown>>()
+      const error = await order(async ({ ticket, report }) => {
+        const result = await outside(() => joins.run(ticket, handler))
+        answered.resolve(result)
+        report(result.report)
+      }).catch((thrown: unknown) => thrown)
+      return { result: await answered.promise, error }
+    }
+
+    test.for([
+      ['forgets an await', (): void => void note('service').catch(() => {}), 'await everything'],
+      ['returns an Observable', () => of(1), 'lastValueFrom'],
+    ] as const)('a handler that %s fails on both sides', async ([, handler, advice]) => {
+      const { result, error } = await overlooking(handler)
+      expect(result).toMatchObject({ ok: false, error: { message: expect.stringContaining(advice) } })
+      expect(error).toMatchObject({ reason: 'callFailed' })
+      await expectEntries()
+    })
+
+    test('P10: the report of a failure carries an escape', async () => {
+      const { error } = await overlooking(async () => {
+        const branch = await (currentTransaction() as ActiveTransaction).branchIn(stock)
+        Object.defineProperty(branch, 'poisonedBy', { value: new BranchEscapedError(branch.gid) })
+      })
+      expect(error).toMatchObject({ code: 'BRANCH_ESCAPED' })
+    })
+
+    test('a call whose report is not passed on aborts the transaction', async () => {
+      const ended = order(({ ticket }) => joins.run(ticket, () => note('service')))
+      await expect(ended).rejects.toThrow('pass the report of joins.run() to report()')
+      await expectEntries()
+    })
+
+    test.for([[''], ['nonsense'], [7], [['a', 'b']], [{}]])('the ticket %j is refused', async ([ticket]) => {
+      const result = await joins.run(ticket as never, () => expect.unreachable())
+      expect(result).toMatchObject({ ok: false, error: { code: 'JOIN_BAD_HEADER' }, report: undefined })
+    })
+
+    test('an optional call that throws does not commit, although its service has joined', async () => {
+      await concordat.transaction(async (tx) => {
+        await note('caller')
+        const send: SendCall<void> = async ({ ticket, report }) => {
+          report((await joins.run(ticket, () => note('service'))).report)
+          throw new Error('the reply is malformed')
+        }
+        await expect(tx.call(send, { optional: true })).rejects.toThrow('malformed')
+      })
+      // The caller has committed in one phase, so the service would wait for its deadline.
+      await joins.close()
+      await expectEntries('caller')
+    })
+  })
+})
