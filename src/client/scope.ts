@@ -11,7 +11,7 @@ export interface Level {
 
 /** One nested transaction. To hooks it is one savepoint, however many databases it uses. */
 export class Scope implements Level, Savepoint {
-  readonly hasParallelWork = false
+  readonly isUnclear = false
   readonly #restores: (() => void)[] = []
   readonly owner: object
   readonly outer: Scope | undefined

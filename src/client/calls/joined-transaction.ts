@@ -296,7 +296,7 @@ export class JoinedTransaction {
       if (objection !== undefined)
         return objection === 'running' ? notAwaited({ kind: 'running', participant }) : objection
     }
-    return calls?.unreported() ?? this.#tx.hooksObjection
+    return calls?.unreported() ?? this.#tx.objection
   }
 
   #report(): CallReport {
