@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { DataTypes, Sequelize, type Transaction } from 'sequelize'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -202,7 +203,8 @@ describe('Sequelize', { tags: ['slow'] }, () => {
     })
     await expect(failing).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
     mayEnd.resolve()
-    await expect.poll(() => saves[0]!.then(() => owner.isNewRecord)).toBe(true)
+    await saves[0]!.then(() => setImmediate())
+    expect(owner.isNewRecord).toBe(true)
     await world.concordat.transaction(() => owner.save())
     expect(await Owner.count()).toBe(1)
   })
