@@ -2,6 +2,7 @@ import * as onMysql from '@mikro-orm/mysql'
 import * as onPostgres from '@mikro-orm/postgresql'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
+import { runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
 import { ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
@@ -133,6 +134,20 @@ for (const server of SERVERS) {
       await transact(() => undone().catch(() => {}))
       await debit(orm.em.fork())
       expect(events).toEqual(['rollback', 'commit', 'rollback', 'commit'])
+    })
+
+    test("a nested method's rollback is refused if it undoes a flush of its caller's EntityManager", async () => {
+      const run = (managerOf: (em: Manager) => Manager) =>
+        transact(async () => {
+          const em = orm.em.fork()
+          const account = await em.findOneOrFail(Account, 1002)
+          account.balance += 10
+          await runNested(() => debit(managerOf(em)).then(() => Promise.reject(new Error('no')))).catch(() => {})
+          await em.flush()
+        })
+      await expect(run((em) => em)).rejects.toMatchObject(refusal('nested method'))
+      await run((em) => em.fork())
+      expect(await balances()).toEqual([100, 110])
     })
 
     test('a propagation that would leave the transaction is refused, and works in outside()', async () => {

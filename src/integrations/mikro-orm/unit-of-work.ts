@@ -43,6 +43,8 @@ export interface Manager {
  */
 interface Use {
   readonly tx: AmbientTransaction
+  /** The nested transaction over all databases in which it began, if any. */
+  readonly scope: object | undefined
   /** The entities that it had before, and whether each was initialized. */
   readonly older: ReadonlyMap<Entity, boolean>
   readonly flushed: Set<Entity>
@@ -59,6 +61,9 @@ const READERS = ['getIdentityMap', 'getPersistStack', 'getRemoveStack', 'getOrph
 const SHARED =
   'an EntityManager of MikroORM is shared between a transaction and other work, and would flush the changes of both; ' +
   'give each its own with em.fork()'
+const UNDONE =
+  'the rollback of a nested method undid a flush of an EntityManager of MikroORM that other code of the transaction uses too; ' +
+  'call em.fork() in the method'
 const STALE =
   'an entity of MikroORM is out of date, because a transaction that used it has failed; ' +
   'call em.fork() in the callback, and load or create the entity there'
@@ -115,7 +120,7 @@ function claim(em: Manager): Use | undefined {
   if (last?.tx.transaction !== undefined || flushesOutside.get(em)) throw refuseUnsafe(tx, SHARED)
   const entities = freshEntitiesOf(em, tx)
   const older = new Map(entities.map((entity) => [entity, entity.__helper.__initialized]))
-  const use: Use = { tx, older, flushed: new Set() }
+  const use: Use = { tx, scope: tx.scope, older, flushed: new Set() }
   uses.set(em, use)
   tx.hooks.restoreOnFailure(() => invalidate(em, use))
   return use
@@ -125,7 +130,10 @@ function claim(em: Manager): Use | undefined {
 function noteFlush(em: Manager): void {
   const use = claim(em)
   if (use === undefined) return
-  freshEntitiesOf(em, use.tx)
+  const { tx } = use
+  freshEntitiesOf(em, tx)
+  // The flush may include changes that the caller of the nested transaction made, and would not be repeated after a rollback.
+  if (tx.scope !== undefined && tx.scope !== use.scope) tx.hooks?.restoreOnFailure(() => refuseUnsafe(tx, UNDONE))
   const work = em.getUnitOfWork(false)
   for (const { entity } of work.getChangeSets()) use.flushed.add(entity)
   for (const { owner } of work.getCollectionUpdates()) use.flushed.add(owner)
