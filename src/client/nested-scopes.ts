@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { assert, toError } from '../base/index.ts'
 import {
+  detached,
   LENDABLE,
   type Lendable,
   type OrmHooks,
@@ -132,7 +133,8 @@ export class NestedScopes implements Scopes {
       const what = `the rollback of a nested transaction also undid a parallel statement in "${scope.sharedDatabase}"`
       this.#refuse(new UnsafeCallError(`${what}. ${AWAIT_IT}`))
     }
-    scope.restoreObjects()
+    const failed = (error: unknown): void => this.#abort("an ORM's object could not be restored", error)
+    await detached(() => scope.restoreObjects()).catch(failed)
   }
 
   #end(scope: Scope, state: Scope['state'], statements: readonly string[]): Promise<unknown> {

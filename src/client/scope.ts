@@ -47,7 +47,7 @@ export class Scope implements Level, Savepoint {
   }
 
   /** After the rollback: the caller may save the same objects again. */
-  restoreObjects(): void {
-    for (const restore of this.#restores.toReversed()) restore()
+  async restoreObjects(): Promise<void> {
+    for (const restore of this.#restores.toReversed()) await restore()
   }
 }

@@ -62,7 +62,15 @@ export class Restorer<T extends object> {
         throw refuseUnsafe(tx, 'a save of this object from a failed attempt is still running. Load the object again')
       this.#building.delete(object)
       this.changes(object)
+      if (tx?.scope !== undefined) this.#restoreWithScope(tx, object)
     }
+  }
+
+  /** The rollback of a nested method undoes this save, although the attempt goes on and may save the object again. */
+  #restoreWithScope(tx: AmbientTransaction, object: T): void {
+    const snapshot = this.#capture(object)
+    const savesOutside = this.#savesOutside.get(object)
+    tx.hooks?.restoreOnFailure(() => savesOutside === this.#savesOutside.get(object) && snapshot.restore())
   }
 
   /** Runs such an operation. */
