@@ -250,7 +250,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
     name: "a batch of Prisma that is sent in another caller's transaction",
     cell: 'pg/prisma/deciding/on',
     hazard: 'failure',
-    check: 'lost-write',
+    check: 'needless-abort',
     edits: [edit('src/integrations/prisma/protect-prisma.ts', '() => separateBatches(loaders)', '() => {}')],
   },
 ]
