@@ -53,7 +53,7 @@ export function testKeys(shops: Shops): void {
     expect(runs).toBe(3)
 
     const keys = shop.client.db().collection('concordat_key')
-    await Promise.all(replicas.map((each) => each.close()))
+    await Promise.all([unprepared, ...replicas].map((each) => each.close()))
     await keys.updateOne({}, { $set: { expiresMs: 1 } })
     expect(await alone(shop, { keys: {} }).resolve()).toMatchObject({ deleted: 1 })
     expect(await keys.countDocuments()).toBe(2)
