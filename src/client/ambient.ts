@@ -270,6 +270,12 @@ export function requiredTransaction(what: string): Transaction {
   return ambient.transaction as Transaction
 }
 
+/** P10: code that outlives a failed attempt must not commit the rest of its work in a new transaction. @throws TransactionEndedError */
+export function refuseAfterFailure(): void {
+  const ambient = ambientTransaction() as Ambient | undefined
+  if (ambient?.failedHooks !== undefined) throw new TransactionEndedError(ambient.txid)
+}
+
 /** @throws NestedTransactionError inside the callback of a running transaction */
 export function refuseNested(): void {
   const found = currentTransaction()

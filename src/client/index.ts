@@ -1,6 +1,6 @@
 /** One transaction over many databases: what applications import as `concordat`. */
 
-export { afterCommit, afterRollback, currentTransaction } from './ambient.ts'
+export { afterCommit, afterRollback, currentTransaction, refuseAfterFailure } from './ambient.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { AnswerHeaders } from './calls/answer-headers.ts'
 export { type JoinedHome, JoinedTransaction } from './calls/joined-transaction.ts'

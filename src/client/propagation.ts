@@ -42,7 +42,9 @@ export async function runJoined<T>(name: string, work: () => T | PromiseLike<T>,
     const what = `${name} failed inside its caller's transaction, and the error was caught`
     if (!mayCommit || ambient.isStrict === true || ambient.scope !== undefined) markRollbackOnly(tx, what, error)
     else
-      tx.afterCommit(() => warnOnce(`${what}, so a part of its work may be committed. ${ADVICE}, or set strict: true.`))
+      ambient.hooks?.afterCommit(() =>
+        warnOnce(`${what}, so a part of its work may be committed. ${ADVICE}, or set strict: true.`),
+      )
     throw error
   }
 }

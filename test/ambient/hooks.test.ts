@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import knex from 'knex'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
+import { deferred } from '../../src/base/index.ts'
 import { afterCommit, afterRollback } from '../../src/client/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
@@ -145,4 +146,24 @@ test('a transaction with a hook aborts after a rollback to a savepoint whose nam
   })
   await expect(ended).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
   expect(emails).toBe(0)
+})
+
+test('it also aborts if nested transactions take turns in one database, and a hook follows the first', async () => {
+  const db = ofDrizzle(drizzlePg(world.pg().database.pool))
+  const [secondOpen, registered] = [deferred(), deferred()]
+  const ended = world.concordat.transaction(() =>
+    Promise.allSettled([
+      db
+        .nested(async (trx) => void (await trx.write('turns')))
+        .then(() => secondOpen.promise)
+        .then(() => registered.resolve(afterCommit(() => {}))),
+      db.nested(() =>
+        Promise.resolve(secondOpen.resolve())
+          .then(() => registered.promise)
+          .then(() => Promise.reject(FAILURE)),
+      ),
+    ]),
+  )
+  await expect(ended).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+  expect(await world.notes('turns')).toEqual([])
 })

@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import { TransactionHost } from '@nestjs-cls/transactional'
 import fc from 'fast-check'
 import knex from 'knex'
@@ -255,14 +254,37 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     await expect(host.withTransaction({ isolationLevel: 'x' } as never, seen)).rejects.toThrow('isolationLevel')
   })
 
+  test.for(['required', 'nested'] as const)(
+    'P10: after its caller has failed, a %s method begins no transaction',
+    async (name) => {
+      const failed = deferred()
+      let late: Promise<unknown> | undefined
+      const write = () => app.write.pg(`late ${name}:1`)
+      await failure(
+        app.global.required(() => {
+          const host = app.application.get<TransactionHost<ConcordatAdapter>>(TransactionHost)
+          const calls = [() => app.global[name](write), () => host.withTransaction(write)]
+          late = Promise.all(calls.map((call) => failed.promise.then(call).catch(({ code }) => code)))
+          return fail()
+        }),
+      )
+      failed.resolve()
+      expect(await late).toEqual(['TXN_ENDED', 'TXN_ENDED'])
+      expect(await app.stored(`late ${name}:`)).toEqual([])
+    },
+  )
+
   test('without strict, the caught failure of a required method commits as it did, with a warning', async () => {
     const concordat = new Concordat({ decideIn: app.flights })
     const lenient = await startApplication({ imports: [ConcordatModule.forRoot({ concordat })] })
     onTestFinished(() => lenient.close())
     const methods = lenient.get(GlobalMethods)
-    const warning = once(process, 'warning')
+    const warnings: string[] = []
+    const listen = ({ message }: Error): void => void warnings.push(message)
+    process.on('warning', listen)
+    onTestFinished(() => void process.off('warning', listen))
     await methods.required(() => failure(methods.required(() => app.write.pg('lenient:1').then(fail))))
-    expect((await warning)[0].message).toContain("Service.required() failed inside its caller's transaction")
+    await expect.poll(() => warnings.join()).toContain("Service.required() failed inside its caller's transaction")
     const error = await failure(methods.required(() => failure(methods.mandatory(fail))))
     expect(error).toMatchObject({ code: 'TXN_ABORTED', cause: FAILURE })
     expect(await app.stored('lenient:')).toEqual(['1'])

@@ -164,7 +164,8 @@ export class StatementQueue {
     this.#started()
     const nests = nesting === 'begins'
     let leaves = nesting === 'ends'
-    if (this.#isSending || !this.#mayPass(sender)) await this.#wait(sender, nests)
+    const mustWait = this.#isSending || !this.#mayPass(sender)
+    if (mustWait) await this.#wait(sender, nests)
     else this.#take(sender, nests)
     const { opening } = this.#parts
     try {
@@ -178,6 +179,8 @@ export class StatementQueue {
       const { savepoint } = this.work
       this.#succeeded(commandsOf(result), text, sender)
       if (isOfScope) this.work.savepoint = savepoint
+      // The code whose statement it waited for goes on in parallel, and may register a hook.
+      else if (nests && mustWait && this.work.savepoint !== undefined) this.work.savepoint.isUnclear = true
       // An interrupted SLEEP() or GET_LOCK() of MySQL returns as usual.
       if (this.#lost !== undefined) throw this.#lost
       return result

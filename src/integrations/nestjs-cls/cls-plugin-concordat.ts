@@ -7,7 +7,14 @@ import {
   TransactionHost,
 } from '@nestjs-cls/transactional'
 import { InvalidOptionsError } from '../../base/index.ts'
-import { Concordat, currentTransaction, runJoined, runNested, type TransactionOptions } from '../../client/index.ts'
+import {
+  Concordat,
+  currentTransaction,
+  refuseAfterFailure,
+  runJoined,
+  runNested,
+  type TransactionOptions,
+} from '../../client/index.ts'
 import { outside } from '../../databases/sql/index.ts'
 
 /** The type argument of `TransactionHost` and `@Transactional()`. `Client` is the type of `txHost.tx`. */
@@ -44,6 +51,7 @@ class ConcordatTransactionHost extends TransactionHost<ConcordatAdapter<unknown>
     const work = args.findLast((each) => typeof each === 'function') as Work<R>
     const propagation = (typeof args[0] === 'string' ? args[0] : Propagation.Required) as Propagation
     const options = (args.find((each) => typeof each === 'object') ?? {}) as TransactionOptions
+    if (JOINING.includes(propagation) || propagation === Propagation.Nested) refuseAfterFailure()
     if (!this.isTransactionActive()) return super.withTransaction(propagation, options, work)
     if ((options.key ?? undefined) !== undefined && propagation !== Propagation.RequiresNew) {
       const expected = 'left out inside of a transaction, unless the propagation is RequiresNew'

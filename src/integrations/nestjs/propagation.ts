@@ -1,5 +1,11 @@
 import { option } from '../../base/index.ts'
-import { currentTransaction, NestedTransactionError, runJoined, runNested } from '../../client/index.ts'
+import {
+  currentTransaction,
+  NestedTransactionError,
+  refuseAfterFailure,
+  runJoined,
+  runNested,
+} from '../../client/index.ts'
 import { outside } from '../../databases/sql/index.ts'
 
 const PROPAGATIONS = ['required', 'requiresNew', 'nested', 'supports', 'notSupported', 'mandatory', 'never'] as const
@@ -25,6 +31,7 @@ export interface Invocation {
 
 /** @throws TransactionRequiredError, NestedTransactionError, and what the method throws */
 export function propagate(propagation: Propagation, { name, work, begin, hasKey }: Invocation): unknown {
+  if (propagation === 'required' || propagation === 'nested') refuseAfterFailure()
   const tx = currentTransaction()
   switch (propagation) {
     case 'required':
