@@ -45,6 +45,7 @@ interface Unsent {
 export class Ambient implements AmbientTransaction {
   readonly txid: Txid
   readonly isStrict: boolean
+  readonly attempt: AmbientTransaction['attempt']
   /** Defined once the attempt has failed. Its callback may still run, and register a clean-up. */
   failedHooks: OrmHooks | undefined
   /** Defined until `release()`. */
@@ -58,7 +59,8 @@ export class Ambient implements AmbientTransaction {
   /** Whether calls still ran at the end, so they may fail afterwards. */
   #hasLeftWork = false
 
-  constructor(transaction: SurroundingTransaction, isStrict = false) {
+  constructor(transaction: SurroundingTransaction, isStrict = false, attempt?: AmbientTransaction['attempt']) {
+    this.attempt = attempt
     this.isStrict = isStrict
     this.txid = transaction.txid
     this.#tx = transaction

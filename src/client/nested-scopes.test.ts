@@ -19,6 +19,12 @@ test("an ORM's object is unsaved again after a nested rollback, and as it was af
     restorer.changes(account)
     account.balance = 90
     await runNested(() => save().then(fail)).catch(() => {})
+    const debit = async (): Promise<void> => {
+      restorer.changes(account)
+      account.balance -= 10
+      await save().then(fail)
+    }
+    await runNested(debit).catch(() => {})
     afterNested = { ...account }
     await save().then(fail)
   }

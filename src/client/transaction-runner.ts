@@ -78,7 +78,7 @@ export class TransactionRunner {
     try {
       for (let attempt = 1, leftMs = timeoutMs; ; attempt++) {
         const tx = this.#begin(options, leftMs)
-        const ambient = new Ambient(tx, this.#parts.isStrict)
+        const ambient = new Ambient(tx, this.#parts.isStrict, { isRepeat: attempt > 1, mayRepeat: attempt < attempts })
         let failure: unknown
         let ending: Ending = 'committed'
         try {

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { prismaClass } from '../../lab/support/prisma-client.ts'
 import { deferred } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside, type Resource } from '../../src/databases/sql/index.ts'
 import { mariadbPool, protectPrisma } from '../../src/exports/prisma.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
@@ -236,7 +237,9 @@ describe('mistakes in the set-up', { tags: ['slow'] }, () => {
   test('without strict, a client of the released recipe works, with a warning', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())
-    const prisma = disconnecting(new CLASSES.postgres({ adapter: new PrismaPg(world.pg().database.pool) }))
+    const prisma = disconnecting(
+      new CLASSES.postgres({ adapter: new PrismaPg(postgres(world.pg().pool, { name: 'released' }).pool) }),
+    )
     const [id] = freshIds(1)
     await world.concordat.transaction(() => prisma.trip.create({ data: { id } }))
     expect(await prisma.trip.count({ where: { id } })).toBe(1)

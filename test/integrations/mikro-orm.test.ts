@@ -102,6 +102,17 @@ for (const server of SERVERS) {
       expect(await balances()).toEqual([90, 100])
     })
 
+    test('a retry is refused if the failed attempt changed an entity before it called the EntityManager', async () => {
+      const em = orm.em.fork()
+      const older = await em.findOneOrFail(Account, 1001)
+      const work = async (attempt: number) => {
+        older.balance -= 10
+        if (attempt > 1) await em.flush()
+      }
+      await expect(transact(work, 1)).rejects.toMatchObject(refusal('out of date'))
+      expect(await balances()).toEqual([100, 100])
+    })
+
     test('an EntityManager serves one transaction at a time', async () => {
       const em = orm.em.fork()
       const [changed, tried] = [deferred<void>(), deferred<void>()]

@@ -1,4 +1,4 @@
-import { Restorer, Snapshot } from '../sql/index.ts'
+import { ambientTransaction, Restorer, Snapshot } from '../sql/index.ts'
 
 /** A document of Mongoose 8 or 9, with the private members that hold its state. */
 export interface MongooseDocument {
@@ -43,7 +43,8 @@ export function isDocumentsKey(key: PropertyKey): boolean {
 /** That map. Mongoose looks a document up in it before each save and deletion with the session. */
 export class SavedDocuments extends Map<MongooseDocument, unknown> {
   override has(document: MongooseDocument): boolean {
-    mongooseDocuments.willSave([topLevelOf(document)])
+    // The document is changed already, and would be dirty again. After the last attempt, a later save must not store that change.
+    if (ambientTransaction()?.attempt?.mayRepeat === true) mongooseDocuments.willSave([topLevelOf(document)])
     return super.has(document)
   }
 }

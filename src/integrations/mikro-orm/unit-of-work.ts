@@ -9,7 +9,11 @@ import {
 import { unsupportedVersion } from './connection.ts'
 
 interface Entity {
-  readonly __helper: { readonly __initialized: boolean; readonly __originalEntityData?: Record<string, unknown> }
+  readonly __helper: {
+    readonly __em: Manager
+    readonly __initialized: boolean
+    readonly __originalEntityData?: Record<string, unknown>
+  }
   readonly __meta: { readonly props: readonly { readonly name: string }[] }
 }
 
@@ -119,6 +123,9 @@ function claim(em: Manager): Use | undefined {
   if (last?.tx === tx) return last
   if (last?.tx.transaction !== undefined || flushesOutside.get(em)) throw refuseUnsafe(tx, SHARED)
   const entities = freshEntitiesOf(em, tx)
+  // An attempt that failed before it called the EntityManager may have changed an entity too.
+  const isSuspect = (entity: Entity): boolean => uses.get(entity.__helper.__em)?.tx !== tx && isDirty(em, entity)
+  if (tx.attempt?.isRepeat === true && entities.some(isSuspect)) throw refuseUnsafe(tx, STALE)
   const older = new Map(entities.map((entity) => [entity, entity.__helper.__initialized]))
   const use: Use = { tx, scope: tx.scope, older, flushed: new Set() }
   uses.set(em, use)

@@ -45,6 +45,8 @@ export interface AmbientTransaction {
   readonly scope?: object | undefined
   /** Whether two participants are at work. */
   hasParallelWork?(): boolean
+  /** Whether an earlier attempt has failed, and whether a later one may follow. */
+  readonly attempt?: { readonly isRepeat: boolean; readonly mayRepeat: boolean } | undefined
   /** The option `strict`. */
   readonly isStrict?: boolean
   /** Makes the transaction abort with `error`, even if its callback goes on and returns. */

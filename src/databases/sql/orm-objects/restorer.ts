@@ -30,6 +30,7 @@ interface Attempt<T> {
 export class Restorer<T extends object> {
   readonly #capture: (object: T) => Snapshot
   readonly #attempts = new WeakMap<AmbientTransaction, Attempt<T>>()
+  readonly #scopes = new WeakMap<object, WeakMap<T, Entry>>()
   readonly #savesOutside = new WeakMap<T, number>()
   readonly #late = new WeakSet<T>()
   readonly #building = new Set<T>()
@@ -46,12 +47,11 @@ export class Restorer<T extends object> {
 
   /** Call this before the application gets a value that it can change in place. */
   reads(object: T): void {
-    if (!this.#building.has(object)) this.#entry(object)
+    this.#entries(object)
   }
 
   changes(object: T): void {
-    const entry = this.#building.has(object) ? undefined : this.#entry(object)
-    if (entry !== undefined) entry.isChanged = true
+    for (const entry of this.#entries(object)) entry.isChanged = true
   }
 
   /** Call this before an operation that updates `objects` from the database, or marks them as saved. */
@@ -62,15 +62,7 @@ export class Restorer<T extends object> {
         throw refuseUnsafe(tx, 'a save of this object from a failed attempt is still running. Load the object again')
       this.#building.delete(object)
       this.changes(object)
-      if (tx?.scope !== undefined) this.#restoreWithScope(tx, object)
     }
-  }
-
-  /** The rollback of a nested method undoes this save, although the attempt goes on and may save the object again. */
-  #restoreWithScope(tx: AmbientTransaction, object: T): void {
-    const snapshot = this.#capture(object)
-    const savesOutside = this.#savesOutside.get(object)
-    tx.hooks?.restoreOnFailure(() => savesOutside === this.#savesOutside.get(object) && snapshot.restore())
   }
 
   /** Runs such an operation. */
@@ -94,16 +86,32 @@ export class Restorer<T extends object> {
     }
   }
 
-  #entry(object: T): Entry | undefined {
+  /** The object's state before the attempt first used it, and before the nested method around this call did. */
+  #entries(object: T): readonly Entry[] {
     const tx = ambientTransaction()
-    if (tx?.hooks === undefined) return undefined
-    const { entries } = this.#attempts.get(tx) ?? this.#begin(tx)
+    if (tx?.hooks === undefined || this.#building.has(object)) return []
+    const ofAttempt = this.#entryIn((this.#attempts.get(tx) ?? this.#begin(tx)).entries, object)
+    if (tx.scope === undefined) return [ofAttempt]
+    const entries = this.#scopes.get(tx.scope) ?? new WeakMap<T, Entry>()
+    this.#scopes.set(tx.scope, entries)
+    const known = entries.get(object)
+    const ofScope = this.#entryIn(entries, object)
+    // After the method's rollback the attempt goes on, and may save the object again.
+    if (ofScope !== known) tx.hooks.restoreOnFailure(() => this.#restoreTo(ofScope, object))
+    return [ofAttempt, ofScope]
+  }
+
+  #entryIn(entries: Map<T, Entry> | WeakMap<T, Entry>, object: T): Entry {
     const savesOutside = this.#savesOutside.get(object)
     const known = entries.get(object)
     if (known !== undefined && known.savesOutside === savesOutside) return known
     const entry = { snapshot: this.#capture(object), savesOutside, isChanged: false }
     entries.set(object, entry)
     return entry
+  }
+
+  #restoreTo(entry: Entry | undefined, object: T): void {
+    if (entry?.isChanged && entry.savesOutside === this.#savesOutside.get(object)) entry.snapshot.restore()
   }
 
   #begin(tx: AmbientTransaction): Attempt<T> {
@@ -116,10 +124,7 @@ export class Restorer<T extends object> {
   }
 
   async #restore({ entries, saves }: Attempt<T>): Promise<void> {
-    const restore = (object: T): void => {
-      const entry = entries.get(object)
-      if (entry?.isChanged && entry.savesOutside === this.#savesOutside.get(object)) entry.snapshot.restore()
-    }
+    const restore = (object: T): void => this.#restoreTo(entries.get(object), object)
     if (saves.size > 0) await waitAtMost(systemClock, SAVES_WAIT_MS, Promise.all(saves.keys()))
     for (const object of [...entries.keys()].reverse()) restore(object)
     for (const object of new Set(saves.values())) {

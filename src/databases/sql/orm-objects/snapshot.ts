@@ -72,5 +72,5 @@ function isPlain(value: object): boolean {
 /** Whether the application can change `value` without the ORM noticing. */
 export function isMutable(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false
-  return Array.isArray(value) || value instanceof Map || isPlain(value)
+  return Array.isArray(value) || value instanceof Map || value instanceof Date || isPlain(value)
 }
