@@ -33,7 +33,7 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   variant(
     'decide-without-row',
     'the client sends COMMIT although an abort row has refused its commit row',
-    edit(BRANCH, "if (result !== 'inserted') throw", "if (result === 'otherServer') throw"),
+    edit(BRANCH, "result === 'inserted' ?", "result !== 'otherServer' ?"),
   ),
   variant(
     'rollback-without-answer',
@@ -143,8 +143,8 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
     'the client commits on another server than the one that has the claim',
     edit(
       BRANCH,
-      "if (result !== 'inserted') throw",
-      "if (result !== 'inserted' && !(result === 'otherServer' && this.#tx.isClaimed)) throw",
+      "result === 'inserted' ?",
+      "result === 'inserted' || (result === 'otherServer' && this.#tx.isClaimed) ?",
     ),
   ),
   variant(

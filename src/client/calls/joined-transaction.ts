@@ -318,7 +318,7 @@ export class JoinedTransaction {
       this.#rollBack()
       return 'abort'
     }
-    const result = await branch.prepare()
+    const result = await branch.prepare((vote) => vote)
     const { name } = branch.resource
     if (result.kind === 'abort' || result.kind === 'unknown') {
       this.#parts.work.logger.warn(

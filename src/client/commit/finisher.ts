@@ -1,4 +1,13 @@
-import { type Clock, type ClusterId, hit, type Logger, type Txid, waitAtMost, warn } from '../../base/index.ts'
+import {
+  type Clock,
+  type ClusterId,
+  hit,
+  type Logger,
+  startTimeout,
+  type Txid,
+  waitAtMost,
+  warn,
+} from '../../base/index.ts'
 import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
@@ -58,33 +67,42 @@ export class Finisher {
    * Phase two: sends COMMIT PREPARED or ROLLBACK PREPARED to every database. Resolves when each has committed, so that the caller can read
    * its own writes, or was tried once for a rollback, or after 5 s. Never rejects. The coordinators send the decision to services and key-value stores.
    */
-  async finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
+  finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
     const open = databasesIn(branches).filter(({ isInDoubt, isHolding }) => isInDoubt || isHolding)
-    if (open.length === 0) return
+    if (open.length === 0) return Promise.resolve()
     const retries: Promise<unknown>[] = []
     // Branches that end while the caller waits share one ACK. A later one sends its own.
     const ended: DatabaseBranch[] = []
     let isCallerWaiting = true
-    const end = async (branch: DatabaseBranch): Promise<void> => {
+    const end = (branch: DatabaseBranch): Promise<void> => {
       if (!branch.isInDoubt) return this.#release(txid, branch, decision)
       hit('client.branch.before-settle', txid)
-      const result = this.#judge(txid, branch, decision, await branch.finish(decision))
-      if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
-      if (result !== 'done') return
-      hit('client.branch.settled', txid)
-      if (isCallerWaiting) ended.push(branch)
-      else this.#acknowledge(txid, [branch])
+      return branch.finish(decision, (finished) => {
+        const result = this.#judge(txid, branch, decision, finished)
+        if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
+        if (result !== 'done') return
+        hit('client.branch.settled', txid)
+        if (isCallerWaiting) ended.push(branch)
+        else this.#acknowledge(txid, [branch])
+      })
     }
-    const endAll = async (): Promise<void> => {
+    return new Promise((resolve, reject) => {
+      const stopWaiting = (): void => {
+        if (!isCallerWaiting) return
+        isCallerWaiting = false
+        this.#clock.cancel(timer)
+        this.#acknowledge(txid, ended)
+        resolve()
+      }
+      const timer = startTimeout(this.#clock, DEFAULTS.finishWaitMs, stopWaiting)
       const isStaged = decision === 'commit' && needsStages(open)
-      await (isStaged ? this.#inStages(txid, open, end, retries) : Promise.all(open.map(end)))
-      if (decision === 'commit' && retries.length > 0) await Promise.all(retries)
-    }
-    const ending = endAll()
-    this.#background.track(ending)
-    await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, ending)
-    isCallerWaiting = false
-    this.#acknowledge(txid, ended)
+      const attempts = isStaged ? [this.#inStages(txid, open, end, retries)] : open.map(end)
+      const tried = (): void => {
+        if (decision === 'commit' && retries.length > 0) this.#background.trackAll(retries, stopWaiting, reject)
+        else stopWaiting()
+      }
+      this.#background.trackAll(attempts, tried, reject)
+    })
   }
 
   /**
@@ -228,8 +246,8 @@ export class Finisher {
     })
   }
 
-  async #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
-    return this.#judge(txid, branch, decision, await branch.finish(decision))
+  #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
+    return branch.finish(decision, (finished) => this.#judge(txid, branch, decision, finished))
   }
 
   #judge(txid: Txid, branch: DatabaseBranch, decision: Decision, finished: Finished): Attempt {

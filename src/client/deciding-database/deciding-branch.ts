@@ -139,9 +139,9 @@ export class DecidingBranch {
    *
    * @param inquiryMs how long to ask
    */
-  async commit(waitMs: number, inquiryMs: number, clock: Clock): Promise<DecidingResult> {
-    const end = await this.branch.commitOnePhase(waitMs, clock)
-    return end.kind === 'committed' ? end : this.#afterFailure(end, inquiryMs, clock)
+  commit(waitMs: number, inquiryMs: number, clock: Clock): Promise<DecidingResult> {
+    const committing = this.branch.commitOnePhase(waitMs, clock)
+    return committing.then((end) => (end.kind === 'committed' ? end : this.#afterFailure(end, inquiryMs, clock)))
   }
 
   /**
@@ -188,12 +188,14 @@ export class DecidingBranch {
     return { kind: 'unknown', what, cause }
   }
 
-  async #insert(session: DecidingSession, row: CommitRow): Promise<void> {
-    const result = await this.#client.store.insertCommitRow(session, row).catch((cause: unknown) => {
-      this.branch.noteEscape(cause)
-      throw votedAbort(row.txid, this.branch.resource.name, cause)
-    })
-    if (result !== 'inserted') throw this.#refused(result)
+  #insert(session: DecidingSession, row: CommitRow): Promise<void> {
+    return this.#client.store.insertCommitRow(session, row).then(
+      (result) => (result === 'inserted' ? undefined : Promise.reject(this.#refused(result))),
+      (cause: unknown) => {
+        this.branch.noteEscape(cause)
+        throw votedAbort(row.txid, this.branch.resource.name, cause)
+      },
+    )
   }
 
   #refused(result: RefusedInsert): Error {

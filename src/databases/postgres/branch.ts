@@ -189,13 +189,19 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
         : this.#send(held, this.#ending(this.#statements.commit(!isKnown, probes.isDue(held))))
     const { cancelledWaits } = held
     const escaped = (): Error => new BranchOutcomeUnknownError(this.#gid, { cause: this.#queue.escape() })
-    const commit = async (): Promise<Error | undefined> => {
-      const reply = await withCrashPoints('one-phase', this.#gid, this.#resource, send).catch((error: unknown) =>
-        this.#commitFailed(error),
+    const commit = () =>
+      withCrashPoints('one-phase', this.#gid, this.#resource, send).then(
+        (reply) => {
+          if (!isKnown && !this.#identify(reply).isOurs) return escaped()
+          return this.#committed(
+            held,
+            cancelledWaits,
+            reply,
+            progress.kind === 'rowInserted' ? progress.sync : undefined,
+          )
+        },
+        (error: unknown) => this.#commitFailed(error),
       )
-      if (!isKnown && !this.#identify(reply).isOurs) return escaped()
-      return this.#committed(held, cancelledWaits, reply, progress.kind === 'rowInserted' ? progress.sync : undefined)
-    }
     return progress.kind === 'rowInserted'
       ? commit()
       : this.#inTransaction(held, commit, () => held.run('ROLLBACK').then(escaped))
@@ -266,47 +272,54 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     throw error
   }
 
-  async #commitWithRow(held: DriverSession<unknown>, deferred: DeferredRow): Promise<Error | undefined> {
+  #commitWithRow(held: DriverSession<unknown>, deferred: DeferredRow): Promise<Error | undefined> {
     const { pipeline, cancelledWaits } = held
     // The connection is closing.
-    if (pipeline === undefined || this.#opening?.isIntact !== true) throw new BranchAbortedError(this.#gid)
+    if (pipeline === undefined || this.#opening?.isIntact !== true)
+      return Promise.reject(new BranchAbortedError(this.#gid))
     const { table, row } = deferred
     const statements = this.#statements.commitWithRow(table, row, this.#statements.probes.isDue(held))
     const commit = () => pipeline.run(this.#ending(statements))
-    let reply: PostgresResult
-    try {
-      reply = await withCrashPoints('one-phase', this.#gid, this.#resource, commit)
-    } catch (error) {
-      if (sqlStateOf(error)?.startsWith('23')) deferred.refusal = refusedCommitRow(table, error)
-      return this.#commitFailed(error)
-    }
-    return this.#committed(held, cancelledWaits, reply)
+    return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then(
+      (reply) => this.#committed(held, cancelledWaits, reply),
+      (error: unknown) => {
+        if (sqlStateOf(error)?.startsWith('23')) deferred.refusal = refusedCommitRow(table, error)
+        return this.#commitFailed(error)
+      },
+    )
   }
 
-  async #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
+  #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
     const { probes } = this.#statements
     const assignsXid = this.#queue.work.affectsOthers || this.#hasPromisedWitness
     const statements = this.#ending(this.#statements.prepare(this.#gid, assignsXid, countsSlots, probes.isDue(held)))
     const { cancelledWaits } = held
-    const reply = await withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements))
-    if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
-    const sync = probes.note(reply.rows[0])
-    this.#progress = { kind: 'prepared', sync, session: held }
-    const waiting = confirmWait(held, cancelledWaits, sync)
-    if (waiting !== undefined) await waiting
+    return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {
+      if (countsSlots && reply.rows[0] !== undefined) this.#gate?.update(this.#slotsOf(reply.rows[0]))
+      const sync = probes.note(reply.rows[0])
+      this.#progress = { kind: 'prepared', sync, session: held }
+      return confirmWait(held, cancelledWaits, sync)?.then(() => this.#voteOf(held, reply)) ?? this.#voteOf(held, reply)
+    })
+  }
+
+  #voteOf(held: DriverSession<unknown>, reply: PostgresResult): PrepareResult | Promise<PrepareResult> {
     const { xid, isOurs, place } = this.#identify(reply)
     const isPrepared = reply.command.startsWith('PREPARE')
     if (!isOurs) {
       const escaped = aborted(this.#queue.escape())
-      if (isPrepared) await this.#dropPrepared(held)
-      return escaped
+      return isPrepared ? this.#dropPrepared(held).then(() => escaped) : escaped
     }
     // In a failed transaction PREPARE raises no error: it answers ROLLBACK.
     if (!isPrepared) return aborted(new BranchAbortedError(this.#gid))
     // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can be rolled back.
-    if (xid === undefined) return (await this.#dropPrepared(held)) ? READ_ONLY : { kind: 'commit', evidence: undefined }
-    return this.#voteCommit(xid, this.#statements.cachesPosition && place === null ? await cachePosition(held) : place)
+    if (xid === undefined)
+      return this.#dropPrepared(held).then((isDropped) =>
+        isDropped ? READ_ONLY : { kind: 'commit', evidence: undefined },
+      )
+    if (this.#statements.cachesPosition && place === null)
+      return cachePosition(held).then((read) => this.#voteCommit(xid, read))
+    return this.#voteCommit(xid, place)
   }
 
   /** Only SELECTs so far: most of these branches end here with a plain COMMIT. */

@@ -5,6 +5,8 @@ import { type DriverSession, literal, type Run } from './driver.ts'
 import { isReadOnly, sqlStateOf, standbyError } from './errors.ts'
 import { confirmWait } from './standby-wait.ts'
 
+const DONE: SettleResult = { kind: 'done' }
+
 /**
  * COMMIT PREPARED or ROLLBACK PREPARED.
  *
@@ -12,7 +14,7 @@ import { confirmWait } from './standby-wait.ts'
  * @param sync the session's probe; see standby-wait.ts
  * @throws what the driver threw when the answer is neither success, 42704 (unknown) nor 55000 (busy)
  */
-export async function endPrepared(
+export function endPrepared(
   session: DriverSession<unknown>,
   verb: PhaseTwoVerb,
   gid: Gid,
@@ -20,17 +22,12 @@ export async function endPrepared(
   sync: unknown,
 ): Promise<SettleResult> {
   const { run, cancelledWaits } = session
+  const done = () => confirmWait(session, cancelledWaits, sync)?.then(() => DONE) ?? DONE
   // A gid has only [A-Za-z0-9_-]: it needs no escaping. The statement takes no parameters.
   const end = () => withCrashPoints(phaseTwoStep(verb), gid, resource, () => run(`${verb} PREPARED '${gid}'`))
-  try {
-    await end()
-  } catch (error) {
-    const refusal = sqlStateOf(error) === '42501' ? await asOwner(run, gid, end, error).catch(refused) : refused(error)
-    if (refusal !== undefined) return refusal
-  }
-  const waiting = confirmWait(session, cancelledWaits, sync)
-  if (waiting !== undefined) await waiting
-  return { kind: 'done' }
+  return end().then(done, (error) =>
+    sqlStateOf(error) === '42501' ? asOwner(run, gid, end, error).then(done, refused) : refused(error),
+  )
 }
 
 function refused(error: unknown): SettleResult {
@@ -46,7 +43,7 @@ function refused(error: unknown): SettleResult {
  *
  * @throws `refusal` when it may not
  */
-async function asOwner(run: Run, gid: Gid, end: () => Promise<unknown>, refusal: unknown): Promise<undefined> {
+async function asOwner(run: Run, gid: Gid, end: () => Promise<unknown>, refusal: unknown): Promise<void> {
   const owner = `SELECT current_setting('role') AS role, set_config('role', owner::text, false) AS owner
     FROM pg_prepared_xacts WHERE gid = '${gid}' AND database = current_database()`
   const taken = (await run(owner).catch(() => undefined))?.rows[0]

@@ -1,4 +1,4 @@
-import { silentLogger, toError, waitAtMost, warn, withinTime } from '../../base/index.ts'
+import { settleWithin, silentLogger, toError, waitAtMost, warn, withinTime } from '../../base/index.ts'
 import type { Failure, Reply } from './branch-state.ts'
 import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError, escapeIn } from './errors.ts'
@@ -49,16 +49,14 @@ export class BranchConnection<Session extends PooledSession> {
   }
 
   /** Sends PREPARE after the last statement. @throws what the driver threw */
-  async prepare(): Promise<PrepareResult> {
+  prepare(): Promise<PrepareResult> {
     const { queue, steps, held } = this.#parts
     const running = queue.end()
-    if (running !== undefined) await running
+    if (running !== undefined) return running.then(() => this.prepare())
     const { obstacle } = this
-    if (obstacle !== undefined) return { kind: 'abort', cause: obstacle }
-    if (queue.statements > 0) return await steps.prepare(held)
+    if (obstacle !== undefined) return Promise.resolve({ kind: 'abort', cause: obstacle })
     // The application sent nothing, so the branch needs no PREPARE.
-    await this.rollBack()
-    return { kind: 'readOnly' }
+    return queue.statements === 0 ? this.rollBack().then(() => ({ kind: 'readOnly' })) : steps.prepare(held)
   }
 
   /** The vote that follows from the reply to PREPARE. Never rejects. */
@@ -73,13 +71,13 @@ export class BranchConnection<Session extends PooledSession> {
   }
 
   /** @returns an error if the reply shows no commit. @throws what `afterFailedCommit` must examine */
-  async commitOnePhase(waitMs: number | undefined): Promise<Error | undefined> {
+  commitOnePhase(waitMs: number | undefined): Promise<Error | undefined> {
     const { gid, queue, steps, held } = this.#parts
     const running = queue.end()
-    if (running !== undefined) await running
+    if (running !== undefined) return running.then(() => this.commitOnePhase(waitMs))
     if (this.obstacle !== undefined) throw new BranchAbortedError(gid, { cause: this.obstacle })
     const answer = steps.commitOnePhase(held)
-    return await (waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX))
+    return waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX)
   }
 
   /** @returns BranchAbortedError or BranchOutcomeUnknownError; undefined if the commit took effect after all */
@@ -100,18 +98,27 @@ export class BranchConnection<Session extends PooledSession> {
   }
 
   /** One attempt of phase two, in another session if this one is gone. */
-  async finish(verb: PhaseTwoVerb): Promise<Reply<SettleResult>> {
+  finish(verb: PhaseTwoVerb, replied: (reply: Reply<SettleResult>) => void): void {
     const { access, steps, phaseTwo } = this.#parts
-    try {
-      if (this.#held?.lost !== undefined) this.discard()
-      this.#held ??= await (phaseTwo ?? access.driver).acquire()
-      const value = await this.#withTimeout(steps.finish(this.#held, verb), END_MS_MAX)
-      if (value.kind !== 'busy' || !steps.keepsSessionForRetry) this.release()
-      return { kind: 'done', value }
-    } catch (thrown) {
+    const failed = (thrown: unknown): void => {
       const failure = this.classify(thrown)
       if (failure.kind === 'unknown') this.discard()
-      return failure
+      replied(failure)
+    }
+    const answered = (value: SettleResult): void => {
+      if (value.kind !== 'busy' || !steps.keepsSessionForRetry) this.release()
+      replied({ kind: 'done', value })
+    }
+    const send = (held: Session): void => {
+      this.#held = held
+      settleWithin(access.clock, END_MS_MAX, steps.finish(held, verb), answered, failed)
+    }
+    try {
+      if (this.#held?.lost !== undefined) this.discard()
+      if (this.#held !== undefined) send(this.#held)
+      else (phaseTwo ?? access.driver).acquire().then(send).catch(failed)
+    } catch (thrown) {
+      failed(thrown)
     }
   }
 
