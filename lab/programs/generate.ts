@@ -228,6 +228,11 @@ class ProgramGenerator {
         return this.#surround(side, this.#write({ side, via: 'original' }))
       case 'cursor-callback':
         return [{ kind: hazard, side }]
+      // The outbox reads a handle's earlier statements, to see whether its transaction is still open.
+      case 'late-send': {
+        const send: Operation = { kind: 'send', side, isLoose: false }
+        return [this.#nested(side, [send, ...this.#some(2, 4, () => this.#sql(route, 'harmless')), send])]
+      }
       case 'around': {
         const write = this.#write({ side: 'side' in frame ? frame.side : side, via: 'earlier' })
         return random.pick<Body>([

@@ -21,6 +21,7 @@ export const HAZARDS = [
   'around',
   'crowded',
   'loose-send',
+  'late-send',
   'network',
 ] as const
 export type Hazard = (typeof HAZARDS)[number]

@@ -11,6 +11,8 @@ import type { ProgramMutant } from './mutants.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const ROUND_PROGRAMS = 40
+/** How many programs are generated to find those of a rare shape. */
+const CANDIDATES = 20_000
 /** The first round usually finds a mutant. */
 const ROUNDS_MAX = 100
 /** Mutants may hang. On a busy machine, this limit only ends a round early. */
@@ -27,12 +29,12 @@ export async function hunt(mutant: ProgramMutant, lane: Lane, seed: number): Pro
     const focus = { only: [mutant.hazard], isStrict: mutant.isStrict ?? true }
     const failed = new Set<Check>()
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
-      const { violations } = await lane.run(generateRound(cell, seed + index, ROUND_PROGRAMS, focus), {
-        entry,
-        patienceMs: PATIENCE_MS,
-      })
-      // A mutant that cannot even start proves nothing.
-      for (const { check, program } of violations) if (program !== undefined) failed.add(check)
+      const round = generateRound(cell, seed + index, mutant.shape ? CANDIDATES : ROUND_PROGRAMS, focus)
+      const programs = round.programs.filter(mutant.shape ?? (() => true)).slice(0, ROUND_PROGRAMS)
+      const { violations } = await lane.run({ ...round, programs }, { entry, patienceMs: PATIENCE_MS })
+      // A mutant that cannot even start proves nothing. A leak belongs to no single program.
+      for (const { check, program } of violations)
+        if (program !== undefined || check === 'leaked-connection') failed.add(check)
     }
     return [...failed]
   } finally {

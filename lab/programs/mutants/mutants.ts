@@ -1,6 +1,6 @@
 import { type Edit, edit } from '../../sim/mutants/mutant.ts'
 import type { Check } from '../oracle.ts'
-import type { Hazard } from '../program.ts'
+import { flatten, type Hazard, type Program } from '../program.ts'
 
 /** A fault that the product has had, and that generated programs must find. */
 export interface ProgramMutant {
@@ -8,6 +8,8 @@ export interface ProgramMutant {
   /** Where to search. */
   readonly cell: string
   readonly hazard: Hazard
+  /** For a rare fault: only generated programs of this shape are run. */
+  readonly shape?: (program: Program) => boolean
   /** Default: true. */
   readonly isStrict?: boolean
   /** The check that must fail. */
@@ -252,5 +254,23 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'failure',
     check: 'needless-abort',
     edits: [edit('src/integrations/prisma/protect-prisma.ts', '() => separateBatches(loaders)', '() => {}')],
+  },
+  {
+    name: "a comment of MySQL that seems to end Kysely's transaction",
+    cell: 'mariadb/kysely/deciding/on',
+    hazard: 'late-send',
+    check: 'needless-abort',
+    edits: [edit('src/workflows/sql-tables/orm-handles.ts', "SYNTAX[kind], 'exec", "POSTGRES_SYNTAX, 'exec")],
+  },
+  {
+    name: "a lost connection that keeps its place in Sequelize's pool",
+    cell: 'mariadb/sequelize/deciding/on',
+    hazard: 'network',
+    shape: ({ fault, body: [first] }) =>
+      fault?.after === 0 &&
+      first?.kind === 'outside' &&
+      flatten(first.body).some((each) => 'via' in each && each.via === 'pool'),
+    check: 'leaked-connection',
+    edits: [edit(`${SQL}/sequelize/sequelize.ts`, '!watched.has(connection)', 'false')],
   },
 ]
