@@ -72,7 +72,9 @@ eachDriver()('%s decides', (driver) => {
     await new ReplicaProcess(app).dieAt(point, [LOCK, ...booking(1, ['hotels'])])
     await new ReplicaProcess(app).transaction([LOCK])
     await expect.poll(() => app.prepared()).toBe(0)
-    expect([await idsIn(app.hotels), await app.flights.resource.inDoubt.list()]).toEqual([ids, []])
+    // MySQL frees a branch's locks before it stops listing the branch.
+    await expect.poll(() => app.flights.resource.inDoubt.list()).toEqual([])
+    expect(await idsIn(app.hotels)).toEqual(ids)
   })
 
   test('serializable transactions on different rows get no conflicts from the decision tables', async () => {
