@@ -1,7 +1,13 @@
 import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { program } from '../support/program.support.ts'
+
+/** From version 12 on, NestJS itself is only an ES module. */
+const NESTJS = JSON.parse(
+  readFileSync(new URL('../../node_modules/@nestjs/common/package.json', import.meta.url), 'utf8'),
+)
 
 const PLACES = [
   'concordat',
@@ -15,10 +21,11 @@ const PLACES = [
     'kv',
     'saga',
     'messages',
-    'nestjs',
+    ...(NESTJS.type === 'module' ? [] : ['nestjs', 'nestjs-cls']),
+    'prisma',
+    'mongoose',
     'typeorm',
     'mikro-orm',
-    'nestjs-cls',
     'testing',
     'brokers',
     'otel',
