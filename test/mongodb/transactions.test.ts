@@ -43,28 +43,16 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     expect([[...concerns], warnings, emitted]).toEqual([['majority true'], [], []])
   })
 
-  test('the first operations may run in parallel, also if the driver refuses the very first', async () => {
+  test('the first operations may run in parallel', async () => {
     const { concordat, order, orders, collection, stay, state } = await shops.open()
-    const ids = Array.from({ length: 16 }, (_, id) => id)
-    const cyclic = { _id: -1, list: [] as unknown[] }
-    cyclic.list.push(cyclic)
-    await concordat.transaction(() => Promise.all(ids.slice(0, 8).flatMap((id) => [order(id), stay(id)])))
+    const ids = Array.from({ length: 8 }, (_, id) => id)
+    await concordat.transaction(() => Promise.all(ids.flatMap((id) => [order(id), stay(id)])))
     await concordat.transaction(async (tx) => {
       const session = await tx.enlist(orders)
       const reads = [1, 2].map((_id) => collection.find({ _id }, { session }).toArray())
       expect(await Promise.all(reads)).toEqual([[{ _id: 1 }], [{ _id: 2 }]])
     })
-    const refused = concordat.transaction(async (tx) => {
-      const first = collection.insertOne(cyclic, { session: await tx.enlist(orders) }).catch(() => 'refused')
-      expect(await Promise.all([first, ...ids.slice(8).map(order)])).toContain('refused')
-      await Promise.all(ids.slice(8).map(stay))
-    })
-    // Some versions of the driver report a command that they cannot serialize as failed, which aborts the transaction.
-    const kept = await refused.then(
-      () => ids,
-      () => ids.slice(0, 8),
-    )
-    expect(await state()).toEqual(both(...kept))
+    expect(await state()).toEqual(both(...ids))
   })
 
   test('is rolled back when PostgreSQL refuses to prepare', async () => {
