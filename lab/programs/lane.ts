@@ -1,9 +1,9 @@
 import { type ChildProcess, fork } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { fastFolder } from '../support/base/fast-folder.ts'
 import { bySide, type Environment } from './application.ts'
 import { Inspector } from './inspector.ts'
 import type { Server } from './matrix.ts'
@@ -123,10 +123,4 @@ function crashed(output: string): RoundResult {
     violations: [{ check: 'crash', what: `the worker exited with ${output}` }],
     isClosed: false,
   }
-}
-
-/** A coordinator always syncs its log, which costs nothing in memory. A container may have too little room there. */
-function fastFolder(): string {
-  const memory = existsSync('/dev/shm') ? statfsSync('/dev/shm') : undefined
-  return memory !== undefined && memory.bavail * memory.bsize > 2 ** 30 ? '/dev/shm' : tmpdir()
 }

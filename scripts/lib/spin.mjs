@@ -122,7 +122,8 @@ export class Verifier {
     // In its own process group, so that one signal also ends the compiler's child processes.
     const child = spawn(program, args, {
       cwd: this.#folder,
-      env: { ...process.env, ...env, TMPDIR: this.#folder },
+      // A search reads its memory at random, which is faster with huge pages.
+      env: { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1', ...process.env, ...env, TMPDIR: this.#folder },
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     })

@@ -1,12 +1,13 @@
 import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { needsOf, testEach } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { ISOLATION_LEVELS } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { scratchFolder } from '../support/fixtures.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { type Database, type Product, startDatabase } from './database.support.ts'
 import type { Order } from './dying-application.ts'
@@ -29,11 +30,13 @@ const SETTINGS = {
   MySQL: { innodb_lock_wait_timeout: '600' },
 }
 
+const PHASE_TWOS = ['prompt', 'late', 'cut'] as const
+
 const APPLICATION = fileURLToPath(new URL('./dying-application.ts', import.meta.url))
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} }
 const servers = new LocalServers()
-const folder = mkdtempSync(join(tmpdir(), 'cdt-isolation-'))
+const folder = scratchFolder()
 const started = new Map<string, Promise<Database>>()
 afterAll(async () => {
   for (const database of started.values()) await (await database).close()
@@ -110,15 +113,17 @@ function suite([first, second]: Pair): void {
     return victims.length === 0 && scenario.hasOccurred(cast, [await valueIn(a.direct), await valueIn(b.direct)])
   }
 
-  async function canBeShown({ anomaly, level: isolation, isGuarded }: Claim): Promise<boolean> {
+  async function canBeShown({ anomaly, level: isolation, isGuarded, canOccur }: Claim): Promise<boolean> {
     const begin = isGuarded ? guard : async () => {}
     const isSymmetric = first === second && !isGuarded
     const orders = isSymmetric ? [databases] : [databases, [databases[1], databases[0]] as const]
+    const variants = PHASE_TWOS.flatMap((phaseTwo) => orders.map((order) => ({ phaseTwo, databases: order })))
     for (const scenario of SCENARIOS.filter((each) => each.anomaly === anomaly)) {
-      for (const phaseTwo of ['prompt', 'late', 'cut'] as const) {
-        for (const order of orders) {
-          if (await shows(scenario, { concordat, databases: order, isolation, phaseTwo, begin })) return true
-        }
+      // Each level and each seed takes another third of the variants in which a `no` must hold.
+      const offset = SEED + ISOLATION_LEVELS.indexOf(isolation) + SCENARIOS.indexOf(scenario)
+      const stride = canOccur ? 1 : amount(3, 1)
+      for (const variant of variants.filter((_, index) => (offset + index) % stride === 0)) {
+        if (await shows(scenario, { concordat, isolation, begin, ...variant })) return true
       }
     }
     return false

@@ -1,9 +1,9 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, expect } from 'vitest'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { scratchFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { packed, succeed } from './installing.support.ts'
 
@@ -25,7 +25,7 @@ export class Applications {
   constructor() {
     const servers = new LocalServers()
     beforeAll(async () => {
-      this.folder = mkdtempSync(join(tmpdir(), 'cdt-applications-'))
+      this.folder = scratchFolder()
       this.tarball = packed(this.folder)
       const [flights, hotels] = await Promise.all([servers.startPostgres(), servers.startPostgres()])
       this.urls = { FLIGHTS_URL: flights.url(), HOTELS_URL: hotels.url() }

@@ -1,18 +1,18 @@
 // @module-tag slow
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { DEMO_PARTS } from '../../src/operator/cli/demo-installation.ts'
+import { scratchFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { env, packed, repository, run } from './installing.support.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'cdt-package-'))
+const folder = scratchFolder()
 const fromGit = join(folder, 'from-git')
 const fromFile = join(folder, 'from-file')
 

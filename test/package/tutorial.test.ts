@@ -6,7 +6,7 @@ import pg from 'pg'
 import { expect, test } from 'vitest'
 import { testEach } from '../../lab/support/base/tags.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
-import { testFolder } from '../support/fixtures.support.ts'
+import { scratchFolder } from '../support/fixtures.support.ts'
 import { concordat, plainEnvironment, program, root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { Terminal } from './terminal.support.ts'
@@ -97,7 +97,7 @@ testEach(['linked', 'installed'], (parts) => (parts === 'linked' ? [] : ['slow']
   'docs/start.md: its commands and programs run from the packed package, and print what the page shows (the demo’s parts are %s)',
   async (parts) => {
     program()
-    const folder = testFolder()
+    const folder = scratchFolder()
     const env = environment(folder)
     const pack = ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder]
     const { stdout: tarball } = await promisify(execFile)('npm', pack, { cwd: root, env })

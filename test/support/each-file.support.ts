@@ -2,11 +2,12 @@ import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll } from 'vitest'
 import { SEED } from '../../lab/support/base/extent.ts'
+import { fastFolder } from '../../lab/support/base/fast-folder.ts'
 import { neededSite } from '../../src/databases/sql/call-sites.ts'
 import { keepWorkspace } from '../../src/demo/local-databases/index.ts'
 import { runEndOfFileTasks } from './end-of-file.support.ts'
 
-keepWorkspace()
+keepWorkspace(fastFolder())
 // Files share a process, which records only its first calls. Each file finds its own recorded.
 neededSite(undefined)
 afterAll(runEndOfFileTasks)

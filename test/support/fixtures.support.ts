@@ -5,12 +5,21 @@ import pg from 'pg'
 import { expect, onTestFinished } from 'vitest'
 import { Namespaces } from '../../lab/support/fleet/namespaces.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
+import { workspace } from '../../src/demo/local-databases/workspace.ts'
 
 /** An empty folder that is removed with the test that runs now. */
 export function testFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'cdt-test-'))
   onTestFinished(() => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }))
   return folder
+}
+
+/**
+ * An empty folder beside the servers' data, which is in memory if there is room.
+ * It is for installations and for programs that are not under test, and is removed when this process exits.
+ */
+export function scratchFolder(): string {
+  return mkdtempSync(join(workspace().path, 'f-'))
 }
 
 /** Database servers that stop with the test that runs now. */

@@ -6,6 +6,12 @@ import { root } from './program.support.ts'
 /** In the repository, so that the programs find their packages. */
 const FOLDER = join(root, '.tmp/programs')
 
+/** As from Node 21 on. Without it `pg` loads all of fetch() to find out where it runs. */
+const NAVIGATOR = `import "data:text/javascript,globalThis.navigator ??= { userAgent: 'Node.js' }"`.replace(
+  /\?/g,
+  '%3F',
+)
+
 const made = new Map<string, string>()
 
 /**
@@ -25,7 +31,7 @@ export function javascriptOf(program: string): string {
     format: 'esm',
     platform: 'node',
     packages: 'external',
-    sourcemap: 'inline',
+    banner: { js: NAVIGATOR },
   })
   const target = join(FOLDER, relative(root, program).replace(/\.ts$/, '.mjs'))
   mkdirSync(dirname(target), { recursive: true })

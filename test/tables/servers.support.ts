@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
@@ -10,6 +9,7 @@ import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { scratchFolder } from '../support/fixtures.support.ts'
 
 export type Driver = 'pg' | 'postgres.js' | 'MariaDB' | 'MySQL'
 
@@ -43,7 +43,7 @@ export class TableServers {
   concordat!: Concordat
   readonly #servers = new LocalServers()
   readonly #started = new Map<string, Promise<LocalServer>>()
-  readonly #folder = mkdtempSync(join(tmpdir(), 'concordat-tables-'))
+  readonly #folder = scratchFolder()
   #schemas = 0
 
   async start(): Promise<void> {

@@ -1,5 +1,4 @@
 import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, onTestFinished } from 'vitest'
 import type { Logger } from '../../../src/base/index.ts'
@@ -7,6 +6,7 @@ import { Concordat } from '../../../src/client/index.ts'
 import { LocalServers } from '../../../src/demo/local-databases/index.ts'
 import { Sagas } from '../../../src/workflows/saga/index.ts'
 import type { SagaSeams } from '../../../src/workflows/saga/sagas.ts'
+import { fastFolder } from '../base/fast-folder.ts'
 import type { Ledger } from './ledgers.ts'
 
 export const quiet: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
@@ -31,7 +31,7 @@ export function useApplication(
   openOthers: () => Promise<readonly Ledger[]> = async () => [],
 ): TestApplication {
   const servers = new LocalServers()
-  const directory = mkdtempSync(join(tmpdir(), 'cdt-sagas-'))
+  const directory = mkdtempSync(join(fastFolder(), 'cdt-sagas-'))
   const parts = {} as { ledger: Ledger; concordat: Concordat }
   beforeAll(async () => {
     parts.ledger = await open(servers)

@@ -35,7 +35,7 @@ class Workspace {
   #count = 0
 
   constructor() {
-    this.path = mkdtempSync(join(temporaryFolder(), 'cdt-'))
+    this.path = mkdtempSync(join(temporaryFolder(keptIn), 'cdt-'))
     chmodSync(this.path, 0o755)
     // Detached: Ctrl-C reaches the whole process group, and the watchdog must survive it.
     this.#watchdog = spawn('/bin/sh', ['-c', WATCHDOG, 'concordat-watchdog', this.path], {
@@ -74,7 +74,7 @@ class Workspace {
 
 let current: Workspace | undefined
 let users = 0
-let isKept = false
+let keptIn: string | undefined
 
 /** The workspace of this process. */
 export function workspace(): Workspace {
@@ -92,21 +92,21 @@ export function leaveWorkspace(): void {
   users -= 1
 }
 
-/** Keeps the workspace and its templates until this process exits. For processes that start servers repeatedly. */
-export function keepWorkspace(): void {
-  isKept = true
+/** Keeps the workspace and its templates in `directory` until this process exits. For processes that start servers repeatedly. */
+export function keepWorkspace(directory: string): void {
+  keptIn ??= directory
 }
 
 /** Removes the workspace, templates included, unless a server still uses it. The next server begins a new one. */
 export function removeIdleWorkspace(): boolean {
-  if (isKept || users > 0 || current === undefined) return false
+  if (keptIn !== undefined || users > 0 || current === undefined) return false
   current.remove()
   current = undefined
   return true
 }
 
-function temporaryFolder(): string {
-  const usual = realpathSync(tmpdir())
+function temporaryFolder(preferred = tmpdir()): string {
+  const usual = realpathSync(preferred)
   // TMPDIR may be a private folder with mode 700, which `nobody` can't enter.
   return serverAccount().uid === undefined || isWorldTraversable(usual) ? usual : realpathSync('/tmp')
 }

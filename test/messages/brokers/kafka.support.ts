@@ -131,7 +131,8 @@ export class Kafka implements Broker {
     }
     const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}`)
     writeFileSync(file, lines.join('\n'))
-    const java = ['-Xmx512m', '-cp', classPath]
+    // The optimizing compiler would not pay off in the broker's short life.
+    const java = ['-Xmx512m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-cp', classPath]
     await promisify(execFile)('java', [...java, 'kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', file])
     const command = ['java', ...java, 'kafka.Kafka', file]
     this.#server = new Server({ command, port, logFile: join(folder, 'log') })

@@ -111,7 +111,9 @@ export class RabbitMq implements Broker {
         RABBITMQ_LOG_BASE: folder,
         RABBITMQ_CONFIG_FILE: config,
         RABBITMQ_ENABLED_PLUGINS_FILE: plugins,
-        RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '-kernel inet_dist_use_interface {127,0,0,1}',
+        // +sbwt: idle schedulers must not spin.
+        RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS:
+          '+sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}',
       },
     })
   }
