@@ -22,6 +22,7 @@ const NODE_20_FLAGS = [
   '--max-inlined-bytecode-size-cumulative=150',
   '--min-semi-space-size=16',
   '--no-flush-bytecode',
+  '--no-memory-reducer',
 ]
 
 const needs = Object.entries(NEEDS)

@@ -78,8 +78,9 @@ async function runChecks(verifier) {
     if (model !== results.at(-1)?.model) {
       console.error(`models: compiling the verifier of the model "${model}" …`)
       // The quick searches of the small model take less time than the optimizer.
-      await verifier.compile(model, model === 'fleet' || !options.quick)
+      await verifier.load(model, model === 'fleet' || !options.quick)
     }
+    await verifier.compile(check)
     const result = await runCheck(verifier, check, `${results.length + 1}/${checks.length} ${check.name}`)
     results.push(result)
     if (!options.json) printResult(result)

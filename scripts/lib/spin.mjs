@@ -12,8 +12,8 @@ const MODELS = {
 }
 const MEMORY_MB_MAX = 3500
 const PROGRESS_STATES_MIN = 1_000_000
-/** Breadth first, for the shortest counterexample. Every step reads shared state, so partial order reduction gains nothing. */
-const COMPILER_FLAGS = ['-w', '-DSAFETY', '-DBFS', '-DNOREDUCE', '-DNOCOMP', `-DMEMLIM=${MEMORY_MB_MAX}`]
+/** Every step reads shared state, so partial order reduction gains nothing. */
+const COMPILER_FLAGS = ['-w', '-DSAFETY', '-DNOREDUCE', '-DNOCOMP', `-DMEMLIM=${MEMORY_MB_MAX}`]
 
 /** The numbers that options.pml gives to the names of each group: `variant`, `scenario` and `checked`. */
 export function modelOptions(model) {
@@ -56,6 +56,9 @@ export class Verifier {
   #folder
   #signal
   #options
+  #isOptimized
+  /** The programs that have been compiled for the current model. */
+  #compiled = new Set()
 
   /** @param signal kills the running program; the current call then rejects, after the program has ended */
   constructor(folder, signal) {
@@ -64,27 +67,38 @@ export class Verifier {
   }
 
   /** Replaces the previous model. */
-  async compile(model, isOptimized) {
+  async load(model, isOptimized) {
     const { folder, main } = MODELS[model]
     this.#options = modelOptions(model)
+    this.#isOptimized = isOptimized
+    this.#compiled.clear()
     for (const name of readdirSync(folder)) {
       if (name.endsWith('.pml')) copyFileSync(join(folder, name), join(this.#folder, name))
     }
-    const steps = [
-      ['spin', ['-Pcc -E -x c', '-a', main]],
-      ['cc', [...COMPILER_FLAGS, isOptimized ? '-O1' : '-O0', '-o', 'pan', 'pan.c']],
-    ]
-    for (const [program, args] of steps) {
-      const { output, exitCode } = await this.#run(program, args)
-      if (exitCode !== 0) throw new Error(`${program} failed (${exitCode}):\n${output}`)
+    await this.#succeed('spin', ['-Pcc -E -x c', '-a', main])
+  }
+
+  /**
+   * Compiles the verifier for a check, unless it exists. Breadth first finds the shortest counterexample, and depth first
+   * exhausts a large search in half the time.
+   */
+  async compile({ isQuick, expected }) {
+    const isDepthFirst = !isQuick && expected === 'holds'
+    const program = isDepthFirst ? './depth-first' : './breadth-first'
+    if (!this.#compiled.has(program)) {
+      const flags = isDepthFirst ? ['-O2'] : ['-DBFS', this.#isOptimized ? '-O1' : '-O0']
+      await this.#succeed('cc', [...COMPILER_FLAGS, ...flags, '-o', program, 'pan.c'])
+      this.#compiled.add(program)
     }
+    return program
   }
 
   /** @param onStates receives the number of states so far, during a long search */
   async search(check, onStates) {
     // The hash table's size affects only the speed. A large one takes longer to clear than a small search to run.
     const hashBits = check.isQuick ? 20 : 24
-    const { output, exitCode } = await this.#run('./pan', ['-E', '-n', `-w${hashBits}`], this.#env(check), (chunk) => {
+    const program = await this.compile(check)
+    const { output, exitCode } = await this.#run(program, ['-E', '-n', `-w${hashBits}`], this.#env(check), (chunk) => {
       const states = Number(/States= *([\d.e+]+)/.exec(chunk)?.[1])
       if (states >= PROGRESS_STATES_MIN) onStates(states)
     })
@@ -93,7 +107,7 @@ export class Verifier {
 
   /** The steps of the counterexample that the last search found. */
   async trace(check) {
-    const { output } = await this.#run('./pan', ['-r', '-S', '-w10'], this.#env(check))
+    const { output } = await this.#run(await this.compile(check), ['-r', '-S', '-w10'], this.#env(check))
     return output
       .split('\n')
       .filter((line) => /^(client|another client|database \d|log \d|tables \d|cleaner)\b/.test(line))
@@ -115,6 +129,11 @@ export class Verifier {
       sum |= number
     }
     return String(sum)
+  }
+
+  async #succeed(program, args) {
+    const { output, exitCode } = await this.#run(program, args)
+    if (exitCode !== 0) throw new Error(`${program} failed (${exitCode}):\n${output}`)
   }
 
   async #run(program, args, env = {}, onOutput = () => {}) {
