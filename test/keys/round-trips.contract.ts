@@ -1,19 +1,28 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import type { TransactionOptions } from '../../src/client/index.ts'
-import { type Driver, isPostgres, MODES, type Servers } from './shop.support.ts'
+import { type Driver, isPostgres, MODES, type Mode, type Servers } from './shop.support.ts'
 import { WireTap } from './wire-tap.support.ts'
 
 /** Claims and checks in the background only add round trips, so the smallest count is that of the transaction itself. */
 const ROUNDS_MIN = 4
 const ROUNDS_MAX = 200
 
-export function testRoundTrips(servers: Servers, driver: Driver): void {
-  const pools = isPostgres(driver) ? [{}] : [{}, { multipleStatements: true }]
-  const cases = MODES.flatMap((mode) => pools.map((options) => [mode, options] as const))
+interface Setup {
+  readonly options?: object
+  readonly isProxied?: boolean
+  readonly internals?: 'off'
+}
 
-  test.for(cases)('a key adds at most one round trip: %s %j', async ([mode, options]) => {
+/** In these, mysql2 sends a statement only when the previous one is answered. */
+const ONE_AT_A_TIME: readonly Setup[] = [{ isProxied: true }, { options: { compress: true } }, { internals: 'off' }]
+
+export function testRoundTrips(servers: Servers, driver: Driver): void {
+  async function expectAdded(added: number, mode: Mode, { options = {}, isProxied, internals }: Setup): Promise<void> {
+    if (internals !== undefined) vi.stubEnv('CONCORDAT_DRIVER_INTERNALS', internals)
+    onTestFinished(() => void vi.unstubAllEnvs())
     const shop = await servers.shop(driver)
     const tap = await WireTap.before(shop.flightsPlace.url)
+    tap.renumbers = isProxied === true
     const { book } = await shop.replica(mode, { flightsUrl: tap.url, pool: { options } })
     const count = async (call: TransactionOptions): Promise<number> => {
       const before = tap.roundTrips
@@ -21,12 +30,26 @@ export function testRoundTrips(servers: Servers, driver: Driver): void {
       return tap.roundTrips - before
     }
     let [without, withKey] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]
-    for (let round = 0; round < ROUNDS_MAX && (round < ROUNDS_MIN || withKey > without + 1); round++) {
+    for (let round = 0; round < ROUNDS_MAX && (round < ROUNDS_MIN || withKey > without + added); round++) {
       without = Math.min(without, await count({}))
       withKey = Math.min(withKey, await count({ key: `k${round}` }))
     }
-    expect(withKey).toBeLessThanOrEqual(without + 1)
-  })
+    expect(withKey).toBeLessThanOrEqual(without + added)
+  }
+
+  const setups: readonly Setup[] = isPostgres(driver) ? [{}] : [{}, { options: { multipleStatements: true } }]
+  const cases = MODES.flatMap((mode) => setups.map((setup) => [mode, setup] as const))
+  test.for(cases)('a key adds at most one round trip: %s %j', ([mode, setup]) => expectAdded(1, mode, setup))
+
+  if (!isPostgres(driver)) {
+    const added = driver === 'MariaDB' ? 1 : 4
+    test.for(ONE_AT_A_TIME)(`with one statement at a time, a key adds at most ${added}: %j`, (setup) =>
+      expectAdded(added, 'alone', setup),
+    )
+    test.for(ONE_AT_A_TIME)('with multipleStatements, it adds at most one there too: %j', (setup) =>
+      expectAdded(1, 'alone', { ...setup, options: { ...setup.options, multipleStatements: true } }),
+    )
+  }
 
   test('an application without keys sends nothing about them, and needs no table', async () => {
     const shop = await servers.shop(driver)

@@ -80,6 +80,17 @@ export function testTable(servers: Servers, driver: Driver): void {
     ])
   })
 
+  testSome(driver, MODES)('a transaction whose result the table refuses is rolled back', async (mode) => {
+    const shop = await servers.shop(driver)
+    const { book } = await shop.replica(mode)
+    await book({ key: 'a' }, 1)
+    await shop.flights.query('DELETE FROM concordat_key')
+    await shop.flights.query('ALTER TABLE concordat_key ADD CONSTRAINT no_result CHECK (result IS NULL)')
+    expect(await failure(book({ key: 'b' }, 2))).toMatchObject({ code: 'TXN_ABORTED' })
+    await book({}, 3)
+    expect([await shop.keys(), await shop.bookings()]).toEqual([0, booked(mode, 1, 3)])
+  })
+
   const own = driver === 'pg without internals' ? 'pg' : driver
   const settings = HOSTILE_SETTINGS.filter(({ drivers }) => drivers.includes(own))
   testSome(driver, settings)(

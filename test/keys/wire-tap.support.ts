@@ -8,6 +8,8 @@ export class WireTap {
   roundTrips = 0
   /** Everything that clients have written. */
   sent = ''
+  /** Whether it changes the session id in MySQL's greeting, as a proxy does that numbers sessions itself. */
+  renumbers = false
   readonly #target: URL
   readonly #sockets = new Set<Socket>()
   readonly #server = createServer((client) => this.#join(client))
@@ -42,6 +44,8 @@ export class WireTap {
   #join(client: Socket): void {
     const server = connect(Number(this.#target.port), '127.0.0.1')
     let isAnswered = true
+    // The id follows the packet's header and the server's version.
+    if (this.renumbers) server.once('data', (greeting: Buffer) => greeting.writeUInt8(1, greeting.indexOf(0, 5) + 4))
     for (const [from, to] of [
       [client, server],
       [server, client],

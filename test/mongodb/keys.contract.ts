@@ -1,3 +1,4 @@
+import type { CommandStartedEvent } from 'mongodb'
 import { expect, onTestFinished, test } from 'vitest'
 import { Concordat, type TransactionOptions } from '../../src/client/index.ts'
 import { mongodb } from '../../src/databases/mongodb/index.ts'
@@ -57,6 +58,36 @@ export function testKeys(shops: Shops): void {
     await keys.updateOne({}, { $set: { expiresMs: 1 } })
     expect(await alone(shop, { keys: {} }).resolve()).toMatchObject({ deleted: 1 })
     expect(await keys.countDocuments()).toBe(2)
+  })
+
+  test('a key adds one round trip, and a second one if MongoDB is the only database', async () => {
+    const { client, concordat, order, stay } = await shops.open()
+    const events: (CommandStartedEvent | number)[] = []
+    client.on('commandStarted', (event) => events.push(event))
+    client.on('commandSucceeded', ({ requestId }) => events.push(requestId))
+    const transactionOf = ({ command }: CommandStartedEvent): string => `${command.lsid?.id} ${command.txnNumber}`
+    let id = 0
+    /** The commands of the branch, without those in the background. */
+    const run = async (hasKey: boolean, hasOther: boolean): Promise<CommandStartedEvent[]> => {
+      const call = { key: hasKey ? `k${id}` : undefined }
+      await concordat.transaction(call, async () => void (await Promise.all([order(++id), hasOther && stay(id)])))
+      const all = events.filter((event) => typeof event !== 'number')
+      const own = transactionOf(all.findLast(({ command }) => command.insert === 'bookings')!)
+      return all.filter((each) => transactionOf(each) === own)
+    }
+    const names = async (hasKey: boolean, hasOther: boolean): Promise<string> =>
+      (await run(hasKey, hasOther)).map(({ commandName }) => commandName).join(' ')
+    expect(await names(false, false)).toBe('insert commitTransaction')
+    expect(await names(true, false)).toBe('findAndModify insert findAndModify commitTransaction')
+    expect(await names(false, true)).toBe('insert insert commitTransaction')
+    expect(await names(true, true)).toBe('findAndModify insert insert findAndModify commitTransaction')
+
+    // The `hello` that follows every commit row does not wait for the result, unless the pool has no second connection ready.
+    const besideResult = async (): Promise<string[]> => {
+      const [row, result] = (await run(true, true)).slice(2).map(({ requestId }) => events.lastIndexOf(requestId))
+      return events.slice(row, result).flatMap((event) => (typeof event === 'number' ? [] : event.commandName))
+    }
+    await expect.poll(besideResult).toContain('hello')
   })
 
   test('a transaction whose result MongoDB refuses is rolled back', async () => {

@@ -98,12 +98,13 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
 
   async insertCommitRow(table: string, row: CommitRow): Promise<InsertResult> {
     await this.#settled()
-    if (this.#storeResult !== undefined && !this.#hasEnded) await this.#storeResult()
     const obstacle = this.#hasEnded ? new BranchEndedError(this.gid) : this.#obstacle()
     if (obstacle !== undefined) throw obstacle
     this.#hasCommitRow = true
     // The transaction's deadline limits these commands.
-    return insertCommitRow(commandsOf(this.#client, this.#own, 0), table, row)
+    return insertCommitRow(commandsOf(this.#client, this.#own, 0), table, row, async () => {
+      if (!this.#hasEnded) await this.#storeResult?.()
+    })
   }
 
   reserveKey(table: string, row: KeyRow): Promise<Reservation> {

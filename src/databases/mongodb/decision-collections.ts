@@ -34,11 +34,12 @@ export function namesOf(table: string, client?: MongoClientShape): CollectionNam
   return { database, decision, claim: `${decision}_claim`, meta: `${decision}_meta` }
 }
 
-/** Inserts the commit row in a branch. */
+/** Inserts the commit row in a branch. @param meanwhile may use the branch's session while the server is identified */
 export async function insertCommitRow(
   { command, outside }: Commands,
   namespace: string,
   { txid, others, witnessed, server }: CommitRow,
+  meanwhile: () => Promise<void>,
 ): Promise<InsertResult> {
   const { database, decision } = namesOf(namespace)
   const row = { _id: txid, committed: true, others, asked: 0, ...(witnessed !== undefined && { witnessed }) }
@@ -50,7 +51,8 @@ export async function insertCommitRow(
     throw error
   }
   // Afterwards: if the primary changes before this answer it names another process, and if it changes later the commit fails.
-  return processOf(await hello(outside)) === server ? 'inserted' : 'otherServer'
+  const [greeting] = await Promise.all([hello(outside), meanwhile()])
+  return processOf(greeting) === server ? 'inserted' : 'otherServer'
 }
 
 export interface CollectionsParts extends Commands {

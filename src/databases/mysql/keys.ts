@@ -69,14 +69,15 @@ export function resultStatement(table: string, row: CompleteKeyRow): string {
 /**
  * Sends several statements, in one round trip if the connection allows it. After a failure the later ones may run or not.
  *
- * @returns the driver's results @throws the first error, when no statement runs any more
+ * @returns the driver's results, except in MariaDB @throws the first error, when no statement runs any more
  */
 export async function runTogether(
   held: MysqlPooledSession<unknown>,
-  { hasServerSessionId }: KeyServer,
+  { isMariadb, hasServerSessionId }: KeyServer,
   statements: readonly string[],
 ): Promise<readonly unknown[]> {
   if (held.allowsMultipleStatements) return (await held.run(statements.join('; '), asItIs)) as readonly unknown[]
+  if (isMariadb) return held.run(`BEGIN NOT ATOMIC ${statements.join('; ')}; END`)
   const answers = statements.map((statement) => held.run(statement, asItIs))
   if (hasServerSessionId) held.sendQueued(statements)
   await Promise.allSettled(answers)
