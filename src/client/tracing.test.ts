@@ -9,6 +9,7 @@ import {
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
+import { BranchEscapedError } from '../databases/sql/index.ts'
 import { Concordat, type Transaction } from './index.ts'
 
 const exporter = new InMemorySpanExporter()
@@ -105,6 +106,15 @@ test('an error of the callback is recorded, and a transaction without an answer 
   ).rejects.toMatchObject({ code: 'TXN_OUTCOME_UNKNOWN' })
   expect((tree()[0] as unknown[]).slice(0, 3)).toEqual(['concordat.transaction', 'unknown', 'failed'])
   expect(tree()[0]).toContainEqual(['concordat.decide', 'failed'])
+})
+
+test('P10: a transaction whose branch has escaped is unknown, not aborted', async () => {
+  const ended = concordat.transaction(async (tx) => {
+    const branch = await tx.enlist(new MemoryResource('flights'))
+    branch.poisonedBy = new BranchEscapedError(branch.gid)
+  })
+  await expect(ended).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
+  expect((tree()[0] as unknown[]).slice(0, 3)).toEqual(['concordat.transaction', 'unknown', 'failed'])
 })
 
 test('anything but a tracer is refused at once', () => {

@@ -1,5 +1,6 @@
 import { tracingChannel } from 'node:diagnostics_channel'
 import { parseTraceContext, type TraceContext, type Txid } from '../base/index.ts'
+import { BranchEscapedError } from '../databases/sql/index.ts'
 import { OutcomeUnknownError, TransactionAbortedError } from './errors.ts'
 
 /** The parts of an OpenTelemetry span that Concordat uses. */
@@ -65,7 +66,8 @@ export class Tracing {
         return value
       } catch (error) {
         if (error instanceof TransactionAbortedError) attributes['concordat.abort_reason'] = error.reason
-        attributes['concordat.outcome'] = error instanceof OutcomeUnknownError ? 'unknown' : 'aborted'
+        const mayHaveCommitted = error instanceof OutcomeUnknownError || error instanceof BranchEscapedError
+        attributes['concordat.outcome'] = mayHaveCommitted ? 'unknown' : 'aborted'
         throw error
       }
     })
