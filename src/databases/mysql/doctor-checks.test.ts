@@ -266,6 +266,12 @@ describe('MySQL, by its answers', () => {
     expect(worse(await examineMysql(of('8.0.28'), systemClock))).toEqual(['error serverTooOld'])
   })
 
+  test('a replica is an error also if read_only is a word, as from MariaDB 12 on', async () => {
+    const of = (read_only: string) => answering({ 'VERSION()': [{ ...row(), read_only }] })
+    expect(worse(await examineMysql(of('OFF'), systemClock))).toEqual([])
+    expect(worse(await examineMysql(of('NO_LOCK'), systemClock))).toEqual(['error readOnly'])
+  })
+
   test('MySQL 8.4 names its binary log with other words', async () => {
     const run = answering({
       'VERSION()': [{ ...row(), version: '8.4.0' }],

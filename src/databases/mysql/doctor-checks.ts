@@ -3,7 +3,7 @@ import { toError } from '../../base/index.ts'
 import type { Observation } from '../sql/index.ts'
 import { clockObservation, error, ok, warning } from '../sql/index.ts'
 import { errnoOf, isDenied } from './errors.ts'
-import { surveyMysql } from './setup-check.ts'
+import { isOff, surveyMysql } from './setup-check.ts'
 import type { Row, Run } from './shapes.ts'
 import { WITHOUT_ROWS, type Witness } from './witness.ts'
 
@@ -56,7 +56,7 @@ export async function examineMysql(run: Run, clock: Clock): Promise<readonly Obs
           ),
         ]
       : []),
-    ...(Number(row.read_only) === 1
+    ...(!isOff(row.read_only)
       ? [
           error(
             'readOnly',
@@ -193,7 +193,7 @@ function durability({ flush, doublewrite }: Row): Observation {
       `innodb_flush_log_at_trx_commit is ${flush}: a crash of the ${Number(flush) === 2 ? 'machine' : 'server'} loses votes.`,
       'Set it to 1.',
     )
-  if (String(doublewrite) === '0' || String(doublewrite).toUpperCase() === 'OFF')
+  if (isOff(doublewrite))
     return warning(
       'doublewriteOff',
       'innodb_doublewrite is off: a crash of the machine can leave torn pages.',

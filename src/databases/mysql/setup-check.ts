@@ -83,8 +83,12 @@ async function recoverFindings(run: Run): Promise<SetupProblem[]> {
   }
 }
 
-/** Whether the server is read-only, as replicas are. The setting is a number until MariaDB 12, and then a word. */
+/** Whether the server is read-only, as replicas are. */
 export async function isReplica(run: Run): Promise<boolean> {
-  const [server] = await run('SELECT @@read_only AS replica LIMIT 1')
-  return !['0', 'OFF'].includes(String(server?.replica))
+  return !isOff((await run('SELECT @@read_only AS replica LIMIT 1'))[0]?.replica)
+}
+
+/** A setting may be a number or a word: `read_only` is a word from MariaDB 12 on. */
+export function isOff(setting: unknown): boolean {
+  return /^(?:0|off)$/i.test(String(setting))
 }
