@@ -117,7 +117,7 @@ test('a new issuer takes over when the clock is set back, stands for too many tx
   expect(new Set(txids.map(issuerOf)).size).toBe(4)
 })
 
-test('txids that need no claim differ in their random part, also across refills', () => {
+test('txids that need no claim differ in their random part', () => {
   const coordinators = { clusterId: async () => parseClusterId('test') }
   const source = new TxidSource({ coordinators, clock: new VirtualClock(), logger: silentLogger })
   const tails = Array.from({ length: 1_000 }, () => source.next().txid.slice(-12))

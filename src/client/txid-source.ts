@@ -17,8 +17,6 @@ const FLEET_LEAD_MS = 200
 /** An id has only four. Drawing fewer would change the course of recorded simulations. */
 const ISSUER_RANDOM_BYTES = 6
 const TXID_RANDOM_BYTES = 10
-/** A call of the system's generator is slow, so one serves this many txids. */
-const TXIDS_PER_FILL = 128
 
 /** A new txid. No branch of it may be prepared, and no service called, before its issuer has claimed it. */
 export interface IssuedTxid {
@@ -32,7 +30,6 @@ export class TxidSource {
   readonly #parts: TxidSourceParts
   readonly #issuerParts: IssuerParts | undefined
   #issuer: Issuer | undefined
-  #unusedRandom: Buffer = Buffer.alloc(0)
 
   constructor(parts: TxidSourceParts) {
     const { coordinators, clock, logger, claims } = parts
@@ -48,7 +45,8 @@ export class TxidSource {
 
   next(): IssuedTxid {
     const nowMs = Math.floor(this.#parts.clock.wallMs())
-    if (this.#issuerParts === undefined) return { txid: makeTxid(nowMs, this.#txidRandom()), issuer: undefined }
+    if (this.#issuerParts === undefined)
+      return { txid: makeTxid(nowMs, this.#random(TXID_RANDOM_BYTES)), issuer: undefined }
     if (this.#issuer?.canIssue(nowMs) !== true) {
       this.#issuer = new Issuer(this.#issuerParts, this.#random(ISSUER_RANDOM_BYTES), nowMs, this.#issuer?.logId)
     }
@@ -63,14 +61,6 @@ export class TxidSource {
   /** The log lacks the claim of `txid`, so it would also refuse the next txids of that issuer. */
   refused(txid: Txid): void {
     this.issuerOf(txid)?.retire()
-  }
-
-  #txidRandom(): Buffer {
-    // A seeded generator is not read ahead, because that would change the course of recorded simulations.
-    if (this.#parts.randomFill !== undefined) return this.#random(TXID_RANDOM_BYTES)
-    const bytes = this.#unusedRandom.length > 0 ? this.#unusedRandom : this.#random(TXIDS_PER_FILL * TXID_RANDOM_BYTES)
-    this.#unusedRandom = bytes.subarray(TXID_RANDOM_BYTES)
-    return bytes
   }
 
   #random(length: number): Buffer {

@@ -342,7 +342,7 @@ function hold({ sessions }: SessionOwner, pool: Pool): void {
 }
 
 function drop({ sessions }: SessionOwner, pool: Pool): void {
-  removeUnordered(sessions, pool)
+  remove(sessions, pool)
   pool.held -= 1
 }
 
@@ -352,11 +352,6 @@ function isWaiting({ waiters }: SessionOwner): boolean {
 
 function remove<T>(list: T[], item: T): void {
   list.splice(list.indexOf(item), 1)
-}
-
-function removeUnordered<T>(list: T[], item: T): void {
-  list[list.indexOf(item)] = list.at(-1)!
-  list.pop()
 }
 
 /** One per process, because all users of a pool must share it. */

@@ -7,25 +7,12 @@ import type { OwnStatement } from '../driver.ts'
 /** More than all messages of one statement need beside its text and its values. */
 const OVERHEAD_BYTES = 160
 
-/** What all sessions share of a statement that they prepare. */
-interface Reused {
-  /** The same text has the same name in every release, because two of them may share a connection. */
-  readonly name: string
-  /** Its Bind and Execute, if it has no values. */
-  readonly execution: Buffer
-  readonly executionAndSync: Buffer
-}
+const names = new Map<string, string>()
 
-const reused = new Map<string, Reused>()
-
-function reusedOf(text: string): Reused {
-  const known = reused.get(text)
-  if (known !== undefined) return known
-  const name = `concordat_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`
-  const writer = new MessageWriter(OVERHEAD_BYTES).bind(name, []).execute()
-  const made = { name, execution: writer.written, executionAndSync: writer.begin('S').end().written }
-  reused.set(text, made)
-  return made
+/** The same text has the same name in every release, because two of them may share a connection. */
+function nameOf(text: string): string {
+  if (!names.has(text)) names.set(text, `concordat_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`)
+  return names.get(text)!
 }
 
 /**
@@ -39,31 +26,19 @@ export function encodeStatements(
   prepared: Set<string> | undefined,
   { described, syncs }: { readonly described: OwnStatement | undefined; readonly syncs: boolean },
 ): Buffer {
-  const first = statements[0]!
-  // A lone BEGIN or COMMIT always has the same bytes.
-  if (
-    statements.length === 1 &&
-    described === undefined &&
-    first.values === undefined &&
-    prepared?.has(first.text) === true
-  ) {
-    const { execution, executionAndSync } = reusedOf(first.text)
-    return syncs ? executionAndSync : execution
-  }
   const writer = new MessageWriter(statements.reduce((sum, statement) => sum + bytesMaxOf(statement, prepared), 0))
   for (const statement of statements) {
     const { text, values, isUnnamed } = statement
-    const known = prepared === undefined || isUnnamed === true ? undefined : reusedOf(text)
-    const name = known?.name ?? ''
-    if (known === undefined) writer.parse(name, text)
+    const name = prepared === undefined || isUnnamed === true ? '' : nameOf(text)
+    if (name === '') writer.parse(name, text)
     else if (prepared?.has(text) === false) {
       // A statement of this name may still exist. To close one that does not is no error.
       writer.begin('C').string(`S${name}`).end().parse(name, text)
       prepared.add(text)
     }
-    if (statement === described) writer.bind(name, values).begin('D').string('P').end().execute()
-    else if (known !== undefined && values === undefined) writer.copy(known.execution)
-    else writer.bind(name, values).execute()
+    writer.bind(name, values)
+    if (statement === described) writer.begin('D').string('P').end()
+    writer.execute()
   }
   if (syncs) writer.begin('S').end()
   return writer.written
@@ -104,11 +79,6 @@ class MessageWriter {
   /** Runs the unnamed portal, without a limit on rows. */
   execute(): this {
     return this.begin('E').string('').int16(0).int16(0).end()
-  }
-
-  copy(messages: Buffer): void {
-    this.#bytes.set(messages, this.#at)
-    this.#at += messages.length
   }
 
   begin(type: string): this {
