@@ -129,7 +129,7 @@ export class Concordat {
       txids,
       clock,
       random,
-      clusterId: (waitMs) => this.#clusterId ?? this.#askClusterId(waitMs, new AbortController().signal),
+      clusterId: (waitMs) => this.#clusterId ?? this.#askClusterId(waitMs),
       isRunning: (txid) => this.#transactions.isRunning(txid),
       isClosed: () => this.#closing !== undefined,
     })
@@ -374,7 +374,7 @@ export class Concordat {
   ): Promise<readonly string[]> {
     if (this.#closing !== undefined) throw new ConcordatClosedError()
     const timeoutMs = DEFAULTS.outcomeTimeoutMs
-    const clusterId = this.#clusterId ?? (await this.#askClusterId(timeoutMs, new AbortController().signal))
+    const clusterId = this.#clusterId ?? (await this.#askClusterId(timeoutMs))
     const reply = await this.#coordinators.inquire({ clusterId, txid, settle: false }, timeoutMs)
     return uncommittedBy(
       reply,
@@ -386,7 +386,7 @@ export class Concordat {
 
   /** @internal See `clusterOf` in commit-order.ts. */
   async cluster(): Promise<ClusterId> {
-    return this.#clusterId ?? this.#askClusterId(DEFAULTS.outcomeTimeoutMs, new AbortController().signal)
+    return this.#clusterId ?? this.#askClusterId(DEFAULTS.outcomeTimeoutMs)
   }
 
   #decidingFor(member: string): DecisionClient {
@@ -396,7 +396,7 @@ export class Concordat {
     )
   }
 
-  async #askClusterId(timeoutMs: number, signal: AbortSignal): Promise<ClusterId> {
+  async #askClusterId(timeoutMs: number, signal?: AbortSignal): Promise<ClusterId> {
     this.#clusterId = await this.#coordinators.clusterId({ timeoutMs, signal })
     return this.#clusterId
   }

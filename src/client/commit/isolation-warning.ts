@@ -16,7 +16,7 @@ export class IsolationWarning {
 
   /** Warns once if a transaction asks for more than its participants can give together. */
   check({ txid, asksSerializable, branches }: ActiveTransaction): void {
-    if (!asksSerializable || this.#hasWarned || branches.length < 2) return
+    if (!asksSerializable || this.#hasWarned) return
     const name = databasesIn(branches).find(({ resource }) => resource.kind === 'postgres')?.resource.name
     if (name === undefined) return
     this.#hasWarned = true

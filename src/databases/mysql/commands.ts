@@ -29,7 +29,7 @@ export function mysqlCall(method: QueryMethod, given: readonly unknown[]): Call<
  *
  * @param start calls the driver in another way than with `args` and a callback
  */
-export function mysqlQuery(
+function mysqlQuery(
   connection: CoreConnectionShape,
   method: QueryMethod | 'prepare',
   args: readonly unknown[],

@@ -8,8 +8,6 @@ export const Errno = {
   unknownXid: 1397,
   /** XA_RBROLLBACK: it was rolled back, or (COMMIT of a branch whose owner is gone) it had written nothing. */
   rolledBack: 1402,
-  /** XAER_DUPID. */
-  duplicateXid: 1440,
   /** XAER_RMFAIL: not allowed in the branch's current state; the message names the state. */
   wrongState: 1399,
   /** XA_RBTIMEOUT, XA_RBDEADLOCK: it was rolled back before. */

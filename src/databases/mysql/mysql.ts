@@ -215,7 +215,7 @@ export class MysqlResource<Client> implements Resource<Client> {
     this.inspection = {
       inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectMysql(run, cluster)),
       examine: () =>
-        examineInSession(access, CALL_MS_MAX, async ({ run }) => [
+        examineInSession(access, async ({ run }) => [
           ...(await examineMysql(run, clock)),
           await examineWitness(run, this.#witness),
         ]),

@@ -25,7 +25,7 @@ const CONNECT_MS_MAX = 5_000
  * await flights.inDoubt.close()
  */
 export async function postgresFromUrl(url: string, options: PostgresOptions): Promise<Resource<unknown>> {
-  const { driver, close } = await openPool(url)
+  const { driver, close } = (await openPg(url)) ?? (await openPostgresJs(url)) ?? noDriver()
   return new PostgresResource(options, driver, close)
 }
 
@@ -37,10 +37,6 @@ export async function postgresInDoubtFromUrl(url: string, options: PostgresOptio
 interface OwnPool {
   readonly driver: PostgresDriver<unknown>
   readonly close: () => Promise<void>
-}
-
-async function openPool(url: string): Promise<OwnPool> {
-  return (await openPg(url)) ?? (await openPostgresJs(url)) ?? noDriver()
 }
 
 async function openPg(url: string): Promise<OwnPool | undefined> {

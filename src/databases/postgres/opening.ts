@@ -75,7 +75,7 @@ export class Opening implements DeferredOpening {
     assert(this.#state.kind === 'unsent', 'a branch begins once')
     this.#state = { kind: 'sent' }
     if (isExtended && this.#held.pipeline?.isIdle === true)
-      return this.#pipeline.precede([{ text: this.#sql }], next, (error) => this.#answered(error, true))
+      return this.#pipeline.precede(this.#sql, next, (error) => this.#answered(error, true))
     const proceed = (error?: unknown): T | PromiseLike<T> => {
       this.#answered(error, false)
       return error === undefined ? next() : Promise.reject(this.failure)

@@ -253,7 +253,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     this.inspection = {
       inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster)),
       examine: () =>
-        examineInSession(access, CALL_MS_MAX, async ({ run }) => [
+        examineInSession(access, async ({ run }) => [
           ...(await examinePostgres(run, clock)),
           ...(await examineWitness(run, this.#witness)),
         ]),

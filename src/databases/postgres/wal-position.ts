@@ -86,7 +86,7 @@ const HISTORY = `${POSITION} AS place, pg_last_wal_replay_lsn()::text AS recover
   FROM pg_control_system(), pg_control_checkpoint()`
 
 /** Whether the server's log contains `noted`. Also false when that can't be found out. */
-export async function containsPosition(run: Run, noted: WalPosition): Promise<boolean> {
+async function containsPosition(run: Run, noted: WalPosition): Promise<boolean> {
   const row = (await run(`SELECT ${HISTORY}`)).rows[0] ?? {}
   const place = parsePosition(String(row.place))
   if (place === undefined) return false

@@ -64,7 +64,7 @@ export function ownFolder(stack = ''): string | undefined {
 }
 
 /** The application's line in an error's stack, as `file:line:column`: the first one outside of Node and packages. */
-export function locationOf(error: Error): string | undefined {
+function locationOf(error: Error): string | undefined {
   for (const frame of error.stack?.split('\n') ?? []) {
     const location = /(?:^|[\s(])((?:file:\/\/)?[^\s()]+:\d+:\d+)\)?$/.exec(frame)?.[1]
     if (location === undefined || /^node:|[\\/]node_modules[\\/]/.test(location)) continue

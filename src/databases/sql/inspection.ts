@@ -57,7 +57,7 @@ export interface Blocked {
 }
 
 /** The maximum number of sessions and of tables listed for one branch. */
-export const BLOCKED_LISTED_MAX = 20
+const BLOCKED_LISTED_MAX = 20
 
 /** A session that waits for a lock of a prepared branch. */
 export interface BlockedSession {

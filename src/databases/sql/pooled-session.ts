@@ -132,11 +132,10 @@ export async function checkInSession<Session extends PooledSession>(
 /** Runs `examine` in a session. Never throws: an unreachable database is reported as an observation. */
 export async function examineInSession<Session extends PooledSession>(
   access: Access<Session>,
-  callMs: number,
   examine: (session: Session) => Promise<readonly Observation[]>,
 ): Promise<readonly Observation[]> {
   try {
-    return await withSession(access, callMs, examine)
+    return await withSession(access, CALL_MS_MAX, examine)
   } catch (error) {
     const isRefused = error instanceof ResourceMisconfiguredError
     return [

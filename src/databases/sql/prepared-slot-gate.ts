@@ -18,7 +18,7 @@ export interface PreparedSlotGateOptions {
   readonly patienceMs: number
 }
 
-export const SLOT_GATE_DEFAULTS: PreparedSlotGateOptions = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
+const SLOT_GATE_DEFAULTS: PreparedSlotGateOptions = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
 
 /** The fraction of slots kept free for branches that were admitted but are not prepared yet. */
 const RESERVE = 0.1

@@ -53,11 +53,8 @@ interface Batch {
   error?: Error
 }
 
-/** Statements that were written ahead of a query of the client. */
-interface Prelude {
-  readonly ended: (error: Error | undefined) => void
-  left: number
-}
+/** Receives the result of a statement that was written ahead of a query of the client. */
+type Prelude = (error: Error | undefined) => void
 
 /** The command tags after which the session may lack our prepared statements. */
 const DEALLOCATES = /^(?:DEALLOCATE|DISCARD ALL)/
@@ -146,9 +143,9 @@ export class PgPipeline implements Pipeline {
     })
   }
 
-  precede<T>(statements: readonly OwnStatement[], query: () => T, ended: Prelude['ended']): T {
-    const bytes = encodeStatements(statements, this.#reusable, { described: undefined, syncs: false })
-    this.#prelude = { ended, left: statements.length }
+  precede<T>(text: string, query: () => T, ended: Prelude): T {
+    const bytes = encodeStatements([{ text }], this.#reusable, { described: undefined, syncs: false })
+    this.#prelude = ended
     this.#stream.cork()
     try {
       this.#stream.write(bytes)
@@ -208,17 +205,15 @@ export class PgPipeline implements Pipeline {
     )
   }
 
-  #takesForPrelude(prelude: Prelude, event: string, message: unknown): boolean {
+  #takesForPrelude(ended: Prelude, event: string, message: unknown): boolean {
     switch (event) {
       case 'closeComplete':
       case 'parseComplete':
       case 'bindComplete':
         return true
       case 'commandComplete':
-        prelude.left -= 1
-        if (prelude.left > 0) return true
         this.#prelude = undefined
-        prelude.ended(undefined)
+        ended(undefined)
         return true
       case 'errorMessage':
       case 'error':
@@ -226,7 +221,7 @@ export class PgPipeline implements Pipeline {
         this.#prelude = undefined
         this.#forgetPrepared(errorOf(message))
         this.#stream.destroy()
-        prelude.ended(errorOf(message))
+        ended(errorOf(message))
         // `query` may have started a batch.
         return this.#batch !== undefined && this.#takesForBatch(this.#batch, 'end', message)
       default:

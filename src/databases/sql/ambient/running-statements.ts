@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events'
-import { type Clock, systemClock, type Timer } from '../../../base/index.ts'
+import { systemClock, type Timer } from '../../../base/index.ts'
 import { detached } from './context.ts'
 import type { Method } from './proxies.ts'
 
@@ -9,15 +9,10 @@ const FOLLOWED_MS_MAX = 60_000
 
 /** The application's statements in a pool that run outside of branches. It follows them only while it has an observer. */
 export class RunningStatements {
-  readonly #clock: Clock
   readonly #observers = new Set<(runningMs: number) => void>()
   /** Oldest first. */
   readonly #running = new Set<{ readonly sinceMs: number }>()
   #timer: Timer | undefined
-
-  constructor(clock: Clock = systemClock) {
-    this.#clock = clock
-  }
 
   /** While statements run, repeatedly calls `observer` with the age of the oldest. @returns ends the observation */
   observe(observer: (runningMs: number) => void): () => void {
@@ -28,9 +23,9 @@ export class RunningStatements {
   /** @returns what to call when the statement has ended; undefined if it is not followed */
   begin(): (() => void) | undefined {
     if (this.#observers.size === 0) return undefined
-    const statement = { sinceMs: this.#clock.monotonicMs() }
+    const statement = { sinceMs: systemClock.monotonicMs() }
     this.#running.add(statement)
-    this.#timer ??= detached(() => this.#clock.every(LOOK_MS, () => this.#look()))
+    this.#timer ??= detached(() => systemClock.every(LOOK_MS, () => this.#look()))
     return () => void this.#running.delete(statement)
   }
 
@@ -54,13 +49,13 @@ export class RunningStatements {
   }
 
   #look(): void {
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = systemClock.monotonicMs()
     for (const statement of this.#running) {
       const runningMs = nowMs - statement.sinceMs
       if (runningMs > FOLLOWED_MS_MAX) this.#running.delete(statement)
       else return this.#observers.forEach((observer) => void observer(runningMs))
     }
-    if (this.#timer !== undefined) this.#clock.cancel(this.#timer)
+    if (this.#timer !== undefined) systemClock.cancel(this.#timer)
     this.#timer = undefined
   }
 }
