@@ -80,12 +80,12 @@ export function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>): Promi
   })
 }
 
-/** Settles as `work` does, or rejects with `late()` after `ms`. The work itself continues. */
-export function withinTime<T>(clock: Clock, ms: number, work: Promise<T>, late: () => Error): Promise<T> {
+/** Settles as `work` does, or rejects with `late(ms)` after `ms`. The work itself continues. */
+export function withinTime<T>(clock: Clock, ms: number, work: Promise<T>, late = noAnswer): Promise<T> {
   return new Promise((resolve, reject) => {
     settleBefore(
       clock,
-      startTimeout(clock, ms, () => reject(late())),
+      startTimeout(clock, ms, () => reject(late(ms))),
       work,
       resolve,
       reject,
@@ -104,7 +104,7 @@ export function settleWithin<T>(
   let isLate = false
   const timer = startTimeout(clock, ms, () => {
     isLate = true
-    rejected(new Error(`no answer within ${ms} ms`))
+    rejected(noAnswer(ms))
   })
   settleBefore(
     clock,
@@ -113,6 +113,10 @@ export function settleWithin<T>(
     (value) => isLate || resolved(value),
     (error) => isLate || rejected(error),
   )
+}
+
+function noAnswer(ms: number): Error {
+  return new Error(`no answer within ${ms} ms`)
 }
 
 /** Forwards the result of `work`, and cancels the timeout. */

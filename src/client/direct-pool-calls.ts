@@ -1,7 +1,6 @@
 import type { Clock } from '../base/index.ts'
-import { atPlace, type RawUse } from '../databases/sql/index.ts'
-import type { Branch } from './branches/branch.ts'
-import { databasesIn } from './branches/branch.ts'
+import { atPlace, type RawUse, warnOnce } from '../databases/sql/index.ts'
+import { type Branch, databasesIn } from './branches/branch.ts'
 
 /** The parts of a transaction that this file uses. */
 export interface SurroundingTransaction {
@@ -17,9 +16,6 @@ const CHECK_EVERY_MS = 500
 const CHECKS_WITHOUT_SESSION = 4
 /** For each database: the transactions that hold one of its sessions while their direct call waits for another one. */
 const waitingForSession = new WeakMap<object, Set<string>>()
-/** Maximum number of code lines to warn about. */
-const WARNED_MAX = 1_000
-const warned = new Set<string>()
 
 /**
  * Handles a direct call of the application's own pool inside a transaction. This is nearly always a mistake, because such a call commits
@@ -27,7 +23,7 @@ const warned = new Set<string>()
  * transactions hold, it would wait until the transaction's deadline; so the transaction aborts at once.
  */
 export function noteRawUse(tx: SurroundingTransaction, use: RawUse, clock: Clock): void {
-  warnOnce(tx.txid, use.resource, atPlace(use.site))
+  warnOfRawUse(tx.txid, use.resource, atPlace(use.site))
   let checks = 0
   const check = async (): Promise<void> => {
     const isPoolStuck = ++checks >= CHECKS_WITHOUT_SESSION && holdsUpPool(tx, use)
@@ -67,14 +63,11 @@ async function waitsForOwnLock(
   return waits.some((wait) => wait.session === id && wait.blockers.includes(own))
 }
 
-function warnOnce(txid: string, resource: string, place: string): void {
-  const key = `${resource}${place}`
-  if (warned.has(key) || warned.size >= WARNED_MAX) return
-  warned.add(key)
-  process.emitWarning(
+function warnOfRawUse(txid: string, resource: string, place: string): void {
+  warnOnce(
     `the pool of "${resource}" was used directly in transaction ${txid}${place}: that work is not part of the transaction, ` +
       'stays when it is rolled back, and may wait for its locks. Call the database that postgres() or mysql() returned, ' +
       'or, if this is intended, call the pool in outside(() => …).',
-    { type: 'ConcordatWarning' },
+    `${resource}${place}`,
   )
 }

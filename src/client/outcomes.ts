@@ -1,4 +1,12 @@
-import { type Clock, type ClusterId, needsProofOfAbort, sleep, type Txid, waitAtMost } from '../base/index.ts'
+import {
+  type Clock,
+  type ClusterId,
+  needsProofOfAbort,
+  RecentMap,
+  sleep,
+  type Txid,
+  waitAtMost,
+} from '../base/index.ts'
 import type { AnyResource, Evidence } from '../databases/sql/index.ts'
 import type { OutcomeSource, Reply } from '../protocol/index.ts'
 import { backoffMs } from './defaults.ts'
@@ -43,9 +51,6 @@ export interface OutcomesParts {
   readonly isClosed: () => boolean
 }
 
-/** The number of remembered failures of each kind, so that frequent aborts displace no others. The oldest is dropped first. */
-const REMEMBERED_MAX = { aborted: 10_000, escaped: 10_000, undecided: 1_000, onePhase: 1_000 } as const
-
 /** The pause between two questions grows for this many attempts, to 800 ms. */
 const BACKOFF_STEPS_MAX = 5
 
@@ -58,12 +63,12 @@ const BACKOFF_STEPS_MAX = 5
  */
 export class Outcomes {
   readonly #parts: OutcomesParts
-  /** In the order of precedence: an escape may be noticed after the abort. */
+  /** In the order of precedence: an escape may be noticed after the abort. Each kind has its own limit, so that aborts displace no others. */
   readonly #failures: Record<Failure['kind'], Map<Txid, Failure>> = {
-    escaped: new Map(),
-    onePhase: new Map(),
-    undecided: new Map(),
-    aborted: new Map(),
+    escaped: new RecentMap(10_000),
+    onePhase: new RecentMap(1_000),
+    undecided: new RecentMap(1_000),
+    aborted: new RecentMap(10_000),
   }
 
   constructor(parts: OutcomesParts) {
@@ -71,8 +76,7 @@ export class Outcomes {
   }
 
   remember(txid: Txid, failure: Failure): void {
-    const failures = this.#failures[failure.kind].set(txid, failure)
-    if (failures.size > REMEMBERED_MAX[failure.kind]) failures.delete(failures.keys().next().value!)
+    this.#failures[failure.kind].set(txid, failure)
   }
 
   /** Asks once, and then again until the outcome is known or `waitMs` is over. */

@@ -53,7 +53,7 @@ export class MongodbDecisionStore implements DecisionStore {
   async transact<T>(work: (tables: DecisionTables) => Promise<T>): Promise<T> {
     const running = detached(() => this.#repeat(work))
     try {
-      return await withinTime(systemClock, CALL_MS_MAX, running, () => new Error(`no answer within ${CALL_MS_MAX} ms`))
+      return await withinTime(systemClock, CALL_MS_MAX, running)
     } catch (cause) {
       if (cause instanceof DecisionTablesError) this.#isOpen = false
       if (codeOf(cause) !== CODES.unauthorized) throw explainAccess(this.#resource, cause)

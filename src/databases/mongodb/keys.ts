@@ -118,7 +118,7 @@ export class MongodbKeyStore implements KeyStore {
 
   async #inTime<T>(work: Promise<T>): Promise<T> {
     try {
-      return await withinTime(systemClock, CALL_MS_MAX, work, () => new Error(`no answer within ${CALL_MS_MAX} ms`))
+      return await withinTime(systemClock, CALL_MS_MAX, work)
     } catch (cause) {
       if (codeOf(cause) !== CODES.unauthorized) throw explainAccess(this.#resource, cause)
       const advice = `Give the user the role readWrite on the database ${this.#database}, or name another one in the option keys.table`

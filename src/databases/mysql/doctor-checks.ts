@@ -29,13 +29,14 @@ const WITHOUT_KEY = `SELECT t.table_name AS name FROM information_schema.tables 
 const OTHER_USERS = `SELECT DISTINCT user AS name FROM information_schema.processlist
   WHERE db = DATABASE() AND user <> SUBSTRING_INDEX(USER(), '@', 1) ORDER BY user`
 
+const GRANTEE = `CONCAT('''', REPLACE(CURRENT_USER(), '@', '''@'''), '''')`
+
 /**
  * The privilege to kill other users' statements. Privileges of roles are not visible here, so a user with a role is
  * assumed to have it.
  */
 const ENDS_OTHERS = `SELECT 1 FROM information_schema.user_privileges
-  WHERE privilege_type IN ('SUPER', 'CONNECTION ADMIN', 'CONNECTION_ADMIN')
-    AND grantee = CONCAT('''', REPLACE(CURRENT_USER(), '@', '''@'''), '''')
+  WHERE privilege_type IN ('SUPER', 'CONNECTION ADMIN', 'CONNECTION_ADMIN') AND grantee = ${GRANTEE}
   UNION SELECT 1 FROM DUAL WHERE COALESCE(CURRENT_ROLE(), 'NONE') <> 'NONE'`
 
 /** Checks that a MySQL or MariaDB server supports Concordat's guarantees. */
@@ -262,7 +263,6 @@ async function binlogStatus(run: Run): Promise<Row | undefined> {
   return undefined
 }
 
-const GRANTEE = `CONCAT('''', REPLACE(CURRENT_USER(), '@', '''@'''), '''')`
 /**
  * Whether the user may create the table. Privileges of roles are not visible here, so they count
  * as granted.

@@ -22,12 +22,8 @@ export async function inspectMysql(run: Run, cluster: ClusterId | undefined): Pr
   const onMariadb = await isMariadb(run)
   const blocking = await innodbBlocking(run, onMariadb)
   const isCertain = rows.length === 1 && listed.length === 1 && blocking?.prepared === 1
-  const {
-    prepared: _,
-    owners: __,
-    waiters: ___,
-    ...found
-  } = blocking ?? { ...NOTHING_BLOCKED, prepared: 0, owners: [], waiters: [] }
+  const { sessions, sessionCount, tables, tableCount } = blocking ?? NOTHING_BLOCKED
+  const found = { sessions, sessionCount, tables, tableCount }
   const own: Blocked = isCertain ? found : NOTHING_BLOCKED
   const all = listed.map((branch) => ({ ...branch, ...own, owner: undefined, vacuum: undefined }))
   return {
@@ -63,16 +59,16 @@ function notesOf(blocking: InnodbBlocking | undefined, onMariadb: boolean, waite
   const owners = onMariadb ? (blocking?.owners ?? []) : []
   if (owners.length > 0)
     notes.push(
-      `prepared by ${sessions(owners.toSorted((a, b) => a - b))}, still connected: usually the application is about to end these branches, and meanwhile MariaDB lets no other session do it; if it hangs, KILL CONNECTION frees its branch`,
+      `prepared by ${sessionList(owners.toSorted((a, b) => a - b))}, still connected: usually the application is about to end these branches, and meanwhile MariaDB lets no other session do it; if it hangs, KILL CONNECTION frees its branch`,
     )
   if (waiters.length > 0) {
     notes.push(
-      `${sessions(waiters)} ${waiters.length === 1 ? 'waits' : 'wait'} for a metadata lock; the server does not say whether a prepared branch has it`,
+      `${sessionList(waiters)} ${waiters.length === 1 ? 'waits' : 'wait'} for a metadata lock; the server does not say whether a prepared branch has it`,
     )
   }
   return notes
 }
 
-function sessions(ids: readonly number[]): string {
+function sessionList(ids: readonly number[]): string {
   return `${ids.length === 1 ? 'session' : 'sessions'} ${ids.join(', ')}`
 }

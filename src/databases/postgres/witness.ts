@@ -1,6 +1,6 @@
 import { type ClusterId, GID_PREFIX, type Gid, parseGid, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { SetupProblem, WitnessEntry, WitnessRange, WitnessRows } from '../sql/index.ts'
-import { ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
+import { quoted, ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 import { isReadOnly, isRefusal } from './errors.ts'
 import { elementsOf } from './result-values.ts'
@@ -28,10 +28,7 @@ export class PostgresWitness {
   private constructor(resource: string, name: string) {
     this.#resource = resource
     this.name = name
-    this.#table = name
-      .split('.')
-      .map((part) => `"${part}"`)
-      .join('.')
+    this.#table = quoted('postgres', name)
   }
 
   /** @param option `witness` of `postgres()`. @throws ResourceMisconfiguredError */

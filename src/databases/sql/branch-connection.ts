@@ -203,6 +203,6 @@ export class BranchConnection<Session extends PooledSession> {
 
   /** P8: a socket to a dead host reports nothing for many minutes, and would occupy its slot in the pool. */
   #withTimeout<T>(answer: Promise<T>, ms: number): Promise<T> {
-    return withinTime(this.#parts.access.clock, ms, answer, () => new Error(`no answer within ${ms} ms`))
+    return withinTime(this.#parts.access.clock, ms, answer)
   }
 }

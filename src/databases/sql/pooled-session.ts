@@ -70,7 +70,7 @@ export async function autocommit<T>(
   const session = await driver.acquire()
   let result: T
   try {
-    result = await withinTime(clock, AUTOCOMMIT_MS_MAX, session.sendFirst(send), () => noAnswer(AUTOCOMMIT_MS_MAX))
+    result = await withinTime(clock, AUTOCOMMIT_MS_MAX, session.sendFirst(send), noAnswer)
   } catch (error) {
     if (keepsSession(error)) session.release()
     else session.discard()

@@ -17,7 +17,7 @@ import { type BranchSql, commandsOf, type Route, sendText } from './branch-sql.t
 import { routeInCursor } from './cursor.ts'
 import { internalsOf, openLargeObject } from './internals.ts'
 import { uncancellable } from './raw-pool.ts'
-import type { JsFunction, JsSqlShape } from './shapes.ts'
+import { isTemplate, type JsFunction, type JsSqlShape } from './shapes.ts'
 import { tagged } from './tag-function.ts'
 
 type Lease = BorrowedConnection<BranchSql>
@@ -137,8 +137,7 @@ async function nested(wrapped: Wrapped, lease: Lease, args: readonly unknown[]):
 
 async function savepoint(wrapped: Wrapped, lease: Lease, args: readonly unknown[]): Promise<unknown> {
   const run = (text: string): Promise<unknown> => lease.run({ text, send: (client) => sendText(client, text) })
-  const isTagged = Array.isArray((args[0] as { readonly raw?: unknown }).raw)
-  const work = isTagged ? (sql: Method) => sql(...args) : (args.at(-1) as Method)
+  const work = isTemplate(args[0]) ? (sql: Method) => sql(...args) : (args.at(-1) as Method)
   const name = lease.lendable.queue.nextSavepoint()
   await run(`SAVEPOINT ${name}`)
   return inScope(wrapped, lease, work, () => run(`ROLLBACK TO SAVEPOINT ${name}`))

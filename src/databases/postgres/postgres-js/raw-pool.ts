@@ -18,7 +18,7 @@ import { answerWith, internalsOf, onAnswer, onQuery, originOf, sessionOf } from 
 import { RecordedQuery } from './query.ts'
 import { knownSource } from './query-text.ts'
 import { JsReservations } from './reservations.ts'
-import type { JsFunction, JsSqlShape } from './shapes.ts'
+import { isTemplate, type JsFunction, type JsSqlShape } from './shapes.ts'
 
 type RawSql = JsFunction & Record<'begin' | 'reserve', Method> & Omit<JsSqlShape, 'reserve'>
 
@@ -142,10 +142,9 @@ export class RawSqlWatch {
     const watched = (work: Method, scope: JsFunction): unknown => {
       this.#watchSession(scope, trackerOf(scope)!, taking)
       for (const key of ['savepoint', 'begin']) {
-        replace(scope, key, (nest, given) => {
-          const isTagged = Array.isArray((given[0] as { readonly raw?: unknown } | undefined)?.raw)
-          return nest(...this.#inScopes(isTagged ? [(inner: Method) => inner(...given)] : given, taking))
-        })
+        replace(scope, key, (nest, given) =>
+          nest(...this.#inScopes(isTemplate(given[0]) ? [(inner: Method) => inner(...given)] : given, taking)),
+        )
       }
       return work(scope)
     }

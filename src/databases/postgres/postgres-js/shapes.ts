@@ -71,6 +71,11 @@ export type Source =
 /** A call of a query's method, such as `values()`. */
 export type Modifier = readonly [method: string, args: readonly unknown[]]
 
+/** Whether the first argument of a call is the strings of a tagged template. */
+export function isTemplate(first: unknown): boolean {
+  return Array.isArray((first as { readonly raw?: unknown } | null | undefined)?.raw)
+}
+
 /**
  * Version 4 has a new pool, which needs none of our precautions for lost connections.
  * @param sql a pool or a session

@@ -3,7 +3,7 @@ import { actualSource, modifiersOf } from './internals.ts'
 import { type QueryRouter, RecordedQuery } from './query.ts'
 import { recording } from './query-methods.ts'
 import { knownSource, setSource } from './query-text.ts'
-import type { JsFunction, JsSqlShape, QuerySource, Source } from './shapes.ts'
+import { isTemplate, type JsFunction, type JsSqlShape, type QuerySource, type Source } from './shapes.ts'
 
 /**
  * A function like `sql`, except that `router` decides where its queries go. It is an ordinary object, so the application may replace
@@ -17,8 +17,7 @@ export function tagged(sql: JsFunction, pool: JsSqlShape, router: QueryRouter, m
   const call = (method: keyof JsFunction, args: unknown[]): unknown => (sql[method] as Method).apply(sql, args)
   const tag = (first: unknown, ...values: unknown[]): unknown => {
     const made = sql(first, ...values)
-    if (!Array.isArray((first as { readonly raw?: unknown } | null)?.raw))
-      return setSource(made, helper(first, values, pool))
+    if (!isTemplate(first)) return setSource(made, helper(first, values, pool))
     return adopt(made, { kind: 'template', strings: first as string[], values })
   }
   const unsafe = (...args: unknown[]): unknown =>
