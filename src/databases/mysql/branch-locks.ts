@@ -7,9 +7,9 @@ import type { Run } from './shapes.ts'
 
 // XA PREPARE releases locks, as measured with MariaDB 10.11 and MySQL 9.7:
 //
-//            the branch changed a row (its witness row counts)         it changed none MariaDB  share locks and gap
-// locks, except at SERIALIZABLE         none, until its session ends MySQL    none
-// all
+//            the branch changed a row (its witness row counts)    it changed none
+//   MariaDB  share locks and gap locks, except at SERIALIZABLE    none, until its session ends
+//   MySQL    none                                                 all
 //
 // A lock that guards rows of another database would be free before those rows are visible. So a branch that only locked
 // stays unprepared.
