@@ -185,9 +185,13 @@ describe('a request until its answer', () => {
       fleet.leader = undefined
       return refused(requestId, 'NOT_LEADER', true)
     }
-    const port = connect()
-    const replies = await Promise.all([port.commit(request(300)), port.commit(request(300)), port.commit(request(300))])
-    expect(replies.map((reply) => reply.kind === 'refused' && reply.code)).toEqual(Array(3).fill('NOT_LEADER'))
+    const port = connect([fleet.addresses[0]!])
+    const replies = Promise.all([1, 2, 3].map(() => port.commit(request(120_000))))
+    await expect.poll(() => fleet.nodes[0]!.got('commit').length).toBe(3)
+    await expect.poll(() => port.describe()).toContain('names no leader')
+    // A request with an unanswered attempt would end with OUTCOME_PENDING.
+    await port.close()
+    expect(await replies).toMatchObject(Array(3).fill({ kind: 'refused', code: 'SHUTTING_DOWN' }))
   })
 
   test('what a moment later may succeed is repeated, with back-off', async () => {
