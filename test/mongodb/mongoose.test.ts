@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import mongoose from 'mongoose'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
-import { Concordat } from '../../src/client/index.ts'
+import { afterCommit, Concordat, runNested } from '../../src/client/index.ts'
 import { mongodb } from '../../src/databases/mongodb/index.ts'
-import { outside } from '../../src/databases/sql/index.ts'
+import { outside, Snapshot } from '../../src/databases/sql/index.ts'
 import { mongooseDatabase } from '../../src/integrations/mongoose/index.ts'
 import { Shops } from './shop.support.ts'
 
@@ -16,13 +16,16 @@ const { Schema } = mongoose
 const ROUND_PROGRAMS = 250
 const CONFLICT = Object.assign(new Error('a conflict'), { retryable: true })
 
-async function open(wrap = (connection: mongoose.Connection) => mongooseDatabase(connection, { name: 'orders' })) {
+/** The released recipe is `mongodb`, with which the application passes the session. */
+type Recipe = 'mongooseDatabase' | 'mongodb'
+
+async function open(recipe: Recipe = 'mongooseDatabase', strict = true) {
   const { ordersUrl, hotels, stay } = await shops.open({ resources: [] })
   const connection = await mongoose.createConnection(ordersUrl, { monitorCommands: true, w: 1 }).asPromise()
   onTestFinished(() => connection.close())
   const Guest: Untyped = connection.model(
     'Guest',
-    new Schema({ visits: Number }, { writeConcern: { w: 1 }, read: 'nearest' }),
+    new Schema({ visits: Number }, { writeConcern: { w: 1 }, read: recipe === 'mongodb' ? 'primary' : 'nearest' }),
   )
   const guest = { type: Schema.Types.ObjectId, ref: 'Guest' }
   const item = new Schema({ n: Number })
@@ -32,14 +35,18 @@ async function open(wrap = (connection: mongoose.Connection) => mongooseDatabase
     { timestamps: true },
   )
   schema.pre('save', async function () {
-    if (this.$locals.visits) await Guest.updateOne({ _id: this.guest }, { $inc: { visits: 1 } })
+    if (this.$locals.visits) await Guest.updateOne({ _id: this.guest }, { $inc: { visits: 1 } }, await options())
   })
   const Order: Untyped = connection.model('Order', schema)
   await Promise.all([Guest.init(), Order.init()])
-  const orders = wrap(connection)
-  const concordat = new Concordat({ decideIn: orders, resources: [hotels.resource], create: true, strict: true })
+  const orders =
+    recipe === 'mongodb'
+      ? mongodb(connection.getClient(), { name: 'orders' })
+      : mongooseDatabase(connection, { name: 'orders' })
+  const options = async () => (recipe === 'mongodb' ? orders.sessionOptions() : {})
+  const concordat = new Concordat({ decideIn: orders, resources: [hotels.resource], create: true, strict })
   onTestFinished(() => concordat.close())
-  return { ordersUrl, connection, Guest, Order, orders, concordat, hotels, stay }
+  return { ordersUrl, connection, Guest, Order, orders, options, concordat, hotels, stay }
 }
 
 const initial = () => ({
@@ -70,14 +77,20 @@ const CHANGES: Readonly<Record<string, (order: Untyped) => unknown>> = {
   },
 }
 
-const SAVES: Readonly<Record<string, (order: Untyped, connection: mongoose.Connection) => unknown>> = {
-  save: (order) => order.save(),
-  create: (order) => order.constructor.create(order),
-  bulkSave: (order) => order.constructor.bulkSave([order]),
-  insertMany: (order) => (order.isNew ? order.constructor.insertMany([order]) : order.save()),
-  transaction: (order, connection) => connection.transaction((session) => order.save({ session })),
-  populate: async (order) => (await order.populate(['guest', 'payer'])).save(),
-  parallel: (order) => Promise.all([order.constructor.exists({ _id: order._id }), order.save()]),
+/** `options` has the session if the application must pass it. */
+type Save = (order: Untyped, options: { readonly session?: unknown }) => unknown
+
+const SAVES: Readonly<Record<string, Save>> = {
+  save: (order, options) => order.save(options),
+  create: (order, options) => order.constructor.create([order], options),
+  bulkSave: (order, options) => order.constructor.bulkSave([order], options),
+  insertMany: (order, options) => (order.isNew ? order.constructor.insertMany([order], options) : order.save(options)),
+  transaction: (order, options) =>
+    options.session ? order.save(options) : order.db.transaction((session: unknown) => order.save({ session })),
+  populate: async (order, options) =>
+    (await order.populate(['guest', 'payer'].map((path) => ({ path, options })))).save(options),
+  parallel: (order, options) =>
+    Promise.all([order.constructor.exists({ _id: order._id }, options), order.save(options)]),
 }
 
 const change = fc.constantFrom(...Object.keys(CHANGES))
@@ -102,57 +115,78 @@ function contentOf(stored: unknown): unknown {
   return JSON.parse(JSON.stringify(stored, (key, value) => (ignored.includes(key) ? undefined : value)))
 }
 
+/** Runs each program twice, in a transaction and without one, with eight concurrent callers. @throws if the results differ */
+async function checkPrograms(recipe: Recipe, all: readonly Program[]): Promise<void> {
+  const { Guest, Order, options, concordat, hotels, stay } = await open(recipe)
+  const { _id: shared } = await Guest.create({})
+  const prepare = async ({ isStored, hasHook, before, steps, deletes }: Program) => {
+    const guest = hasHook ? (await Guest.create({ visits: 0 }))._id : shared
+    const order = new Order({ ...initial(), guest, payer: guest })
+    if (isStored) await order.save()
+    order.$locals.visits = hasHook
+    for (const name of before) CHANGES[name]!(order)
+    const operations = steps.flatMap(([changes, save]) => [
+      ...changes.map((name) => () => CHANGES[name]!(order)),
+      async () => SAVES[save]!(order, await options()),
+    ])
+    if (deletes) operations.push(async () => order.deleteOne(await options()))
+    return { operations, ids: [order._id, guest] }
+  }
+  const committed: number[] = []
+  const pairs: [Program, unknown[], unknown[]][] = []
+  const check = async (each: Program, id: number): Promise<void> => {
+    const [plain, { operations, ids }] = [await prepare(each), await prepare(each)]
+    if (each.end !== 'fails') for (const operation of plain.operations) await operation()
+    let attempts = 0
+    const transact = (): Promise<void> =>
+      concordat.transaction({ attempts: each.end === 'is retried' ? 2 : 1, timeoutMs: 120_000 }, async () => {
+        const fails = ++attempts === 1 && each.end !== 'commits'
+        for (const operation of fails ? operations.slice(0, each.failsAfter) : operations) await operation()
+        await stay(id)
+        if (fails) throw CONFLICT
+      })
+    if (each.end === 'fails' || each.end === 'is repeated') await expect(transact()).rejects.toBe(CONFLICT)
+    if (each.end !== 'fails') await transact().then(() => committed.push(id))
+    pairs.push([each, ids, plain.ids])
+  }
+  const programs = [...all.entries()]
+  while (programs.length > 0) {
+    const round = programs.splice(0, ROUND_PROGRAMS).values()
+    const caller = async (): Promise<void> => {
+      for (const [id, each] of round) await check(each, id)
+    }
+    const ends = await Promise.allSettled(Array.from({ length: 8 }, caller))
+    expect(ends.filter(({ status }) => status === 'rejected')).toEqual([])
+    const found = [...(await Order.find().lean()), ...(await Guest.find().lean())]
+    const contents = new Map(found.map((stored) => [String(stored._id), contentOf(stored)]))
+    const stored = (ids: unknown[]): unknown[] => ids.map((id) => contents.get(String(id)))
+    for (const [each, ids, plain] of pairs.splice(0)) expect(stored(ids), JSON.stringify(each)).toEqual(stored(plain))
+    await Promise.all([Order.deleteMany(), Guest.deleteMany({ _id: { $ne: shared } })])
+  }
+  const ids = (await hotels.query('SELECT id FROM bookings ORDER BY id')).map(({ id }) => id)
+  expect([ids, await hotels.resource.inDoubt.list()]).toEqual([committed.sort((a, b) => a - b), []])
+}
+
 describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
-  test('P10: generated programs store what they store without a transaction, or nothing', {
-    timeout: 1_800_000,
-  }, async () => {
-    const { connection, Guest, Order, concordat, hotels, stay } = await open()
-    const { _id: shared } = await Guest.create({})
-    const prepare = async ({ isStored, hasHook, before, steps, deletes }: Program) => {
-      const guest = hasHook ? (await Guest.create({ visits: 0 }))._id : shared
-      const order = new Order({ ...initial(), guest, payer: guest })
-      if (isStored) await order.save()
-      order.$locals.visits = hasHook
-      for (const name of before) CHANGES[name]!(order)
-      const operations = steps.flatMap(([changes, save]) => [
-        ...changes.map((name) => () => CHANGES[name]!(order)),
-        () => SAVES[save]!(order, connection),
-      ])
-      if (deletes) operations.push(() => order.deleteOne())
-      return { operations, ids: [order._id, guest] }
-    }
-    const committed: number[] = []
-    const pairs: [Program, unknown[], unknown[]][] = []
-    const check = async (each: Program, id: number): Promise<void> => {
-      const [plain, { operations, ids }] = [await prepare(each), await prepare(each)]
-      if (each.end !== 'fails') for (const operation of plain.operations) await operation()
-      let attempts = 0
-      const transact = (): Promise<void> =>
-        concordat.transaction({ attempts: each.end === 'is retried' ? 2 : 1, timeoutMs: 120_000 }, async () => {
-          const fails = ++attempts === 1 && each.end !== 'commits'
-          for (const operation of fails ? operations.slice(0, each.failsAfter) : operations) await operation()
-          await stay(id)
-          if (fails) throw CONFLICT
-        })
-      if (each.end === 'fails' || each.end === 'is repeated') await expect(transact()).rejects.toBe(CONFLICT)
-      if (each.end !== 'fails') await transact().then(() => committed.push(id))
-      pairs.push([each, ids, plain.ids])
-    }
-    const programs = [...fc.sample(program, { seed: SEED, numRuns: amount(80, 10_000) }).entries()]
-    while (programs.length > 0) {
-      const round = programs.splice(0, ROUND_PROGRAMS).values()
-      const caller = async (): Promise<void> => {
-        for (const [id, each] of round) await check(each, id)
-      }
-      await Promise.all(Array.from({ length: 8 }, caller))
-      const all = [...(await Order.find().lean()), ...(await Guest.find().lean())]
-      const contents = new Map(all.map((stored) => [String(stored._id), contentOf(stored)]))
-      const stored = (ids: unknown[]): unknown[] => ids.map((id) => contents.get(String(id)))
-      for (const [each, ids, plain] of pairs.splice(0)) expect(stored(ids), JSON.stringify(each)).toEqual(stored(plain))
-      await Promise.all([Order.deleteMany(), Guest.deleteMany({ _id: { $ne: shared } })])
-    }
-    const ids = (await hotels.query('SELECT id FROM bookings ORDER BY id')).map(({ id }) => id)
-    expect([ids, await hotels.resource.inDoubt.list()]).toEqual([committed.sort((a, b) => a - b), []])
+  test.for([
+    ['mongooseDatabase', 50],
+    ['mongodb', 30],
+  ] as const)(
+    'P10: with %s(), generated programs store what they store without a transaction, or nothing',
+    { timeout: 1_800_000 },
+    ([recipe, count]) => checkPrograms(recipe, fc.sample(program, { seed: SEED, numRuns: amount(count, 10_000) })),
+  )
+
+  test('the generated programs fail if documents are not restored', async () => {
+    const restore = vi.spyOn(Snapshot.prototype, 'restore').mockImplementation(() => {})
+    onTestFinished(() => restore.mockRestore())
+    // Only stored documents, whose mistakes raise no error.
+    const retried = program.filter(({ isStored, deletes, end }) => isStored && !deletes && end === 'is retried')
+    const checking = checkPrograms('mongooseDatabase', fc.sample(retried, { seed: 0, numRuns: 8 }))
+    await expect(checking).rejects.toMatchObject({
+      name: 'AssertionError',
+      message: expect.stringContaining('"steps"'),
+    })
   })
 
   test('every kind of query gets the session, also as a cursor and in useDb(), but not in outside()', async () => {
@@ -223,20 +257,46 @@ describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
     expect(await Guest.countDocuments()).toBe(0)
   })
 
-  test('with mongodb() and explicit sessions, a retry repeats the saves of the failed attempt', async () => {
-    const { Order, orders, concordat } = await open((connection) => mongodb(connection.getClient(), { name: 'orders' }))
-    const [added, changed, deleted] = [new Order(initial()), await Order.create(initial()), await Order.create({})]
-    for (const name of ['subtract', 'push', 'push a subdocument', 'change a map']) CHANGES[name]!(changed)
-    const expected = contentOf([
-      { ...changed.toJSON(), __v: 1 },
-      { ...added.toJSON(), __v: 0 },
-    ])
+  test('a nested method that fails aborts the transaction even if it is caught, because MongoDB has no savepoints', async () => {
+    const { Order, concordat } = await open()
+    const order = await Order.create(initial())
+    const heard: number[] = []
+    const pay = async (): Promise<void> => {
+      await order.set('cents', order.cents - 10).save()
+      afterCommit(() => heard.push(order.cents))
+    }
+    const soldOut = () => runNested(() => pay().then(() => Promise.reject(new Error('sold out'))))
+    await expect(concordat.transaction(() => soldOut().catch(() => {}))).rejects.toThrow('"orders" has no savepoints')
+    await concordat.transaction(() => runNested(pay))
+    expect([await Order.distinct('cents'), heard]).toEqual([[90], [90]])
+  })
+
+  /** Runs `work` in two attempts, of which the first fails after it. */
+  const retried = (concordat: Concordat, work: () => Promise<unknown>): Promise<void> => {
     let attempts = 0
-    await concordat.transaction({ attempts: 2 }, async (tx) => {
-      const session = await tx.enlist(orders)
-      await Promise.all([added.save({ session }), changed.save({ session }), deleted.deleteOne({ session })])
+    return concordat.transaction({ attempts: 2 }, async () => {
+      await work()
       if (++attempts === 1) throw CONFLICT
     })
-    expect(contentOf(await Order.find().sort('cents').lean())).toEqual(expected)
+  }
+
+  test('with mongodb(), a document that was saved without the session is not restored', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const { Order, concordat } = await open('mongodb', false)
+    const audit = new Order()
+    await retried(concordat, () => audit.save())
+    expect(await Order.countDocuments()).toBe(1)
+  })
+
+  test('with mongodb(), a retry that saves a document again is refused if Mongoose is out of reach, as in a bundle', async () => {
+    vi.stubEnv('CONCORDAT_DRIVER_INTERNALS', 'off')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const { Order, options, concordat } = await open('mongodb')
+    const order = await Order.create(initial())
+    const pay = async (each: Untyped) => each.set('cents', each.cents - 10).save(await options())
+    await expect(retried(concordat, () => pay(order))).rejects.toThrow('Load it inside the callback')
+    await retried(concordat, async () => pay(await Order.findById(order._id, null, await options())))
+    expect(await Order.distinct('cents')).toEqual([90])
   })
 })

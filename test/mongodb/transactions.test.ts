@@ -55,6 +55,42 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     expect(await state()).toEqual(both(...ids))
   })
 
+  test('parallel first operations end, and stay atomic, if the driver refuses the very first', async () => {
+    const { concordat, order, orders, collection, stay, state } = await shops.open()
+    const invalid = { _id: 0, list: [] as unknown[] }
+    // Version 6.0 copies each monitored command recursively, and never answers for a cyclic one, also without Concordat.
+    invalid.list.push(packageVersion('mongodb').startsWith('6.0.') ? { 'a\0b': 1 } : invalid)
+    let refusal: unknown
+    const booking = concordat.transaction(async (tx) => {
+      const first = collection.insertOne(invalid, { session: await tx.enlist(orders) })
+      ;[refusal] = await Promise.allSettled([first, order(1), order(2)])
+      await Promise.all([stay(1), stay(2)])
+    })
+    // Some versions of the driver report a command that they cannot serialize as failed, which aborts the transaction.
+    const kept = await booking.then(
+      () => [1, 2],
+      () => [],
+    )
+    expect(refusal).toMatchObject({ status: 'rejected' })
+    expect(await state()).toEqual(both(...kept))
+  })
+
+  test('a cursor that outlives its transaction reads no more, but it and the client can be closed', async () => {
+    const { concordat, order, orders, collection, client } = await shops.open({ resources: [] })
+    const { session, cursors } = await concordat.transaction(async (tx) => {
+      await Promise.all([1, 2, 3].map(order))
+      const session = await tx.enlist(orders)
+      const cursors = [1, 2, 3].map(() => collection.find({}, { session, batchSize: 1 }))
+      for (const cursor of cursors) await cursor.next()
+      return { session, cursors }
+    })
+    await expect(cursors[0]!.next()).rejects.toThrow(/ended|expired/)
+    await cursors[1]!.close()
+    await expect(collection.insertOne({ _id: 4 }, { session })).rejects.toMatchObject({ code: 'BRANCH_ENDED' })
+    await concordat.close()
+    await client.close()
+  })
+
   test('is rolled back when PostgreSQL refuses to prepare', async () => {
     const { book, state, hotels } = await shops.open()
     await expect(book(1, () => hotels.query('CREATE TEMP TABLE t ()'))).rejects.toMatchObject({ participant: 'hotels' })

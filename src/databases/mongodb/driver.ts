@@ -4,6 +4,7 @@ import { CALL_MS_MAX } from '../sql/index.ts'
 export interface MongoSessionShape {
   readonly id: object | undefined
   readonly serverSession?: { isDirty: boolean }
+  readonly hasEnded?: boolean
   inTransaction(): boolean
   startTransaction(options?: object): void
   commitTransaction(): Promise<unknown>

@@ -1,6 +1,7 @@
 import { BranchStatementRefusedError } from '../sql/index.ts'
 import type { MongoSessionShape } from './driver.ts'
-import { isDocumentsKey, SavedDocuments } from './mongoose-documents.ts'
+import { isDocumentsKey } from './mongoose-documents.ts'
+import { IS_BRANCH_SESSION, SavedDocuments } from './mongoose-library.ts'
 
 export interface SessionGuard {
   /** Called before each operation, and again just before its command is sent. @throws if the branch accepts no more */
@@ -20,7 +21,8 @@ const REFUSED: ReadonlySet<PropertyKey> = new Set([
  * The session as the application and the driver see it.
  *
  * The driver asks `inTransaction()` for each command, and sends it outside of the transaction if the answer is no. So that method throws
- * instead, and work that was not awaited can't commit by itself.
+ * instead, and work that was not awaited can't commit by itself. A cursor also asks when it is closed, right after it has read `owner`.
+ * It gets an answer once the session has ended, because from then on the driver itself refuses every command.
  */
 export function guardedSession<Session extends MongoSessionShape>(session: Session, guard: SessionGuard): Session {
   const refusal = (method: PropertyKey): Error => {
@@ -28,7 +30,13 @@ export function guardedSession<Session extends MongoSessionShape>(session: Sessi
     guard.poison(error)
     return error
   }
+  let isClosingCursor = false
   const inTransaction = (): boolean => {
+    if (isClosingCursor) {
+      isClosingCursor = false
+      // After a no, the cursor would ask again.
+      return true
+    }
     guard.admit()
     return session.inTransaction()
   }
@@ -40,6 +48,8 @@ export function guardedSession<Session extends MongoSessionShape>(session: Sessi
     get(target, key, receiver) {
       if (key === 'inTransaction') return inTransaction
       if (key === 'startTransaction') return startTransaction
+      if (key === 'owner') isClosingCursor = target.hasEnded === true
+      if (key === IS_BRANCH_SESSION) return true
       if (isDocumentsKey(key)) {
         documents ??= new SavedDocuments()
         return documents

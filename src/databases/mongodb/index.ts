@@ -3,4 +3,4 @@
 export type { MongoClientShape, MongoSessionShape } from './driver.ts'
 export { mongodbFromUrl, type OperatedMongodb } from './from-url.ts'
 export { type MongodbDatabase, type MongodbOptions, mongodb } from './mongodb.ts'
-export { type MongooseDocument, mongooseDocuments, topLevelOf } from './mongoose-documents.ts'
+export { type MongooseLibrary, missingInMongoose, trackDocuments } from './mongoose-library.ts'

@@ -22,6 +22,7 @@ import { MongodbDecisionStore } from './decision-store.ts'
 import { commandIn, type Document, type MongoClientShape, type MongoSessionShape } from './driver.ts'
 import { installGates } from './first-command.ts'
 import { MongodbKeyStore } from './keys.ts'
+import { trackLoadedMongoose } from './mongoose-library.ts'
 import { assertReplicaSet, explainAccess, hello, problemOf } from './server.ts'
 
 /** Options of `mongodb()`. */
@@ -79,7 +80,9 @@ export function mongodb<Session extends MongoSessionShape>(
       'mongodb() needs a MongoClient with the option monitorCommands: true. Otherwise a transaction could commit without an operation that failed, still runs, or lacks the session',
     )
   }
-  return new MongodbResource(client, checkOptions(options).name)
+  const { name } = checkOptions(options)
+  trackLoadedMongoose(client)
+  return new MongodbResource(client, name)
 }
 
 const NOTHING_PREPARED: PreparedBranches = {

@@ -1,9 +1,12 @@
-import { ambientTransaction, Restorer, Snapshot } from '../sql/index.ts'
+import { Restorer, Snapshot } from '../sql/index.ts'
 
 /** A document of Mongoose 8 or 9, with the private members that hold its state. */
 export interface MongooseDocument {
   readonly $__: { readonly activePaths: object }
   readonly $isSubdocument?: boolean
+  /** The connection. A subdocument has none. */
+  readonly db?: { readonly base?: { readonly Document: object }; getClient(): object }
+  $session(): unknown
   $parent(): MongooseDocument | undefined
 }
 
@@ -38,15 +41,6 @@ export function topLevelOf(document: MongooseDocument): MongooseDocument {
 /** Whether `key` is the one under which Mongoose's own `transaction()` keeps a map of documents on the session. */
 export function isDocumentsKey(key: PropertyKey): boolean {
   return typeof key === 'symbol' && key.description === 'mongoose#ClientSession#newDocuments'
-}
-
-/** That map. Mongoose looks a document up in it before each save and deletion with the session. */
-export class SavedDocuments extends Map<MongooseDocument, unknown> {
-  override has(document: MongooseDocument): boolean {
-    // The document is changed already, and would be dirty again. After the last attempt, a later save must not store that change.
-    if (ambientTransaction()?.attempt?.mayRepeat === true) mongooseDocuments.willSave([topLevelOf(document)])
-    return super.has(document)
-  }
 }
 
 function captureDocument(document: MongooseDocument, snapshot: Snapshot): Snapshot {

@@ -3,19 +3,17 @@ import {
   type MongoClientShape,
   type MongodbDatabase,
   type MongodbOptions,
-  type MongooseDocument,
+  type MongooseLibrary,
   type MongoSessionShape,
+  missingInMongoose,
   mongodb,
-  mongooseDocuments,
-  topLevelOf,
+  trackDocuments,
 } from '../../databases/mongodb/index.ts'
 import {
   ambientTransaction,
   DriverMissingError,
   inBranch,
   interceptMethods,
-  isMutable,
-  missingMember,
   refuseUnsafe,
 } from '../../databases/sql/index.ts'
 import { joinedCollection, withSession } from './joined-collection.ts'
@@ -23,27 +21,6 @@ import { joinedCollection, withSession } from './joined-collection.ts'
 /** A `Connection` of Mongoose. */
 export interface MongooseConnectionShape<Session extends MongoSessionShape = MongoSessionShape> {
   getClient(): MongoClientShape<Session>
-}
-
-interface Class {
-  readonly prototype: object
-}
-
-/** The module. */
-interface Library {
-  readonly version: string
-  readonly Collection: Class
-  readonly Connection: Class
-  readonly Document: Class
-  readonly Model: Class & (new () => MongooseDocument)
-}
-
-/** The private members that this file uses, from the module. */
-const LIBRARY_SHAPE: Readonly<Record<string, string>> = {
-  'Collection.prototype._getCollection': 'function',
-  'Document.prototype.$__buildDoc': 'function',
-  'Document.prototype.$set': 'function',
-  'Model.prototype.$save': 'function',
 }
 
 /** By client, which the connections of `useDb()` share. */
@@ -87,29 +64,25 @@ export function mongooseDatabase<Session extends MongoSessionShape>(
   const database = mongodb(client, options)
   participants.set(client, database)
   connections.add(own)
+  trackDocuments(library, client, 'implicit')
   if (!adapted.has(library.Document)) {
     adapted.add(library.Document)
     joinOperations(library)
-    restoreDocuments(library)
   }
   return database
 }
 
 /** Mongoose has no public way to do this for models that exist already, so there is no fallback. */
-function libraryOf(connection: unknown): Library {
-  const { base, getClient } = Object(connection) as { readonly base?: Library; readonly getClient?: unknown }
+function libraryOf(connection: unknown): MongooseLibrary {
+  const { base, getClient } = Object(connection) as { readonly base?: MongooseLibrary; readonly getClient?: unknown }
   if (base === undefined || typeof getClient !== 'function')
     throw new DriverMissingError('mongooseDatabase() needs a connection of Mongoose, or the mongoose module')
-  const missing = missingMember(base, LIBRARY_SHAPE) ?? (getterKey(base) ? undefined : 'the getter of paths')
+  const missing = missingInMongoose(base)
   if (/^[89]\./.test(base.version) && missing === undefined) return base
   throw new DriverMissingError(
     `mongooseDatabase() needs Mongoose 8 or 9, but got ${base.version}${missing ? `, without ${missing}` : ''}. ` +
       'Use mongodb(connection.getClient()), and pass the session to every operation',
   )
-}
-
-function getterKey({ Document }: Library): symbol | undefined {
-  return Object.getOwnPropertySymbols(Document.prototype).find((key) => key.description === 'mongoose#Document#get')
 }
 
 function participantOf(
@@ -125,7 +98,7 @@ function participantOf(
   )
 }
 
-function joinOperations({ Collection, Connection }: Library): void {
+function joinOperations({ Collection, Connection }: MongooseLibrary): void {
   // Every operation of a model gets the driver's collection here.
   interceptMethods<{ readonly conn: MongooseConnectionShape }>(
     Collection.prototype,
@@ -153,38 +126,4 @@ function joinOperations({ Collection, Connection }: Library): void {
       throw error
     })
   })
-}
-
-function restoreDocuments(library: Library): void {
-  const { Document, Model } = library
-  const isJoined = (document: unknown): document is MongooseDocument =>
-    document instanceof Model && participantOf((document as { db?: MongooseConnectionShape }).db) !== undefined
-  const note = (document: MongooseDocument, event: 'reads' | 'changes'): void => {
-    const topLevel = topLevelOf(document)
-    if (isJoined(topLevel)) mongooseDocuments[event](topLevel)
-  }
-  const saves = (given: unknown, call: () => unknown): unknown =>
-    mongooseDocuments.saves([given].flat().filter(isJoined), async () => call())
-
-  interceptMethods<MongooseDocument>(Document.prototype, ['$__buildDoc'], (document, call) => {
-    if (isJoined(document)) mongooseDocuments.builds(document)
-    return call()
-  })
-  // An array reports some changes only after it has made them.
-  interceptMethods<MongooseDocument>(Document.prototype, [getterKey(library)!, 'get', '$get'], (document, call) => {
-    const value = call()
-    if (isMutable(value) || Object(value).$isSubdocument) note(document, 'reads')
-    return value
-  })
-  const changing = ['$set', 'set', '$inc', 'markModified', '$isDeleted']
-  interceptMethods<MongooseDocument>(Document.prototype, changing, (document, call, args) => {
-    if (args.length > 0) note(document, 'changes')
-    return call()
-  })
-  interceptMethods<MongooseDocument>(Model.prototype, ['increment'], (document, call) => {
-    note(document, 'changes')
-    return call()
-  })
-  interceptMethods(Model.prototype, ['save', '$save'], saves)
-  interceptMethods(Model, ['insertMany', 'bulkSave'], (_, call, [documents]) => saves(documents, call))
 }

@@ -65,8 +65,8 @@ export class Restorer<T extends object> {
     }
   }
 
-  /** Runs such an operation. */
-  async saves<Result>(objects: readonly T[], save: () => Promise<Result>): Promise<Result> {
+  /** Runs such an operation. @param commitsAlone whether it is outside of the transaction, although not in `outside()` */
+  async saves<Result>(objects: readonly T[], save: () => Promise<Result>, commitsAlone = false): Promise<Result> {
     const context = ambience()
     this.willSave(objects)
     const saving = save()
@@ -78,7 +78,7 @@ export class Restorer<T extends object> {
     })
     try {
       const result = await saving
-      if (context === 'outside')
+      if (context === 'outside' || commitsAlone)
         for (const object of objects) this.#savesOutside.set(object, (this.#savesOutside.get(object) ?? 0) + 1)
       return result
     } finally {
