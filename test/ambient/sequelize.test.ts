@@ -9,6 +9,7 @@ import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { packagesFolder } from '../../scripts/lib/packages.mjs'
 import { deferred } from '../../src/base/index.ts'
+import { afterCommit, runNested } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
@@ -115,6 +116,46 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['slow', 'maria
       await owner.save()
     })
     expect([await Owner.count(), await Account.count(), await owner.countAccounts()]).toEqual([2, 2, 2])
+  })
+
+  test('a nested method that fails takes its rows, changes and hooks with it', async () => {
+    const { sequelize, Account } = await open(dialect)
+    const account = await Account.create({ cents: 100 })
+    const heard: number[] = []
+    const pay = async (cents: number): Promise<void> => {
+      await account.update({ cents: account.cents - cents })
+      afterCommit(() => heard.push(cents))
+      await sequelize.transaction(async (transaction) => {
+        await Account.create({ cents }, { transaction })
+        transaction.afterCommit(() => void heard.push(-cents))
+      })
+    }
+    await retried(async () => {
+      await pay(1)
+      await expect(runNested(() => pay(2).then(() => Account.create({ id: account.id })))).rejects.toThrow('Validation')
+      await runNested(() => pay(4))
+    })
+    const stored = (await Account.findAll({ order: ['id'] })).map(({ cents }: Untyped) => cents)
+    expect([stored, heard]).toEqual([
+      [95, 1, 4],
+      [1, -1, 4, -4],
+    ])
+  })
+
+  test('findOrCreate finds the row of a rival that was faster, and the transaction survives a real violation', async () => {
+    const { Owner } = await open(dialect)
+    Owner.beforeCreate(({ id }: Untyped) => outside(() => id === 2 && Owner.bulkCreate([{ id, name: 'rival' }])))
+    await world.concordat.transaction(async () => {
+      await Owner.create({ id: 1, name: 'Ann' })
+      const found = [await Owner.findOrCreate({ where: { id: 2 } }), await Owner.findOrCreate({ where: { id: 3 } })]
+      expect(found).toMatchObject([
+        [{ name: 'rival' }, false],
+        [{ id: 3 }, true],
+      ])
+      const violating = Owner.findOrCreate({ where: { name: 'Bob' }, defaults: { id: 1 } })
+      await expect(violating).rejects.toMatchObject({ name: 'SequelizeUniqueConstraintError' })
+    })
+    expect(await Owner.count()).toBe(3)
   })
 
   test('P10: the hooks of nested transactions at any depth run after the commit, if and only if their rows exist', async () => {

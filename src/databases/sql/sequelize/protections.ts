@@ -22,6 +22,15 @@ interface Transaction {
   readonly id: string
   readonly parent: Transaction | undefined
   readonly finished?: 'commit' | 'rollback'
+  /** `findOrCreate` passes its own options to the transaction that it begins. */
+  readonly options: { readonly where?: unknown }
+  commit(): Promise<void>
+  rollback(): Promise<void>
+}
+
+interface CreateOptions {
+  readonly transaction?: Transaction | null
+  lock?: unknown
 }
 
 /** The private members that this file uses, from the class `Sequelize`. */
@@ -47,6 +56,7 @@ export function protect(sequelize: object): void {
   adapted.add(library.Model)
   restoreInstances(library.Model.prototype)
   adaptTransactions(library.Transaction.prototype)
+  adaptFindOrCreate(library.Model)
 }
 
 function restoreInstances(model: object): void {
@@ -100,6 +110,32 @@ function adaptTransactions(prototype: object): void {
     // An attempt that ends while a nested transaction is open never commits.
     return owner.hooks?.afterCommit(() => (isRolledBack(this) ? undefined : hook.call(this, this)))
   }
+}
+
+/**
+ * After a unique violation, `findOrCreate` looks for the row again beside its own transaction, and then commits that. In a branch, the
+ * query would wait for the savepoint, and the error would abort everything. So its transaction is rolled back first.
+ *
+ * That is not done within a transaction of the application, whose parallel statements the rollback could undo.
+ */
+function adaptFindOrCreate(Model: object): void {
+  /** A hook may call `create` with the same transaction. */
+  const creating = new WeakSet<Transaction>()
+  interceptMethods<{ readonly sequelize: { getDialect(): string } }>(Model, ['create'], (model, call, args) => {
+    const options = Object(args[1]) as CreateOptions
+    const { transaction } = options
+    if (!transaction?.options?.where || transaction.parent || !owners.has(transaction)) return call()
+    if (!('exception' in options) || creating.has(transaction)) return call()
+    creating.add(transaction)
+    return (call() as Promise<unknown>).catch(async (error: Error) => {
+      if (error?.name !== 'SequelizeUniqueConstraintError') throw error
+      await transaction.rollback()
+      transaction.commit = async () => {}
+      // In InnoDB, only a locking read sees a row that is newer than the branch's snapshot.
+      if (model.sequelize.getDialect() === 'mysql') options.lock ??= 'SHARE'
+      throw error
+    })
+  })
 }
 
 /**
