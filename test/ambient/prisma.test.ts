@@ -3,7 +3,7 @@ import { PrismaPg } from '@prisma/adapter-pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { prismaClass } from '../../lab/support/prisma-client.ts'
 import { deferred } from '../../src/base/index.ts'
-import { Concordat } from '../../src/client/index.ts'
+import { afterCommit, Concordat, runNested } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside, type Resource } from '../../src/databases/sql/index.ts'
 import { mariadbPool, protectPrisma } from '../../src/exports/prisma.ts'
@@ -61,7 +61,7 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       const adapter =
         kind === 'postgres' ? new PrismaPg(database.pool as never) : new PrismaMariaDb(mariadbPool(database))
       const bare = disconnecting(new CLASSES[kind]({ adapter, transactionOptions: PATIENT }))
-      return { bare, concordat: strictConcordat(database), database }
+      return { bare, adapter, concordat: strictConcordat(database), database }
     }
     const existing = async (prisma: Client, ids: readonly number[]): Promise<number[]> =>
       (await prisma.trip.findMany({ where: { id: { in: ids } }, orderBy: { id: 'asc' } })).map(
@@ -165,6 +165,57 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       expect((await events.list()).map(({ topic }) => topic).sort()).toEqual(kept.map((id) => `é${id}`).sort())
     })
 
+    test('a nested method that fails takes its batches, transactions and hooks with it', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const ids = freshIds(6)
+      const committed: number[] = []
+      const book = async (id: number): Promise<void> => {
+        await prisma.$transaction([prisma.trip.create({ data: { id, legs: { create: [{ id }] } } })])
+        await prisma.$transaction((trx: Client) => trx.trip.create({ data: { id: id + 1 } }))
+        afterCommit(() => committed.push(id))
+      }
+      await concordat.transaction(async () => {
+        await book(ids[0]!)
+        const failing = runNested(() => book(ids[2]!).then(() => prisma.trip.create({ data: { id: ids[0] } })))
+        await Promise.all([expect(failing).rejects.toMatchObject({ code: 'P2002' }), runNested(() => book(ids[4]!))])
+        expect(await prisma.trip.findUnique({ where: { id: ids[2] } })).toBeNull()
+      })
+      expect([await existing(prisma, ids), committed]).toEqual([ids.toSpliced(2, 2), [ids[0], ids[4]]])
+    })
+
+    test('the wait for the session does not count against maxWait', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const ids = freshIds(2)
+      const options = { maxWait: 1 }
+      await concordat.transaction(async () => {
+        const [held, mayEnd] = [deferred<void>(), deferred<void>()]
+        const holder = prisma.$transaction(async () => {
+          held.resolve()
+          await mayEnd.promise
+        })
+        await held.promise
+        setTimeout(mayEnd.resolve, 50)
+        await Promise.all([
+          holder,
+          prisma.$transaction([prisma.trip.create({ data: { id: ids[0] } }), prisma.trip.count()], options),
+          prisma.$transaction((trx: Client) => trx.trip.create({ data: { id: ids[1] } }), options),
+        ])
+      })
+      expect(await existing(prisma, ids)).toEqual(ids)
+    })
+
+    test('clients may share an adapter, and one of them without protection is refused', async () => {
+      const { bare, adapter, concordat } = open()
+      const [first, second] = [1, 2].map(() => protectPrisma(disconnecting(new CLASSES[kind]({ adapter }))))
+      const count = (client: Client) => concordat.transaction(() => client.trip.count())
+      await count(first)
+      await expect(count(bare)).rejects.toThrow('protectPrisma()')
+      await Promise.all([bare.$disconnect(), first.$disconnect()])
+      expect(await count(second)).toBe(await count(first))
+    })
+
     test('P10: a nested write whose interactive transaction times out leaves no part of itself', async () => {
       const { bare, concordat } = open()
       const prisma = protectPrisma(bare)
@@ -244,6 +295,24 @@ describe('mistakes in the set-up', { tags: ['slow'] }, () => {
     await world.concordat.transaction(() => prisma.trip.create({ data: { id } }))
     expect(await prisma.trip.count({ where: { id } })).toBe(1)
     expect(warn).toHaveBeenCalledWith(expect.stringContaining('protectPrisma()'), 'ConcordatWarning')
+  })
+
+  test('with the released recipe, a transaction whose maxWait ran out is retried', async () => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const { pool, database } = world.pg(1)
+    const prisma = disconnecting(new CLASSES.postgres({ adapter: new PrismaPg(database.pool) }))
+    const [id] = freshIds(1)
+    const busy = await pool.connect()
+    let attempts = 0
+    await world.concordat.transaction({ attempts: 2 }, () => {
+      const writing = prisma.$transaction(
+        [prisma.trip.create({ data: { id } }), prisma.trip.count()],
+        ++attempts === 1 ? { maxWait: 1 } : PATIENT,
+      )
+      return attempts === 1 ? writing.finally(() => busy.release()) : writing
+    })
+    expect([attempts, await prisma.trip.count({ where: { id } })]).toEqual([2, 1])
   })
 
   test('a client over another pool, another version of Prisma, and something else are refused', () => {

@@ -112,6 +112,8 @@ function isTransient(error: Described): boolean {
   if (isTransientState(code) || isTransientState(sqlState)) return true
   if (name === 'KnexTimeoutError' || name === 'MongoServerSelectionError') return true
   if (Array.isArray(errorLabels) && errorLabels.some((label) => MONGODB.has(label))) return true
+  // Prisma's `maxWait`. The code also stands for mistakes, such as a query in a closed transaction.
+  if (code === 'P2028') return String(message).includes('Unable to start a transaction')
   if (typeof code === 'string') return DISCONNECTED.has(code) || PRISMA.has(code)
   return typeof message === 'string' && DISCONNECTED_MESSAGE.test(message)
 }

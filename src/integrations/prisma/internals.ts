@@ -1,5 +1,5 @@
 // Every private member of Prisma that Concordat uses. Prisma has no public way to separate its batches.
-import { DriverMissingError } from '../../databases/sql/index.ts'
+import { DriverMissingError, type Method } from '../../databases/sql/index.ts'
 
 /** One call of the application, as it waits for its batch. */
 export interface Request {
@@ -14,6 +14,13 @@ export interface Loaders {
   batchLoader(requests: readonly Request[]): Promise<unknown>
 }
 
+/** Each of these methods connects the client first. */
+export interface Engine extends Record<'start' | 'request' | 'requestBatch', Method> {
+  transaction(action: 'start' | 'commit' | 'rollback', headers: unknown, options: object): Promise<unknown>
+}
+
+export const ENGINE_METHODS = ['start', 'request', 'requestBatch', 'transaction'] as const
+
 /** What the application passes as `adapter`. */
 export interface AdapterFactory {
   readonly adapterName: string
@@ -22,9 +29,10 @@ export interface AdapterFactory {
   connect(): Promise<Adapter>
 }
 
-/** A connected adapter. Its members are public. */
+/** A connected adapter. Its methods are public. */
 export interface Adapter {
-  underlyingDriver(): object
+  /** The pool. */
+  client: object
   dispose(): Promise<void>
   startTransaction(level?: string): Promise<AdapterTransaction>
 }
@@ -37,6 +45,7 @@ export interface AdapterTransaction {
 
 interface Client {
   readonly _clientVersion?: unknown
+  readonly _engine?: Engine
   readonly _engineConfig?: { readonly adapter?: AdapterFactory }
   readonly _requestHandler?: { readonly dataloader?: { readonly options?: Loaders } }
   /** Of Prisma 8. */
@@ -45,8 +54,14 @@ interface Client {
 
 const TESTED_MAJOR = 7
 
-/** A client shares both objects with every client that `$extends` makes of it. @throws DriverMissingError */
-export function internalsOf(given: unknown): { readonly loaders: Loaders; readonly factory: AdapterFactory } {
+interface Internals {
+  readonly loaders: Loaders
+  readonly engine: Engine
+  readonly factory: AdapterFactory
+}
+
+/** A client shares these objects with every client that `$extends` makes of it. @throws DriverMissingError */
+export function internalsOf(given: unknown): Internals {
   const client = (given ?? {}) as Client
   const version = client._clientVersion
   if (typeof version !== 'string') {
@@ -57,12 +72,18 @@ export function internalsOf(given: unknown): { readonly loaders: Loaders; readon
   }
   if (Number.parseInt(version, 10) !== TESTED_MAJOR) throw unsupported(`one of Prisma ${version}`)
   const loaders = client._requestHandler?.dataloader?.options
-  const functions = [loaders?.batchBy, loaders?.singleLoader, loaders?.batchLoader]
-  if (loaders === undefined || functions.some((each) => typeof each !== 'function'))
+  const engine = client._engine
+  const functions = [
+    loaders?.batchBy,
+    loaders?.singleLoader,
+    loaders?.batchLoader,
+    ...ENGINE_METHODS.map((key) => engine?.[key]),
+  ]
+  if (loaders === undefined || engine === undefined || functions.some((each) => typeof each !== 'function'))
     throw unsupported(`one of Prisma ${version}, which batches queries in an unknown way. Use Prisma 7.10`)
   const factory = client._engineConfig?.adapter
   if (typeof factory?.connect !== 'function') throw unsupported('one without a driver adapter')
-  return { loaders, factory }
+  return { loaders, engine, factory }
 }
 
 function unsupported(got: string): DriverMissingError {

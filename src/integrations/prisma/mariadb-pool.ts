@@ -2,8 +2,8 @@ import { ambientTransaction, DriverMissingError, type Method, refuseUnsafe } fro
 import { answerThroughPrisma } from '../../workflows/sql-tables/index.ts'
 import { type ParameterTypes, RESULT_OPTIONS, stringResult, toParameter, toResult } from './mariadb-values.ts'
 
-/** The key of the function with which `protectPrisma()` takes a pool into use. Two copies of this package share it. */
-export const ACTIVATE = Symbol.for('concordat.mariadbPool.1')
+/** The key of the function from which `protectPrisma()` gets a pool that works. Two copies of this package share it. */
+export const ACTIVATE = Symbol.for('concordat.mariadbPool.2')
 
 type Send = (request: { readonly sql: string }, values?: readonly unknown[]) => Promise<unknown>
 
@@ -16,7 +16,7 @@ interface MariadbConnection extends Record<'query' | 'execute', Send>, Record<'o
 export interface MariadbPool extends Record<'query' | 'execute', Send> {
   getConnection(): Promise<MariadbConnection>
   end(): Promise<void>
-  readonly [ACTIVATE]: () => Promise<void>
+  readonly [ACTIVATE]: () => Promise<MariadbPool>
 }
 
 /** mysql2's promise pool. */
@@ -47,31 +47,29 @@ export function mariadbPool<Pool = unknown>(database: { readonly name: string; r
   const given = database?.pool as (PromisePool & { promise?(): PromisePool }) | undefined
   if (typeof database?.name !== 'string' || typeof given?.getConnection !== 'function')
     throw new DriverMissingError('mariadbPool() needs the result of mysql(pool, { name }), not a pool.')
-  const pool = given.promise?.() ?? given
-  /** Undefined until `protectPrisma()` has connected a client. */
-  let types: ParameterTypes | undefined
+  return poolOver(given.promise?.() ?? given, database.name, undefined) as Pool
+}
 
+/** @param types undefined for the pool that the application gets, which refuses work. Each protected client gets one of its own */
+function poolOver(pool: PromisePool, name: string, types: ParameterTypes | undefined): MariadbPool {
   const once =
     (method: 'query' | 'execute'): Send =>
     async (request, values) => {
       // The adapter asks for the server's version while it connects. That is its only statement without values.
-      if (values !== undefined && types === undefined) throw unprotected(database.name)
+      if (values !== undefined && types === undefined) throw unprotected(name)
       const connection = connectionOver(await pool.getConnection(), types!)
       return connection[method](request, values).finally(connection.release)
     }
-  const made: MariadbPool = {
+  return {
     query: once('query'),
     execute: once('execute'),
     async getConnection() {
-      if (types === undefined) throw unprotected(database.name)
+      if (types === undefined) throw unprotected(name)
       return connectionOver(await pool.getConnection(), types)
     },
     end: () => pool.end(),
-    async [ACTIVATE]() {
-      types = await parameterTypesOf(pool)
-    },
+    [ACTIVATE]: async () => poolOver(pool, name, await parameterTypesOf(pool)),
   }
-  return made as Pool
 }
 
 function connectionOver(connection: PromiseConnection, types: ParameterTypes): MariadbConnection {

@@ -1,7 +1,14 @@
 import { PRISMA_WATCH, type PrismaWatch } from '../../databases/postgres/index.ts'
-import { ambientTransaction, DriverMissingError } from '../../databases/sql/index.ts'
+import { ambientTransaction, DriverMissingError, type Method } from '../../databases/sql/index.ts'
 import { separateBatches } from './batches.ts'
-import { type Adapter, type AdapterFactory, type AdapterTransaction, internalsOf } from './internals.ts'
+import {
+  type Adapter,
+  type AdapterFactory,
+  type AdapterTransaction,
+  ENGINE_METHODS,
+  type Engine,
+  internalsOf,
+} from './internals.ts'
 import { ACTIVATE, type MariadbPool } from './mariadb-pool.ts'
 
 /** A `PrismaClient`, an instance of a subclass, or a result of `$extends`. */
@@ -12,6 +19,11 @@ export interface PrismaClientShape {
 
 /** Marks what has been changed already. Two copies of this package share it. */
 const PROTECTED = Symbol.for('concordat.prisma.1')
+
+/** The key under which a factory has the engines of the protected clients that have been used. */
+const USERS = Symbol.for('concordat.prismaUsers.1')
+
+const TIMER_MS_MAX = 2 ** 31 - 1
 
 const ADAPTERS = 'new PrismaPg(flights.pool) or new PrismaMariaDb(mariadbPool(hotels))'
 
@@ -30,10 +42,13 @@ const ADAPTERS = 'new PrismaPg(flights.pool) or new PrismaMariaDb(mariadbPool(ho
  * const prisma = protectPrisma(new PrismaClient({ adapter: new PrismaPg(flights.pool) }))
  */
 export function protectPrisma<Client extends PrismaClientShape>(client: Client): Client {
-  const { loaders, factory } = internalsOf(client)
+  const { loaders, engine, factory } = internalsOf(client)
   once(factory, () => {
-    const connect = checkedConnect(factory)
-    factory.connect = async () => guardTransactions(await connect())
+    factory.connect = connectProtected(factory, checkedConnect(factory))
+  })
+  once(engine, () => {
+    noteUse(engine, factory)
+    liftMaxWait(engine)
   })
   once(loaders, () => separateBatches(loaders))
   return client
@@ -43,6 +58,54 @@ function once(target: object, change: () => void): void {
   if (PROTECTED in target) return
   change()
   Object.defineProperty(target, PROTECTED, { value: true })
+}
+
+function usersOf(factory: AdapterFactory): Set<Engine> {
+  if (!(USERS in factory)) Object.defineProperty(factory, USERS, { value: new Set() })
+  return Reflect.get(factory, USERS)
+}
+
+function noteUse(engine: Engine, factory: AdapterFactory): void {
+  const users = usersOf(factory)
+  for (const key of ENGINE_METHODS) {
+    const method = (engine[key] as Method).bind(engine)
+    engine[key] = (...args: unknown[]) => {
+      users.add(engine)
+      return method(...args)
+    }
+  }
+}
+
+/**
+ * Clients may share a factory, which is not told who connects. Each client connects once at a time, so one connection more than there
+ * are protected users shows an unprotected client. That connection is left as it is, and its pool reports it.
+ */
+function connectProtected(factory: AdapterFactory, checked: () => Promise<Adapter>): () => Promise<Adapter> {
+  const plain = factory.connect.bind(factory)
+  let connections = 0
+  return async () => {
+    if (connections >= usersOf(factory).size) return plain()
+    connections += 1
+    const adapter = await checked().catch((error: unknown) => {
+      connections -= 1
+      throw error
+    })
+    const dispose = adapter.dispose.bind(adapter)
+    adapter.dispose = () => {
+      connections -= 1
+      return dispose()
+    }
+    return guardTransactions(adapter)
+  }
+}
+
+/** In a transaction, Prisma's own one waits for the branch's session and for its turn there. The deadline limits that, as for any query. */
+function liftMaxWait(engine: Engine): void {
+  const transaction = engine.transaction.bind(engine)
+  engine.transaction = (action, headers, options) => {
+    const waits = action === 'start' && ambientTransaction() !== undefined
+    return transaction(action, headers, waits ? { ...options, maxWait: TIMER_MS_MAX } : options)
+  }
 }
 
 /** With any other pool, the client's writes would commit by themselves. */
@@ -56,10 +119,10 @@ function checkedConnect(factory: AdapterFactory): () => Promise<Adapter> {
   if (factory.adapterName !== '@prisma/adapter-mariadb') throw wrongAdapter(factory.adapterName)
   return async () => {
     const adapter = await connect()
-    const activate = (adapter.underlyingDriver() as Partial<MariadbPool>)[ACTIVATE]
+    const activate = (adapter.client as Partial<MariadbPool> | undefined)?.[ACTIVATE]
     try {
       if (activate === undefined) throw wrongAdapter('one without mariadbPool() of concordat/prisma')
-      await activate()
+      adapter.client = await activate()
       return adapter
     } catch (error) {
       await adapter.dispose()
