@@ -37,8 +37,10 @@ export class Inspector {
     this.#connection = connection.on('error', () => {})
   }
 
-  /** The ids of all committed writes, from one snapshot. */
+  /** The ids of all committed writes, from one snapshot. @throws Error if only a part of a nested write exists */
   async ids(): Promise<Set<number>> {
+    const [half] = await this.#query('select id from guests where id not in (select id from bookings)')
+    if (half !== undefined) throw new Error(`guest ${half.id} was committed without its nested booking`)
     const tables = this.#isPostgres ? ['bookings'] : ['bookings', 'myisam_rows', 'aria_rows']
     const messages = `select cast(topic as decimal) as id from ${OUTBOX}`
     const rows = await this.#query([messages, ...tables.map((table) => `select id from ${table}`)].join(' union all '))
@@ -65,7 +67,8 @@ export class Inspector {
 
   async deleteRows(): Promise<void> {
     const others = this.#isPostgres ? [] : ['myisam_rows', 'aria_rows', 'myisam_source', 'aria_source']
-    for (const table of ['bookings where id > 0', OUTBOX, ...others]) await this.#query(`delete from ${table}`)
+    for (const table of ['bookings where id > 0', 'guests', OUTBOX, ...others])
+      await this.#query(`delete from ${table}`)
   }
 
   close(): Promise<void> {
@@ -82,6 +85,7 @@ function schemaOf(server: Server): string[] {
   const common = [
     `create table bookings ${COLUMNS}`,
     "insert into bookings values (-1, 'existing')",
+    `create table guests ${COLUMNS}`,
     'create table one as select 1 as n',
   ]
   if (server === 'postgres') {

@@ -23,10 +23,29 @@ export async function sequelize(instance: Untyped): Promise<Client> {
     ambientTransaction()?.hooks?.afterRollback(() => unsaved.push(booking))
   }
 
+  /** A write through an association, and a lazy read of it. */
+  const associate: Insert = async (row, options) => {
+    await guestOf(row).createBooking({ id: row.id }, options)
+    // An error of the read says nothing about the write.
+    const found = await guestOf(row)
+      .getBookings({ ...options, where: { id: row.id } })
+      .catch(() => undefined)
+    if (found?.length === 0) throw new Error(`getBookings() does not see the write ${row.id} of its own caller`)
+  }
+  Booking.afterCreate((_: unknown, { transaction }: Untyped) =>
+    transaction?.afterCommit(() => {
+      if (ambientTransaction() !== undefined)
+        throw new RangeError('a commit hook ran before the end of the transaction')
+    }),
+  )
+
   const idioms: Partial<Record<Style, Insert>> = {
-    text: (row, options) => Booking.bulkCreate([row], options),
+    text: (row, options) =>
+      row.id % 3 === 0 && !options.transaction
+        ? Booking.findOrCreate({ where: { id: row.id }, defaults: row })
+        : Booking.bulkCreate([row], options),
     callback: (row, options) => guestOf(row).save({ ...options, row }),
-    events: (row, options) => guestOf(row).createBooking({ id: row.id }, options),
+    events: associate,
     prepared: saveAgain,
   }
   const clientOf = (transaction?: Untyped): Client => ({
