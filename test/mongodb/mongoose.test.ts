@@ -63,6 +63,8 @@ const CHANGES: Readonly<Record<string, (order: Untyped) => unknown>> = {
   subtract: (order) => (order.cents -= 10),
   $inc: (order) => order.$inc('cents', 3),
   push: (order) => order.tags.push(1),
+  addToSet: (order) => order.tags.addToSet(order.tags.length + 10),
+  'replace an array': (order) => (order.items = [{ n: order.items.length }]),
   unshift: (order) => order.tags.unshift(2),
   splice: (order) => order.tags.splice(0, 1),
   'push a subdocument': (order) => order.items.push({ n: 5 }),

@@ -56,23 +56,41 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
   })
 
   test('parallel first operations end, and stay atomic, if the driver refuses the very first', async () => {
-    const { concordat, order, orders, collection, stay, state } = await shops.open()
-    const invalid = { _id: 0, list: [] as unknown[] }
-    // Version 6.0 copies each monitored command recursively, and never answers for a cyclic one, also without Concordat.
-    invalid.list.push(packageVersion('mongodb').startsWith('6.0.') ? { 'a\0b': 1 } : invalid)
-    let refusal: unknown
+    const { concordat, book, order, orders, collection, stay, state } = await shops.open()
+    const ids = Array.from({ length: 8 }, (_, id) => id)
+    const cyclic = { _id: -1, list: [] as unknown[] }
+    cyclic.list.push(cyclic)
+    let operations: Promise<unknown>[] = []
     const booking = concordat.transaction(async (tx) => {
-      const first = collection.insertOne(invalid, { session: await tx.enlist(orders) })
-      ;[refusal] = await Promise.allSettled([first, order(1), order(2)])
-      await Promise.all([stay(1), stay(2)])
+      const first = collection.insertOne(cyclic, { session: await tx.enlist(orders) }).catch(() => 'refused')
+      operations = [first, ...ids.map(order)]
+      await Promise.all(operations)
+      await Promise.all(ids.map(stay))
     })
-    // Some versions of the driver report a command that they cannot serialize as failed, which aborts the transaction.
+    // Some versions of the driver then take the transaction for started, so the server refuses the others.
     const kept = await booking.then(
-      () => [1, 2],
+      () => ids,
       () => [],
     )
-    expect(refusal).toMatchObject({ status: 'rejected' })
-    expect(await state()).toEqual(both(...kept))
+    expect(await Promise.allSettled(operations)).toContainEqual({ status: 'fulfilled', value: 'refused' })
+    await book(8)
+    expect(await state()).toEqual(both(...kept, 8))
+  })
+
+  test('operations that wait for the first are refused once the transaction has failed, and the client goes on', async () => {
+    const { concordat, book, order, client, state } = await shops.open()
+    await book(1)
+    let operations: Promise<unknown> | undefined
+    const booking = concordat.transaction(() => {
+      operations = Promise.allSettled([2, 3, 4].map(order))
+      return new Promise((_, reject) =>
+        client.on('commandStarted', ({ command }) => command.insert === 'bookings' && reject(new Error('sold out'))),
+      )
+    })
+    await expect(booking).rejects.toThrow('sold out')
+    await operations
+    await book(5)
+    expect(await state()).toEqual(both(1, 5))
   })
 
   test('a cursor that outlives its transaction reads no more, but it and the client can be closed', async () => {

@@ -1,6 +1,6 @@
 import { deferred } from '../../base/index.ts'
 import { type Method, mayUseInternals } from '../sql/index.ts'
-import type { MongoClientShape } from './driver.ts'
+import type { MongoClientShape, MongoSessionShape } from './driver.ts'
 
 /** By the session as the driver sees it. */
 const gates = new WeakMap<object, FirstCommandGate>()
@@ -81,14 +81,36 @@ export async function installGates(client: MongoClientShape): Promise<void> {
     if (gate === undefined) return command.apply(this, args)
     if (!takesCallback) return gate.pass(() => command.apply(this, args) as Promise<unknown>)
     const callback = args[3] as Method
+    const { session } = args[2] as { readonly session: MongoSessionShape }
+    const options = { ...(args[2] as object), session: withoutThrowing(session) }
     const send = (): Promise<unknown> =>
       new Promise((resolve, reject) =>
-        command.call(this, ...args.slice(0, 3), (error: unknown, reply: unknown) =>
+        command.call(this, args[0], args[1], options, (error: unknown, reply: unknown) =>
           error ? reject(error) : resolve(reply),
         ),
       )
     return void gate.pass(send).then((reply) => callback(undefined, reply), callback)
   }
+}
+
+/**
+ * A guarded session refuses a late command by throwing. Before version 6.4 that would happen in a callback of the pool, end the process
+ * or stall the pool for good. This session appears to have ended instead, which the driver checks just before it sends.
+ */
+function withoutThrowing(session: MongoSessionShape): MongoSessionShape {
+  const ask = (): boolean | 'refused' => {
+    try {
+      return session.inTransaction()
+    } catch {
+      return 'refused'
+    }
+  }
+  return new Proxy(session, {
+    get(target, key, receiver) {
+      if (key === 'hasEnded') return target.hasEnded === true || ask() === 'refused'
+      return key === 'inTransaction' ? () => ask() !== false : Reflect.get(target, key, receiver)
+    },
+  })
 }
 
 function gateOf(argument: unknown): FirstCommandGate | undefined {
