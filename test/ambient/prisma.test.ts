@@ -184,6 +184,24 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       expect([await existing(prisma, ids), committed]).toEqual([ids.toSpliced(2, 2), [ids[0], ids[4]]])
     })
 
+    test('a batch that fails in the client or the server leaves nothing, and the transaction goes on', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const [id, kept] = freshIds(2)
+      const failures = [
+        () => prisma.trip.create({ data: { id: 'invalid' } }),
+        () => prisma.trip.findFirstOrThrow({ where: { id: -1 } }),
+        () => prisma.trip.delete({ where: { id: -1 } }),
+        () => prisma.trip.create({ data: { id } }),
+      ]
+      await concordat.transaction(async () => {
+        for (const fail of failures)
+          await expect(prisma.$transaction([prisma.trip.create({ data: { id } }), fail()])).rejects.toThrow()
+        await prisma.trip.create({ data: { id: kept } })
+      })
+      expect(await existing(prisma, [id!, kept!])).toEqual([kept])
+    })
+
     test('the wait for the session does not count against maxWait', async () => {
       const { bare, concordat } = open()
       const prisma = protectPrisma(bare)
