@@ -68,11 +68,11 @@ export const VERSIONS = {
       postgres: '3.4.7',
       mysql2: '3.11.0',
       mongodb: '6.0.0',
-      // It has its own copy of the driver. This is the first version whose copy supports `strict`.
+      // It has its own copy of the driver. Before 8.3, that copy is too old for `strict`.
       mongoose: '8.3.1',
     },
     programs: { nodejs: '20.19', postgresql: '13', 'mysql-server': '8.0.29', mongodb: '5.0' },
-    suites: [...DRIVER_SUITES, 'test/interruptions/', 'test/mongodb/mongoose.test.ts'],
+    suites: [...DRIVER_SUITES, 'test/interruptions/'],
   },
   newest: {
     packages: {

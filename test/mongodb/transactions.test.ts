@@ -2,11 +2,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
+import fc from 'fast-check'
 import { type ClientSession, MongoClient } from 'mongodb'
 import mongoose from 'mongoose'
 import pg from 'pg'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { openShop } from '../../examples/orm/mongoose.ts'
+import { SEED } from '../../lab/support/base/extent.ts'
 import { packageVersion } from '../../lab/support/base/package-version.ts'
 import { LocalMongodb } from '../../lab/support/databases/mongodb.ts'
 import { Concordat } from '../../src/client/index.ts'
@@ -15,6 +17,7 @@ import { outside } from '../../src/databases/sql/index.ts'
 import { inbox, outbox } from '../../src/exports/messages.ts'
 import { sagas } from '../../src/exports/saga.ts'
 import { testKeys } from './keys.contract.ts'
+import { checkPrograms, program } from './mongoose.support.ts'
 import { both, connectMongodb, Shops } from './shop.support.ts'
 
 const shops = new Shops()
@@ -280,6 +283,11 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
       await expect(concordat.transaction<unknown>(write)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
     expect(await Order.countDocuments()).toBe(0)
   })
+
+  // This file also runs with the oldest versions, and so with Mongoose 8.
+  test('P10: generated programs of Mongoose are atomic with this version of it', { timeout: 1_800_000 }, () =>
+    checkPrograms(shops, 'mongooseDatabase', fc.sample(program, { seed: SEED + 1, numRuns: 15 })),
+  )
 
   test('examples/orm/mongoose.ts commits and rolls back an order with its charge', async () => {
     const { ordersUrl, hotelsUrl, hotels } = await shops.open({ resources: [] })
