@@ -48,6 +48,8 @@ export class Ambient implements AmbientTransaction {
   readonly attempt: AmbientTransaction['attempt']
   /** Defined once the attempt has failed. Its callback may still run, and register a clean-up. */
   failedHooks: OrmHooks | undefined
+  /** Why no attempt may follow this one. */
+  repeatObjection: string | undefined
   /** Defined until `release()`. */
   #tx: SurroundingTransaction | undefined
   #isClosed = false
@@ -111,6 +113,10 @@ export class Ambient implements AmbientTransaction {
 
   abortWith(error: Error): void {
     this.#tx?.abortWith(error)
+  }
+
+  forbidRepeat(reason: string): void {
+    this.repeatObjection ??= reason
   }
 
   usedRaw(use: RawUse): void {

@@ -1,5 +1,5 @@
 import { ChurnMap, type Clock, type ClusterId, type Logger, type Txid, waitAtMost } from '../base/index.ts'
-import { type Cancellation, within } from '../databases/sql/index.ts'
+import { type Cancellation, UnsafeCallError, within } from '../databases/sql/index.ts'
 import type { OutcomeSource } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
@@ -94,6 +94,8 @@ export class TransactionRunner {
         }
         const pauseMs = backoffMs(attempt, random())
         if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
+        if (ambient.repeatObjection !== undefined)
+          throw new UnsafeCallError(ambient.repeatObjection, { cause: failure })
         await pause(clock, pauseMs, signal)
         if (signal?.aborted === true || this.#isClosing) throw failure
         leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))

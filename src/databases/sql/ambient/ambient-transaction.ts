@@ -47,6 +47,8 @@ export interface AmbientTransaction {
   hasParallelWork?(): boolean
   /** Whether an earlier attempt has failed, and whether a later one may follow. */
   readonly attempt?: { readonly isRepeat: boolean; readonly mayRepeat: boolean } | undefined
+  /** If this attempt fails, no other follows. Instead of one, the caller gets an `UnsafeCallError` with `reason`. */
+  forbidRepeat?(reason: string): void
   /** The option `strict`. */
   readonly isStrict?: boolean
   /** Makes the transaction abort with `error`, even if its callback goes on and returns. */
