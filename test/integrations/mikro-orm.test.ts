@@ -161,6 +161,48 @@ for (const server of SERVERS) {
       expect(await balances()).toEqual([100, 110])
     })
 
+    test("a nested method's rollback undoes its writes, detaches its entities and is reported to subscribers", async () => {
+      await transact(async () => {
+        const em = orm.em.fork()
+        await runNested(() => debit(orm.em.fork()))
+        await runNested(() => debit(em).then(() => Promise.reject(new Error('no')))).catch(() => {})
+        expect([await balances(), events]).toEqual([[90, 100], []])
+        await debit(em)
+      })
+      expect(events).toEqual(['commit', 'rollback', 'commit'])
+      expect(await balances()).toEqual([80, 100])
+    })
+
+    test('after a nested method has rolled back, an older entity that it saved is refused', async () => {
+      const em = orm.em.fork()
+      const older = await em.findOneOrFail(Account, 1001)
+      const work = async () => {
+        await runNested(() => debit(em).then(() => Promise.reject(new Error('no')))).catch(() => {})
+        older.balance = 90
+        await em.flush()
+      }
+      await expect(transact(work)).rejects.toMatchObject(refusal('out of date'))
+    })
+
+    test("an EntityManager that a nested method has used first is still protected from its caller's retry", async () => {
+      const em = orm.em.fork()
+      await transact(async () => {
+        await runNested(() => em.count(Account).then(() => Promise.reject(new Error('no')))).catch(() => {})
+        await debit(em)
+        await runNested(() => em.count(Account))
+      }, 1)
+      expect(await balances()).toEqual([90, 100])
+    })
+
+    test('a pessimistic lock in a transaction of MikroORM lasts until the end', async () => {
+      const lockMode = onPostgres.LockMode.PESSIMISTIC_WRITE_OR_FAIL
+      const lock = () => orm.em.fork().transactional((em) => em.findOne(Account, 1001, { lockMode }))
+      await transact(async () => {
+        await lock()
+        await expect(outside(lock)).rejects.toThrow(/obtain lock|Lock wait/)
+      })
+    })
+
     test('a propagation that would leave the transaction is refused, and works in outside()', async () => {
       const { REQUIRES_NEW, NOT_SUPPORTED, NEVER } = TransactionPropagation
       for (const propagation of [REQUIRES_NEW, NOT_SUPPORTED, NEVER]) {

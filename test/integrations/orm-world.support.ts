@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect } from 'vitest'
+import type { TransactionOptions } from '../../src/client/index.ts'
 import { AmbientWorld } from '../ambient/ambient.support.ts'
 
 /** Servers for one test file, and a second participant beside the ORM's database. */
@@ -13,11 +14,11 @@ export function ormWorld() {
   afterAll(() => world?.close())
 
   /** Runs `work` in a transaction that also writes to the other database. The first `failures` attempts fail after `work`. */
-  async function transact(work: (attempt: number) => unknown, failures = 0, attempts = failures + 1) {
+  async function transact(work: (attempt: number) => unknown, failures = 0, options: TransactionOptions = {}) {
     const note = `transaction ${++count}.`
     let attempt = 0
     const error = await world.concordat
-      .transaction({ attempts }, async () => {
+      .transaction({ attempts: failures + 1, ...options }, async () => {
         await other.database.query('INSERT INTO notes VALUES ($1)', [note])
         await work(++attempt)
         if (attempt <= failures) throw Object.assign(new Error('conflict'), { retryable: true })
@@ -32,9 +33,10 @@ export function ormWorld() {
   }
   return {
     transact,
+    concordat: () => world.concordat,
     /** The same for a transaction that fails for good. */
     abort: (work: () => unknown) =>
-      transact(work, 1, 1).catch((error: Error) => {
+      transact(work, 1, { attempts: 1 }).catch((error: Error) => {
         if (error.message !== 'conflict') throw error
       }),
     url: (server: string) => (server === 'postgres' ? world.firstUrl : world.eastUrl!.replace(/^\w+/, 'mysql')),

@@ -2,8 +2,10 @@ import { createRequire } from 'node:module'
 import type * as TypeOrm from 'typeorm'
 import type * as Library from 'typeorm-transactional'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { joinTransactional, typeorm } from '../../src/integrations/typeorm/index.ts'
+import { outbox } from '../../src/workflows/messages/index.ts'
 import { ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
 
 // As in an application, the library must patch the same copy of TypeORM.
@@ -39,7 +41,8 @@ const Line = new EntitySchema<Line>({
   relations: { order: { type: 'many-to-one', target: 'Order', onDelete: 'CASCADE' } },
 })
 
-const { transact, abort, url } = ormWorld()
+const { transact, abort, url, concordat } = ormWorld()
+const fail = () => Promise.reject(new Error('sold out'))
 const open = (type: 'postgres' | 'mariadb', more: object = { url: url(type) }) =>
   new DataSource({ type, entities: [Order, Line], synchronize: true, ...more }).initialize()
 
@@ -89,6 +92,79 @@ for (const server of SERVERS) {
       const order = { name: 'secret' }
       await transact(() => orders.save(order), 2)
       expect(await names()).toEqual(['hash of secret'])
+    })
+
+    const rename = (order: Order) => orders.save(Object.assign(order, { name: `${order.name}!` }))
+    const OLDER_USES: Record<string, (older: Order, attempt: number) => unknown> = {
+      'changes and saves it': rename,
+      'would skip the save': (older) => older.name === 'a' && rename(older),
+      'failed between the change and the save': (older, attempt) =>
+        attempt === 1 ? Object.assign(older, { name: 'a!' }) : rename(older),
+      'passes it to update()': (older) => orders.update(older.id!, Object.assign(older, { name: `${older.name}!` })),
+      'reaches it by a cascade': (older) => orders.save({ name: 'b', lines: older.lines ?? [] }),
+    }
+    test.for(Object.keys(OLDER_USES))('with an older entity, a retry is refused if the callback %s', async (name) => {
+      const saved = await orders.save({ name: 'a', ...(name.includes('cascade') && { lines: [{}] }) })
+      const query = orders.createQueryBuilder().callListeners(false)
+      const loaded = await (saved.lines ? query.setFindOptions({ relations: { lines: true } }) : query).getOneOrFail()
+      for (const older of [saved, loaded]) {
+        const retried = transact((attempt) => OLDER_USES[name]!(older, attempt), 1)
+        await expect(retried).rejects.toMatchObject(refusal('load the entity in the callback'))
+      }
+      expect(await names()).toEqual(['a'])
+    })
+
+    test('an older entity is saved if no retry is needed, and the error of a failed attempt is kept', async () => {
+      const older = await orders.save({ name: 'a' })
+      await transact(() => rename(older), 0, { attempts: 2 })
+      await expect(transact(() => rename(older).then(fail), 1)).rejects.toThrow('sold out')
+      await expect(transact(() => rename(older), 1)).rejects.toMatchObject({ cause: { message: 'conflict' } })
+      expect(await names()).toEqual(['a!'])
+    })
+
+    test('entities that the callback loads or creates are retried', async () => {
+      const id = (await orders.save({ name: 'a' })).id!
+      await transact(async () => {
+        await rename(await rename(await orders.findOneByOrFail({ id })))
+        await rename(await orders.save(orders.create({ name: 'b' })))
+        await orders.save({ id, lines: [{}] })
+      }, 2)
+      expect(await names()).toEqual(['a!!', 'b!'])
+    })
+
+    test('a retry is refused if it saves the same new entity with other values', async () => {
+      const [renamed, extended] = [orders.create({ name: 'a' }), orders.create({ name: 'b', lines: [] })]
+      for (const work of [() => rename(renamed), () => extended.lines!.push({}) && orders.save(extended)])
+        await expect(transact(work, 1)).rejects.toMatchObject(refusal('other values'))
+    })
+
+    test('a pessimistic lock needs no transaction of TypeORM, and lasts until the end', async () => {
+      const id = (await orders.save({ name: 'a' })).id!
+      const lock = (manager = source.manager) =>
+        manager.findOne(Order, { where: { id }, lock: { mode: 'pessimistic_write', onLocked: 'nowait' } })
+      await transact(async () => {
+        await lock()
+        await expect(outside(() => source.transaction(lock))).rejects.toThrow(/obtain lock|Lock wait/)
+      })
+      await expect(lock()).rejects.toThrow('open transaction is required')
+    })
+
+    test("a nested method's rollback undoes its writes, restores its entities and is reported to subscribers", async () => {
+      const events: string[] = []
+      subscribe({
+        afterTransactionCommit: ({ queryRunner }) => void events.push(`commit ${queryRunner.data.tag}`),
+        afterTransactionRollback: ({ queryRunner }) => void events.push(`rollback ${queryRunner.data.tag}`),
+      })
+      const save = (order: Order, tag: number) => orders.save(order, { data: { tag } })
+      await transact(async () => {
+        const again = { name: 'again' }
+        await runNested(() => save({ name: 'kept' }, 1))
+        await runNested(() => Promise.all([save(again, 2), save({ name: 'undone' }, 2)]).then(fail)).catch(() => {})
+        expect([again, events]).toStrictEqual([{ name: 'again' }, []])
+        await save(again, 3)
+      })
+      expect(events).toEqual(['commit 1', 'rollback 2', 'rollback 2', 'commit 3'])
+      expect(await names()).toEqual(['again', 'kept'])
     })
 
     test('subscribers learn the real outcome, and can use their query runner then', async () => {
@@ -146,15 +222,17 @@ describe('typeorm()', tagsOf('postgres'), () => {
 describe('typeorm-transactional', tagsOf('postgres'), () => {
   const { Propagation, runInTransaction } = library
   let source: TypeOrm.DataSource
+  let participant: ReturnType<typeof typeorm>
   const add = (name: string) => source.getRepository(Order).save({ name })
   const has = (name: string) => source.getRepository(Order).existsBy({ name })
   beforeAll(async () => {
     const context = library.initializeTransactionalContext({ storageDriver: library.StorageDriver.AUTO })
     source = library.addTransactionalDataSource(await open('postgres'))
-    typeorm(source, { name: 'transactional' })
+    participant = typeorm(source, { name: 'transactional' })
     await expect(transact(() => add('early'))).rejects.toMatchObject(refusal('joinTransactional'))
     joinTransactional(context)
   })
+  beforeEach(() => void source.subscribers.splice(0))
   afterAll(() => source?.destroy())
 
   test.for([Propagation.REQUIRED, Propagation.MANDATORY, Propagation.SUPPORTS])('%s joins', async (propagation) => {
@@ -189,9 +267,107 @@ describe('typeorm-transactional', tagsOf('postgres'), () => {
   })
 
   test('a method that fails aborts the transaction, even if its error is caught', async () => {
-    const method = () => runInTransaction(() => add('half').then(() => Promise.reject(new Error('sold out'))))
+    const method = () => runInTransaction(() => add('half').then(fail))
     await expect(transact(() => method().catch(() => {}))).rejects.toThrow('sold out')
     expect(await has('half')).toBe(false)
+  })
+
+  test('in a nested method, a method that fails rolls back only that, even if its error is caught', async () => {
+    const events: string[] = []
+    const method = () =>
+      runInTransaction(async () => {
+        library.runOnTransactionCommit(() => events.push('commit'))
+        library.runOnTransactionRollback(() => events.push('rollback'))
+        await add('nested').then(fail)
+      })
+    const caller = async () => {
+      await add('caller')
+      await expect(runNested(() => method().catch(() => {}))).rejects.toThrow('sold out')
+    }
+    await transact(() => runInTransaction(caller))
+    expect([await has('caller'), await has('nested'), events]).toEqual([true, false, ['rollback']])
+  })
+
+  test('a method can lock, and its subscribers get the same events as without Concordat', async () => {
+    const orders = source.getRepository(Order)
+    const events: string[] = []
+    const note =
+      (event: string) =>
+      ({ queryRunner: { data } }: { queryRunner: TypeOrm.QueryRunner }) => {
+        data.count = (data.count ?? 0) + 1
+        events.push(`${data.count} ${event}`)
+      }
+    const names = ['Start', 'Commit', 'Rollback'].flatMap((verb) => [
+      `beforeTransaction${verb}`,
+      `afterTransaction${verb}`,
+    ])
+    source.subscribers.push(
+      Object.fromEntries([...names, 'afterInsert', 'afterUpdate'].map((name) => [name, note(name)])),
+      {
+        // Through a repository, as an injected service would.
+        afterInsert: () => orders.count(),
+      },
+    )
+    const method = (end?: () => unknown) =>
+      runInTransaction(async () => {
+        const [locked] = await Promise.all([add('locked'), orders.insert({ name: 'inserted' })])
+        const id = locked.id!
+        await orders.findOneOrFail({ where: { id }, lock: { mode: 'pessimistic_write' } })
+        await runInTransaction(() => orders.update(id, { name: 'updated' }))
+        await end?.()
+      })
+    for (const end of [undefined, fail]) {
+      await method(end).catch(() => {})
+      const expected = events.splice(0)
+      await transact(() => method(end).finally(() => events.push('end'))).catch(() => {})
+      expect(events.splice(0)).toEqual(expected.toSpliced(-1, 0, 'end'))
+      expect(expected).toHaveLength(7)
+    }
+  })
+
+  test('a method can use savepoints, the outbox and outside()', async () => {
+    const messages = outbox(concordat(), { database: participant, name: 'orders', create: true })
+    const count = async () => (await source.query('select from concordat_orders_outbox')).length
+    await messages.list()
+    const message = { topic: 'orders', value: 1 }
+    const method = async (manager = source.manager) => {
+      await source.transaction((inner) => inner.save(Order, { name: 'inner' }).then(fail)).catch(() => {})
+      await manager.transaction(() => add('inner').then(fail)).catch(() => {})
+      await messages.send(message)
+      await messages.send(message, { transaction: manager })
+      await outside(() => add('apart'))
+    }
+    await abort(() => runInTransaction(method))
+    expect([await has('apart'), await count()]).toEqual([true, 0])
+    await transact(() => runInTransaction(method))
+    expect([await has('inner'), await count()]).toEqual([false, 2])
+    await messages.close()
+  })
+
+  test("an isolation level above the transaction's is refused, and each method runs once", async () => {
+    const { READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE } = library.IsolationLevel
+    let calls = 0
+    const method =
+      (isolationLevel: Library.IsolationLevel, propagation = Propagation.REQUIRED) =>
+      () =>
+        runInTransaction(() => add(`level ${++calls}`), { isolationLevel, propagation })
+    const options = { isolation: { transactional: 'repeatable read' } } as const
+    await transact(method(READ_COMMITTED))
+    await transact(method(REPEATABLE_READ), 0, options)
+    // The library itself ignores their levels.
+    for (const each of [Propagation.SUPPORTS, Propagation.MANDATORY]) await transact(method(SERIALIZABLE, each))
+    await expect(transact(method(REPEATABLE_READ))).rejects.toMatchObject(refusal('repeatable read'))
+    const caught = () => runInTransaction(() => method(SERIALIZABLE)().catch(() => {}))
+    await expect(transact(caught, 0, options)).rejects.toMatchObject(refusal('serializable'))
+    expect([calls, await has('level 5'), await has('level 6')]).toEqual([6, false, false])
+  })
+
+  test('a method that is not awaited aborts the transaction', async () => {
+    const calls: Promise<unknown>[] = []
+    const method = () => runInTransaction(() => add('forgotten')).catch(() => {})
+    await expect(transact(() => calls.push(method()))).rejects.toMatchObject({ reason: 'notAwaited' })
+    await Promise.all(calls)
+    expect(await has('forgotten')).toBe(false)
   })
 
   test('a method around the transaction keeps its connection out of it', async () => {

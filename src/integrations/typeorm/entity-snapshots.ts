@@ -3,8 +3,10 @@ import type { OrmHooks } from '../../databases/sql/index.ts'
 /** The parts of TypeORM's `EntityMetadata`. */
 export interface EntityMetadata extends Embedding {
   readonly relations: readonly Relation[]
+  readonly columns: readonly Column[]
   readonly primaryColumns: readonly Column[]
   readonly childEntityMetadatas: readonly EntityMetadata[]
+  create(runner?: unknown, options?: { readonly fromDeserializer?: boolean }): object
 }
 
 interface Embedding {
@@ -12,12 +14,13 @@ interface Embedding {
 }
 
 interface Column {
+  readonly isPrimary: boolean
   readonly relationMetadata?: unknown
   getEntityValue(entity: object): unknown
   setEntityValue(entity: object, value: unknown): void
 }
 
-interface Relation {
+export interface Relation {
   readonly inverseEntityMetadata: EntityMetadata
   readonly isCascadeInsert: boolean
   readonly isCascadeUpdate: boolean
@@ -28,29 +31,40 @@ interface Relation {
   getEntityValue(entity: object): unknown
 }
 
+export type Entities = ReadonlyMap<object, EntityMetadata>
+
 /** The entities of each attempt that have a snapshot. */
 const saved = new WeakMap<OrmHooks, WeakSet<object>>()
 
 /**
- * If the attempt fails, resets an entity and those that it cascades to, to their state before the attempt first passed them to TypeORM.
+ * If the attempt fails, resets `entities` to their state before the attempt first passed them to TypeORM.
  * Otherwise a repeated `remove` would skip an entity whose id is cleared, a listener would hash a password twice, and `save` would keep
  * the id and the version of a row that does not exist.
  */
-export function restoreOnFailure(hooks: OrmHooks, root: unknown, rootMetadata: EntityMetadata): void {
+export function restoreOnFailure(hooks: OrmHooks, entities: Entities): void {
   const known = saved.get(hooks) ?? new WeakSet()
   saved.set(hooks, known)
-  // Iterating over a Map also visits the entries that are added meanwhile.
-  const reached = new Map([[root, rootMetadata]])
-  for (const [entity, declared] of reached) {
-    if (!isObject(entity)) continue
-    for (const metadata of [declared, ...declared.childEntityMetadatas]) {
-      if (!known.has(entity)) snapshot(hooks, entity, metadata)
-      for (const relation of metadata.relations.filter(cascades))
-        for (const related of [relation.getEntityValue(entity)].flat())
-          reached.set(related, relation.inverseEntityMetadata)
-    }
+  for (const [entity, declared] of entities) {
+    if (!known.has(entity)) for (const metadata of withChildren(declared)) snapshot(hooks, entity, metadata)
     known.add(entity)
   }
+}
+
+/** `roots`, and the entities that they reach through the relations that `follows` accepts. */
+export function reachedFrom(roots: Entities, follows: (relation: Relation) => boolean = cascades): Entities {
+  // Iterating over a Map also visits the entries that are added meanwhile.
+  const reached = new Map(roots)
+  for (const [entity, declared] of reached) {
+    for (const relation of withChildren(declared).flatMap(({ relations }) => relations.filter(follows)))
+      for (const related of [relation.getEntityValue(entity)].flat().filter(isObject))
+        reached.set(related, relation.inverseEntityMetadata)
+  }
+  return reached
+}
+
+/** With table inheritance, an entity may be of a subclass of its declared type. */
+export function withChildren(metadata: EntityMetadata): readonly EntityMetadata[] {
+  return [metadata, ...metadata.childEntityMetadatas]
 }
 
 function cascades(relation: Relation): boolean {
@@ -79,6 +93,6 @@ function snapshotProperties(hooks: OrmHooks, object: object, { embeddeds }: Embe
   }
 }
 
-function isObject(value: unknown): value is object {
+export function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null
 }

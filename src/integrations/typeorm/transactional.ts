@@ -1,13 +1,17 @@
-// All private members of typeorm-transactional that Concordat uses are in this file. Tested with 0.5.
+// Uses private members of typeorm-transactional. Tested with 0.5.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { toError } from '../../base/index.ts'
-import { afterCommit, afterRollback } from '../../client/index.ts'
+import { afterCommit, afterRollback, runJoined } from '../../client/index.ts'
 import {
   type AmbientTransaction,
   ambientTransaction,
   DriverMissingError,
+  ISOLATION_LEVELS,
+  LEVEL_OPTION,
   refuseUnsafe,
 } from '../../databases/sql/index.ts'
+import { keyOf, levelOf, type Wrapper } from './method-options.ts'
+import { asTransaction, type Runner } from './query-runners.ts'
 
 /** What `initializeTransactionalContext()` returns. */
 export interface TransactionalContext {
@@ -26,20 +30,31 @@ const HOOKS = '@transactional/hook'
 
 interface Source {
   readonly isInitialized: boolean
+  readonly options: { readonly type: string; readonly isolationLevel?: string }
   readonly [NAME]?: string
+  createQueryRunner(): Runner
 }
 
-const sources = new Set<Source>()
+/** The outermost method for a DataSource, within a transaction or a nested one. All repositories use its query runner. */
+interface Outermost {
+  readonly key: string
+  readonly tx: AmbientTransaction
+  readonly scope: object | undefined
+  readonly runner: Runner
+}
+
+/** The participants, with their names. */
+const sources = new Map<Source, string>()
 const joined = new WeakSet<TransactionalContext>()
 let isJoined = false
-
-/** The transaction in which a method of the library is running. */
-const inMethodOf = new AsyncLocalStorage<AmbientTransaction>()
+/** Counts the refused propagations. */
+let refusals = 0
+const methods = new AsyncLocalStorage<readonly Outermost[]>()
 
 /** Records a DataSource that is a participant. */
-export function noteDataSource(source: Source): void {
-  for (const each of sources) if (!each.isInitialized) sources.delete(each)
-  sources.add(source)
+export function noteDataSource(source: Source, name: string): void {
+  for (const each of sources.keys()) if (!each.isInitialized) sources.delete(each)
+  sources.set(source, name)
 }
 
 /** @throws UnsafeCallError if the library would run its hooks early, and make savepoints of independent transactions */
@@ -53,7 +68,7 @@ export function assertTransactionalJoined(tx: AmbientTransaction, source: Source
 
 /**
  * Makes typeorm-transactional treat a Concordat transaction as its current one. Methods join it, and their hooks wait for its outcome.
- * Propagations that would leave it are refused. Elsewhere the library works as before.
+ * Propagations that would leave it, and stricter isolation levels, are refused. Elsewhere the library works as before.
  *
  * @throws DriverMissingError
  * @example
@@ -71,50 +86,83 @@ export function joinTransactional(context: TransactionalContext): void {
   joined.add(context)
   isJoined = true
   const own = { get: context.get.bind(context), set: context.set.bind(context), run: context.run.bind(context) }
-  // A method asks for the current transaction as its first step. Repositories ask with the same key, and must get no answer.
-  let isEntering = false
+  const prototype = Object.getPrototypeOf(context)
+  // Repositories ask for the current transaction only if this is true.
+  const isActive = (): boolean => methods.getStore() !== undefined || Reflect.get(prototype, 'active', context)
+  Object.defineProperty(context, 'active', { configurable: true, get: isActive })
 
-  context.run = (callback) => {
+  context.run = (wrapper) => {
     const tx = ambientTransaction()
-    if (tx === undefined) return own.run(callback)
-    isEntering = true
-    try {
-      return inMethodOf.getStore() === tx ? callback() : inMethodOf.run(tx, callback).catch(abort(tx))
-    } finally {
-      isEntering = false
-    }
+    return tx === undefined ? own.run(wrapper) : join(tx, context, wrapper)
   }
   context.get = (key) => {
     const tx = ambientTransaction()
     if (tx === undefined) return own.get(key)
     if (key === HOOKS) return { once: (event: string, hook: HookOfLibrary) => register(tx, event, hook) }
-    if (!isEntering) return own.get(key)
-    isEntering = false
-    if ([...sources].some((source) => key === `${NAME}/${source[NAME]}`)) return tx
-    throw refuseUnsafe(
-      tx,
-      `the DataSource "${key.slice(NAME.length + 1)}" of typeorm-transactional is not a participant; pass it to typeorm(), or call ` +
-        'the method in outside()',
-    )
+    return own.get(key) ?? outermostOf(tx, key)?.runner.manager
   }
   // A method that joins sets nothing.
   context.set = (key, value) => {
     const tx = ambientTransaction()
     if (tx === undefined) return own.set(key, value)
-    throw refuseUnsafe(
-      tx,
-      'a method of typeorm-transactional with the propagation REQUIRES_NEW, NESTED or NOT_SUPPORTED would leave the transaction; ' +
-        'call it in outside(), or use dataSource.transaction() for a savepoint',
-    )
+    throw refuseLeaving(tx)
   }
 }
 
-/** The outermost method has no savepoint, so only an abort undoes its writes. Spring marks the transaction rollback-only likewise. */
-function abort(tx: AmbientTransaction): (thrown: unknown) => never {
-  return (thrown) => {
+function outermostOf(tx: AmbientTransaction, key: string): Outermost | undefined {
+  const isOpen = (each: Outermost): boolean => each.scope === tx.scope && each.runner.isTransactionActive
+  return methods.getStore()?.find((each) => each.key === key && each.tx === tx && isOpen(each))
+}
+
+async function join<T>(tx: AmbientTransaction, context: TransactionalContext, wrapper: Wrapper<T>): Promise<T> {
+  const key = keyOf(context, wrapper)
+  // Instead of joining, the wrapper is about to open a transaction.
+  if (key === undefined) throw refuseLeaving(tx)
+  const source = [...sources.keys()].find((each) => key === `${NAME}/${each[NAME]}`)
+  if (source === undefined) {
+    const what = `the DataSource "${key.slice(NAME.length + 1)}" of typeorm-transactional is not a participant`
+    throw refuseUnsafe(tx, `${what}; pass it to typeorm(), or call the method in outside()`)
+  }
+  const call = (): Promise<T> => callJoined(tx, source, context, wrapper)
+  if (outermostOf(tx, key) !== undefined) return call()
+
+  const runner = source.createQueryRunner()
+  const around = [{ key, tx, scope: tx.scope, runner }, ...(methods.getStore() ?? [])]
+  const work = (): Promise<T> => methods.run(around, () => asTransaction(runner, call))
+  // Only the rollback of what surrounds the method undoes its writes. Spring marks the transaction rollback-only likewise.
+  if (tx.scope !== undefined) return runJoined('a method of typeorm-transactional', work)
+  return work().catch((thrown) => {
     tx.abortWith?.(toError(thrown))
     throw thrown
-  }
+  })
+}
+
+function callJoined<T>(
+  tx: AmbientTransaction,
+  source: Source,
+  context: TransactionalContext,
+  wrapper: Wrapper<T>,
+): Promise<T> {
+  const before = refusals
+  const result = wrapper()
+  if (refusals !== before) return result
+  const asked = levelOf(context, wrapper, source)?.toLowerCase()
+  // No database defaults to a weaker level.
+  const level = tx.isolationOf?.(sources.get(source)!) ?? 'read committed'
+  const levels: readonly unknown[] = ISOLATION_LEVELS
+  if (levels.indexOf(asked) <= levels.indexOf(level)) return result
+  const what = `a method of typeorm-transactional needs the isolation level ${asked}, which its transaction did not ask for`
+  const refusal = refuseUnsafe(tx, `${what}; ${LEVEL_OPTION}`)
+  return result.finally(() => Promise.reject(refusal))
+}
+
+function refuseLeaving(tx: AmbientTransaction): Error {
+  refusals += 1
+  return refuseUnsafe(
+    tx,
+    'a method of typeorm-transactional with the propagation REQUIRES_NEW, NESTED or NOT_SUPPORTED would leave the transaction; ' +
+      'call it in outside(), or use dataSource.transaction() for a savepoint',
+  )
 }
 
 type HookOfLibrary = (error?: Error) => unknown

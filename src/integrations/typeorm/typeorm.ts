@@ -1,17 +1,16 @@
-// All private members of TypeORM that Concordat uses are in this file. Tested with 0.3 and 1.1.
 import { InvalidOptionsError } from '../../base/index.ts'
 import { type MysqlOptions, mysql } from '../../databases/mysql/index.ts'
 import { type PostgresOptions, postgres } from '../../databases/postgres/index.ts'
 import {
-  type AmbientTransaction,
   ambientTransaction,
   DriverMissingError,
-  LENDABLE,
   type Method,
   type Resource,
   refuseUnsafe,
 } from '../../databases/sql/index.ts'
-import { type EntityMetadata, restoreOnFailure } from './entity-snapshots.ts'
+import { noteLoads, noteSave, refuseOlder } from './entity-origins.ts'
+import { type Entities, type EntityMetadata, isObject, reachedFrom, restoreOnFailure } from './entity-snapshots.ts'
+import { permitLocks, type Runner, withDeferredEvents } from './query-runners.ts'
 import { assertTransactionalJoined, noteDataSource } from './transactional.ts'
 
 /** A `DataSource` of TypeORM 0.3 or 1. */
@@ -25,29 +24,24 @@ export interface TypeOrmDataSource {
 /** The options of `postgres()` or `mysql()`. */
 export type TypeOrmOptions = PostgresOptions | MysqlOptions
 
+/** With the private members that this folder uses. Tested with 0.3 and 1.1. */
 interface Source extends TypeOrmDataSource {
   /** The pool is `master` for PostgreSQL, and `pool` for MySQL. */
   readonly driver: { master?: object; pool?: object; readonly poolCluster?: object }
   readonly manager: object
   readonly subscribers: readonly { afterTransactionCommit?: unknown; afterTransactionRollback?: unknown }[]
+  readonly entityMetadatas: readonly EntityMetadata[]
+  createQueryBuilder(): object
   createQueryRunner(mode?: string): Runner
   createEntityManager(runner?: Runner): object
   hasMetadata(target: unknown): boolean
   getMetadata(target: unknown): EntityMetadata
 }
 
-interface Runner {
-  readonly broadcaster: { broadcast(event: string, ...args: unknown[]): Promise<void> }
-  readonly transactionDepth: number
-  databaseConnection: { readonly [LENDABLE]?: unknown } | undefined
-  databaseConnectionPromise: unknown
-  isReleased: boolean
-  data: unknown
-  release(): Promise<void>
-}
-
 /** The methods of an `EntityManager` that change the entities they get. Query builders store generated values with `merge`. */
 const CHANGING = ['save', 'remove', 'softRemove', 'recover', 'insert', 'upsert', 'merge']
+/** Those of them that write the values of the entities. */
+const SAVING = ['save', 'insert', 'upsert']
 
 const participants = new WeakMap<object, Resource<unknown>>()
 
@@ -85,10 +79,16 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
       throw refuseUnsafe(tx, `the DataSource of "${resource.name}" was initialized again; create a new one instead`)
     if (tx !== undefined) assertTransactionalJoined(tx, source)
     // A replica has neither the transaction's writes nor its locks.
-    return withDeferredEvents(source, createQueryRunner(tx === undefined ? mode : 'master'))
+    const runner = createQueryRunner(tx === undefined ? mode : 'master')
+    const hasSubscriber = source.subscribers.some(
+      (each) => each.afterTransactionCommit ?? each.afterTransactionRollback,
+    )
+    return hasSubscriber ? withDeferredEvents(runner) : runner
   }
   protectManagers(source)
-  noteDataSource(source)
+  noteLoads(source.entityMetadatas)
+  permitLocks(source)
+  noteDataSource(source, resource.name)
   participants.set(source, resource)
   return resource
 }
@@ -116,6 +116,7 @@ function assertShape(source: Source, key: 'master' | 'pool'): void {
     typeof runner.broadcaster?.broadcast === 'function' &&
     runner.transactionDepth === 0 &&
     runner.isReleased === false &&
+    'executeEntitiesAndRawResults' in source.createQueryBuilder() &&
     CHANGING.every((method) => method in source.manager)
   if (!isKnown) throw new DriverMissingError('typeorm() supports TypeORM 0.3 and 1, but got another version.')
 }
@@ -125,60 +126,36 @@ function protectManagers(source: Source): void {
   const protecting: Record<string, Method> = Object.create(base)
   for (const method of CHANGING) {
     protecting[method] = function (this: unknown, ...args: unknown[]) {
-      const hooks = ambientTransaction()?.hooks
-      if (hooks !== undefined) {
-        // The target is optional, and is a class, a name or an `EntitySchema`.
-        const hasTarget = typeof args[0] !== 'object' || Object(args[0])['@instanceof'] === Symbol.for('EntitySchema')
-        for (const entity of [args[hasTarget ? 1 : 0]].flat()) {
-          const target = hasTarget ? args[0] : Object(entity).constructor
-          if (source.hasMetadata(target)) restoreOnFailure(hooks, entity, source.getMetadata(target))
-        }
+      const tx = ambientTransaction()
+      const saves = SAVING.includes(method)
+      if (tx === undefined && !saves) return base[method]!.apply(this, args)
+      const given = entitiesIn(source, args)
+      const reached = reachedFrom(given)
+      if (saves) {
+        const updated = tx && method === 'save' ? reachedFrom(given, (relation) => relation.isCascadeUpdate) : given
+        const refusal = refuseOlder(tx, updated.keys()) ?? noteSave(tx, reached)
+        if (refusal !== undefined) return Promise.reject(refusal)
       }
+      if (tx?.hooks !== undefined) restoreOnFailure(tx.hooks, reached)
       return base[method]!.apply(this, args)
     }
+  }
+  protecting.update = function (this: unknown, ...args: unknown[]) {
+    const refusal = refuseOlder(ambientTransaction(), [Object(args[2])])
+    return refusal === undefined ? base.update!.apply(this, args) : Promise.reject(refusal)
   }
   const createEntityManager = source.createEntityManager.bind(source)
   source.createEntityManager = (runner) => Object.setPrototypeOf(createEntityManager(runner), protecting)
   Object.setPrototypeOf(source.manager, protecting)
 }
 
-/**
- * Holds back the event at the end of an outermost TypeORM transaction that is a savepoint in a branch. Those of inner transactions are
- * about savepoints without Concordat too, and are not delayed.
- */
-function withDeferredEvents(source: Source, runner: Runner): Runner {
-  if (!source.subscribers.some((each) => each.afterTransactionCommit ?? each.afterTransactionRollback)) return runner
-  const broadcast = runner.broadcaster.broadcast.bind(runner.broadcaster)
-  let tx: AmbientTransaction | undefined
-  runner.broadcaster.broadcast = async (event, ...args) => {
-    if (event === 'AfterTransactionStart' && runner.transactionDepth === 1)
-      tx = runner.databaseConnection?.[LENDABLE] === undefined ? undefined : ambientTransaction()
-    const isEnd = event === 'AfterTransactionCommit' || event === 'AfterTransactionRollback'
-    if (!isEnd || tx === undefined || runner.transactionDepth > 0) return broadcast(event, ...args)
-    const { data } = runner
-    const later = (name: string) => () => reopened(runner, data, () => broadcast(name))
-    // The transaction has ended with this work unfinished, so it has aborted.
-    if (tx.hooks === undefined) return broadcast('AfterTransactionRollback')
-    tx.hooks.afterCommit(later(event))
-    tx.hooks.afterRollback(later('AfterTransactionRollback'))
+function entitiesIn(source: Source, args: readonly unknown[]): Entities {
+  // The target is optional, and is a class, a name or an `EntitySchema`.
+  const hasTarget = typeof args[0] !== 'object' || Object(args[0])['@instanceof'] === Symbol.for('EntitySchema')
+  const entities = new Map<object, EntityMetadata>()
+  for (const entity of [args[hasTarget ? 1 : 0]].flat().filter(isObject)) {
+    const target = hasTarget ? args[0] : entity.constructor
+    if (source.hasMetadata(target)) entities.set(entity, source.getMetadata(target))
   }
-  return runner
-}
-
-/** Subscribers recognize a transaction by its query runner, and read its `data` and send queries through it. */
-async function reopened(runner: Runner, data: unknown, work: () => Promise<void>): Promise<void> {
-  const before = { isReleased: runner.isReleased, data: runner.data }
-  if (before.isReleased)
-    Object.assign(runner, { isReleased: false, databaseConnection: undefined, databaseConnectionPromise: undefined })
-  runner.data = data
-  try {
-    await work()
-  } finally {
-    runner.data = before.data
-    if (before.isReleased) {
-      // A subscriber may have left a query running, whose connection would never be released.
-      await Promise.allSettled([runner.databaseConnectionPromise])
-      await runner.release()
-    }
-  }
+  return entities
 }

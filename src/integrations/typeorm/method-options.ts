@@ -1,0 +1,78 @@
+// typeorm-transactional 0.5 keeps the options of a method in a closure. These dry runs learn them from the calls that it makes.
+import { warnOnce } from '../../databases/sql/index.ts'
+
+/** What the library passes to `context.run`. Up to the call of the method or of `dataSource.transaction`, it is synchronous. */
+export type Wrapper<T> = () => Promise<T>
+
+const STOP = new Error('end of a dry run')
+const NEVER = new Promise<never>(() => {})
+/** The function of the library that opens a transaction. */
+const OPENER = 'runWithNewTransaction'
+
+/** The key with which a wrapper asks for the current transaction. Undefined if its first step is to set a value instead. */
+export function keyOf(context: object, wrapper: Wrapper<unknown>): string | undefined {
+  let asked: string | undefined
+  const set = (): never => {
+    throw STOP
+  }
+  const get = (key: string): never => {
+    asked = key
+    throw STOP
+  }
+  replacing(context, { get, set }, () => dryRun(wrapper))
+  return asked
+}
+
+/**
+ * The isolation level of the transaction that the wrapper would open if there were none.
+ * The propagation must not be NOT_SUPPORTED, which would call the method at once.
+ */
+export function levelOf(
+  context: object,
+  wrapper: Wrapper<unknown>,
+  source: { readonly options: { readonly type: string; readonly isolationLevel?: string } },
+): string | undefined {
+  if (!String(wrapper).includes(OPENER))
+    return void warnOnce('The isolationLevel of a joined method is not checked. Do not minify typeorm-transactional.')
+  let level: string | undefined
+  const transaction = (first: unknown): Promise<never> => {
+    level = typeof first === 'string' ? first : source.options.isolationLevel
+    return NEVER
+  }
+  // SUPPORTS and NEVER get here too, and their next step would call the method.
+  const run = (next: Wrapper<unknown>): unknown => (isCalledBy(OPENER) ? next() : NEVER)
+  const empty = { get() {}, set() {}, run }
+  replacing(context, empty, () => replacing(source, { transaction }, () => dryRun(wrapper)))
+  return level
+}
+
+/** Searches the frames that the dry run has added. */
+function isCalledBy(name: string): boolean {
+  let stack = ''
+  const prepareStackTrace = (_error: Error, sites: readonly NodeJS.CallSite[]): string =>
+    sites.map((site) => site.getFunctionName()).join()
+  replacing(Error, { stackTraceLimit: 30, prepareStackTrace }, () => (stack = new Error().stack!))
+  const callers = stack.split(',')
+  return callers.slice(0, Math.max(0, callers.indexOf(dryRun.name))).includes(name)
+}
+
+function dryRun(wrapper: Wrapper<unknown>): void {
+  try {
+    wrapper().catch(() => {})
+  } catch {
+    // STOP, from a function that is not async.
+  }
+}
+
+function replacing(target: object, members: object, work: () => unknown): void {
+  const before = Object.keys(members).map((key) => [key, Object.getOwnPropertyDescriptor(target, key)] as const)
+  Object.defineProperties(target, Object.getOwnPropertyDescriptors(members))
+  try {
+    work()
+  } finally {
+    for (const [key, descriptor] of before) {
+      if (descriptor === undefined) Reflect.deleteProperty(target, key)
+      else Object.defineProperty(target, key, descriptor)
+    }
+  }
+}

@@ -1,0 +1,107 @@
+// The private members of TypeORM's query runners that Concordat uses. Tested with 0.3 and 1.1.
+import { type AmbientTransaction, ambientTransaction, LENDABLE, type Method } from '../../databases/sql/index.ts'
+
+export interface Runner {
+  readonly broadcaster: { broadcast(event: string, ...args: unknown[]): Promise<void> }
+  readonly manager: { readonly connection: object }
+  isTransactionActive: boolean
+  transactionDepth: number
+  databaseConnection: { readonly [LENDABLE]?: unknown } | undefined
+  databaseConnectionPromise: unknown
+  isReleased: boolean
+  data: unknown
+  connect(): Promise<unknown>
+  release(): Promise<void>
+}
+
+/** The participants, and the prototype of the query builders of each copy of TypeORM. */
+const permitted = new WeakSet<object>()
+
+/** TypeORM refuses a pessimistic lock outside of its own transactions. A branch holds the lock just as well. */
+export function permitLocks(source: { createQueryBuilder(): object }): void {
+  permitted.add(source)
+  // Builders clone themselves with their constructor, so a subclass for one DataSource would not reach them all.
+  const prototype: { executeEntitiesAndRawResults: Method } = Object.getPrototypeOf(source.createQueryBuilder())
+  if (permitted.has(prototype)) return
+  permitted.add(prototype)
+  const execute = prototype.executeEntitiesAndRawResults
+  prototype.executeEntitiesAndRawResults = function (this: unknown, runner: Runner) {
+    if (runner.isTransactionActive || ambientTransaction() === undefined || !permitted.has(runner.manager.connection))
+      return execute.call(this, runner)
+    // The check precedes the first `await`.
+    runner.isTransactionActive = true
+    try {
+      return execute.call(this, runner)
+    } finally {
+      runner.isTransactionActive = false
+    }
+  }
+}
+
+/**
+ * Runs `work` in what TypeORM and its subscribers take for a transaction of `runner`, and releases that. There is no savepoint, which
+ * would keep all other senders out of the branch. So if this fails, the caller must prevent the commit.
+ */
+export async function asTransaction<T>(runner: Runner, work: () => Promise<T>): Promise<T> {
+  const end = async (verb: 'Commit' | 'Rollback'): Promise<void> => {
+    await runner.broadcaster.broadcast(`BeforeTransaction${verb}`)
+    Object.assign(runner, { isTransactionActive: false, transactionDepth: 0 })
+    await runner.broadcaster.broadcast(`AfterTransaction${verb}`)
+  }
+  try {
+    await runner.connect()
+    runner.isTransactionActive = true
+    await runner.broadcaster.broadcast('BeforeTransactionStart')
+    runner.transactionDepth = 1
+    await runner.broadcaster.broadcast('AfterTransactionStart')
+    const value = await work()
+    await end('Commit')
+    return value
+  } catch (error) {
+    // As in TypeORM, a subscriber's error does not replace the first one.
+    if (runner.isTransactionActive) await end('Rollback').catch(() => {})
+    throw error
+  } finally {
+    await runner.release()
+  }
+}
+
+/**
+ * Holds back the event at the end of an outermost TypeORM transaction that is a savepoint in a branch. Those of inner transactions are
+ * about savepoints without Concordat too, and are not delayed.
+ */
+export function withDeferredEvents(runner: Runner): Runner {
+  const broadcast = runner.broadcaster.broadcast.bind(runner.broadcaster)
+  let tx: AmbientTransaction | undefined
+  runner.broadcaster.broadcast = async (event, ...args) => {
+    if (event === 'AfterTransactionStart' && runner.transactionDepth === 1)
+      tx = runner.databaseConnection?.[LENDABLE] === undefined ? undefined : ambientTransaction()
+    const isEnd = event === 'AfterTransactionCommit' || event === 'AfterTransactionRollback'
+    if (!isEnd || tx === undefined || runner.transactionDepth > 0) return broadcast(event, ...args)
+    const { data } = runner
+    const later = (name: string) => () => reopened(runner, data, () => broadcast(name))
+    // The transaction has ended with this work unfinished, so it has aborted.
+    if (tx.hooks === undefined) return broadcast('AfterTransactionRollback')
+    tx.hooks.afterCommit(later(event))
+    tx.hooks.afterRollback(later('AfterTransactionRollback'))
+  }
+  return runner
+}
+
+/** Subscribers recognize a transaction by its query runner, and read its `data` and send queries through it. */
+async function reopened(runner: Runner, data: unknown, work: () => Promise<void>): Promise<void> {
+  const before = { isReleased: runner.isReleased, data: runner.data }
+  if (before.isReleased)
+    Object.assign(runner, { isReleased: false, databaseConnection: undefined, databaseConnectionPromise: undefined })
+  runner.data = data
+  try {
+    await work()
+  } finally {
+    runner.data = before.data
+    if (before.isReleased) {
+      // A subscriber may have left a query running, whose connection would never be released.
+      await Promise.allSettled([runner.databaseConnectionPromise])
+      await runner.release()
+    }
+  }
+}
