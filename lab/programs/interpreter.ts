@@ -125,7 +125,7 @@ export class Interpreter {
     if (isOriginal ? isStrict : style === 'closure' || style === 'super') permitAbort(context)
     const owner: Context = isOriginal && !isStrict ? {} : context
     return this.#through(operation, context, (client) =>
-      replied((reply) => client.insert(this.newRow(side, reply, owner), style)),
+      replied((reply) => client.insert(this.newRow(side, reply, owner), style, () => permitAbort(context))),
     )
   }
 

@@ -47,6 +47,15 @@ export const MUTANTS: readonly ProgramMutant[] = [
     edits: [edit('src/integrations/typeorm/entity-snapshots.ts', '!known.has(entity)', 'false')],
   },
   {
+    name: 'a retry that changes an older entity of TypeORM again',
+    cell: 'pg/typeorm/deciding/on',
+    hazard: 'failure',
+    shape: ({ body }) =>
+      body.at(-1)?.kind === 'retry' && body.some((each) => each.kind === 'write' && each.via === 'orm'),
+    check: 'lost-write',
+    edits: [edit('src/integrations/typeorm/entity-origins.ts', '[...written]', '[]')],
+  },
+  {
     name: "an entity of a failed attempt in MikroORM's identity map",
     cell: 'pg/mikro-orm/deciding/on',
     hazard: 'failure',

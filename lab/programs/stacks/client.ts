@@ -16,7 +16,8 @@ export type Work = (client: Client) => Promise<void>
 export interface Client {
   /** The library's own object. */
   readonly handle: Untyped
-  insert(row: Row, style: Style): PromiseLike<unknown>
+  /** @param permitAbort called if the write is made in a way that Concordat may refuse */
+  insert(row: Row, style: Style, permitAbort?: () => void): PromiseLike<unknown>
   sql(text: string): PromiseLike<unknown>
   /** Sends SQL without passing it to the driver as a string. */
   opaque?: ((text: string) => PromiseLike<unknown>) | undefined

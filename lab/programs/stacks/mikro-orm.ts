@@ -1,7 +1,7 @@
 import type { Client, Row, Untyped } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
-/** MikroORM with units of work, lazy references, subscribers, and an `EntityManager` that outlives an attempt. */
+/** MikroORM with batches, units of work, lazy references, subscribers, and an `EntityManager` that outlives an attempt. */
 export async function joinMikroOrm({ stack, name, url, size, load }: Joining): Promise<Joined> {
   const library: Untyped = await (stack.server === 'postgres'
     ? import('@mikro-orm/postgresql')
@@ -44,6 +44,7 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     handle: em,
     insert(row, style) {
       if (style === 'query') return (em ?? fork()).insert(Booking, { ...row })
+      if (style === 'text' && row.id % 2 === 0) return (em ?? fork()).insertMany(Booking, [{ ...row }])
       if (style === 'callback') return afterLazyLoad(fork(em), row)
       return em === undefined ? inRequest(row) : flush(fork(em), row)
     },

@@ -1,7 +1,7 @@
 import type { Client, Row, Untyped } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
-/** TypeORM with query builders, batches, lazy relations, subscribers, and entities that outlive an attempt. */
+/** TypeORM with query builders, batches, lazy relations, subscribers, and entities that precede or outlive an attempt. */
 export async function joinTypeOrm({ stack, name, createPool, load }: Joining): Promise<Joined> {
   const { DataSource, EntitySchema }: Untyped = await import('typeorm')
   const { currentTransaction } = await load('concordat')
@@ -38,16 +38,36 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     await manager.save(Booking, Object.assign(draft, { nextId: id }))
     if (tx !== undefined) drafts.set(who, { tx, draft })
   }
+  /** A copy of the row -1 that some program has loaded, and the one that each program has taken. */
+  let spare: Row | undefined
+  const olders = new Map<string, { readonly tx: unknown; readonly older: Row }>()
+  /** Once in each attempt, a relative change such as `balance -= 10` turns it into the new row. */
+  function changeOlder({ id, who }: Row): Row | undefined {
+    const tx = currentTransaction()
+    const last = olders.get(who)
+    const older = last?.older ?? (id % 2 === 0 ? spare : undefined)
+    if (tx === undefined || last?.tx === tx || older === undefined) return undefined
+    if (older === spare) spare = undefined
+    olders.set(who, { tx, older })
+    return Object.assign(older, { id: older.id + id + 1, who })
+  }
   async function saveBatch(manager: Untyped, row: Row): Promise<void> {
     // A lazy relation never loads in a transaction of TypeORM.
     if (manager.queryRunner === undefined) await (await manager.findOneByOrFail(Linked, { id: -1 })).self
-    await manager.getRepository(Booking).save([{ ...row }], { chunk: 1 })
+    const existing = await manager.findOneByOrFail(Booking, { id: -1 })
+    await manager.getRepository(Booking).save([{ ...existing }, { ...row }], { chunk: 1 })
+    spare = existing
   }
   const clientOf = (manager: Untyped): Client => ({
     handle: manager,
-    insert(row, style) {
+    insert(row, style, permitAbort) {
       if (style === 'query') return manager.insert(Booking, { ...row })
       if (style === 'callback') return saveBatch(manager, row)
+      const older = permitAbort && changeOlder(row)
+      if (older !== undefined) {
+        permitAbort?.()
+        return manager.save(Booking, older)
+      }
       if (style !== 'text') return saveDraft(manager, row)
       return manager
         .createQueryBuilder()
