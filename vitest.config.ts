@@ -34,6 +34,8 @@ export default defineConfig({
     alias: [
       { find: /^concordat$/, replacement: source('concordat') },
       { find: 'concordat/prisma', replacement: source('prisma') },
+      { find: 'concordat/typeorm', replacement: source('typeorm') },
+      { find: 'concordat/mikro-orm', replacement: source('mikro-orm') },
       { find: 'concordat/postgres', replacement: source('postgres') },
       { find: 'concordat/mysql', replacement: source('mysql') },
       { find: 'concordat/mongodb', replacement: source('mongodb') },

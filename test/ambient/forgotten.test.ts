@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import * as drizzle from '../../examples/orm/drizzle.ts'
 import * as knex from '../../examples/orm/knex.ts'
 import * as kysely from '../../examples/orm/kysely.ts'
-import * as typeorm from '../../examples/orm/typeorm.ts'
+import * as typeorm from '../../examples/orm/own-pool/typeorm.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld

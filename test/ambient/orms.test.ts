@@ -5,6 +5,8 @@ import * as drizzle from '../../examples/orm/drizzle.ts'
 import * as knex from '../../examples/orm/knex.ts'
 import * as kysely from '../../examples/orm/kysely.ts'
 import * as mikroOrm from '../../examples/orm/mikro-orm.ts'
+import * as mikroOrmPool from '../../examples/orm/own-pool/mikro-orm.ts'
+import * as typeormPool from '../../examples/orm/own-pool/typeorm.ts'
 import { PrismaClient } from '../../examples/orm/prisma/generated/client.ts'
 import * as prisma from '../../examples/orm/prisma/prisma.ts'
 import * as sequelize from '../../examples/orm/sequelize.ts'
@@ -43,10 +45,12 @@ const CASES: readonly Case[] = [
   { name: 'Drizzle over mysql2', mariadb: true, open: () => drizzle.overMysql(world.promises().pool) },
   { name: 'Knex over pg', mariadb: false, open: () => knex.overPostgres(world.pg().pool) },
   { name: 'Knex over mysql2', mariadb: true, open: () => knex.overMysql(world.callbacks().pool) },
-  { name: 'TypeORM over pg', mariadb: false, open: () => typeorm.overPostgres(world.pg().pool) },
-  { name: 'TypeORM over mysql2', mariadb: true, open: () => typeorm.overMysql(world.callbacks().pool) },
-  { name: 'MikroORM over pg', mariadb: false, open: () => mikroOrm.overPostgres(world.pg().pool) },
-  { name: 'MikroORM over mysql2', mariadb: true, open: () => mikroOrm.overMysql(world.callbacks().pool) },
+  { name: 'TypeORM over pg', mariadb: false, open: () => typeormPool.overPostgres(world.pg().pool) },
+  { name: 'TypeORM over mysql2', mariadb: true, open: () => typeormPool.overMysql(world.callbacks().pool) },
+  { name: 'MikroORM over pg', mariadb: false, open: () => mikroOrmPool.overPostgres(world.pg().pool) },
+  { name: 'MikroORM over mysql2', mariadb: true, open: () => mikroOrmPool.overMysql(world.callbacks().pool) },
+  { name: 'typeorm()', mariadb: false, open: () => typeorm.open('postgres', world.firstUrl) },
+  { name: 'mikroOrm()', mariadb: false, open: () => mikroOrm.open('postgres', world.firstUrl) },
   { name: 'Sequelize over pg', mariadb: false, open: () => sequelize.overPostgres(world.firstUrl) },
   {
     name: 'Sequelize over mysql2',
