@@ -67,12 +67,15 @@ export const VERSIONS = {
       // In earlier versions, a pool can hang after it has lost a connection.
       postgres: '3.4.7',
       mysql2: '3.11.0',
+      typeorm: '0.3.31',
+      // The installed version, but this copy finds the TypeORM above.
+      'typeorm-transactional': '0.5.0',
       mongodb: '6.0.0',
       // It has its own copy of the driver. Before 8.3, that copy is too old for `strict`.
       mongoose: '8.3.1',
     },
     programs: { nodejs: '20.19', postgresql: '13', 'mysql-server': '8.0.29', mongodb: '5.0' },
-    suites: [...DRIVER_SUITES, 'test/interruptions/'],
+    suites: [...DRIVER_SUITES, 'test/interruptions/', 'test/integrations/typeorm.test.ts'],
   },
   newest: {
     packages: {
