@@ -17,6 +17,8 @@ interface Registered {
   readonly hook: Hook
   /** The innermost open savepoint of each branch at the registration. */
   readonly savepoints: readonly Savepoint[]
+  /** Those of them in which the registering code is known to have run. */
+  readonly own: readonly Savepoint[]
 }
 
 const aFunction = option.rule('a function', (value) => typeof value === 'function')
@@ -25,7 +27,7 @@ const aFunction = option.rule('a function', (value) => typeof value === 'functio
  * What runs after one attempt of a transaction.
  *
  * 1. A hook shares the fate of the savepoints that were open when it was registered: after a rollback to one of them, it counts as
- *    rolled back although the transaction commits.
+ *    rolled back although the transaction commits. If the hook may have come from parallel code instead, the transaction aborts.
  * 2. No hook runs after an unknown outcome, which is logged, and none can change the outcome.
  * 3. A callback may outlive its failed attempt, for example after a timeout. Its `afterRollback` hooks then run at once.
  */
@@ -35,13 +37,11 @@ export class Hooks implements OrmHooks {
   #ended: { readonly ending: Ending; readonly txid: Txid; readonly logger: Logger } | undefined
 
   afterCommit(hook: Hook, savepoints: readonly Savepoint[] = []): void {
-    aFunction(hook, 'hook')
-    this.#registered.push({ after: 'committed', hook, savepoints })
+    this.#register('committed', hook, savepoints)
   }
 
   afterRollback(hook: Hook, savepoints: readonly Savepoint[] = []): void {
-    aFunction(hook, 'hook')
-    this.#registered.push({ after: 'rolledBack', hook, savepoints })
+    this.#register('rolledBack', hook, savepoints)
     if (this.#ended !== undefined) void this.run(this.#ended.ending, this.#ended.txid, this.#ended.logger)
   }
 
@@ -51,12 +51,11 @@ export class Hooks implements OrmHooks {
 
   /** An error if a hook would be dropped or run because of a savepoint to which it may not belong. */
   get objection(): Error | undefined {
-    const isUnclear = ({ savepoints }: Registered): boolean =>
-      isUndone(savepoints) && savepoints.flatMap(withOuter).some((each) => each.isUnclear)
-    if (!this.#registered.some(isUnclear)) return undefined
+    if (!this.#registered.some(isAmbiguous)) return undefined
     return new UnsafeCallError(
       'a nested transaction was rolled back, and it is unclear whether a hook of afterCommit() or afterRollback() belongs to it. ' +
-        'Run no other work in parallel with a nested transaction, and write the name of a savepoint in plain ASCII, not as a placeholder',
+        'Register the hook while no nested transaction is open, or directly after awaiting one of its statements, with no other work ' +
+        'in parallel. Write the name of a savepoint in plain ASCII, not as a placeholder',
     )
   }
 
@@ -74,6 +73,11 @@ export class Hooks implements OrmHooks {
       if (after === (isUndone(savepoints) ? 'rolledBack' : ending)) await runHook(hook, txid, logger)
     }
   }
+
+  #register(after: Registered['after'], hook: Hook, savepoints: readonly Savepoint[]): void {
+    aFunction(hook, 'hook')
+    this.#registered.push({ after, hook, savepoints, own: savepoints.filter((each) => each.isCallerInside) })
+  }
 }
 
 async function runHook(hook: Hook, txid: Txid, logger: Logger): Promise<void> {
@@ -88,6 +92,10 @@ async function runHook(hook: Hook, txid: Txid, logger: Logger): Promise<void> {
       `a hook of transaction ${txid} failed, which does not change its outcome: ${err.message}`,
     )
   }
+}
+
+function isAmbiguous({ savepoints, own }: Registered): boolean {
+  return isUndone(savepoints) && (!isUndone(own) || savepoints.flatMap(withOuter).some(({ isUnclear }) => isUnclear))
 }
 
 function isUndone(savepoints: readonly Savepoint[]): boolean {

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { sql } from 'drizzle-orm'
 import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2'
 import { drizzle as drizzlePg } from 'drizzle-orm/node-postgres'
@@ -107,9 +108,10 @@ test.for([
   expectHooksToFollowRows(open()),
 )
 
-test('the same holds in MariaDB', { tags: ['mariadb'] }, () =>
-  expectHooksToFollowRows(ofDrizzle(drizzleMysql(world.promises().database.pool))),
-)
+test('the same holds in MariaDB', { tags: ['mariadb'] }, async () => {
+  await expectHooksToFollowRows(ofDrizzle(drizzleMysql(world.promises().database.pool)))
+  await expectHooksToFollowRows(ofKnex(knex({ client: 'mysql2', connectionPool: world.callbacks().database.pool })))
+})
 
 test('a transaction aborts if a hook may or may not belong to a nested transaction that was rolled back', async () => {
   const [first, second] = [world.pg(), world.second()].map(({ database }) => ofDrizzle(drizzlePg(database.pool)))
@@ -166,4 +168,56 @@ test('it also aborts if nested transactions take turns in one database, and a ho
   )
   await expect(ended).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
   expect(await world.notes('turns')).toEqual([])
+})
+
+test.for([
+  ['Drizzle', () => ofDrizzle(drizzlePg(world.pg().database.pool))],
+  ['savepoints in SQL', (database = world.pg().database) => ofSql((text) => database.query(text))],
+] as const)('with %s, a hook of parallel code that a timer wakes is never dropped silently', async ([name, open]) => {
+  const db = open()
+  let emails = 0
+  const run = (fails: boolean) =>
+    world.concordat.transaction(async () => {
+      await db.write(`timer ${name}`)
+      const [opened, registered] = [deferred(), deferred()]
+      await Promise.allSettled([
+        opened.promise.then(() => sleep(0)).then(() => registered.resolve(afterCommit(() => emails++))),
+        db.nested(async () => {
+          opened.resolve()
+          await registered.promise
+          if (fails) throw FAILURE
+        }),
+      ])
+    })
+  await expect(run(true)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+  expect([await world.notes(`timer ${name}`), emails]).toEqual([[], 0])
+  await run(false)
+  expect(emails).toBe(1)
+})
+
+test('a hook that follows release() is not dropped with the nested transaction that this rolls back', async () => {
+  const { database } = world.pg()
+  const ended = world.concordat.transaction(async () => {
+    const client = await database.pool.connect()
+    await client.query('begin')
+    await client.query('select 1 / 0').catch(() => {})
+    client.release()
+    afterCommit(() => {})
+    await database.query('select 1')
+  })
+  await expect(ended).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+})
+
+test('a hook is dropped without an abort if one of the savepoints that are rolled back is certainly its own', async () => {
+  const [first, second] = [world.pg(), world.second()].map(({ database }) => ofDrizzle(drizzlePg(database.pool)))
+  const events: string[] = []
+  await world.concordat.transaction(async () => {
+    const inner = async (): Promise<void> => {
+      afterCommit(() => events.push('committed'))
+      afterRollback(() => events.push('rolled back'))
+      throw FAILURE
+    }
+    await first!.nested(async () => void (await second!.nested(inner))).catch(() => {})
+  })
+  expect(events).toEqual(['rolled back'])
 })

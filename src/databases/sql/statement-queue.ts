@@ -1,4 +1,5 @@
 import { assert, type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
+import { forgetResponse, noteResponse } from './ambient/savepoints.ts'
 import { BranchWork, type StatementRules, savepointEvent } from './branch-work.ts'
 import { attachCallSite } from './call-sites.ts'
 import {
@@ -164,6 +165,8 @@ export class StatementQueue {
     this.#started()
     const nests = nesting === 'begins'
     let leaves = nesting === 'ends'
+    // The caller of `release()` continues before the rollback.
+    if (leaves && this.work.savepoint !== undefined) forgetResponse(this.work.savepoint)
     const mustWait = this.#isSending || !this.#mayPass(sender)
     if (mustWait) await this.#wait(sender, nests)
     else this.#take(sender, nests)
@@ -192,6 +195,8 @@ export class StatementQueue {
       leaves ||= nests
       throw error
     } finally {
+      if (this.work.savepoint !== undefined && (this.#nested?.owner ?? sender) === sender)
+        noteResponse(this.work.savepoint)
       if (leaves && this.#nested?.owner === sender) this.#nested = undefined
       this.#finished()
       this.#isSending = false
