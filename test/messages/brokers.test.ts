@@ -2,15 +2,18 @@ import { randomUUID } from 'node:crypto'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { describeEach } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
-import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { freePorts, type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { inbox, type Publish, type WaitingMessage } from '../../src/workflows/messages/index.ts'
+import { testFolder, testServers } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
+import { until } from '../support/waiting.support.ts'
 import {
   type Broker,
   brokerNames,
@@ -20,6 +23,7 @@ import {
   type Received,
   SERVER_OF,
 } from './brokers/broker.support.ts'
+import { buildNestApplication } from './brokers/nestjs-guide.support.ts'
 
 type Connector = (load: NodeJS.Require, url: string, onClose: typeof onTestFinished) => Publish | Promise<Publish>
 
@@ -134,6 +138,42 @@ describeEach(brokerNames, (name) => ['slow', 'broker-clients', SERVER_OF[name]])
     expect(shop.stdout).toMatch(/done\n$/)
     await expectWhole([...received, ...(await broker.consume())])
   })
+
+  if (name === 'rabbitmq')
+    test('the application of the NestJS guide books, publishes and sends its email, or does none of these', {
+      tags: ['mariadb'],
+    }, async () => {
+      const [hotels, [port]] = await Promise.all([testServers().startMariadb(), freePorts(1)])
+      const rooms = await mysql2.createConnection(hotels.url())
+      const amqp = await load('amqplib').connect(broker.url)
+      const channel = await amqp.createChannel()
+      onTestFinished(() => Promise.all([rooms.end(), amqp.close()]).then(() => {}))
+      await pool.query('create table seats (id int primary key, guest text not null)')
+      await rooms.query('create table rooms (id int primary key, guest text not null)')
+      await channel.assertQueue('trips', { durable: true })
+      const published: string[] = []
+      await channel.consume('trips', ({ content }: { content: Buffer }) =>
+        published.push(JSON.parse(`${content}`).guest),
+      )
+
+      const env = { FLIGHTS_URL: database.url(), HOTELS_URL: hotels.url(), RABBITMQ_URL: broker.url, PORT: `${port}` }
+      const application = TestProcess.node([buildNestApplication(testFolder())], { env })
+      const url = `http://127.0.0.1:${port}/trips`
+      await until('the application listens', () => fetch(url).then(Boolean, () => !application.isRunning))
+      const book = async (guest: string, seat: number, room: number): Promise<number> => {
+        const [headers, body] = [{ 'content-type': 'application/json' }, JSON.stringify({ guest, seat, room })]
+        return (await fetch(url, { method: 'POST', headers, body })).status
+      }
+      expect([await book('Ann', 1, 1), await book('Bob', 2, 1), await book('Cy', 2, 2)]).toEqual([201, 500, 201])
+      await until('the last message arrives', () => published.includes('Cy'))
+      expect(await application.kill('SIGTERM')).toBe('SIGTERM')
+
+      const guests = [{ guest: 'Ann' }, { guest: 'Cy' }]
+      expect((await pool.query('select guest from seats order by id')).rows).toEqual(guests)
+      expect((await rooms.query('select guest from rooms order by id'))[0]).toEqual(guests)
+      expect(new Set(published)).toEqual(new Set(['Ann', 'Cy']))
+      expect(application.stdout.match(/an email to \w+/g)).toEqual(['an email to Ann', 'an email to Cy'])
+    })
 
   if (REFUSES_UNKNOWN.has(name))
     test('a message to a queue that does not exist is not taken for published', async () => {
