@@ -35,17 +35,22 @@ export async function runNested<T>(work: () => T | PromiseLike<T>): Promise<T> {
 export async function runJoined<T>(name: string, work: () => T | PromiseLike<T>, mayCommit = false): Promise<T> {
   const tx = requiredTransaction(name)
   const ambient = ambientTransaction()!
+  const mustBeWhole = !mayCommit || ambient.isStrict === true || ambient.scope !== undefined
+  // P10: between two of its statements, nothing else shows that a method was not awaited.
+  const done = mustBeWhole ? ambient.started(name) : undefined
   try {
     return await within(ambient, work)
   } catch (error) {
     if (ambient.transaction === undefined) throw error
     const what = `${name} failed inside its caller's transaction, and the error was caught`
-    if (!mayCommit || ambient.isStrict === true || ambient.scope !== undefined) markRollbackOnly(tx, what, error)
+    if (mustBeWhole) markRollbackOnly(tx, what, error)
     else
       ambient.hooks?.afterCommit(() =>
         warnOnce(`${what}, so a part of its work may be committed. ${ADVICE}, or set strict: true.`),
       )
     throw error
+  } finally {
+    done?.()
   }
 }
 

@@ -178,6 +178,21 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     expect(await failure(app.global.required(forget))).toMatchObject({ reason: 'notAwaited' })
   })
 
+  test.for(['global', 'cls'] as const)(
+    'P10: a joined method that is not awaited does not commit a part of its work: %s',
+    async (kind) => {
+      const forget = async (): Promise<void> => {
+        const written = deferred()
+        void app[kind].required(() =>
+          app.write.pg(`forgotten ${kind}:1`).then(() => new Promise(written.resolve as never)),
+        )
+        await written.promise
+      }
+      expect(await failure(app[kind].required(forget))).toMatchObject({ reason: 'notAwaited' })
+      expect(await app.stored(`forgotten ${kind}:`)).toEqual([])
+    },
+  )
+
   test.for(['pg', 'mysql2'] as const)('a nested method that swallows an error of %s fails with it', async (writer) => {
     await app.global.required(async () => {
       await app.write[writer](`${writer}:1`)
