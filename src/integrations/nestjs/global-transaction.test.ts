@@ -1,4 +1,9 @@
-import { expect, test } from 'vitest'
+import { Test } from '@nestjs/testing'
+import { defer, of } from 'rxjs'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
+import { Concordat } from '../../client/index.ts'
+import { ConcordatModule } from './concordat-module.ts'
 import { GlobalTransaction } from './global-transaction.ts'
 
 test('a decorated method keeps its name', () => {
@@ -22,4 +27,29 @@ test('an unknown propagation is refused, and so is a key for a method that never
   expect(() => GlobalTransaction({ propagation: 'REQUIRES_NEW' as never })).toThrow('one of "required", "requiresNew"')
   for (const propagation of ['supports', 'notSupported', 'mandatory', 'never'] as const)
     expect(() => GlobalTransaction({ propagation, key: String })).toThrow('one that begins a transaction')
+})
+
+class Lazy {
+  declare book: () => Promise<unknown>
+}
+const lazy = { value: () => defer(() => of('booked')) }
+GlobalTransaction()(Lazy.prototype, 'book', lazy)
+Object.defineProperty(Lazy.prototype, 'book', lazy)
+
+test('P10: a method that returns an Observable is refused under strict, and otherwise causes a warning', async () => {
+  const book = async (strict: boolean): Promise<unknown> => {
+    const imports = [ConcordatModule.forRoot({ concordat: Concordat.over(new ScriptedCoordinators(), { strict }) })]
+    const module = await Test.createTestingModule({ imports, providers: [Lazy] }).compile()
+    onTestFinished(() => module.close())
+    return module.get(Lazy).book()
+  }
+  await expect(book(true)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  await book(false)
+  expect(warn.mock.calls.join()).toContain('Lazy.book() returns an Observable')
+})
+
+test('an object that NestJS did not create says why it cannot begin a transaction', async () => {
+  await expect(new Lazy().book()).rejects.toThrow('NestJS has not injected')
 })

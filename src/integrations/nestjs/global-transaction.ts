@@ -1,6 +1,7 @@
 import { Inject } from '@nestjs/common'
 import { InvalidOptionsError, option } from '../../base/index.ts'
 import { Concordat, type TransactionOptions } from '../../client/index.ts'
+import { ambientTransaction, refuseUnsafe, UnsafeCallError, warnOnce } from '../../databases/sql/index.ts'
 import { checkPropagation, type Propagation, propagate } from './propagation.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: the parameters are those of the application's method
@@ -30,6 +31,9 @@ const ofCall = option.optional(
 const BEGINNING: readonly Propagation[] = ['required', 'requiresNew', 'nested']
 
 const CONCORDAT = Symbol('concordat')
+
+const NOT_INJECTED =
+  'because NestJS has not injected Concordat into its object. Make the class a provider, and do not call the method in the constructor'
 
 /**
  * Runs a method of an injectable class in a transaction. Calls of databases in it, and in everything that it awaits,
@@ -67,19 +71,32 @@ export function GlobalTransaction({
     const name = `${target.constructor.name}.${String(property)}()`
     Inject(Concordat)(target, CONCORDAT)
     const method = descriptor.value as Method
-    const inTransaction = async function (this: { [CONCORDAT]: Concordat }, ...args: unknown[]): Promise<unknown> {
+    const inTransaction = async function (this: { [CONCORDAT]?: Concordat }, ...args: unknown[]): Promise<unknown> {
       const work = (): unknown => method.apply(this, args)
       const options: TransactionOptions =
         key === undefined
           ? fixed
           : { ...fixed, key: key.apply(this, args), fingerprint: fingerprint?.apply(this, args) }
-      const begin = (): Promise<unknown> => this[CONCORDAT].transaction(options, work)
+      const begin = (): Promise<unknown> =>
+        this[CONCORDAT]?.transaction(options, () => checkEager(name, work())) ??
+        Promise.reject(new UnsafeCallError(`${name} cannot begin a transaction, ${NOT_INJECTED}`))
       return propagate(propagation, { name, work, begin, hasKey: (options.key ?? undefined) !== undefined })
     }
     keepMetadata(method, inTransaction)
     // Guards, interceptors and Swagger read the name of a handler.
     descriptor.value = Object.defineProperty(inTransaction, 'name', { value: method.name })
   }
+}
+
+/** P10: NestJS subscribes to an Observable after the commit, and each of its statements would then commit by itself. */
+function checkEager(name: string, result: unknown): unknown {
+  const { subscribe, pipe } = (result ?? {}) as Record<string, unknown>
+  if (typeof subscribe !== 'function' || typeof pipe !== 'function') return result
+  const message = `${name} returns an Observable, whose work runs outside of the transaction. Return lastValueFrom() of it.`
+  const tx = ambientTransaction()!
+  if (tx.isStrict === true) throw refuseUnsafe(tx, message)
+  warnOnce(message)
+  return result
 }
 
 /** Other decorators store metadata on the function itself, for example the route of a controller's method. */
