@@ -166,7 +166,12 @@ describeEach(brokerNames, (name) => ['slow', 'broker-clients', SERVER_OF[name]])
       }
       expect([await book('Ann', 1, 1), await book('Bob', 2, 1), await book('Cy', 2, 2)]).toEqual([201, 500, 201])
       await until('the last message arrives', () => published.includes('Cy'))
-      expect(await application.kill('SIGTERM')).toBe('SIGTERM')
+      // The requests of a client that keeps its connection busy must not delay the shutdown forever.
+      const request = book('Bob', 3, 1).catch(() => {})
+      application.child.kill('SIGTERM')
+      await request
+      while (application.isRunning) await book('Bob', 3, 1).catch(() => application.ended)
+      expect(await application.ended).toBe('SIGTERM')
 
       const guests = [{ guest: 'Ann' }, { guest: 'Cy' }]
       expect((await pool.query('select guest from seats order by id')).rows).toEqual(guests)
