@@ -110,7 +110,9 @@ test.for([
 
 test('the same holds in MariaDB', { tags: ['mariadb'] }, async () => {
   await expectHooksToFollowRows(ofDrizzle(drizzleMysql(world.promises().database.pool)))
-  await expectHooksToFollowRows(ofKnex(knex({ client: 'mysql2', connectionPool: world.callbacks().database.pool })))
+  await expectHooksToFollowRows(
+    ofKnex(knex({ client: 'mysql2', connectionPool: world.callbacks().database.pool as never })),
+  )
 })
 
 test('a transaction aborts if a hook may or may not belong to a nested transaction that was rolled back', async () => {
