@@ -283,7 +283,8 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     expect(await Order.countDocuments()).toBe(0)
   })
 
-  // This file also runs with the oldest versions, and so with Mongoose 8. The seed is fixed, because some programs fail with 8.3.
+  // This file also runs with the oldest versions, and so with Mongoose 8. The seed is fixed, because in 8.3 a save after
+  // `bulkSave` of an array can throw a VersionError, also without Concordat.
   test('P10: generated programs of Mongoose are atomic with this version of it', { timeout: 1_800_000 }, () =>
     checkPrograms(shops, 'mongooseDatabase', fc.sample(program, { seed: 0, numRuns: 15 })),
   )
