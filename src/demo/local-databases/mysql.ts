@@ -78,9 +78,6 @@ function serverCommand(
     '--skip-name-resolve',
     '--mysqlx=OFF',
     '--secure-file-priv=NULL',
-    // Threads that spin take the CPU from the other servers on this machine.
-    '--innodb-sync-spin-loops=0',
-    '--innodb-log-writer-threads=OFF',
   )
   args.push(`--socket=${join(folder, 's.sock')}`, `--pid-file=${join(folder, 'pid')}`)
   args.push(`--init-file=${join(folder, 'init.sql')}`)
