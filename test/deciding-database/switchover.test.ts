@@ -63,7 +63,7 @@ describeEach(['pg', 'postgres.js'] as const, () => ['slow'])('%s decides, and sw
     expect(await before.outcome(presumed.txid, WAIT)).toBe('aborted')
     await before.close()
 
-    const [committed, lost] = [await unanswered(app, 2, 'commits'), await unanswered(app, 3, 'isLost')]
+    const committed = await unanswered(app, 2, 'commits')
     const terminated = await atCommit(app, 4)
     await until('its session is terminated', async () => {
       const ended = await app.flights.query(
@@ -80,6 +80,9 @@ describeEach(['pg', 'postgres.js'] as const, () => ['slow'])('%s decides, and sw
     flights.isolate()
     prepare.cutClient()
     txids.push((await aborting).txid)
+
+    // Last, because any replica that still reaches the old server would record its abort there.
+    const lost = await unanswered(app, 3, 'isLost')
 
     const promoted = new Deployment(driver, await copyOf(server, app.flightsUrl, 'promoted'), app.hotelsUrl)
     await server.kill()

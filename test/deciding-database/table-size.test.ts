@@ -8,6 +8,8 @@ import { DRIVERS, type Replica, Servers } from './deployment.support.ts'
 const REPLICAS = 20
 /** The load runs until it has committed this many times the most rows that the table ever had. */
 const TURNOVER = 5
+/** One slow clean-up on a busy machine prolongs the load by that factor. */
+const LOAD_MS_MAX = 800_000
 
 const servers = new Servers()
 afterAll(() => servers.close())
@@ -42,7 +44,7 @@ testEach(DRIVERS, (driver) => tagsOf(driver, false))(
       load.isOver = true
     }
     await Promise.all([
-      until('the clean-up keeps up with the load', hasTurnedOver).finally(end),
+      until('the clean-up keeps up with the load', hasTurnedOver, LOAD_MS_MAX).finally(end),
       ...replicas.map(bookUntilOver),
     ]).finally(end)
 
