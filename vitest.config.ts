@@ -2,6 +2,7 @@ import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { ResultsReporter } from './lab/results/reporter.ts'
 import { NEEDS } from './scripts/lib/needs.mjs'
+import { TURNS } from './scripts/lib/turns.mjs'
 import { LongestFirst } from './test/support/sequence.support.ts'
 
 const root = fileURLToPath(new URL('.', import.meta.url)).replace(/[^\w/]/g, '\\$&')
@@ -55,6 +56,7 @@ export default defineConfig({
     include: ['{src,lab,test}/**/*.test.ts'],
     tags: [
       { name: 'slow', description: '`npm test` leaves it to `npm run test:slow`' },
+      ...TURNS.map((name) => ({ name, description: 'CI runs it on every fourth commit' })),
       ...needs.map(([name, { what }]) => ({
         name,
         description: `needs ${what}`,

@@ -6,10 +6,16 @@ import { join } from 'node:path'
 import { NEEDS } from './lib/needs.mjs'
 import { ensureBuilt, ensureInstalled, requireNode, root, run } from './lib/prepare.mjs'
 import { stripAll } from './lib/strip-types.mjs'
+import { otherTurns } from './lib/turns.mjs'
 import { FALLBACK_SUITES } from './lib/versions.mjs'
 
 /** Vitest's arguments for each part. */
-const PARTS = { quick: ['--tags-filter=!slow'], slow: ['--tags-filter=slow'], long: [], fallback: [] }
+const PARTS = {
+  quick: ['--tags-filter=!slow'],
+  slow: [`--tags-filter=${['slow', ...otherTurns()].join(' && !')}`],
+  long: [],
+  fallback: [],
+}
 
 const [part, ...filters] = process.argv.slice(2)
 if (part === 'fallback') {

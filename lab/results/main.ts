@@ -13,7 +13,7 @@ const files = ['src', 'lab', 'test'].flatMap((folder) =>
     .map((file) => join(folder, file)),
 )
 
-const { passed, failed, skipped, missingFiles, unproven } = judge(readResults(), files, proofs)
+const { passed, failed, skipped, rotated, missingFiles, unproven } = judge(readResults(), files, proofs)
 const nameOf = ({ file, titles }: Result): string => [file, ...titles].join(' > ')
 const problems = [
   ...failed.map((test) => `failed: ${nameOf(test)}`),
@@ -23,5 +23,7 @@ const problems = [
 ]
 for (const problem of problems) console.log(problem)
 console.log(`${proofs.length - unproven.length} of ${proofs.length} proofs of the promises have passed`)
-console.log(`verdict: ${passed} passed, ${failed.length} failed, ${skipped.length} skipped`)
+console.log(
+  `verdict: ${passed} passed, ${failed.length} failed, ${skipped.length} skipped, ${rotated} left to the next three commits`,
+)
 process.exitCode = problems.length === 0 ? 0 : 1

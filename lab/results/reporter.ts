@@ -1,5 +1,6 @@
 import type { Reporter, TestCase, TestModule, TestSuite } from 'vitest/node'
 import { NEEDS } from '../../scripts/lib/needs.mjs'
+import { otherTurns } from '../../scripts/lib/turns.mjs'
 import { SEED } from '../support/base/extent.ts'
 import { repeatCommand } from './repeat-command.ts'
 import { type Result, writeResults } from './results.ts'
@@ -51,15 +52,19 @@ function titlesOf({ parent, name }: TestCase | TestSuite): string[] {
 }
 
 function resultsOf(module: TestModule): Result[] {
-  return [...module.children.allTests()].map((test, position) => {
-    const { state } = test.result()
-    return {
-      file: module.relativeModuleId,
-      titles: titlesOf(test),
-      position,
-      // A test that passes only when it is retried is flaky.
-      state: test.diagnostic()?.flaky ? 'failed' : state === 'pending' ? 'skipped' : state,
-      durationMs: Math.round(test.diagnostic()?.duration ?? 0),
-    }
-  })
+  return [...module.children.allTests()].map((test, position) => ({
+    file: module.relativeModuleId,
+    titles: titlesOf(test),
+    position,
+    state: stateOf(test),
+    durationMs: Math.round(test.diagnostic()?.duration ?? 0),
+  }))
+}
+
+function stateOf(test: TestCase): Result['state'] {
+  const { state } = test.result()
+  // A test that passes only when it is retried is flaky.
+  if (test.diagnostic()?.flaky) return 'failed'
+  if (state === 'passed' || state === 'failed') return state
+  return otherTurns().some((tag) => test.tags.includes(tag)) ? 'rotated' : 'skipped'
 }

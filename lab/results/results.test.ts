@@ -17,12 +17,17 @@ const proof = (test: string, file = FILE) => ({ promise: 'P1', file, test })
 
 test('a test that one part leaves out and another one passes has passed once', () => {
   const verdict = judge([result('skipped'), result('passed')], [FILE], [proof('P1: it')])
-  expect(verdict).toEqual({ passed: 1, failed: [], skipped: [], missingFiles: [], unproven: [] })
+  expect(verdict).toEqual({ passed: 1, failed: [], skipped: [], rotated: 0, missingFiles: [], unproven: [] })
 })
 
 test('a test that no part has run is reported, even if a test with the same title has passed', () => {
   const twin = result('skipped', undefined, 1)
   expect(judge([result('passed'), twin, twin], [FILE], [])).toMatchObject({ passed: 1, skipped: [twin] })
+})
+
+test('a test that is left to another commit is counted, and proves no promise', () => {
+  const verdict = judge([result('rotated'), result('rotated')], [FILE], [proof('P1')])
+  expect(verdict).toMatchObject({ skipped: [], rotated: 1, missingFiles: [], unproven: [proof('P1')] })
 })
 
 test('a pass in another part does not make up for a failure', () => {

@@ -10,7 +10,8 @@ export interface Result {
   readonly titles: readonly string[]
   /** Its position in the file, because titles may repeat. */
   readonly position: number
-  readonly state: 'passed' | 'failed' | 'skipped'
+  /** `rotated`: it runs on one of the next three commits. */
+  readonly state: 'passed' | 'failed' | 'skipped' | 'rotated'
   readonly durationMs: number
 }
 

@@ -13,6 +13,8 @@ export interface Verdict {
   readonly failed: readonly Result[]
   /** Tests that no part has run. */
   readonly skipped: readonly Result[]
+  /** The number of tests that are left to other commits. None of them counts as a proof. */
+  readonly rotated: number
   /** Test files of which no part has reported a test. */
   readonly missingFiles: readonly string[]
   /** Proofs that match no test, or a test that did not pass. */
@@ -31,12 +33,13 @@ export function judge(results: readonly Result[], files: readonly string[], proo
     passed: tests.filter(({ state }) => state === 'passed').length,
     failed: tests.filter(({ state }) => state === 'failed'),
     skipped: tests.filter(({ state }) => state === 'skipped'),
+    rotated: tests.filter(({ state }) => state === 'rotated').length,
     missingFiles: files.filter((file) => !reported.has(file)),
     unproven: proofs.filter((proof) => !isProven(proof)),
   }
 }
 
-const PRECEDENCE = { skipped: 0, passed: 1, failed: 2 }
+const PRECEDENCE = { rotated: 0, skipped: 1, passed: 2, failed: 3 }
 
 /** One result for each test. */
 function merge(results: readonly Result[]): Result[] {

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest'
 import type { LeaderQuestions } from '../../src/coordinator/admin-api/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
@@ -87,7 +88,7 @@ test('the address of another member is refused, and the id stays free', async ()
   expect(learner.stderr).toMatch(/node 4 can't lead because it is not a voter: it is a learner; promote it first/)
 })
 
-test('a learner whose address leads nowhere gets no vote, and the refusal says so', { tags: ['slow'] }, async () => {
+test('a learner whose address leads nowhere gets no vote, and the refusal says so', async () => {
   const fleet = await Fleet.start({ size: 1 })
   const [port] = await freePorts(1)
   await done(fleet, 'members', 'add', `9=127.0.0.1:${port}`)
@@ -118,7 +119,7 @@ test('a change that would leave too few living voters is refused; --force needs 
   expect((await ask(fleet, 'members', 'list')).stdout).toMatch(/was forced: fire drill 7/)
 })
 
-test('five nodes lose two for good and are five again, with the command line alone', { tags: ['slow'] }, async () => {
+test('five nodes lose two for good and are five again, with the command line alone', async () => {
   const fleet = await Fleet.prepare({ size: 7 })
   const members = [1, 2, 3, 4, 5].map((id) => ({ id, address: fleet.addressOf(id) }))
   for (const id of fleet.ids) {
@@ -177,9 +178,7 @@ test('transfer makes another coordinator lead, the one that is named or the one 
   expect((await ask(fleet, 'transfer', String(dead))).stderr).toMatch(/TRANSFER_FAILED/)
 })
 
-test('without a leader, list says what was heard last, and that it may be out of date', {
-  tags: ['slow'],
-}, async () => {
+test('without a leader, list says what was heard last, and that it may be out of date', async () => {
   const fleet = await startThree(0)
   const { node: leader } = await fleet.leader()
   await fleet.kill(...fleet.ids.filter((id) => id !== leader))

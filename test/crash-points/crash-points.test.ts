@@ -27,7 +27,7 @@ test('real processes die at every point of every component, in every way but a l
   expect(ways(ROWS)).toEqual(ways(realRows()))
 })
 
-testEach([0, 1], (half) => (half === 0 ? [] : ['slow']))(
+testEach([0, 1], () => ['slow'])(
   'P1, P3, P7: whichever real process dies, every transaction ends alike everywhere (%i)',
   async (half) => {
     expect(await runCampaign({ rows: ROWS.filter((_, index) => index % 2 === half) })).toEqual([])

@@ -1,3 +1,4 @@
+// @module-tag slow
 // `concordat console` without a fleet, in a real browser. Its parts share the servers, the consoles and the page.
 import { once } from 'node:events'
 import { createServer } from 'node:http'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, onTestFinished, test } from 'vitest'
 import { Concordat } from '../../src/client/index.ts'
 import type { InDoubtAnswer } from '../../src/coordinator/admin-api/index.ts'

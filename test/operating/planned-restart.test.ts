@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest'
 import { amount } from '../../lab/support/base/extent.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'

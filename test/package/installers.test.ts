@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
+import { testEach } from '../../lab/support/base/tags.ts'
 import { NODE_MAJORS, nodeOfMajor } from '../../scripts/lib/node-versions.mjs'
 import { installedPackages } from '../../scripts/lib/packages.mjs'
 import { packageVersion } from '../../src/base/package-files.ts'
@@ -66,7 +67,7 @@ describe('the package', { tags: ['slow'] }, () => {
     return { cwd, ...commands, ...(await attempt(cwd, commands.install)) }
   }
 
-  test.each<Manager>(['npm', 'pnpm', 'Yarn 1', 'Yarn 4', 'Bun'])(
+  testEach<Manager>(['npm', 'pnpm', 'Yarn 1', 'Yarn 4', 'Bun'], (manager) => (manager === 'npm' ? [] : ['turn-3']))(
     'installed from a tarball with %s runs transactions and the command',
     async (manager) => {
       const { cwd, code, output, node, exec } = await install(manager)
@@ -76,7 +77,7 @@ describe('the package', { tags: ['slow'] }, () => {
     },
   )
 
-  test.each<Manager>(['npm --ignore-scripts', 'Yarn 1', 'Bun'])(
+  testEach<Manager>(['npm --ignore-scripts', 'Yarn 1', 'Bun'], () => ['turn-3'])(
     'installed from git with %s is not built, and says to install a tarball',
     async (manager) => {
       const { cwd, code, output, node, exec } = await install(manager, { concordat: gitUrl })
@@ -92,7 +93,7 @@ describe('the package', { tags: ['slow'] }, () => {
     },
   )
 
-  test('is not installed from git by pnpm without approval', async () => {
+  test('is not installed from git by pnpm without approval', { tags: ['turn-3'] }, async () => {
     const { code, output } = await install('pnpm', { concordat: gitUrl })
     expect(output).toContain('allowBuilds')
     expect(code).not.toBe(0)

@@ -49,7 +49,7 @@ test('publint finds neither errors nor warnings', { tags: ['slow'] }, async () =
   await succeed(folder, [linter('publint'), 'run', packed(folder), '--strict'])
 })
 
-test('TypeScript resolves the right types in every module resolution mode', { tags: ['slow'] }, async () => {
+test('TypeScript resolves the right types in every module resolution mode', { tags: ['slow', 'turn-0'] }, async () => {
   const folder = testFolder()
   const attw = [linter('attw'), packed(folder), '--no-definitely-typed', '--format', 'ascii']
   await succeed(folder, [...attw, '--exclude-entrypoints', './server'])

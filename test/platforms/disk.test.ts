@@ -22,7 +22,7 @@ async function traced(machine: Machine, ...args: readonly string[]): Promise<str
 }
 
 for (const platform of PLATFORMS) {
-  describe(platform.name, { tags: ['slow', platform.tag] }, () => {
+  describe(platform.name, { tags: platform.tags }, () => {
     test('the directory lock excludes other processes until its holder is killed, and then admits one', async () => {
       const machine = await startMachine(platform)
       const holder = await machine.start(['disk.mjs', 'hold', 'data'])
@@ -35,7 +35,7 @@ for (const platform of PLATFORMS) {
   })
 }
 
-describe(WINDOWS.name, { tags: ['slow', WINDOWS.tag] }, () => {
+describe(WINDOWS.name, { tags: WINDOWS.tags }, () => {
   test('a holder excludes a process on Linux that shares its directory', async () => {
     const machine = await startMachine(WINDOWS)
     const holder = await machine.start(['disk.mjs', 'hold', 'data'])

@@ -20,7 +20,7 @@ interface Emulator {
 
 export interface Platform {
   readonly name: string
-  readonly tag: string
+  readonly tags: string[]
   /** Its `process.platform` and `process.arch`. */
   readonly id: string
   /** How a process ends that sends itself SIGKILL. */
@@ -30,7 +30,7 @@ export interface Platform {
 
 export const WINDOWS: Platform = {
   name: 'Windows under Wine',
-  tag: 'wine',
+  tags: ['slow', 'wine', 'turn-0'],
   id: 'win32-x64',
   killed: 1,
   start: startWine,
@@ -40,7 +40,7 @@ export const PLATFORMS: readonly Platform[] = [
   WINDOWS,
   {
     name: 'Linux on arm64 under QEMU',
-    tag: 'arm64',
+    tags: ['slow', 'arm64', 'turn-1'],
     id: 'linux-arm64',
     killed: 'SIGKILL',
     // The default processor has pointer authentication, which is slow to emulate.

@@ -10,7 +10,7 @@ import { Trips } from './trips.support.ts'
 const booked = (...guests: string[]) => ({ seats: guests, rooms: guests, prepared: 0 })
 
 for (const platform of PLATFORMS) {
-  describe(platform.name, { tags: ['slow', platform.tag] }, () => {
+  describe(platform.name, { tags: platform.tags }, () => {
     test("the tutorial's programs commit in two databases, roll back in both, and recover from a crash", async () => {
       const trips = await Trips.start(platform)
       expect(await trips.node('book.mjs', 'Ann', '1', '101')).toBe('Booked seat 1 and room 101 for Ann.')

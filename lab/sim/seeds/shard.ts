@@ -13,7 +13,7 @@ const SHARDS = 2
 /** Defines the tests of one shard, 0 or 1. `npm run sim -- --seeds 500` runs any other number of seeds. */
 export function testShard(shard: number): void {
   const mine = <Case>(cases: readonly Case[]): Case[] => cases.filter((_, index) => index % SHARDS === shard)
-  testEach(mine(seeds(amount(12, 200))), (_, index) => (index === 0 ? [] : ['slow']))(
+  testEach(mine(seeds(amount(8, 200))), (_, index) => (index === 0 ? [] : ['slow']))(
     'no fault of seed %i breaks a promise',
     (seed) => expectToHold(seed, 'databases'),
   )

@@ -1,4 +1,4 @@
-// Every run has the same tests. Only the amount of a search differs, and which cases it draws.
+// Runs differ in the amount of a search, and in which cases it draws.
 
 /** How much to search: seeds, rounds, kills or milliseconds. `npm run test:long` takes the second amount. */
 export function amount(usual: number, long: number): number {

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest'
 import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { eventually, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
@@ -108,9 +109,7 @@ test('a follower with a full disk still votes, and the elected node serves once 
   expect(await fleet.leader()).toBe(other)
 })
 
-test('a leader whose reserve is used up transfers the leadership to a node with space, and decisions continue', {
-  tags: ['slow'],
-}, async () => {
+test('a leader whose reserve is used up transfers the leadership to a node with space, and decisions continue', async () => {
   const leader = await startThree()
   fill(leader)
   const count = (20 * SEGMENT_BYTES) / 1_000

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterEach, expect, test } from 'vitest'
 import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import {

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -109,9 +110,7 @@ test('the leadership moves on request from any node, and every node hears of it'
   expect((await nodes[leader - 1]!.log.propose({ push: 'b' })).length).toBe(2)
 })
 
-test('a transfer waits for a voter that has not answered the leader yet, but not for a node that is no voter', {
-  tags: ['slow'],
-}, async () => {
+test('a transfer waits for a voter that has not answered the leader yet, but not for a node that is no voter', async () => {
   const ports = await freePorts(3)
   members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))
   const patient = { electionTimeoutMs: 3_000 }
@@ -263,9 +262,7 @@ test('a machine that throws stops its node, also after a restart, until it is co
   await mended.close()
 })
 
-test('under mutual TLS the nodes work together, and one with a foreign certificate stays outside', {
-  tags: ['slow'],
-}, async () => {
+test('under mutual TLS the nodes work together, and one with a foreign certificate stays outside', async () => {
   const tls = (name: string) => ({ key: pemFile(`${name}-key`), cert: pemFile(name), ca: pemFile('authority') })
   const ports = await freePorts(3)
   members = Object.fromEntries(ports.map((port, at) => [at + 1, `127.0.0.1:${port}`]))

@@ -1,0 +1,2 @@
+export const TURNS: readonly string[]
+export function otherTurns(turn?: string): string[]
