@@ -31,9 +31,10 @@ export function useApplication(
   openOthers: () => Promise<readonly Ledger[]> = async () => [],
 ): TestApplication {
   const servers = new LocalServers()
-  const directory = mkdtempSync(join(fastFolder(), 'cdt-sagas-'))
+  let directory = ''
   const parts = {} as { ledger: Ledger; concordat: Concordat }
   beforeAll(async () => {
+    directory = mkdtempSync(join(fastFolder(), 'cdt-sagas-'))
     parts.ledger = await open(servers)
     const resources = [parts.ledger, ...(await openOthers())].map(({ resource }) => resource as never)
     parts.concordat = await Concordat.embedded({ dataDir: directory, resources })

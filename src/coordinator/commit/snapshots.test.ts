@@ -38,7 +38,9 @@ test('a coordinator that began at a snapshot knows what the one knows that appli
   expect(second.coordinator.digest()).toBe(first.coordinator.digest())
   const { log: firstLog, leading, term, leader, openCount, ...counts } = first.coordinator.status()
   expect(second.coordinator.status()).toMatchObject(counts)
-  expect(second.coordinator.list({ limit: 10 })).toEqual(first.coordinator.list({ limit: 10 }))
+  // Finished transactions come from a hash table, whose order depends on the order of insertion.
+  const listed = ({ coordinator }: TestCoordinator) => new Set(coordinator.list({ limit: 10 }))
+  expect(listed(second)).toEqual(listed(first))
   for (const txid of txids) {
     expect(second.coordinator.knowledge(txid)).toEqual(first.coordinator.knowledge(txid))
     expect(second.coordinator.transaction(txid)).toEqual(first.coordinator.transaction(txid))
