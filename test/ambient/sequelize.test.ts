@@ -53,7 +53,8 @@ const stateOf = (instance: Untyped): unknown =>
 const IDIOMS: Readonly<Record<string, (account: Untyped, owner: Untyped) => Promise<unknown>>> = {
   save: (account) => account.save(),
   subtract: (account) => account.set('cents', account.cents - 10).save(),
-  update: (account) => account.update({ cents: 7 }),
+  // For a new instance, Sequelize would insert only this column.
+  update: async (account) => (await account.save()).update({ cents: 7 }),
   'change JSON in place': (account) => {
     account.data.list.push(1)
     return account.changed('data', true).save()
