@@ -53,7 +53,8 @@ export const RESULT_OPTIONS = {
 export function toParameter(value: unknown, types: ParameterTypes): unknown {
   if (typeof value === 'bigint')
     return BigInt.asIntN(64, value) === value ? types.LONGLONG(value) : types.NEWDECIMAL(String(value))
-  if (typeof value === 'number') return (value | 0) === value ? types.LONG(value) : value
+  // Like the adapter's own driver, this sends the largest 32-bit integer as a double.
+  if (typeof value === 'number') return (value | 0) === value && value < 2 ** 31 - 1 ? types.LONG(value) : value
   return value ?? null
 }
 
