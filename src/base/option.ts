@@ -37,7 +37,7 @@ export function object<Declared extends Checks>(
 }
 
 /** @throws InvalidOptionsError unless `value` is an object whose keys are all in `names` */
-export function checkKeys(value: unknown, names: readonly string[], key?: string): void {
+function checkKeys(value: unknown, names: readonly string[], key?: string): void {
   if (typeof value !== 'object' || value === null) throw new InvalidOptionsError(key ?? 'options', 'an object', value)
   for (const name of Object.keys(value)) {
     if (names.includes(name)) continue

@@ -164,7 +164,14 @@ const TRANSACTION_OPTIONS = {
   attempts: option.withDefault(option.whole(1, ATTEMPTS_MAX), 1),
   isolation: option.optional(checkIsolation),
 } satisfies option.ChecksOf<Omit<TransactionOptions, keyof CallKey>>
-const TRANSACTION_KEYS = [...Object.keys(TRANSACTION_OPTIONS), 'key', 'fingerprint', 'keyHome']
+/** See `checkCallKey`. */
+const checkedLater = (): undefined => undefined
+const transactionOptions = option.object({
+  ...TRANSACTION_OPTIONS,
+  key: checkedLater,
+  fingerprint: checkedLater,
+  keyHome: checkedLater,
+})
 
 /** Checked options with every default filled in. */
 export type Settings = option.Checked<typeof COMMON_OPTIONS>
@@ -192,15 +199,8 @@ export function checkFleet(options: ConcordatOptions): { readonly settings: Sett
 
 /** @throws InvalidOptionsError */
 export function checkTransaction(options: TransactionOptions, settings: Settings): CheckedTransactionOptions {
-  // This runs for every transaction, and the loop of `option.object` takes several times as long.
-  option.checkKeys(options, TRANSACTION_KEYS)
-  const { timeoutMs, signal, attempts, isolation } = TRANSACTION_OPTIONS
-  return {
-    attempts: attempts(options.attempts, 'attempts'),
-    isolation: isolation(options.isolation, 'isolation'),
-    signal: signal(options.signal, 'signal'),
-    timeoutMs: timeoutMs(options.timeoutMs, 'timeoutMs') ?? settings.timeoutMs,
-  }
+  const checked = transactionOptions(options)
+  return { ...checked, timeoutMs: checked.timeoutMs ?? settings.timeoutMs }
 }
 
 /** One level for all databases, or one for each by its name. */

@@ -34,7 +34,7 @@ export function guardedSession<Session extends MongoSessionShape>(session: Sessi
   const inTransaction = (): boolean => {
     if (isClosingCursor) {
       isClosingCursor = false
-      // After a no, the cursor would ask again.
+      // If this returned false, the cursor would ask again.
       return true
     }
     guard.admit()

@@ -23,7 +23,6 @@ export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
   (SELECT count(*) FROM pg_prepared_xact())::int AS used`
 
 const COMMIT: OwnStatement = { text: 'COMMIT' }
-const [ONLY_COMMIT, IDENTIFY_AND_COMMIT] = [[COMMIT], [IDENTIFY, COMMIT]]
 
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
@@ -84,7 +83,7 @@ export class BranchStatements {
 
   /** A one-phase commit. @param identifies whether to select what `IDENTIFY` does */
   commit(identifies: boolean, probes: boolean): readonly OwnStatement[] {
-    if (!probes) return identifies ? IDENTIFY_AND_COMMIT : ONLY_COMMIT
+    if (!probes) return identifies ? [IDENTIFY, COMMIT] : [COMMIT]
     return [{ text: `${identifies ? `${IDENTIFY.text},` : 'SELECT'} ${PROBE.beforeCommit}${this.#check}` }, COMMIT]
   }
 

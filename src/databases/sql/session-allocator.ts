@@ -249,19 +249,11 @@ export class SessionAllocator {
       ? candidates.find(({ pool, owner }) => pool.freeFor(owner) > 0)
       : undefined
     if (next !== undefined) return this.#grant(next)
-    if (candidates.every((waiter) => this.#willBeServed(waiter))) return
     const deadlocked = this.#deadlocked()
     const youngest = candidates.findLast(({ owner }) => deadlocked.has(owner))
     if (youngest === undefined) return
     const what = `all ${youngest.pool.max()} sessions of its pool are held by transactions that wait for further sessions themselves; increase the size of the pool`
     this.#refuse(youngest, new ResourceUnavailableError(youngest.resource, what))
-  }
-
-  /** A quick test for the usual case under load, in which `#deadlocked` would find nothing: a running transaction has the session. */
-  #willBeServed({ owner, pool }: Waiter): boolean {
-    const free = pool.freeFor(owner)
-    if (owner.sessions.length === 0 || free > 0) return true
-    return free === 0 && this.#holders.some((holder) => !isWaiting(holder) && holder.sessions.includes(pool))
   }
 
   /** Holders of sessions that wait for one another, even after all other transactions have ended. */

@@ -56,7 +56,6 @@ const VERBS: readonly (readonly [TransactionStatement, RegExp])[] = [
 /** With further statements in the string, the queue refuses it, which also aborts the transaction. */
 const BEGIN_WITH_OPTIONS = new RegExp(`${LEADING}(?:begin|start\\s+transaction)\\b[^;]*(?:;\\s*)?$`, 'i')
 const MAY_SET_LEVEL = /\bisolation\b/i
-const MAY_BE_VERB = /\b(?:begin|start|commit|end|rollback|abort)\b/i
 
 const SET_UP_ADVICE =
   "Set up connections in the pool's event (connect in pg, connection in mysql2), and use SET LOCAL in transactions."
@@ -285,7 +284,6 @@ export function runBorrowed<Client>(
 }
 
 function verbOf(text: string | undefined): TransactionStatement | undefined {
-  // Nearly every statement is none of these, which this quick test detects.
-  if (text === undefined || !MAY_BE_VERB.test(text)) return undefined
+  if (text === undefined) return undefined
   return VERBS.find(([, form]) => form.test(text))?.[0]
 }
