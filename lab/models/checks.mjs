@@ -2,6 +2,7 @@
 import { DECIDING_CHECKS } from './deciding/checks.mjs'
 import { KEY_CHECKS } from './keys/checks.mjs'
 import { fails, holds, long, variant } from './searches.mjs'
+import { SHARD_CHECKS } from './shards/checks.mjs'
 
 const SAFETY = ['p1', 'p2', 'p5', 'p8', 'p9']
 const FAULTS = ['loss', 'twin', 'copy', 'restore']
@@ -85,5 +86,6 @@ const LIMITS = [
 export const CHECKS = [
   ...[...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS].map((check) => ({ ...check, model: 'fleet' })),
   ...DECIDING_CHECKS.map((check) => ({ ...check, model: 'deciding' })),
+  ...SHARD_CHECKS.map((check) => ({ ...check, model: 'shards' })),
   ...KEY_CHECKS.map((check) => ({ ...check, model: 'keys' })),
 ]

@@ -8,6 +8,7 @@ import { root } from './prepare.mjs'
 const MODELS = {
   fleet: { folder: join(root, 'lab/models'), main: 'commit.pml' },
   deciding: { folder: join(root, 'lab/models/deciding'), main: 'deciding.pml' },
+  shards: { folder: join(root, 'lab/models/shards'), main: 'shards.pml' },
   keys: { folder: join(root, 'lab/models/keys'), main: 'keys.pml' },
 }
 const MEMORY_MB_MAX = 3500

@@ -53,6 +53,7 @@ test.each(['--no-such-option', 'no-such-check'])('the runner exits with code 2 f
 test.each([
   ['fleet', 'The fleet model'],
   ['deciding', 'The deciding database model'],
+  ['shards', 'The shard model'],
   ['keys', 'The key model'],
 ] as const)('every variant of the model %s has a quick search, and "%s" names every check', (model, heading) => {
   const checks = CHECKS.filter((check) => check.model === model)

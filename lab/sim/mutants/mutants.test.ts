@@ -24,6 +24,8 @@ test.each(MUTANTS)('the mutant $name changes a place that is there exactly once'
 test('each variant of the models has one mutant, and no mutant names another variant', () => {
   // These rules, and those of keys, are in SQL statements or in the drivers, which the simulator does not run.
   const inSql = ['insert-outside-branch', 'delete-abort-rows', 'terminated-after-commit']
-  const variants = new Set(CHECKS.filter(({ model }) => model !== 'keys').flatMap(({ variant }) => variant ?? []))
+  // The simulator has a single deciding database.
+  const simulated = CHECKS.filter(({ model }) => model !== 'keys' && model !== 'shards')
+  const variants = new Set(simulated.flatMap(({ variant }) => variant ?? []))
   expect([...MUTANTS.flatMap(({ variant }) => variant ?? []), ...inSql].sort()).toEqual([...variants].sort())
 })
