@@ -90,7 +90,9 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** The isolation level that the caller set for this database. */
   isolationOf(resource: string): IsolationLevel | undefined {
     const { isolation } = this.parts
-    return typeof isolation === 'object' ? isolation[resource] : isolation
+    if (typeof isolation !== 'object') return isolation
+    // A tenant may be called "constructor".
+    return Object.hasOwn(isolation, resource) ? isolation[resource] : undefined
   }
 
   fetch(input: string | URL | Request, init?: RequestInit, options?: CallOptions): Promise<Response> {
@@ -264,6 +266,10 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** Called when every database has committed, or the caller has stopped waiting for that. */
   hasCommitted(): void {
     for (const listener of this.#committed) listener()
+  }
+
+  protected databases(haveWritten: boolean): readonly AnyResource<unknown>[] {
+    return databasesIn(this.branches).flatMap((each) => (each.mayHaveWritten === haveWritten ? each.resource : []))
   }
 
   #savepoints(): readonly Savepoint[] {

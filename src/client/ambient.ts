@@ -60,6 +60,7 @@ export class Ambient implements AmbientTransaction {
   #unhandled: Set<{ readonly reason: unknown }> | undefined
   /** Whether calls still ran at the end, so they may fail afterwards. */
   #hasLeftWork = false
+  #onRelease: (() => void)[] | undefined
 
   constructor(transaction: SurroundingTransaction, isStrict = false, attempt?: AmbientTransaction['attempt']) {
     this.attempt = attempt
@@ -193,9 +194,15 @@ export class Ambient implements AmbientTransaction {
     this.#unsent = this.#unhandled = undefined
   }
 
+  onRelease(listener: () => void): void {
+    this.#onRelease ??= []
+    this.#onRelease.push(listener)
+  }
+
   /** Drops the transaction, after it has ended. */
   release(): void {
     this.#tx = undefined
+    if (this.#onRelease !== undefined) for (const listener of this.#onRelease.splice(0)) listener()
   }
 
   #warn(error: Error): void {

@@ -24,8 +24,9 @@ import { IsolationWarning } from './commit/isolation-warning.ts'
 import { uncommittedBy } from './commit/uncommitted.ts'
 import { UnknownOutcomes } from './commit/unknown-outcomes.ts'
 import { RemoteCoordinators } from './connection/remote-coordinators.ts'
+import { DECIDING_CLUSTER } from './deciding-database/clusters.ts'
 import { CLAIM_LEAD_MS, DecisionClient } from './deciding-database/decision-client.ts'
-import { checkDeciding, DECIDING_CLUSTER, type DecidingDatabaseOptions } from './deciding-database/options.ts'
+import { checkDeciding, type DecidingDatabaseOptions } from './deciding-database/options.ts'
 import type { ResolveReport } from './deciding-database/recovery.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
@@ -116,14 +117,23 @@ export class Concordat {
     const { clock = systemClock, random = Math.random, randomFill } = seams
     const { settings, coordinators, clusterId } = foundationOf(options, given, clock, random)
     const deciding = coordinators instanceof DecisionClient ? coordinators : undefined
-    const claims = deciding && { leadMs: deciding.needsClaims ? CLAIM_LEAD_MS : undefined }
+    const claims = deciding && {
+      leadMs: deciding.needsClaims ? CLAIM_LEAD_MS : undefined,
+      isShared: deciding.settings.isList,
+    }
     const { logger, decisionTimeoutMs, deadlockDetection } = settings
     if (!settings.interceptRejections) stopIntercepting()
     const tracing = new Tracing(settings.tracer)
     const background = new Background({ clock, random, logger })
     const recorder = coordinators instanceof DecisionClient ? undefined : coordinators
     const finisher = new Finisher({ coordinators: recorder, deciding, background, clock, logger })
-    const txids = new TxidSource({ coordinators, clock, logger, randomFill, claims })
+    const txids = new TxidSource({
+      coordinators: deciding?.deciders.only ?? coordinators,
+      clock,
+      logger,
+      randomFill,
+      claims,
+    })
     const outcomes = new Outcomes({
       source: coordinators,
       txids,
@@ -162,7 +172,7 @@ export class Concordat {
       outcomes,
       deadlockDetection,
       isStrict: settings.strict,
-      decideIn: deciding?.settings.decideIn.name,
+      deciders: deciding?.deciders,
       statementRuns: deciding?.needsClaims ? (name, ms) => deciding.recovery.statementRuns(name, ms) : undefined,
       tracing,
       clusterId: (waitMs, cancellation) =>
@@ -320,7 +330,7 @@ export class Concordat {
   }
 
   /**
-   * For a migration: the statements that create the tables of the deciding database, including the table of keys if that is their home.
+   * For a migration: the statements that create the tables of each deciding database, including the table of keys if that is their home.
    * With coordinators: those for `keys.home`.
    *
    * @throws UnsupportedTransactionError with neither
@@ -328,8 +338,20 @@ export class Concordat {
   get schema(): string {
     const home = this.#keyHomes.usual
     if (this.#deciding === undefined && home !== undefined) return this.keySchema(home)
-    const { store, settings } = this.#decidingFor('schema')
-    return home === settings.decideIn ? `${store.schema}${this.keySchema(home)}` : store.schema
+    const { deciders } = this.#decidingFor('schema')
+    const [schema, other] = new Set(deciders.all.map(({ store }) => store.schema))
+    if (other !== undefined)
+      throw new UnsupportedTransactionError(
+        'decideIn has several kinds of databases; call decisionSchema(database) for each',
+      )
+    return home !== undefined && deciders.of(home) !== undefined ? `${schema}${this.keySchema(home)}` : schema!
+  }
+
+  /** For a migration: the statements that create the decision tables in one database of `decideIn`. @throws InvalidOptionsError */
+  decisionSchema(database: AnyResource<unknown>): string {
+    const decider = this.#decidingFor('decisionSchema()').deciders.all.find((each) => each.database === database)
+    if (decider === undefined) throw new InvalidOptionsError('database', 'a database of decideIn', database?.name)
+    return decider.store.schema
   }
 
   /** For a migration: the statements that create the table of idempotency keys in `home`. @throws InvalidOptionsError */
@@ -379,7 +401,7 @@ export class Concordat {
     return uncommittedBy(
       reply,
       txid,
-      [...(this.#coordinators.databases ?? []), ...databases],
+      [...(this.#deciding?.searchable ?? this.#coordinators.databases ?? []), ...databases],
       this.#deciding ? undefined : onSearch,
     )
   }

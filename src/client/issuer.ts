@@ -82,8 +82,14 @@ export class Issuer {
   issue(nowMs: number): Txid {
     this.#newestCount = nowMs === this.#newestMs ? this.#newestCount + 1 : 1
     this.#newestMs = nowMs
-    if (nowMs + this.#parts.leadMs / 2 >= this.#claimedMs) void this.#extend()
+    this.#claimAhead(nowMs)
     return issueTxid(nowMs, this.id, this.#newestCount - 1)
+  }
+
+  /** Claims a txid that a `SharedIssuer` has made with this id, in the background. */
+  adopt(txid: Txid): void {
+    this.#newestMs = Math.max(this.#newestMs, txidTimeMs(txid))
+    this.#claimAhead(this.#newestMs)
   }
 
   /** Whether the log has confirmed the claim of this txid. */
@@ -105,6 +111,10 @@ export class Issuer {
       if (refusal !== undefined && (refusal.cause !== undefined || !REPEATED.has(refusal.code))) return refusal
     }
     return undefined
+  }
+
+  #claimAhead(nowMs: number): void {
+    if (nowMs + this.#parts.leadMs / 2 >= this.#claimedMs) void this.#extend()
   }
 
   #extend(): Promise<Refusal | undefined> {

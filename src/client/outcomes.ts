@@ -7,7 +7,7 @@ import {
   type Txid,
   waitAtMost,
 } from '../base/index.ts'
-import type { AnyResource, Evidence } from '../databases/sql/index.ts'
+import type { Evidence, PreparedBranches } from '../databases/sql/index.ts'
 import type { OutcomeSource, Reply } from '../protocol/index.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
@@ -34,9 +34,17 @@ export type Failure =
   /** Its only participant did not answer to COMMIT, and only that participant can tell. */
   | { readonly kind: 'onePhase'; readonly evidence: () => Promise<Evidence> }
 
+/** A database, or a server with all its databases. */
+export interface Searchable {
+  readonly name: string
+  readonly inDoubt: Pick<PreparedBranches, 'list'>
+}
+
 export interface OutcomeReader extends Pick<OutcomeSource, 'inquire'> {
   /** The databases in which this process can look for prepared branches. In a fleet, the resolver does that. */
-  readonly databases?: readonly AnyResource<unknown>[]
+  readonly databases?: readonly Searchable[]
+  /** Replaces `databases`, with fewer connections. */
+  readonly searchable?: readonly Searchable[]
   /** Replaces `inquire` without `settle`, if the answer to that must not be acted on. */
   recorded?(txid: Txid, timeoutMs: number, mayFence: boolean): Promise<Reply>
 }
@@ -139,12 +147,12 @@ export class Outcomes {
     const recorded = await ask(false)
     if (recorded !== 'unknown' || !mayAbort || source.databases === undefined) return recorded
     // If no branch is listed, recovery may have ended it meanwhile, and has then written the record.
-    return ask(await this.#isPrepared(source.databases, clusterId, txid, leftMs() / 2))
+    return ask(await this.#isPrepared(source.searchable ?? source.databases, clusterId, txid, leftMs() / 2))
   }
 
   /** A database that does not answer delays no other one. */
   async #isPrepared(
-    databases: readonly AnyResource<unknown>[],
+    databases: readonly Searchable[],
     clusterId: ClusterId,
     txid: Txid,
     waitMs: number,

@@ -1,4 +1,5 @@
 import {
+  assert,
   type BranchId,
   type Clock,
   type ClusterId,
@@ -7,8 +8,11 @@ import {
   type Txid,
   whenAll,
 } from '../base/index.ts'
-import { Cancellation } from '../databases/sql/index.ts'
+import { type AnyResource, Cancellation } from '../databases/sql/index.ts'
 import { refusedAbort } from './commit/abort-errors.ts'
+import type { Decider } from './deciding-database/decider.ts'
+import type { Deciders } from './deciding-database/deciders.ts'
+import type { SharedIssuer } from './deciding-database/shared-issuer.ts'
 import { needsCoordinators, TransactionAbortedError, type TransactionAbortReason } from './errors.ts'
 import type { Issuer } from './issuer.ts'
 import type { TransactionOptions } from './transaction.ts'
@@ -18,6 +22,8 @@ export interface TransactionParts {
   readonly txid: Txid
   /** Claims the txid in the coordinators' log. Undefined if that is not needed, or was done by the caller of a joined service. */
   readonly issuer?: Issuer | undefined
+  /** Replaces `issuer` with a list of deciding databases. */
+  readonly sharedIssuer?: SharedIssuer | undefined
   readonly timeoutMs: number
   /** The `signal` option of the caller. */
   readonly signal: AbortSignal | undefined
@@ -25,8 +31,8 @@ export interface TransactionParts {
   readonly clock: Clock
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
-  /** The name of the deciding database; undefined if coordinators decide. */
-  readonly decideIn?: string | undefined
+  /** Undefined if coordinators decide. */
+  readonly deciders?: Deciders | undefined
   /** The branch numbers that this process may use. Default: all. */
   readonly numbers?: readonly BranchId[]
 }
@@ -44,12 +50,17 @@ export abstract class TransactionLifecycle {
   readonly #parts: TransactionParts
   #state: TransactionState = { kind: 'running' }
   #deadline: Timer
+  /** With a list of deciding databases, both are undefined until `chooseDecider`. */
+  #decider: Decider | undefined
+  #issuer: Issuer | undefined
   /** Rejects what `unlessAborted` returned last. */
   #stopWaiting: ((error: unknown) => void) | undefined
 
   constructor(parts: TransactionParts) {
     this.#parts = parts
     this.txid = parts.txid
+    this.#decider = parts.deciders?.only
+    this.#issuer = parts.issuer
     this.dueMs = parts.clock.monotonicMs() + parts.timeoutMs
     this.#deadline = startTimeout(parts.clock, parts.timeoutMs, () => this.expire())
     parts.signal?.addEventListener('abort', this.#cancelled, { once: true })
@@ -58,6 +69,9 @@ export abstract class TransactionLifecycle {
 
   /** Called at the deadline. */
   abstract expire(): void
+
+  /** The databases of its branches. */
+  protected abstract databases(haveWritten: boolean): readonly AnyResource<unknown>[]
 
   protected get parts(): TransactionParts {
     return this.#parts
@@ -98,29 +112,58 @@ export abstract class TransactionLifecycle {
 
   /** The id of the cluster that decides the transaction. */
   cluster(): ClusterId | Promise<ClusterId> {
+    if (this.#decider !== undefined) return this.#decider.cluster
     // Ends before the deadline, because the error "no coordinator answers" tells the caller more than "deadline exceeded".
     return this.#parts.clusterId(this.remainingMs * 0.9, this.cancellation)
   }
 
+  /** Whether a database decides it, instead of coordinators. */
+  get hasDeciders(): boolean {
+    return this.#parts.deciders !== undefined
+  }
+
+  get decider(): Decider | undefined {
+    return this.#decider
+  }
+
+  /** The name of its deciding database, once that is chosen. */
   get decideIn(): string | undefined {
-    return this.#parts.decideIn
+    return this.#decider?.database.name
   }
 
   /**
-   * The same for a branch in a database. The claim needs a session of the deciding database, and the branches there must not take the
-   * last one first. If the claim fails, a transaction in that database alone can still commit.
+   * Chooses the deciding database, once. That happens as late as possible, when the written databases are known.
+   *
+   * @param next a database whose branch is about to begin
    */
-  databaseCluster(resource: string): ClusterId | Promise<ClusterId> {
-    if (resource !== this.decideIn || this.isClaimed) return this.cluster()
-    return this.#claim(this.remainingMs).then(
-      () => this.cluster(),
-      () => this.cluster(),
-    )
+  chooseDecider(...next: readonly AnyResource<unknown>[]): Decider {
+    if (this.#decider !== undefined) return this.#decider
+    const { deciders, sharedIssuer } = this.#parts
+    assert(deciders !== undefined, 'only a transaction without coordinators has a deciding database')
+    this.#decider = deciders.choose([...this.databases(true), ...next], this.databases(false))
+    this.#issuer = sharedIssuer?.claimIn(this.#decider, this.txid)
+    return this.#decider
   }
 
-  /** The same for a ticket. A service may vote as soon as it is called, so this also waits for the claim. */
+  /**
+   * The cluster for a branch in a database. The claim needs a session of a deciding database, and the branches there must not take the
+   * last one first. If the claim fails, a transaction in that database alone can still commit.
+   */
+  databaseCluster(resource: AnyResource<unknown>): ClusterId | Promise<ClusterId> {
+    const { deciders, sharedIssuer } = this.#parts
+    if (deciders === undefined) return this.cluster()
+    // Only PostgreSQL learns a branch's gid as late as PREPARE.
+    if (this.#decider === undefined && resource.kind !== 'postgres') this.chooseDecider(resource)
+    const own = deciders.of(resource)
+    const mayDecide = own !== undefined && own === (this.#decider ?? own)
+    const issuer = mayDecide ? (this.#issuer ?? sharedIssuer?.claimIn(own, this.txid)) : undefined
+    if (issuer === undefined || issuer.isClaimed(this.txid)) return this.cluster()
+    return issuer.claim(this.txid, this.remainingMs).then(() => this.cluster())
+  }
+
+  /** The cluster for a ticket. A service may vote as soon as it is called, so this also waits for the claim. */
   ticketCluster(): ClusterId | Promise<ClusterId> {
-    if (this.decideIn !== undefined) return Promise.reject(needsCoordinators('a service'))
+    if (this.hasDeciders) return Promise.reject(needsCoordinators('a service'))
     const cluster = this.cluster()
     if (this.isClaimed) return cluster
     return Promise.resolve(cluster).then(async (known) => {
@@ -130,12 +173,12 @@ export abstract class TransactionLifecycle {
   }
 
   get issuer(): Issuer | undefined {
-    return this.#parts.issuer
+    return this.#issuer
   }
 
   /** Whether branches may be prepared. */
   get isClaimed(): boolean {
-    return this.#parts.issuer?.isClaimed(this.txid) ?? true
+    return this.#issuer?.isClaimed(this.txid) ?? true
   }
 
   /**
@@ -218,7 +261,7 @@ export abstract class TransactionLifecycle {
   }
 
   async #claim(timeoutMs: number): Promise<void> {
-    const refusal = await this.#parts.issuer?.claim(this.txid, timeoutMs)
+    const refusal = await this.#issuer?.claim(this.txid, timeoutMs)
     if (refusal !== undefined) throw refusedAbort(this.txid, refusal)
   }
 

@@ -6,6 +6,7 @@ import { Ambient } from './ambient.ts'
 import type { Committer } from './commit/committer.ts'
 import { type Escapes, escapesOf } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
+import type { Deciders } from './deciding-database/deciders.ts'
 import { StatementWatch, type StatementWatchParts } from './deciding-database/statement-watch.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, TransactionAbortedError } from './errors.ts'
@@ -34,8 +35,8 @@ export interface TransactionRunnerParts {
   readonly outcomes: Pick<Outcomes, 'remember'>
   readonly deadlockDetection: boolean
   readonly isStrict: boolean
-  /** The name of the deciding database, if there is one. */
-  readonly decideIn: string | undefined
+  /** Undefined if coordinators decide. */
+  readonly deciders: Deciders | undefined
   /** Defined if this process recovers abandoned branches itself. */
   readonly statementRuns: StatementWatchParts['statementRuns'] | undefined
   readonly tracing: Tracing
@@ -116,9 +117,19 @@ export class TransactionRunner {
 
   #begin({ signal, isolation }: CheckedTransactionOptions, timeoutMs: number): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
-    const { txids, clock, clusterId, decideIn } = this.#parts
-    const { txid, issuer } = txids.next()
-    const tx = new ActiveTransaction({ txid, issuer, timeoutMs, signal, isolation, clock, clusterId, decideIn })
+    const { txids, clock, clusterId, deciders } = this.#parts
+    const { txid, issuer, sharedIssuer } = txids.next()
+    const tx = new ActiveTransaction({
+      txid,
+      issuer,
+      sharedIssuer,
+      timeoutMs,
+      signal,
+      isolation,
+      clock,
+      clusterId,
+      deciders,
+    })
     this.#running.set(tx.txid, tx)
     this.#lockWaits?.start()
     this.#reporter.start()

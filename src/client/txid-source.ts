@@ -1,6 +1,7 @@
 import { randomFillSync } from 'node:crypto'
 import { type Clock, issuerOf, type Logger, makeTxid, type Txid, warn } from '../base/index.ts'
 import type { CoordinatorClient } from '../protocol/index.ts'
+import { SharedIssuer } from './deciding-database/shared-issuer.ts'
 import { type ClaimTaker, Issuer, type IssuerParts } from './issuer.ts'
 
 export interface TxidSourceParts {
@@ -8,7 +9,7 @@ export interface TxidSourceParts {
   readonly clock: Clock
   readonly logger: Logger
   /** With a deciding database, which reports changes itself: see `IssuerParts`. No `leadMs` means that no claims are needed. */
-  readonly claims?: { readonly leadMs: number | undefined } | undefined
+  readonly claims?: { readonly leadMs: number | undefined; readonly isShared?: boolean } | undefined
   /** Writes random bytes; in the simulator, seeded ones. */
   readonly randomFill?: ((bytes: Uint8Array) => void) | undefined
 }
@@ -23,6 +24,8 @@ export interface IssuedTxid {
   readonly txid: Txid
   /** Undefined if the coordinators take no claims. */
   readonly issuer: Issuer | undefined
+  /** Replaces `issuer` with a list of deciding databases. */
+  readonly sharedIssuer?: SharedIssuer
 }
 
 /** Makes the txids of a client. It replaces its issuer when that can't go on, which is rare. */
@@ -30,6 +33,7 @@ export class TxidSource {
   readonly #parts: TxidSourceParts
   readonly #issuerParts: IssuerParts | undefined
   #issuer: Issuer | undefined
+  #sharedIssuer: SharedIssuer | undefined
 
   constructor(parts: TxidSourceParts) {
     const { coordinators, clock, logger, claims } = parts
@@ -45,6 +49,8 @@ export class TxidSource {
 
   next(): IssuedTxid {
     const nowMs = Math.floor(this.#parts.clock.wallMs())
+    const { claims } = this.#parts
+    if (claims?.isShared === true && claims.leadMs !== undefined) return this.#nextShared(nowMs, claims.leadMs)
     if (this.#issuerParts === undefined)
       return { txid: makeTxid(nowMs, this.#random(TXID_RANDOM_BYTES)), issuer: undefined }
     if (this.#issuer?.canIssue(nowMs) !== true) {
@@ -61,6 +67,14 @@ export class TxidSource {
   /** The log lacks the claim of `txid`, so it would also refuse the next txids of that issuer. */
   refused(txid: Txid): void {
     this.issuerOf(txid)?.retire()
+  }
+
+  #nextShared(nowMs: number, leadMs: number): IssuedTxid {
+    if (this.#sharedIssuer?.canIssue(nowMs) !== true) {
+      const parts = { clock: this.#parts.clock, leadMs, onLogChanged: () => {} }
+      this.#sharedIssuer = new SharedIssuer(parts, this.#random(ISSUER_RANDOM_BYTES), nowMs)
+    }
+    return { txid: this.#sharedIssuer.issue(nowMs), issuer: undefined, sharedIssuer: this.#sharedIssuer }
   }
 
   #random(length: number): Buffer {

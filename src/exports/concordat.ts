@@ -33,6 +33,8 @@ export {
   type Service,
   ServiceBranch,
   service,
+  Tenants,
+  type TenantsOptions,
   TooManyBranchesError,
   type TracedSpan,
   type Tracer,

@@ -2,7 +2,8 @@ import { type Edit, edit, type Mutant, variantOf } from './mutant.ts'
 
 const COMMITTER = 'src/client/commit/committer.ts'
 const BRANCH = 'src/client/deciding-database/deciding-branch.ts'
-const CLIENT = 'src/client/deciding-database/decision-client.ts'
+const DECIDER = 'src/client/deciding-database/decider.ts'
+const SERVERS = 'src/client/deciding-database/servers.ts'
 const DECISIONS = 'src/client/deciding-database/decisions.ts'
 const CLEANER = 'src/client/deciding-database/cleaner.ts'
 
@@ -116,7 +117,7 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   other(
     'believe-standby',
     'the cleaner believes the empty list of a standby',
-    edit(CLEANER, '.listOnPrimary?.(DECIDING_CLUSTER, { isDurable: true })', '.list(DECIDING_CLUSTER)'),
+    edit(SERVERS, '.listOnPrimary?.(cluster, { isDurable: true, ...WHOLE_SERVER })', '.list(cluster)'),
   ),
   variant(
     'prepare-unclaimed',
@@ -131,7 +132,7 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   variant(
     'forget-unanswered-claim',
     'a claim that may be recorded in the original is repeated in a copy',
-    edit(CLIENT, 'hasUnanswered: mayHaveWritten &&', 'hasUnanswered: false &&'),
+    edit(DECIDER, 'hasUnanswered: mayHaveWritten &&', 'hasUnanswered: false &&'),
   ),
   other(
     'claim-row-fills-gap',
@@ -175,6 +176,6 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   variant(
     'delete-claim-while-prepared',
     'the cleaner deletes an old claim although a branch of its issuer is listed',
-    edit(CLEANER, '({ txid }) => issuerOf(txid) === issuer', '() => false'),
+    edit(CLEANER, '(branch) => keyOf(branch) === issuer', '() => false'),
   ),
 ]

@@ -8,9 +8,10 @@ import {
   sleep,
   type Txid,
 } from '../../../src/base/index.ts'
+import { DECIDING_CLUSTER } from '../../../src/client/deciding-database/clusters.ts'
 import type { Verdict } from '../../../src/client/deciding-database/decisions.ts'
-import { DECIDING_CLUSTER } from '../../../src/client/deciding-database/options.ts'
 import { Recovery, type RecoveryParts } from '../../../src/client/deciding-database/recovery.ts'
+import { Servers } from '../../../src/client/deciding-database/servers.ts'
 import {
   CALL_MS_MAX,
   type DecisionRow,
@@ -129,10 +130,16 @@ export class RecoveryWorld {
     }
     this.hotels = all[1]!
     this.cars = all[2]!
+    const settings = { resources: all.slice(0, count), keepMs: KEEP_MS, needsClaims: count > 1 }
+    const store = { transact: async (work: (tables: object) => unknown) => work(tables) }
     this.recovery = new Recovery({
-      settings: { decideIn: all[0], resources: all.slice(0, count), keepMs: KEEP_MS },
-      store: { transact: async (work: (tables: object) => unknown) => work(tables) },
-      decisions: { inquire: (txid: Txid) => this.#inquire(txid) },
+      settings,
+      deciders: {
+        all: [{ database: all[0], store, cluster: DECIDING_CLUSTER }],
+        names: 'flights',
+        inquirerOf: () => ({ name: 'flights', inquire: (txid: Txid) => this.#inquire(txid) }),
+      },
+      servers: new Servers(settings as unknown as RecoveryParts['settings']),
       clock,
       random: () => 0,
       logger: { ...silentLogger, warn: (_: object, message: string) => this.warnings.push(message) },

@@ -27,9 +27,9 @@ interface EnlistingTransaction {
   readonly cancellation: Cancellation
   readonly isOpen: boolean
   readonly remainingMs: number
-  readonly decideIn: string | undefined
+  readonly hasDeciders: boolean
   cluster(): ClusterId | Promise<ClusterId>
-  databaseCluster(resource: string): ClusterId | Promise<ClusterId>
+  databaseCluster(resource: AnyResource<unknown>): ClusterId | Promise<ClusterId>
   ticketCluster(): ClusterId | Promise<ClusterId>
   isolationOf(resource: string): IsolationLevel | undefined
 }
@@ -56,13 +56,8 @@ export function openBranch(
     store.opening.catch(onFailure)
     return store
   }
-  const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name), tx.decideIn !== undefined)
-  const opening = begin(
-    tx,
-    branch,
-    (identity) => participant.begin(identity, options),
-    tx.databaseCluster(participant.name),
-  )
+  const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name), tx.hasDeciders)
+  const opening = begin(tx, branch, (identity) => participant.begin(identity, options), tx.databaseCluster(participant))
   return new DatabaseBranch(branch, participant, opening, onFailure)
 }
 

@@ -158,7 +158,7 @@ export class Committer {
     const failure = await tracing.step('decide', txid, tx.decideIn, () => this.#decideInDatabase(tx, deciding, waitMs))
     const decision = failure === undefined ? 'commit' : 'abort'
     await this.#finish(tx, decision)
-    if (!others.every(hasEnded)) this.#parts.finisher.informRecovery(txid, decision)
+    if (!others.every(hasEnded)) this.#parts.finisher.informRecovery(tx.chooseDecider().cluster, txid, decision)
     if (failure !== undefined) throw failure
   }
 
@@ -189,8 +189,8 @@ export class Committer {
   }
 
   /** Returns undefined while the cluster is unknown, because no branch can be open then. */
-  #branchesOf({ txid, issuer, branches, calls }: ActiveTransaction): TransactionBranches | undefined {
-    const clusterId = this.#parts.clusterId()
+  #branchesOf({ txid, issuer, decider, branches, calls }: ActiveTransaction): TransactionBranches | undefined {
+    const clusterId = decider?.cluster ?? this.#parts.clusterId()
     return clusterId && { clusterId, txid, issuer, branches, mayBeJoined: calls?.mayBeJoined === true }
   }
 

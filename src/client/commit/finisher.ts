@@ -136,12 +136,12 @@ export class Finisher {
    * With a deciding database: a branch may stay prepared, and this process knows the decision for certain. After a failover, recovery could
    * not derive it from a missing row.
    */
-  informRecovery(txid: Txid, decision: Decision): void {
+  informRecovery(cluster: ClusterId, txid: Txid, decision: Decision): void {
     const deciding = this.#deciding
     if (deciding === undefined) return
-    if (decision === 'commit') return deciding.noteCommit(txid)
+    if (decision === 'commit') return deciding.noteCommit(cluster, txid)
     this.#background.repeat({ txid, work: 'abort' }, async () => {
-      const reply = await deciding.recordAbort(txid, DEFAULTS.outcomeTimeoutMs)
+      const reply = await deciding.recordAbort(cluster, txid, DEFAULTS.outcomeTimeoutMs)
       return reply.kind === 'refused' ? !reply.retryable : reply.outcome.kind !== 'preparing'
     })
   }
@@ -210,7 +210,7 @@ export class Finisher {
 
   #reportAbort({ clusterId, txid, issuer }: TransactionBranches, left: readonly Branch[]): void {
     const coordinators = this.#coordinators
-    if (coordinators === undefined) return this.informRecovery(txid, 'abort')
+    if (coordinators === undefined) return this.informRecovery(clusterId, txid, 'abort')
     const databases = databasesIn(left)
     const branches = left.map(({ record }) => record)
     const request = { clusterId, txid, participant: databases[0]?.record.participant, branches }

@@ -1,7 +1,7 @@
 import type { Txid } from '../../base/index.ts'
-import type { AnyResource } from '../../databases/sql/index.ts'
 import type { Reply } from '../../protocol/index.ts'
 import { CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
+import type { Searchable } from '../outcomes.ts'
 
 /**
  * The participants that have not committed yet, according to the coordinators' reply. If another log has decided the transaction, or the
@@ -10,7 +10,7 @@ import { CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 export async function uncommittedBy(
   reply: Reply,
   txid: Txid,
-  databases: readonly AnyResource<unknown>[],
+  databases: readonly Searchable[],
   onSearch?: () => void,
 ): Promise<readonly string[]> {
   if (reply.kind === 'outcome' && reply.uncommitted !== undefined) return reply.uncommitted

@@ -1,5 +1,4 @@
-import type { BranchId, Clock, Gid, Logger, Txid } from '../../base/index.ts'
-import type { AnyResource } from '../../databases/sql/index.ts'
+import type { BranchId, Clock, ClusterId, Gid, Logger, Txid } from '../../base/index.ts'
 import { untilOrphanMs } from '../../protocol/index.ts'
 import type { Verdict } from './decisions.ts'
 import type { Sighting } from './grace-period.ts'
@@ -12,10 +11,7 @@ export const RETRY_MS = 1_000
 const STALLED_MS = 60_000
 
 export interface BranchResolverParts {
-  readonly resource: AnyResource<unknown>
-  /** The name of the deciding database. */
-  readonly decideIn: string
-  readonly inquiries: InquiryQueue
+  readonly inquiries: (cluster: ClusterId) => InquiryQueue
   readonly clock: Clock
   readonly logger: Logger
   /** Called when the obstacles or the branches in doubt may have changed. */
@@ -32,7 +28,7 @@ export interface UnresolvedBranch {
   /**
    * - `running`: its application is still committing it, or has stalled.
    * - `unavailable`: a database did not answer, or refused.
-   * - `foreign`: it belongs to other decision tables. If no application uses those, an operator must end it.
+   * - `foreign`: it belongs to other decision tables, or is older than their rows. If no application has them, an operator must end it.
    * - `otherHistory`: the deciding database has failed over or was restored since. An operator must end it.
    */
   readonly reason: 'running' | 'unavailable' | 'foreign' | 'otherHistory'
@@ -53,11 +49,12 @@ interface LeftBranch {
 }
 
 const WHY = {
-  foreign: 'it was not begun against these decision tables, which may have been restored, copied or recreated',
+  foreign:
+    'it was not begun against these decision tables, which may have been restored, copied or recreated, or they have forgotten it',
   otherHistory: 'the deciding database has failed over or was restored since it began, so its decision may be lost',
 } as const
 
-/** Ends the branches that dead applications left prepared in one database. Every process does this, and repeats are harmless. */
+/** Ends the branches that dead applications left prepared on one server. Every process does this, and repeats are harmless. */
 export class BranchResolver {
   /** The number of branches that it has ended. */
   readonly ended = { committed: 0, rolledBack: 0 }
@@ -73,10 +70,9 @@ export class BranchResolver {
   }
 
   get inDoubt(): readonly UnresolvedBranch[] {
-    const { resource, clock } = this.#parts
-    const nowMs = clock.monotonicMs()
-    return [...this.#left.values()].map(({ branch: { txid, branch, preparedMs }, cause: { reason } }) => {
-      return { resource: resource.name, txid, branch, ageMs: nowMs - preparedMs, reason }
+    const nowMs = this.#parts.clock.monotonicMs()
+    return [...this.#left.values()].map(({ branch: { resource, txid, branch, preparedMs }, cause: { reason } }) => {
+      return { resource, txid, branch, ageMs: nowMs - preparedMs, reason }
     })
   }
 
@@ -111,13 +107,13 @@ export class BranchResolver {
   }
 
   async #attempt(branch: Sighting, before: LeftBranch | undefined): Promise<void> {
-    const { inquiries: queue, clock } = this.#parts
+    const { inquiries: queueOf, clock } = this.#parts
     const asked = before?.inquiries ?? 0
     const failed = (step: 'inquiry' | 'finishing', thrown: unknown): Cause => {
       const earlier = before?.cause.reason === 'unavailable' ? before.cause.failure : undefined
       return { reason: 'unavailable', step, failure: failedAgain(earlier, thrown, clock.monotonicMs()) }
     }
-    const answer = await queue.ask(branch.txid, asked)
+    const answer = await queueOf(branch.cluster).ask(branch.txid, asked)
     const cause =
       'error' in answer
         ? failed('inquiry', answer.error)
@@ -133,20 +129,19 @@ export class BranchResolver {
   async #finish(branch: Sighting, verdict: Verdict): Promise<Cause | undefined> {
     if (verdict === 'undecided') return { reason: 'running' }
     if (verdict === 'foreign' || verdict === 'otherHistory') return { reason: verdict }
-    const { resource, logger } = this.#parts
-    const { name, inDoubt } = resource
-    const { kind } = await (verdict === 'committed' ? inDoubt.commit(branch) : inDoubt.abort(branch))
+    const { kind } = await branch.end(verdict === 'committed' ? 'commit' : 'abort')
     // `busy`: MariaDB lets no other session end a branch while its own is connected.
     if (kind !== 'done') return kind === 'busy' ? { reason: 'running' } : undefined
     this.ended[verdict === 'committed' ? 'committed' : 'rolledBack'] += 1
-    const details = { txid: branch.txid, resource: name, outcome: verdict }
-    logger.info(details, 'ended a branch that its application had left prepared')
+    const details = { txid: branch.txid, resource: branch.resource, outcome: verdict }
+    this.#parts.logger.info(details, 'ended a branch that its application had left prepared')
     return undefined
   }
 
-  #obstacleOf({ branch: { txid, preparedMs }, cause, attemptedMs, sinceMs }: LeftBranch): Obstacle | undefined {
-    const { resource, decideIn, clock } = this.#parts
-    const { name } = resource
+  #obstacleOf({ branch, cause, attemptedMs, sinceMs }: LeftBranch): Obstacle | undefined {
+    const { inquiries, clock } = this.#parts
+    const { resource: name, cluster, txid, preparedMs } = branch
+    const decideIn = inquiries(cluster).inquirer.name
     if (cause.reason === 'unavailable')
       return obstacleOf(cause.step, cause.step === 'inquiry' ? decideIn : name, cause.failure)
     const ageMs = attemptedMs - preparedMs

@@ -1,9 +1,12 @@
-import type { Clock } from '../../base/index.ts'
-import type { AnyResource, DecisionStore } from '../../databases/sql/index.ts'
+import type { Clock, ClusterId } from '../../base/index.ts'
+import type { AnyResource } from '../../databases/sql/index.ts'
 import { Cleaner, type Unverified } from './cleaner.ts'
 import { DamageSearch } from './damage-search.ts'
-import { DECIDING_CLUSTER, type DecidingSettings } from './options.ts'
+import type { Decider } from './decider.ts'
+import type { DecidingSettings } from './options.ts'
 import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems.ts'
+import { SCANS } from './scan-schedule.ts'
+import type { Servers } from './servers.ts'
 
 const CLEAN_UP_MS = 60_000
 /** The time that replicas with other `resources` get to delete an expired row, before it is reported. */
@@ -11,7 +14,10 @@ const OVERDUE_MS_MAX = 600_000
 
 export interface CleanUpsParts {
   readonly settings: DecidingSettings
-  readonly store: DecisionStore
+  readonly decider: Pick<Decider, 'database' | 'store' | 'cluster'>
+  /** The clusters whose witness rows it deletes. */
+  readonly clusters: readonly ClusterId[]
+  readonly servers: Servers
   readonly clock: Clock
   readonly random: () => number
   /** The databases that answer. The rows of the others are kept. */
@@ -21,20 +27,23 @@ export interface CleanUpsParts {
   readonly onDamage: () => void
 }
 
-/** Deletes old commit rows, claims and witness rows, and remembers what prevented that. */
+/** Deletes the old commit rows and claims of one deciding database and their witness rows, and remembers what prevented that. */
 export class CleanUps {
-  readonly everyMs: number
+  /** Defined while `runIfDue` runs. */
+  running: Promise<void> | undefined
   readonly #parts: CleanUpsParts
   readonly #damage: DamageSearch
   #failure: Failure | undefined
   /** By database. */
   readonly #witnessFailures = new Map<string, Failure>()
   #unverified: readonly Unverified[] = []
+  #dueMs: number
+  #returns = 0
 
   constructor(parts: CleanUpsParts) {
     this.#parts = parts
     this.#damage = new DamageSearch(parts)
-    this.everyMs = Math.min(CLEAN_UP_MS, parts.settings.keepMs)
+    this.#dueMs = parts.clock.monotonicMs() + Math.min(SCANS.activeMs, parts.settings.keepMs)
   }
 
   /** The age of the oldest overdue transaction whose branch this process can't look for; 0 if there is none. */
@@ -44,22 +53,41 @@ export class CleanUps {
   }
 
   get obstacles(): readonly Obstacle[] {
-    const { decideIn } = this.#parts.settings
+    const { database } = this.#parts.decider
     return [
       ...this.#damage.obstacles,
       ...[...this.#witnessFailures].map(([name, failure]) => obstacleOf('cleanUp', name, failure)),
-      ...(this.#failure === undefined ? [] : [obstacleOf('cleanUp', decideIn.name, this.#failure)]),
+      ...(this.#failure === undefined ? [] : [obstacleOf('cleanUp', database.name, this.#failure)]),
       ...this.#overdue.map(obstacleOfUnverified),
     ]
   }
 
+  /**
+   * @param returns how often servers have come back after an outage. One may have failed over, and the clean-up finds what it has lost
+   * @param onEnd called when a clean-up has ended
+   */
+  runIfDue(returns: number, onEnd: () => void): void {
+    const { settings, clock } = this.#parts
+    const [nowMs, everyMs] = [clock.monotonicMs(), Math.min(CLEAN_UP_MS, settings.keepMs)]
+    const isDisturbed = returns > this.#returns || this.obstacles.some((each) => !each.needsOperator)
+    const isEarly = isDisturbed && settings.resources.some(({ inDoubt }) => inDoubt.witnesses)
+    if (this.running !== undefined || (!isEarly && nowMs < this.#dueMs)) return
+    this.#returns = returns
+    this.#dueMs = nowMs + everyMs
+    this.running = this.#runInTurn(isEarly ? Math.min(everyMs, SCANS.activeMs / 2) : everyMs).then(() => {
+      this.running = undefined
+      onEnd()
+    })
+  }
+
   /** Never rejects. Does nothing if a process has begun a clean-up within `everyMs`, which only saves work. */
-  async runInTurn(everyMs: number): Promise<void> {
-    const { store, settings, clock } = this.#parts
+  async #runInTurn(everyMs: number): Promise<void> {
+    const { decider, settings, clock } = this.#parts
+    const { store } = decider
     // Such a process must notice when its problem is gone, and must not use up the turn of one that can do the work.
     const isHindered = this.#unverified.length + this.#witnessFailures.size > 0 || this.#failure !== undefined
     try {
-      const needsTurn = settings.resources.length > 1 && !isHindered
+      const needsTurn = settings.needsClaims && !isHindered
       if (needsTurn && !(await store.transact((tables) => tables.takeTurn(everyMs)))) return
     } catch (thrown) {
       if (store.isLockTimeout?.(thrown) !== true) this.#failure = failedAgain(undefined, thrown, clock.monotonicMs())
@@ -73,22 +101,30 @@ export class CleanUps {
    * @throws the errors of the decision tables, except for a lock timeout
    */
   async run(): Promise<number> {
-    const { settings, store, clock, answering, onDamage } = this.#parts
+    const { settings, decider, servers, clock, answering, onDamage } = this.#parts
+    const { store } = decider
     const beforeMs = Math.floor(clock.wallMs()) - settings.keepMs
     let databases = answering()
-    if (settings.resources.length === 1) return this.#deleteWitnessRows(settings.decideIn, beforeMs).then(() => 0)
+    if (!settings.needsClaims) return this.#deleteWitnessRows(decider.database, beforeMs).then(() => 0)
     const cleaner = new Cleaner({
       ...this.#parts,
+      store,
+      cluster: decider.cluster,
       answering: () => answering().filter((each) => databases.includes(each)),
     })
     let witnesses: Promise<unknown> | undefined
     try {
       // Both kinds of rows are evidence, so they are deleted only after they were compared, and the damage was reported.
-      const errors = await this.#damage.run(databases, beforeMs)
+      const errors = new Map<string, Error>()
+      await servers.inBatches(databases, async (batch) => {
+        for (const [name, error] of await this.#damage.run(batch, beforeMs)) errors.set(name, error)
+      })
       for (const [name, error] of errors) this.#failedIn(name, error)
       if (this.#damage.obstacles.length > 0) onDamage()
       databases = databases.filter(({ name }) => !errors.has(name))
-      witnesses = Promise.all(databases.map((each) => this.#deleteWitnessRows(each, beforeMs)))
+      witnesses = servers.inBatches(databases, (batch) =>
+        Promise.all(batch.map((each) => this.#deleteWitnessRows(each, beforeMs))),
+      )
       await cleaner.cleanUp(beforeMs)
       this.#failure = undefined
       this.#unverified = cleaner.unverified
@@ -110,7 +146,8 @@ export class CleanUps {
   /** Also a transaction in a single MySQL database writes a witness row. */
   async #deleteWitnessRows({ name, inDoubt }: AnyResource<unknown>, beforeMs: number): Promise<void> {
     try {
-      if (!this.#parts.isClosed()) await inDoubt.forgetEvidence(DECIDING_CLUSTER, beforeMs, { needsHorizon: true })
+      for (const cluster of this.#parts.clusters)
+        if (!this.#parts.isClosed()) await inDoubt.forgetEvidence(cluster, beforeMs, { needsHorizon: true })
       this.#witnessFailures.delete(name)
     } catch (thrown) {
       this.#failedIn(name, thrown)

@@ -1,17 +1,23 @@
-import { type Clock, type IssuerId, issuerOf, sleep, type Txid, txidTimeMs } from '../../base/index.ts'
+import { type Clock, type ClusterId, type IssuerId, issuerOf, sleep, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { AnyResource, DecisionRow, DecisionStore, PreparedBranch } from '../../databases/sql/index.ts'
-import { DECIDING_CLUSTER, type DecidingSettings } from './options.ts'
+import { claimKeyOf } from './clusters.ts'
+import type { DecidingSettings } from './options.ts'
+import { clusterIn, placesIn } from './row-names.ts'
+import type { Server, Servers } from './servers.ts'
 
 const BATCH_ROWS = 1_000
 /** Claims are kept longer than commit rows, because without its claim a transaction is `unknown` instead of `forgotten`. */
 const CLAIMS_KEPT_TIMES = 24
-/** Cleaners lock the same rows and wait only briefly. After so many lock timeouts without progress, the holder is not a cleaner. */
+/** Cleaners lock the same rows and wait only briefly. After this many lock timeouts without progress, the holder is not a cleaner. */
 const LOCK_TIMEOUTS_MAX = 5
 const LOCK_RETRY_MS = 200
 
 export interface CleanerParts {
-  readonly settings: Pick<DecidingSettings, 'resources' | 'keepMs'>
+  readonly settings: Pick<DecidingSettings, 'resources' | 'keepMs' | 'isList'>
+  /** Of the transactions that this process decides in `store`. */
+  readonly cluster: ClusterId
   readonly store: DecisionStore
+  readonly servers: Pick<Servers, 'of'>
   readonly clock: Clock
   readonly random: () => number
   /** The databases that are worth waiting for. */
@@ -28,7 +34,7 @@ export interface Unverified {
   readonly seenMs: number
 }
 
-/** The prepared branches by database. A database is missing if this process does not know it, or can't list its branches. */
+/** By database, the prepared branches of its server. A database is missing if this process does not know it, or can't list its branches. */
 type Listings = ReadonlyMap<string, readonly PreparedBranch[]>
 
 /**
@@ -68,6 +74,7 @@ export class Cleaner {
       const rows = await store.transact((tables) => tables.commitRows(after, beforeMs, BATCH_ROWS))
       const listings = await this.#list(rows)
       const ended = rows.filter(({ txid, others }) => listsNone(listings, others, (branch) => branch.txid === txid))
+      const isCut = this.#cutAtBranches(ended, listings)
       const newest = ended.at(-1)
       if (newest !== undefined) {
         const deletion = store.transact(async (tables) => {
@@ -79,9 +86,25 @@ export class Cleaner {
       }
       this.deleted += ended.length
       this.#noteUnverified(rows)
-      if (rows.length < BATCH_ROWS) break
+      if (isCut || rows.length < BATCH_ROWS) break
       after = rows.at(-1)?.txid
     }
+  }
+
+  /**
+   * With a list, a branch below the watermark needs an operator (rule 5 in decisions.ts). So the watermark passes no branch, and does not
+   * rise at all while a server can't be listed.
+   *
+   * @returns whether it has removed rows from the end of `ended`
+   */
+  #cutAtBranches(ended: DecisionRow[], listings: Listings): boolean {
+    const { settings, cluster } = this.#parts
+    if (!settings.isList) return false
+    const branches = [...new Set(listings.values())].flat().filter((branch) => branch.cluster === cluster)
+    const oldestMs = branches.reduce((oldest, { txid }) => Math.min(oldest, txidTimeMs(txid)), Number.POSITIVE_INFINITY)
+    const isComplete = settings.resources.every(({ name }) => listings.has(name))
+    const at = isComplete ? ended.findIndex(({ txid }) => txidTimeMs(txid) >= oldestMs) : 0
+    return at >= 0 && ended.splice(at).length > 0
   }
 
   /** To delete a claim is always safe. But a prepared branch without one would wait for an operator. */
@@ -92,7 +115,7 @@ export class Cleaner {
       const claims = await store.transact((tables) => tables.endedClaims(after, beforeMs, BATCH_ROWS))
       const listings = await this.#list(claims)
       const ended = claims.filter(({ issuer, others }) =>
-        listsNone(listings, others, ({ txid }) => issuerOf(txid) === issuer),
+        listsNone(listings, others, (branch) => keyOf(branch) === issuer),
       )
       const deletion = ended.length > 0 && store.transact((tables) => tables.deleteClaims(ended))
       if (deletion && (await this.#meetsLock(deletion, ended[0]?.issuer))) continue
@@ -116,19 +139,22 @@ export class Cleaner {
     }
   }
 
-  /** Lists only the databases that these rows name. */
+  /** Lists only the servers that these rows name, or with a list all of them. */
   async #list(rows: readonly Pick<DecisionRow, 'others'>[]): Promise<Listings> {
-    const names = new Set(rows.flatMap(({ others }) => others))
+    const { settings, servers, answering, cluster } = this.#parts
+    const names = new Set(rows.flatMap(({ others }) => databasesIn(others)))
+    if (settings.isList && rows.length > 0) for (const { name } of settings.resources) names.add(name)
+    const clusters = [...new Set([cluster, ...rows.map(({ others }) => clusterIn(others))])]
+    const named = answering().filter(({ name }) => names.has(name) && !this.#unlisted.has(name))
     const listings = new Map<string, readonly PreparedBranch[]>()
-    const list = async ({ name, inDoubt }: AnyResource<unknown>): Promise<void> => {
-      const branches = await inDoubt
-        .listOnPrimary?.(DECIDING_CLUSTER, { isDurable: true })
-        .catch(() => 'failed' as const)
-      if (branches === undefined || branches === 'failed') this.#unlisted.set(name, branches ?? 'standby')
-      else listings.set(name, branches)
+    const list = async (server: Server): Promise<void> => {
+      const branches = await server.listOnPrimary(clusters).catch(() => 'failed' as const)
+      for (const { name } of named.filter((each) => server.members.includes(each))) {
+        if (branches === undefined || branches === 'failed') this.#unlisted.set(name, branches ?? 'standby')
+        else listings.set(name, branches)
+      }
     }
-    const named = this.#parts.answering().filter(({ name }) => names.has(name) && !this.#unlisted.has(name))
-    await Promise.all(named.map(list))
+    await Promise.all([...new Set(named.map(({ name }) => servers.of(name)!))].map(list))
     return listings
   }
 
@@ -137,7 +163,7 @@ export class Cleaner {
     const { settings, clock } = this.#parts
     const known = new Set(settings.resources.map(({ name }) => name))
     for (const { txid, others } of rows) {
-      for (const resource of others) {
+      for (const resource of databasesIn(others)) {
         const why = known.has(resource) ? this.#unlisted.get(resource) : 'unknown'
         if (why === undefined || why === 'failed' || this.#unverified.has(resource)) continue
         this.#unverified.set(resource, { resource, why, oldestMs: txidTimeMs(txid), seenMs: clock.wallMs() })
@@ -146,11 +172,20 @@ export class Cleaner {
   }
 }
 
-/** Whether each of these databases was listed, and has no such branch. */
+function databasesIn(others: readonly string[]): readonly string[] {
+  return placesIn(others).map(({ resource }) => resource)
+}
+
+function keyOf({ cluster, txid }: PreparedBranch): IssuerId | undefined {
+  const issuer = issuerOf(txid)
+  return issuer === undefined ? undefined : claimKeyOf(cluster, issuer)
+}
+
+/** Whether the server of each database in `others` was listed, and has no such branch. */
 function listsNone(
   listings: Listings,
-  databases: readonly string[],
+  others: readonly string[],
   matches: (branch: PreparedBranch) => boolean,
 ): boolean {
-  return databases.every((name) => listings.get(name)?.some(matches) === false)
+  return databasesIn(others).every((name) => listings.get(name)?.some(matches) === false)
 }

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { type Clock, type IssuerId, type Txid, toError } from '../../base/index.ts'
-import type { AnyResource, DecisionStore, StoreState } from '../../databases/sql/index.ts'
+import type { AnyResource, StoreState } from '../../databases/sql/index.ts'
+import type { Decider } from './decider.ts'
 import type { DecidingSettings } from './options.ts'
 import type { Obstacle } from './problems.ts'
 import {
@@ -18,8 +19,8 @@ const AFTERMATH_MS = 180_000
 const NAMED_MAX = 1_000
 
 export interface DamageSearchParts {
-  readonly settings: Pick<DecidingSettings, 'decideIn' | 'keepMs'>
-  readonly store: DecisionStore
+  readonly settings: Pick<DecidingSettings, 'keepMs'>
+  readonly decider: Pick<Decider, 'database' | 'store' | 'cluster'>
   readonly clock: Clock
   readonly isClosed: () => boolean
 }
@@ -70,11 +71,12 @@ export class DamageSearch {
    * @throws the errors of the decision tables
    */
   async run(all: readonly AnyResource<unknown>[], beforeMs: number): Promise<ReadonlyMap<string, Error>> {
-    const { settings, store, clock, isClosed } = this.#parts
+    const { settings, decider, clock, isClosed } = this.#parts
+    const { store, cluster } = decider
     const nowMs = Math.floor(clock.wallMs())
     const errors = new Map<string, Error>()
     this.#damage = this.#damage.filter(({ foundMs }) => nowMs - foundMs < settings.keepMs)
-    const witnessing = all.filter((each) => each !== settings.decideIn && each.inDoubt.witnesses !== undefined)
+    const witnessing = all.filter((each) => each !== decider.database && each.inDoubt.witnesses !== undefined)
     if (witnessing.length === 0) return errors
     const state = await store.transact((tables) => tables.state())
     const epochs = new Map<string, Epoch>()
@@ -87,10 +89,10 @@ export class DamageSearch {
 
     const compare = async (names: readonly string[], fromMs: number, untilMs: number) => {
       const databases = witnessing.filter(({ name }) => names.includes(name))
-      const comparisons = await compareWitnesses({ store, databases, fromMs, beforeMs: untilMs, isClosed })
+      const comparisons = await compareWitnesses({ store, cluster, databases, fromMs, beforeMs: untilMs, isClosed })
       for (const [name, { mismatches, error }] of comparisons) {
         this.#note(name, mismatches, 'branchLost', nowMs)
-        this.#note(settings.decideIn.name, mismatches, 'decisionLost', nowMs)
+        this.#note(decider.database.name, mismatches, 'decisionLost', nowMs)
         if (error !== undefined) errors.set(name, error)
       }
       return comparisons
@@ -110,7 +112,7 @@ export class DamageSearch {
     const id = createHash('sha256').update(identities).digest().readUInt32BE(0) as IssuerId
     const known = this.#epochs.get(name)
     if (known?.id === id) return known
-    const claims = await this.#parts.store.transact((tables) => tables.claimsOf(id))
+    const claims = await this.#parts.decider.store.transact((tables) => tables.claimsOf(id))
     const record = claims.findLast(({ fromMs, beforeMs }) => fromMs === beforeMs)
     return record === undefined ? { id } : { id, comparedMs: record.fromMs }
   }
@@ -126,7 +128,7 @@ export class DamageSearch {
     this.#epochs.set(name, epoch)
     if (commitRows < PAGE_ROWS || [...mismatches.values()].some(isDamage)) return
     const { id: issuer, comparedMs: fromMs } = epoch
-    await this.#parts.store.transact((tables) =>
+    await this.#parts.decider.store.transact((tables) =>
       tables.putClaim({ issuer, fromMs, beforeMs: fromMs, history, others: [] }),
     )
   }

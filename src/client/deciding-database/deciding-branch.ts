@@ -1,4 +1,4 @@
-import { assert, type Clock, sleep, toError } from '../../base/index.ts'
+import { assert, type Clock, GID_PREFIX, sleep, toError } from '../../base/index.ts'
 import {
   type CommitRow,
   canDecide,
@@ -14,7 +14,10 @@ import type { OnePhaseResult } from '../branches/session-branch.ts'
 import { votedAbort } from '../commit/abort-errors.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { needsCoordinators, TransactionAbortedError, UnsupportedTransactionError } from '../errors.ts'
-import { type DecisionClient, serverOf } from './decision-client.ts'
+import { tenantOf } from '../tenants/tenant.ts'
+import { type Decider, serverOf } from './decider.ts'
+import type { DecisionClient } from './decision-client.ts'
+import { entryOf, withCluster } from './row-names.ts'
 
 export type DecidingResult =
   | { readonly kind: 'committed' }
@@ -31,11 +34,12 @@ const ignore = (): void => {}
  */
 export class DecidingBranch {
   readonly branch: DatabaseBranch
-  /** The names of the databases in which branches are prepared. */
+  /** The databases in which branches are prepared; see row-names.ts. */
   readonly #others: readonly string[]
   readonly #witnessed: readonly string[] | undefined
   readonly #tx: ActiveTransaction
   readonly #client: DecisionClient
+  readonly #decider: Decider
   #deferred: DeferredCommitRow | undefined
   /** The insert of a deferred row whose votes were late. */
   #lateInsert: Promise<void> | undefined
@@ -43,19 +47,23 @@ export class DecidingBranch {
   private constructor(
     tx: ActiveTransaction,
     client: DecisionClient,
+    decider: Decider,
     branch: DatabaseBranch,
     prepared: readonly DatabaseBranch[],
   ) {
     this.#tx = tx
     this.#client = client
+    this.#decider = decider
     this.branch = branch
-    this.#others = prepared.map(nameOf)
+    this.#others = withCluster(prepared.map(nameOf), decider.cluster)
     this.#witnessed = prepared.some(promisesWitness) ? prepared.filter(promisesWitness).map(nameOf) : undefined
   }
 
   /** The application's branch in the deciding database. */
   static find(tx: ActiveTransaction): DatabaseBranch | undefined {
-    return databasesIn(tx.branches).find(({ resource }) => resource.name === tx.decideIn)
+    return databasesIn(tx.branches).find(
+      ({ resource }) => resource.name === tx.decideIn && tenantOf(resource) === undefined,
+    )
   }
 
   /**
@@ -71,6 +79,8 @@ export class DecidingBranch {
   ): Promise<DecidingBranch | undefined> {
     const databases = databasesIn(tx.branches)
     if (databases.length < tx.branches.length) throw needsCoordinators('a key-value store')
+    const decider = tx.chooseDecider()
+    if (client.settings.isList) for (const branch of databases) rename(branch, decider)
     const own = DecidingBranch.find(tx)
     const prepared: DatabaseBranch[] = []
     for (const other of databases) {
@@ -85,11 +95,11 @@ export class DecidingBranch {
     for (const branch of prepared) {
       assertRecoverable(branch, client)
       const obstacle = branch.session?.prepareObstacle?.()
-      if (obstacle !== undefined) assertPreparable(branch, client, await tx.unlessAborted(obstacle))
+      if (obstacle !== undefined) assertPreparable(branch, decider, await tx.unlessAborted(obstacle))
     }
     if (!tx.isClaimed) await tx.awaitClaim(claimMs)
-    const branch = own === undefined || isGuard ? await tx.openAfterEnd(client.settings.decideIn) : own
-    return new DecidingBranch(tx, client, branch, prepared)
+    const branch = own === undefined || isGuard ? await tx.openAfterEnd(decider.database) : own
+    return new DecidingBranch(tx, client, decider, branch, prepared)
   }
 
   /**
@@ -100,7 +110,8 @@ export class DecidingBranch {
    */
   vote(idleMsMax: number): Promise<void> | undefined {
     const { txid, issuer, isClaimed, ageMs } = this.#tx
-    const { store, deferredRows } = this.#client
+    const { deferredRows } = this.#client
+    const { store } = this.#decider
     const { session } = this.branch
     assert(canDecide(session), 'the branch is open, in a database with a decision store')
     assert(issuer?.logId !== undefined, 'the txid was claimed')
@@ -150,8 +161,9 @@ export class DecidingBranch {
    */
   inquire(timeoutMs: number): Promise<Reply> {
     const { txid } = this.#tx
-    if (this.branch.session?.wasTerminated === true) return this.#client.recordAbort(txid, timeoutMs)
-    return this.#client.inquire({ txid, settle: true }, timeoutMs)
+    const { cluster } = this.#decider
+    if (this.branch.session?.wasTerminated === true) return this.#client.recordAbort(cluster, txid, timeoutMs)
+    return this.#client.inquireIn(cluster, txid, timeoutMs)
   }
 
   async #afterFailure(
@@ -189,7 +201,7 @@ export class DecidingBranch {
   }
 
   #insert(session: DecidingSession, row: CommitRow): Promise<void> {
-    return this.#client.store.insertCommitRow(session, row).then(
+    return this.#decider.store.insertCommitRow(session, row).then(
       (result) => (result === 'inserted' ? undefined : Promise.reject(this.#refused(result))),
       (cause: unknown) => {
         this.branch.noteEscape(cause)
@@ -212,7 +224,18 @@ export class DecidingBranch {
 }
 
 function nameOf({ resource }: DatabaseBranch): string {
-  return resource.name
+  const { name } = resource
+  const server = tenantOf(resource)?.server
+  return server === undefined ? name : entryOf({ resource: server.name, tenant: name })
+}
+
+/** P2: recovery asks only the database that a branch names, so all branches name the same one before any is prepared. */
+function rename({ resource, session }: DatabaseBranch, { cluster }: Decider): void {
+  session?.rename?.(cluster)
+  if (session?.gid.startsWith(`${GID_PREFIX}${cluster}_`) === true) return
+  throw new UnsupportedTransactionError(
+    `the branches of "${resource.name}" can't name their deciding database, so it needs a single decideIn instead of a list`,
+  )
 }
 
 /** A branch that only locked has nothing to lose. */
@@ -222,21 +245,18 @@ function promisesWitness({ session }: DatabaseBranch): boolean {
 
 function assertRecoverable({ resource }: DatabaseBranch, { settings }: DecisionClient): void {
   const { name } = resource
-  if (!settings.resources.some((known) => known.name === name)) {
+  const owner = tenantOf(resource)?.owner
+  if (owner === undefined ? !settings.resources.some((known) => known.name === name) : owner !== settings.tenants) {
     throw new UnsupportedTransactionError(
-      `"${name}" is not among the resources of this Concordat, so no process could end its branch after a crash. Add it to the option resources`,
+      `"${name}" is not among the resources of this Concordat, so no process could end its branch after a crash. Add ${owner === undefined ? 'it' : 'its Tenants'} to the option resources`,
     )
   }
 }
 
-function assertPreparable(
-  { resource }: DatabaseBranch,
-  { settings }: DecisionClient,
-  obstacle: string | undefined,
-): void {
+function assertPreparable({ resource }: DatabaseBranch, { database }: Decider, obstacle: string | undefined): void {
   if (obstacle === undefined) return
   const { name } = resource
-  const deciding = settings.decideIn.name
+  const deciding = database.name
   throw new UnsupportedTransactionError(
     name === deciding
       ? `the transaction only locks rows in "${name}", which then must prepare to keep the locks, but ${obstacle} Or update the locked rows`

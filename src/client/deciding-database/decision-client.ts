@@ -1,36 +1,16 @@
-import {
-  assert,
-  type Clock,
-  type ClusterId,
-  type Logger,
-  sleep,
-  type Txid,
-  toError,
-  waitAtMost,
-  warn,
-} from '../../base/index.ts'
-import {
-  type AnyResource,
-  type DecisionStore,
-  DecisionTablesError,
-  detached,
-  HIDDEN_TIMELINE,
-  type StoreState,
-} from '../../databases/sql/index.ts'
-import type {
-  ClaimReply,
-  ClaimRequest,
-  InquireRequest,
-  Knowledge,
-  OutcomeSource,
-  Refusal,
-  Reply,
-} from '../../protocol/index.ts'
+import { type Clock, type ClusterId, type Logger, RecentMap, sleep, type Txid, waitAtMost } from '../../base/index.ts'
+import { type AnyResource, DecisionTablesError, detached } from '../../databases/sql/index.ts'
+import type { InquireRequest, Knowledge, OutcomeSource, Reply } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
-import { Decisions, isSame, type Verdict } from './decisions.ts'
+import { DECIDING_CLUSTER, isDecidingCluster } from './clusters.ts'
+import { refusalOf } from './decider.ts'
+import { Deciders } from './deciders.ts'
+import type { Verdict } from './decisions.ts'
 import { DeferredRows } from './deferred-rows.ts'
-import { DECIDING_CLUSTER, type DecidingSettings } from './options.ts'
+import type { DecidingSettings } from './options.ts'
 import { Recovery } from './recovery.ts'
+import { type Place, placesIn } from './row-names.ts'
+import { Servers } from './servers.ts'
 
 export interface DecisionClientParts {
   readonly settings: DecidingSettings
@@ -45,6 +25,8 @@ export interface DecisionClientParts {
  */
 export const CLAIM_LEAD_MS = 2_000
 const RETRY_MS = 100
+/** How long a question that changes nothing waits for the other deciding databases, after one has answered. */
+const PATIENCE_MS = 1_000
 
 const KNOWLEDGE: Readonly<Record<Verdict, Knowledge>> = {
   committed: { kind: 'committed' },
@@ -55,117 +37,97 @@ const KNOWLEDGE: Readonly<Record<Verdict, Knowledge>> = {
   otherHistory: { kind: 'unknown' },
 }
 
-/** Claims txids in the deciding database, and asks it for outcomes. `DecidingBranch` makes the decisions. */
+/** Asks the deciding databases for outcomes. `DecidingBranch` makes the decisions. */
 export class DecisionClient implements OutcomeSource {
   readonly settings: DecidingSettings
-  readonly store: DecisionStore
+  readonly deciders: Deciders
   readonly recovery: Recovery
   readonly deferredRows: DeferredRows
   readonly #parts: DecisionClientParts
-  readonly #decisions: Decisions
+  readonly #servers: Servers
   readonly #unreserve: readonly ((() => void) | undefined)[]
-  /** As of the last claim. */
-  #state: StoreState | undefined
-  #claiming: Promise<unknown> | undefined
+  /** The clusters of this process's transactions whose COMMIT got no answer. */
+  readonly #clusters = new RecentMap<Txid, ClusterId>(1_000)
   #isClosed = false
 
   constructor(parts: DecisionClientParts) {
     const { settings } = parts
-    const { decideIn, resources, table, create } = settings
-    assert(decideIn.decisionStore !== undefined, 'the options were checked')
     this.#parts = parts
     this.settings = settings
-    // A process with a single database only reads tables that others have created.
-    this.store = decideIn.decisionStore({ table, create: create && this.needsClaims })
-    this.#decisions = new Decisions(this.store, settings.synchronousFailover)
-    this.recovery = new Recovery({ ...parts, store: this.store, decisions: this.#decisions })
+    this.deciders = new Deciders({ ...parts, isClosed: () => this.#isClosed })
+    this.#servers = new Servers(settings)
+    this.recovery = new Recovery({ ...parts, deciders: this.deciders, servers: this.#servers })
     this.deferredRows = new DeferredRows(parts.clock)
     // Otherwise every session of a pool could be waiting for the very branch that recovery must end.
-    this.#unreserve = this.needsClaims ? resources.map((resource) => resource.reserveSession?.()) : []
+    this.#unreserve = this.needsClaims ? settings.resources.map((resource) => resource.reserveSession?.()) : []
   }
 
   get databases(): readonly AnyResource<unknown>[] {
     return this.settings.resources
   }
 
+  get searchable(): Servers['searchable'] {
+    return this.#servers.searchable
+  }
+
   get needsClaims(): boolean {
-    return this.settings.resources.length > 1
+    return this.settings.needsClaims
   }
 
   async clusterId(): Promise<ClusterId> {
     return DECIDING_CLUSTER
   }
 
-  /** The `logId` of a claim names the server and the tables' history, so an issuer notices when either changes. */
-  async claim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
-    const { decideIn, resources } = this.settings
-    const names = resources.map(({ name }) => name)
-    let mayHaveWritten = false
-    const isExpected = (state: StoreState): boolean => {
-      const matches = logIdOf(state) === request.logId
-      mayHaveWritten ||= matches
-      return matches
-    }
-    // Once more, because a pool may hand out a connection that a restart of the server has closed.
-    const attempt = (): Promise<StoreState> => this.#decisions.claim(request, names, isExpected)
-    const claiming = attempt().catch((error: unknown) => {
-      if (this.#isClosed) throw error
-      return attempt()
-    })
-    this.#claiming = claiming.catch(() => {})
-    try {
-      const state = await waitAtMost(this.#parts.clock, timeoutMs, claiming)
-      // The statement may still run.
-      mayHaveWritten ||= state === undefined
-      if (state === undefined) throw new Error(`"${decideIn.name}" did not answer within ${timeoutMs} ms`)
-      this.#noteState(state)
-      return {
-        kind: 'claimed',
-        logId: logIdOf(state),
-        hasUnanswered: mayHaveWritten && logIdOf(state) !== request.logId,
-      }
-    } catch (thrown) {
-      return { ...failure(thrown), code: mayHaveWritten ? 'OUTCOME_PENDING' : 'SHUTTING_DOWN' }
-    }
+  inquire({ txid, settle }: Pick<InquireRequest, 'txid' | 'settle'>, timeoutMs: number): Promise<Reply> {
+    return this.#ask(() => (settle ? this.#reply(this.#inquire(txid)) : this.#progress(txid)), timeoutMs)
   }
 
-  inquire({ txid, settle }: Pick<InquireRequest, 'txid' | 'settle'>, timeoutMs: number): Promise<Reply> {
-    return this.#ask(() => (settle ? this.#reply(this.#decisions.inquire(txid)) : this.#progress(txid)), timeoutMs)
+  /** An inquiry by the transaction's own process, after a COMMIT without an answer. */
+  inquireIn(cluster: ClusterId, txid: Txid, timeoutMs: number): Promise<Reply> {
+    this.#clusters.set(txid, cluster)
+    return this.inquire({ txid, settle: true }, timeoutMs)
   }
 
   /** An inquiry by the transaction's own process, which knows that it has aborted. Any process can then end its branches. */
-  recordAbort(txid: Txid, timeoutMs: number): Promise<Reply> {
-    return this.#ask(() => this.#reply(this.#decisions.inquire(txid, true)), timeoutMs)
+  recordAbort(cluster: ClusterId, txid: Txid, timeoutMs: number): Promise<Reply> {
+    // Until a transaction has chosen from a list, it has prepared nothing.
+    const record = async (): Promise<Verdict> => this.deciders.decisionsOf(cluster)?.inquire(txid, true) ?? 'aborted'
+    return this.#ask(() => this.#reply(record()), timeoutMs)
   }
 
   /** See `Decisions.noteCommit`. */
-  noteCommit(txid: Txid): void {
-    this.#decisions.noteCommit(txid)
+  noteCommit(cluster: ClusterId, txid: Txid): void {
+    this.deciders.decisionsOf(cluster)?.noteCommit(txid)
   }
 
   /** See `Decisions.recorded`. */
   recorded(txid: Txid, timeoutMs: number, mayFence: boolean): Promise<Reply> {
-    return this.#ask(() => this.#reply(this.#decisions.recorded(txid, mayFence)), timeoutMs)
+    const { only } = this.deciders
+    return this.#ask(
+      () => this.#reply(only?.single.recorded(txid, mayFence) ?? this.#recordedAnywhere(txid)),
+      timeoutMs,
+    )
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    const running = [this.recovery.close(), ...this.deciders.all.map((decider) => decider.idle())]
+    await waitAtMost(this.#parts.clock, DEFAULTS.backoffMaxMs, Promise.all(running))
+    for (const unreserve of this.#unreserve) unreserve?.()
   }
 
   async #ask(question: () => Promise<Reply>, timeoutMs: number): Promise<Reply> {
     const { clock } = this.#parts
     const dueMs = clock.monotonicMs() + timeoutMs
     for (;;) {
-      const asking = detached(question).catch(failure)
+      const asking = detached(question).catch(refusalOf)
       const reply = await waitAtMost(clock, Math.max(1, dueMs - clock.monotonicMs()), asking)
       if (reply === undefined)
-        return failure(new Error(`"${this.settings.decideIn.name}" did not answer within ${timeoutMs} ms`))
+        return refusalOf(new Error(`"${this.deciders.names}" did not answer within ${timeoutMs} ms`))
       const mayRepeat = reply.kind === 'refused' && reply.retryable && !this.#isClosed
       if (!mayRepeat || clock.monotonicMs() + RETRY_MS >= dueMs) return reply
       await sleep(clock, RETRY_MS)
     }
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true
-    await waitAtMost(this.#parts.clock, DEFAULTS.backoffMaxMs, Promise.all([this.recovery.close(), this.#claiming]))
-    for (const unreserve of this.#unreserve) unreserve?.()
   }
 
   async #reply(asking: Promise<Verdict>): Promise<Reply> {
@@ -173,56 +135,45 @@ export class DecisionClient implements OutcomeSource {
     return { kind: 'outcome', outcome: KNOWLEDGE[verdict ?? 'foreign'] }
   }
 
+  /** Only the database that decides a transaction may presume its abort. In a list, only its process or a branch tells which that is. */
+  #inquire(txid: Txid): Promise<Verdict> {
+    const { deciders } = this
+    const known = deciders.only?.cluster ?? this.#clusters.get(txid)
+    if (known !== undefined) return deciders.inquirerOf(known).inquire(txid)
+    const searches = this.searchable.map(async ({ inDoubt }) => {
+      const found = (await inDoubt.list()).find((branch) => branch.txid === txid && isDecidingCluster(branch.cluster))
+      return found?.cluster ?? Promise.reject()
+    })
+    return waitAtMost(
+      this.#parts.clock,
+      PATIENCE_MS,
+      Promise.any(searches).catch(() => undefined),
+    ).then((cluster) =>
+      cluster === undefined ? this.#recordedAnywhere(txid) : deciders.inquirerOf(cluster).inquire(txid),
+    )
+  }
+
+  /** A commit row or a proven abort row holds in every cluster. */
+  async #recordedAnywhere(txid: Txid): Promise<Verdict> {
+    return (await this.deciders.findRow(txid))?.decider.single.inquire(txid) ?? 'undecided'
+  }
+
   /** Finds the databases in which a committed transaction may still be prepared. Changes nothing. */
   async #progress(txid: Txid): Promise<Reply> {
-    const { resources } = this.settings
-    const row = await this.#decisions.read(txid).catch((error) => this.#unlessOptional(error))
-    const isPreparedIn = async (resource: AnyResource<unknown> | undefined): Promise<boolean> =>
-      resource === undefined || (await resource.inDoubt.list()).some((branch) => branch.txid === txid)
+    const found = await this.deciders.findRow(txid, PATIENCE_MS).catch((error) => this.#unlessOptional(error))
     // Without a row the caller searches its databases, because a fleet may have decided the transaction.
-    if (row?.isCommitted !== true) return { kind: 'outcome', outcome: { kind: 'unknown' } }
-    const prepared = await Promise.all(
-      row.others.map((other) => isPreparedIn(resources.find(({ name }) => name === other))),
-    )
-    return {
-      kind: 'outcome',
-      outcome: KNOWLEDGE.committed,
-      uncommitted: row.others.filter((_, index) => prepared[index]),
+    if (found?.row.isCommitted !== true) return { kind: 'outcome', outcome: { kind: 'unknown' } }
+    const ifPrepared = async ({ resource: name, tenant }: Place): Promise<readonly string[]> => {
+      const resource = this.settings.resources.find((each) => each.name === name)
+      const branches = await resource?.inDoubt.list(undefined, { isWholeServer: tenant !== undefined })
+      return branches?.some((branch) => branch.txid === txid) === false ? [] : [tenant ?? name]
     }
+    const uncommitted = (await Promise.all(placesIn(found.row.others).map(ifPrepared))).flat()
+    return { kind: 'outcome', outcome: KNOWLEDGE.committed, uncommitted }
   }
 
   #unlessOptional(error: unknown): undefined {
     if (this.needsClaims || !(error instanceof DecisionTablesError)) throw error
     return undefined
   }
-
-  #noteState(state: StoreState): void {
-    const { logger } = this.#parts
-    const { decideIn, synchronousFailover } = this.settings
-    const [before, resource] = [this.#state, decideIn.name]
-    this.#state = state
-    if (before === undefined && state.history.timeline === HIDDEN_TIMELINE && !synchronousFailover) {
-      const message = `"${resource}" does not reveal its history, so a failover that loses decisions would go unnoticed. If its failover is synchronous, set the option synchronousFailover`
-      warn(logger, { resource }, message)
-    }
-    if (before === undefined || isSame(before.history, state.history)) return
-    if (synchronousFailover && before.history.tables === state.history.tables) return
-    const message = `"${resource}" has failed over, or its decision tables were restored or recreated, so decisions may be lost. Check for branches in doubt with concordat in-doubt --decide-in`
-    warn(logger, { resource }, message)
-  }
-}
-
-function logIdOf({ server, history }: StoreState): string {
-  return `${server} ${history.tables} ${history.timeline}`
-}
-
-/** The `StoreState.server` in a `logId`. */
-export function serverOf(logId: string): string {
-  return logId.slice(0, logId.indexOf(' '))
-}
-
-function failure(thrown: unknown): Refusal {
-  const cause = toError(thrown)
-  const retryable = (cause as { retryable?: unknown }).retryable !== false
-  return { kind: 'refused', code: 'OUTCOME_PENDING', message: cause.message, retryable, leader: undefined, cause }
 }

@@ -1,13 +1,15 @@
-import { issuerOf, type Txid, txidTimeMs } from '../../base/index.ts'
+import { type ClusterId, issuerOf, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { DecisionRow, DecisionStore, DecisionTables, History, StoreState } from '../../databases/sql/index.ts'
 import type { Claim } from '../../protocol/index.ts'
+import { claimKeyOf, DECIDING_CLUSTER } from './clusters.ts'
+import { withCluster } from './row-names.ts'
 
 /**
  * What the decision tables say about a transaction. Only the first three allow a prepared branch to be ended.
  *
  * - `forgotten`: it has no commit row, and is below the watermark. If it was committed, none of its branches is still prepared.
  * - `undecided`: it is running, or (without presumed abort) has no row.
- * - `foreign`: it was not claimed in these tables. They are a copy, were restored, or belong to another application.
+ * - `foreign`: it was not claimed in these tables. They are a copy, were restored, or belong to another application. Also see rule 5.
  * - `otherHistory`: it was claimed before a failover or a restore, which may have lost its commit row.
  */
 export type Verdict = 'committed' | 'aborted' | 'forgotten' | 'undecided' | 'foreign' | 'otherHistory'
@@ -22,13 +24,18 @@ const KNOWN_COMMITS_MAX = 10_000
  * 2. P5: `aborted` is answered only when an abort row is durable. It refuses the commit row of a process that had stalled.
  * 3. P9: a missing row means an abort only if the txid was claimed in these tables, in their present history.
  * 4. An abort row is **proven** if it was written under rule 3, or by the transaction's own process. It then holds in every history.
+ * 5. A restored shard may bring back a branch whose commit row has been deleted. So in a named cluster, a transaction below the watermark
+ *    is `foreign` instead of `forgotten`, and an abort row is proven only when it is known to have replaced no commit row.
  */
 export class Decisions {
+  /** Of the branches that it answers for. */
+  readonly cluster: ClusterId
   readonly #store: DecisionStore
   readonly #isFailoverSynchronous: boolean
   readonly #knownCommits = new Set<Txid>()
 
-  constructor(store: DecisionStore, isFailoverSynchronous: boolean) {
+  constructor(store: DecisionStore, isFailoverSynchronous: boolean, cluster = DECIDING_CLUSTER) {
+    this.cluster = cluster
     this.#store = store
     this.#isFailoverSynchronous = isFailoverSynchronous
   }
@@ -36,18 +43,19 @@ export class Decisions {
   /**
    * Records a claim, unless the tables are not the expected ones.
    *
-   * @param others the databases in which the issuer may prepare branches
+   * @param names the databases in which the issuer may prepare branches
    */
-  claim(claim: Claim, others: readonly string[], isExpected: (state: StoreState) => boolean): Promise<StoreState> {
+  claim(claim: Claim, names: readonly string[], isExpected: (state: StoreState) => boolean): Promise<StoreState> {
+    const [issuer, others] = [claimKeyOf(this.cluster, claim.issuer), withCluster(names, this.cluster)]
     return this.#store.transact(async (tables) => {
       const state = await tables.state()
       if (!isExpected(state)) return state
       const { history } = state
       // After a gap the issuer has used another server, which owns the txids in between.
-      const previous = (await tables.claimsOf(claim.issuer)).find(
+      const previous = (await tables.claimsOf(issuer)).find(
         (each) => each.fromMs <= claim.fromMs && each.beforeMs >= claim.fromMs && isSame(each.history, history),
       )
-      const { issuer, beforeMs } = claim
+      const { beforeMs } = claim
       await tables.putClaim({ issuer, fromMs: previous?.fromMs ?? claim.fromMs, beforeMs, history, others })
       return state
     })
@@ -66,6 +74,7 @@ export class Decisions {
    */
   async inquire(txid: Txid, isKnownAborted = false): Promise<Verdict> {
     if (this.#knownCommits.has(txid)) return 'committed'
+    if (this.cluster !== DECIDING_CLUSTER) return this.#inquireNamed(txid, isKnownAborted)
     const { verdict, state } = await this.#store.transact(async (tables) => {
       const state = await tables.state()
       const obstacle = isKnownAborted ? undefined : await this.#obstacle(tables, txid, state)
@@ -101,7 +110,8 @@ export class Decisions {
       const state = await tables.state()
       const obstacle = row?.isProven ? undefined : await this.#obstacle(tables, txid, state)
       if (obstacle !== undefined) return obstacle
-      if (txidTimeMs(txid) < state.watermarkMs) return 'forgotten'
+      if (this.cluster !== DECIDING_CLUSTER && row?.isProven) return 'aborted'
+      if (txidTimeMs(txid) < state.watermarkMs) return this.cluster === DECIDING_CLUSTER ? 'forgotten' : 'foreign'
       return row === undefined ? 'undecided' : 'aborted'
     })
   }
@@ -125,10 +135,33 @@ export class Decisions {
     return this.#store.transact(async (tables) => tables.adoptClaims((await tables.state()).history))
   }
 
+  /** Rule 5. The watermark rises before a deletion, so one that has not passed the txid AFTER the abort row was written excludes it. */
+  async #inquireNamed(txid: Txid, isKnownAborted: boolean): Promise<Verdict> {
+    const first = await this.#store.transact(async (tables): Promise<Verdict | StoreState> => {
+      const state = await tables.state()
+      const found = await tables.read(txid)
+      const isSettled = isKnownAborted || found?.isCommitted === true || found?.isProven === true
+      const obstacle = isSettled ? undefined : await this.#obstacle(tables, txid, state)
+      if (obstacle !== undefined) return obstacle
+      const locked = await tables.lock(txid, isKnownAborted)
+      if (locked !== 'abort') return ROWS[locked]
+      if (found?.isCommitted === true) return 'foreign'
+      return isSettled ? 'aborted' : state
+    })
+    if (typeof first === 'string') return first
+    return this.#store.transact(async (tables) => {
+      const now = await tables.state()
+      if (now.server !== first.server || !isSame(now.history, first.history)) return 'undecided'
+      if (txidTimeMs(txid) < now.watermarkMs) return 'foreign'
+      const proven = await tables.lock(txid, true)
+      return proven === 'abort' ? 'aborted' : ROWS[proven]
+    })
+  }
+
   /** Why these tables may not presume that the transaction aborted. */
   async #obstacle(tables: DecisionTables, txid: Txid, { history }: StoreState): Promise<Verdict | undefined> {
     const [issuer, madeMs] = [issuerOf(txid), txidTimeMs(txid)]
-    const claims = issuer === undefined ? [] : await tables.claimsOf(issuer)
+    const claims = issuer === undefined ? [] : await tables.claimsOf(claimKeyOf(this.cluster, issuer))
     const claim = claims.find(({ fromMs, beforeMs }) => fromMs <= madeMs && madeMs < beforeMs)
     if (claim === undefined) return 'foreign'
     const isIntact = this.#isFailoverSynchronous
@@ -146,6 +179,23 @@ export class Decisions {
     if (after.server !== before.server || !isSame(after.history, before.history)) return 'undecided'
     return txidTimeMs(txid) < after.watermarkMs ? 'forgotten' : 'aborted'
   }
+}
+
+/**
+ * Finds the database that decides a transaction of `DECIDING_CLUSTER`, whose branches don't name it. A shard that was copied from that
+ * database has its claims too, so if several have the claim, none may presume an abort.
+ *
+ * @returns the database to inquire in, or why there is none
+ * @throws the error of a database that may have the claim
+ */
+export async function holderOfClaim(all: readonly Decisions[], txid: Txid): Promise<Decisions | Verdict> {
+  const peeks = all.map((decisions) => decisions.peek(txid))
+  const committed = peeks.map(async (peek, at) => ((await peek) === 'committed' ? all[at]! : Promise.reject()))
+  const holder = await Promise.any(committed).catch(() => undefined)
+  if (holder !== undefined) return holder
+  const verdicts = await Promise.all(peeks)
+  const holders = all.filter((_, at) => verdicts[at] !== 'foreign')
+  return holders.length > 1 ? 'otherHistory' : (holders[0] ?? 'foreign')
 }
 
 const ROWS = { commit: 'committed', locked: 'undecided' } as const satisfies Record<string, Verdict>

@@ -1,5 +1,5 @@
 import { type Gid, type IssuerId, issuerOf } from '../../base/index.ts'
-import type { PreparedBranch } from '../../databases/sql/index.ts'
+import type { LocatedBranch } from './servers.ts'
 
 /**
  * How long a branch is left alone after its PREPARE. It only has to cover the time until the commit row is inserted (see `DeferredRows`):
@@ -11,7 +11,7 @@ export const GRACE_MS = 500
 const LIVING_GRACE_MS = 1_500
 
 /** A listed branch. Times are monotonic. */
-export interface Sighting extends PreparedBranch {
+export interface Sighting extends LocatedBranch {
   /** It was prepared at this time or earlier. */
   readonly preparedMs: number
   /** When its grace period ends, unless its process prepares another branch before. */
@@ -19,7 +19,7 @@ export interface Sighting extends PreparedBranch {
 }
 
 /**
- * Follows the listings of one database, and determines how long each branch is left to its application.
+ * Follows the listings of one server, and determines how long each branch is left to its application.
  *
  * XA reports no age, so there it counts from the first listing. The time in the txid is no substitute: it comes from another machine's
  * clock, and a long transaction would have no grace period at all.
@@ -29,7 +29,7 @@ export class GracePeriods {
   /** The latest PREPARE of each issuer that has a listed branch. */
   #activeMs = new Map<IssuerId | undefined, number>()
 
-  listed(branches: readonly PreparedBranch[], nowMs: number): readonly Sighting[] {
+  listed(branches: readonly LocatedBranch[], nowMs: number): readonly Sighting[] {
     const preparedMs = new Map<Gid, number>()
     const activeMs = new Map<IssuerId | undefined, number>()
     for (const { gid, txid, ageMs = 0 } of branches) {

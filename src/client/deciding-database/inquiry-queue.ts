@@ -1,5 +1,6 @@
 import { type Deferred, deferred, type Txid, toError } from '../../base/index.ts'
-import type { Decisions, Verdict } from './decisions.ts'
+import type { Inquirer } from './deciders.ts'
+import type { Verdict } from './decisions.ts'
 
 /** An inquiry takes about nine round trips, and a dead replica leaves a transaction for each of its callers. */
 const [CONCURRENCY_MIN, CONCURRENCY_MAX] = [4, 16]
@@ -13,11 +14,11 @@ interface Inquiry extends Deferred<Answer> {
 }
 
 /**
- * The inquiries of all databases' resolvers. Repeated ones come last and run one at a time, because an inquiry about a stalled transaction
+ * The inquiries of all resolvers in one deciding database. Repeated ones come last and run one at a time, because an inquiry about a stalled transaction
  * holds a session until its lock timeout.
  */
 export class InquiryQueue {
-  readonly #decisions: Pick<Decisions, 'inquire'>
+  readonly inquirer: Inquirer
   readonly #isClosed: () => boolean
   readonly #concurrency: number
   /** Waiting or running. */
@@ -25,10 +26,11 @@ export class InquiryQueue {
   /** In the order of their attempts. */
   readonly #waiting: Inquiry[] = []
 
-  /** @param sessionsMax the size of the deciding database's pool. In a large one, half remains for the application */
-  constructor(decisions: Pick<Decisions, 'inquire'>, isClosed: () => boolean, sessionsMax = 0) {
+  constructor(inquirer: Inquirer, isClosed: () => boolean) {
+    const { sessionsMax = 0 } = inquirer
+    // Half of a large pool remains for the application.
     this.#concurrency = Math.max(CONCURRENCY_MIN, Math.min(CONCURRENCY_MAX, Math.floor(sessionsMax / 2)))
-    this.#decisions = decisions
+    this.inquirer = inquirer
     this.#isClosed = isClosed
   }
 
@@ -55,7 +57,7 @@ export class InquiryQueue {
 
   async #run(inquiry: Inquiry): Promise<void> {
     try {
-      this.#answer(inquiry, { verdict: await this.#decisions.inquire(inquiry.txid) })
+      this.#answer(inquiry, { verdict: await this.inquirer.inquire(inquiry.txid) })
     } catch (thrown) {
       const error = toError(thrown)
       this.#answer(inquiry, { error, wasAsked: true })

@@ -1,21 +1,23 @@
-import { type ClusterId, InvalidOptionsError, option } from '../../base/index.ts'
+import { InvalidOptionsError, option } from '../../base/index.ts'
 import { type AnyResource, tableOptions } from '../../databases/sql/index.ts'
 import { COMMON_OPTIONS, type CommonOptions, type Settings } from '../options.ts'
-
-/** The cluster id in the gids of this mode. All applications share it: claims tell their transactions apart. */
-export const DECIDING_CLUSTER = 'decide-in' as ClusterId
+import { Tenants } from '../tenants/tenants.ts'
+import { namedClusterOf } from './clusters.ts'
 
 export const DEFAULT_DECISION_TABLE = 'concordat_decision'
 
 /** Options of a `Concordat` that keeps its decisions in one of the application's databases. */
 export interface DecidingDatabaseOptions extends CommonOptions {
-  /** The deciding database. It commits its share of a transaction together with the decision, so it needs no PREPARE. */
-  readonly decideIn: AnyResource<unknown>
   /**
-   * All databases that transactions use, with or without `decideIn`. A name must mean the same database in every replica. With no
-   * database besides `decideIn`, no decision tables are needed.
+   * The deciding database. It commits its share of a transaction together with the decision, so it needs no PREPARE. With a list of SQL
+   * databases, such as shards, each transaction is decided by one that it uses anyway.
    */
-  readonly resources?: readonly AnyResource<unknown>[]
+  readonly decideIn: AnyResource<unknown> | readonly AnyResource<unknown>[]
+  /**
+   * All databases that transactions use, with or without `decideIn`, and at most one `Tenants`. A name must mean the same database in
+   * every replica. With no database besides `decideIn`, no decision tables are needed.
+   */
+  readonly resources?: readonly (AnyResource<unknown> | Tenants)[]
   /** Whether to create missing tables for decisions and keys. Otherwise run `concordat.schema` in a migration. Default false. */
   readonly create?: boolean
   /** The name of the decision table, with or without a schema. Two more begin with it. Default `concordat_decision`. */
@@ -30,9 +32,14 @@ export interface DecidingDatabaseOptions extends CommonOptions {
 }
 
 export interface DecidingSettings {
-  readonly decideIn: AnyResource<unknown>
-  /** Begins with `decideIn`. */
+  readonly deciding: readonly AnyResource<unknown>[]
+  /** Whether `decideIn` is a list. Then a branch names the database that decides it. */
+  readonly isList: boolean
+  /** Begins with `deciding`, and includes the servers of `tenants`. */
   readonly resources: readonly AnyResource<unknown>[]
+  readonly tenants: Tenants | undefined
+  /** False with a single database, which prepares nothing. */
+  readonly needsClaims: boolean
   readonly create: boolean
   readonly table: string
   readonly keepMs: number
@@ -41,11 +48,12 @@ export interface DecidingSettings {
 
 const DATABASE = 'a database, as postgres(), mysql() or mongodb() returns it'
 const database = option.methods<AnyResource<unknown>>(DATABASE, ['begin'])
+const decidingDatabase = option.methods<AnyResource<unknown>>(DATABASE, ['begin', 'decisionStore'])
 
 const check = option.object({
   ...COMMON_OPTIONS,
   ...tableOptions(DEFAULT_DECISION_TABLE),
-  decideIn: option.methods<AnyResource<unknown>>(DATABASE, ['begin', 'decisionStore']),
+  decideIn: (value, key) => (Array.isArray(value) ? checkList(value, key) : [decidingDatabase(value, key)]),
   resources: option.withDefault(option.rule<readonly unknown[]>('an array of databases', Array.isArray), []),
   keepMs: option.withDefault(option.milliseconds(1_000, 365 * 86_400_000), 3_600_000),
   synchronousFailover: option.withDefault(option.flag, false),
@@ -60,10 +68,41 @@ export function checkDeciding(options: DecidingDatabaseOptions): {
     const { coordinators } = options
     throw new InvalidOptionsError('coordinators', 'left out, because decideIn replaces the coordinators', coordinators)
   }
-  const { decideIn, resources: given, create, table, keepMs, synchronousFailover, ...settings } = check(options)
-  const resources = [...new Set([decideIn, ...given.map((each, index) => database(each, `resources[${index}]`))])]
+  const {
+    decideIn: deciding,
+    resources: given,
+    create,
+    table,
+    keepMs,
+    synchronousFailover,
+    ...settings
+  } = check(options)
+  const tenants = tenantsIn(given)
+  const databases = given.flatMap((each, index) =>
+    each instanceof Tenants ? [] : database(each, `resources[${index}]`),
+  )
+  const resources = [...new Set([...deciding, ...(tenants?.servers ?? []), ...databases])]
   const names = resources.map(({ name }) => name)
   if (new Set(names).size < names.length)
     throw new InvalidOptionsError('resources', 'databases with different names', names)
-  return { settings, deciding: { decideIn, resources, create, table, keepMs, synchronousFailover } }
+  const shape = { isList: Array.isArray(options.decideIn), needsClaims: resources.length > 1 || tenants !== undefined }
+  return { settings, deciding: { ...shape, deciding, resources, tenants, create, table, keepMs, synchronousFailover } }
+}
+
+function checkList(given: readonly unknown[], key: string): readonly AnyResource<unknown>[] {
+  const list = [...new Set(given.map((each, index) => decidingDatabase(each, `${key}[${index}]`)))]
+  const names = list.map(({ name }) => name)
+  if (list.length === 0 || list.some(({ kind }) => kind === 'mongodb'))
+    throw new InvalidOptionsError(key, "one database, or a list of SQL databases: MongoDB can't prepare", names)
+  if (new Set(names.map(namedClusterOf)).size < list.length)
+    throw new InvalidOptionsError(key, 'databases with different names', names)
+  return list
+}
+
+function tenantsIn(resources: readonly unknown[]): Tenants | undefined {
+  const [tenants, second] = new Set(resources.filter((each): each is Tenants => each instanceof Tenants))
+  if (second !== undefined) throw new InvalidOptionsError('resources', 'an array with at most one Tenants', 'several')
+  if (tenants?.servers.length === 0)
+    throw new InvalidOptionsError('servers', 'a database on each server of the Tenants, for their recovery', [])
+  return tenants
 }

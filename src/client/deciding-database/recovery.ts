@@ -1,21 +1,25 @@
 import { channel } from 'node:diagnostics_channel'
-import { type Clock, type Logger, type Timer, waitAtMost } from '../../base/index.ts'
-import { type AnyResource, type DecisionStore, detached, PoolWatch } from '../../databases/sql/index.ts'
+import { type Clock, type ClusterId, type Logger, type Timer, toError, waitAtMost } from '../../base/index.ts'
+import { type AnyResource, detached, PoolWatch } from '../../databases/sql/index.ts'
+import type { Tenant } from '../tenants/tenant.ts'
+import type { TenantObserver } from '../tenants/tenants.ts'
 import type { UnresolvedBranch } from './branch-resolver.ts'
 import { CleanUps } from './clean-ups.ts'
-import { DatabaseScanner, SILENT_MS } from './database-scanner.ts'
-import type { Decisions } from './decisions.ts'
+import { DECIDING_CLUSTER } from './clusters.ts'
+import type { Deciders } from './deciders.ts'
 import { InquiryQueue } from './inquiry-queue.ts'
 import type { DecidingSettings } from './options.ts'
 import { type Obstacle, ObstacleLog, problemsOf, type RecoveryProblem } from './problems.ts'
 import { busyPauseMs, busyTransactions, isWaiting, SCANS, waitingPauseMs } from './scan-schedule.ts'
+import { ServerScanner, SILENT_MS } from './server-scanner.ts'
+import type { Server, Servers } from './servers.ts'
 
 /** Publishes a `RecoveryStatus` after each scan. */
 export const RECOVERY_CHANNEL = 'concordat:recovery'
 const statuses = channel(RECOVERY_CHANNEL)
 
 export interface RecoveryStatus {
-  /** The name of the deciding database. */
+  /** The names of the deciding databases. */
   readonly decideIn: string
   readonly oldestInDoubtMs: number
   /** Those that need an operator. */
@@ -39,8 +43,8 @@ export interface ResolveReport {
 
 export interface RecoveryParts {
   readonly settings: DecidingSettings
-  readonly store: DecisionStore
-  readonly decisions: Decisions
+  readonly deciders: Pick<Deciders, 'all' | 'names' | 'inquirerOf'>
+  readonly servers: Servers
   readonly clock: Clock
   readonly random: () => number
   readonly logger: Logger
@@ -50,37 +54,50 @@ export interface RecoveryParts {
 export class Recovery {
   readonly #parts: RecoveryParts
   /** None if the application has a single database, which prepares nothing. */
-  readonly #scanners: readonly DatabaseScanner[]
-  readonly #cleanUps: CleanUps
+  readonly #scanners = new Map<Server, ServerScanner>()
+  readonly #inquiries = new Map<ClusterId, InquiryQueue>()
+  /** One for each deciding database. */
+  readonly #cleanUps: readonly CleanUps[]
   readonly #log: ObstacleLog
   readonly #busyTransactions: number
-  readonly #unobserve: readonly ((() => void) | undefined)[]
-  /** One for all databases, so that the pools of an idle script are empty at the same time, and it exits. */
+  readonly #unobserve: ((() => void) | undefined)[] = []
+  /** One for all servers, so that the pools of an idle script are empty at the same time, and it exits. */
   #timer: Timer | undefined
   #dueMs = Number.POSITIVE_INFINITY
-  #cleanUp: Promise<unknown> | undefined
-  #cleanUpDueMs: number
-  #returnsAtCleanUp = 0
   #transactions = 0
   #transactionsAtTimer = 0
   #isClosed = false
 
   constructor(parts: RecoveryParts) {
-    const { settings, decisions, clock, logger } = parts
-    const { decideIn, resources, keepMs } = settings
-    const isClosed = (): boolean => this.#isClosed
-    const inquiries = new InquiryQueue(decisions, isClosed, parts.settings.decideIn.sessionsMax)
-    const shared = { decideIn: decideIn.name, inquiries, clock, logger, onChange: () => this.#onChange() }
-    const scanned = resources.length > 1 ? resources : []
-    const answering = (): readonly AnyResource<unknown>[] =>
-      resources.filter((_, index) => this.#scanners[index]?.isAnswering !== false)
+    const { settings, deciders, servers, clock, logger } = parts
+    const { resources, tenants, needsClaims } = settings
+    const shared = {
+      ...parts,
+      answering: () => resources.filter(({ name }) => this.#scannerOf(name)?.isAnswering !== false),
+      isClosed: () => this.#isClosed,
+      onDamage: () => this.#onChange(),
+    }
     this.#parts = parts
-    this.#scanners = scanned.map((resource) => new DatabaseScanner({ ...shared, resource }))
-    this.#cleanUps = new CleanUps({ ...parts, answering, isClosed, onDamage: shared.onChange })
+    // The first one also deletes the witness rows from the time before the list.
+    this.#cleanUps = deciders.all.map((decider, at) => {
+      const clusters = at === 0 ? [...new Set([decider.cluster, DECIDING_CLUSTER])] : [decider.cluster]
+      return new CleanUps({ ...shared, decider, clusters })
+    })
     this.#log = new ObstacleLog(clock, logger)
     this.#busyTransactions = busyTransactions(resources.length)
-    this.#unobserve = scanned.map((resource) => Recovery.#observe(resource, new WeakRef(this)))
-    this.#cleanUpDueMs = clock.monotonicMs() + Math.min(SCANS.activeMs, keepMs)
+    if (needsClaims) {
+      for (const server of servers.all) this.#addScanner(server)
+      servers.onAdded = (server) => this.#addScanner(server).scan()
+      this.#unobserve = resources.map((resource) => Recovery.#observe(resource, new WeakRef(this)))
+    }
+    if (tenants !== undefined) {
+      const observer: TenantObserver = {
+        opened: ({ database }) => void Recovery.#observe(database, new WeakRef(this)),
+        used: (tenant) => this.#cleanUpTenant(tenant),
+      }
+      tenants.observers.add(observer)
+      this.#unobserve.push(() => void tenants.observers.delete(observer))
+    }
     this.#schedule(SCANS.firstMs)
   }
 
@@ -89,47 +106,49 @@ export class Recovery {
     const nowMs = this.#parts.clock.monotonicMs()
     const ages = [
       ...this.#inDoubt.map(({ ageMs }) => ageMs),
-      ...this.#scanners.map(({ failingSinceMs = nowMs }) => nowMs - failingSinceMs),
+      ...this.#allScanners.map(({ failingSinceMs = nowMs }) => nowMs - failingSinceMs),
+      ...this.#cleanUps.map(({ oldestUnverifiedMs }) => oldestUnverifiedMs),
     ]
-    return Math.round(ages.reduce((a, b) => Math.max(a, b), this.#cleanUps.oldestUnverifiedMs))
+    return Math.round(ages.reduce((a, b) => Math.max(a, b), 0))
   }
 
   transactionBegan(): void {
     const count = ++this.#transactions
-    if (count === this.#transactionsAtTimer + 1) this.#schedule(Math.min(SCANS.activeMs, this.#cleanUps.everyMs))
+    if (count === this.#transactionsAtTimer + 1) this.#schedule(Math.min(SCANS.activeMs, this.#parts.settings.keepMs))
     if (count % this.#busyTransactions === 0) this.requestScans()
   }
 
   /** A statement has been running for `runningMs`. It may be waiting for the lock of an abandoned branch. */
   statementRuns(database: string, runningMs: number): void {
-    const scanner = this.#scanners.find(({ resource }) => resource.name === database)
+    const scanner = this.#scannerOf(this.#parts.settings.tenants?.serverOf(database)?.name ?? database)
     if (scanner === undefined || !isWaiting(runningMs, scanner.roundTripMs)) return
-    scanner.request(waitingPauseMs(scanner.resource.kind))
+    scanner.request(waitingPauseMs(scanner.server.members[0]!.kind))
     this.requestScans()
   }
 
   /** The process is busy, or waits for a branch that may be abandoned. */
   requestScans(): void {
-    for (const scanner of this.#scanners) scanner.request(busyPauseMs(scanner.resource.kind, this.#scanners.length))
+    for (const [{ members }, scanner] of this.#scanners)
+      scanner.request(busyPauseMs(members[0]!.kind, this.#scanners.size))
   }
 
   async resolve(): Promise<ResolveReport> {
     const [committed, rolledBack] = [this.#ended('committed'), this.#ended('rolledBack')]
-    const scans = Promise.all(this.#scanners.map((scanner) => scanner.resolve()))
+    const scans = this.#resolveAll(this.#allScanners)
     try {
       // A job may be stopped before a silent database times out.
       const isLate = (await waitAtMost(this.#parts.clock, SILENT_MS + 1, scans)) === undefined
-      const early = isLate ? await this.#cleanUps.run().catch(() => 0) : 0
+      const early = isLate ? await this.#cleanUpAll().catch(() => 0) : 0
       await scans
       const found = {
         committed: this.#ended('committed') - committed,
         rolledBack: this.#ended('rolledBack') - rolledBack,
         inDoubt: this.#inDoubt,
-        unavailable: this.#scanners
+        unavailable: this.#allScanners
           .filter((each) => each.failingSinceMs !== undefined)
-          .map((each) => each.resource.name),
+          .flatMap(({ server }) => server.members.map(({ name }) => name)),
       }
-      return { ...found, deleted: early + (await this.#cleanUps.run()), problems: problemsOf(this.#obstacles) }
+      return { ...found, deleted: early + (await this.#cleanUpAll()), problems: problemsOf(this.#obstacles) }
     } finally {
       this.#onChange()
     }
@@ -140,19 +159,67 @@ export class Recovery {
     this.#isClosed = true
     if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
     for (const unobserve of this.#unobserve) unobserve?.()
-    await Promise.all([...this.#scanners.map((scanner) => scanner.close()), this.#cleanUp])
+    await Promise.all([...this.#allScanners.map((each) => each.close()), ...this.#cleanUps.map((each) => each.running)])
+  }
+
+  get #allScanners(): readonly ServerScanner[] {
+    return [...this.#scanners.values()]
+  }
+
+  #scannerOf(database: string): ServerScanner | undefined {
+    const server = this.#parts.servers.of(database)
+    return server && this.#scanners.get(server)
+  }
+
+  #addScanner(server: Server): ServerScanner {
+    const inquiries = (cluster: ClusterId): InquiryQueue => {
+      if (!this.#inquiries.has(cluster))
+        this.#inquiries.set(cluster, new InquiryQueue(this.#parts.deciders.inquirerOf(cluster), () => this.#isClosed))
+      return this.#inquiries.get(cluster)!
+    }
+    const scanner = new ServerScanner({ ...this.#parts, server, inquiries, onChange: () => this.#onChange() })
+    this.#scanners.set(server, scanner)
+    if (this.#isClosed) void scanner.close()
+    return scanner
+  }
+
+  /** A first scan may show that more scanners are needed. */
+  async #resolveAll(scanners: readonly ServerScanner[]): Promise<true> {
+    const known = this.#scanners.size
+    await Promise.all(scanners.map((scanner) => scanner.resolve()))
+    return this.#scanners.size === known || this.#resolveAll(this.#allScanners.slice(known))
+  }
+
+  /** @returns the number of deleted rows. @throws only if no deciding database works: the others report a problem */
+  async #cleanUpAll(): Promise<number> {
+    const runs = this.#cleanUps.map((cleanUps) => cleanUps.run())
+    const counts = (await Promise.allSettled(runs)).flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
+    return counts.length === 0 ? runs[0]! : counts.reduce((sum, count) => sum + count)
+  }
+
+  /** No process opens all tenants, so each deletes the old witness rows of those that it uses. */
+  #cleanUpTenant({ database: { name, inDoubt }, maintain }: Tenant): void {
+    if (inDoubt.witnesses === undefined) return
+    const { settings, deciders, clock, logger } = this.#parts
+    const forget = async (): Promise<void> => {
+      for (const cluster of new Set([DECIDING_CLUSTER, ...deciders.all.map((each) => each.cluster)]))
+        await inDoubt.forgetEvidence(cluster, Math.floor(clock.wallMs()) - settings.keepMs, { needsHorizon: true })
+    }
+    const report = (thrown: unknown): void =>
+      logger.warn({ resource: name, err: toError(thrown) }, 'old witness rows of a tenant could not be deleted')
+    maintain('witness', settings.keepMs, () => forget().catch(report))
   }
 
   get #inDoubt(): readonly UnresolvedBranch[] {
-    return this.#scanners.flatMap(({ resolver }) => resolver.inDoubt)
+    return this.#allScanners.flatMap(({ resolver }) => resolver.inDoubt)
   }
 
   get #obstacles(): readonly Obstacle[] {
-    return [...this.#scanners, this.#cleanUps].flatMap(({ obstacles }) => obstacles)
+    return [...this.#allScanners, ...this.#cleanUps].flatMap(({ obstacles }) => obstacles)
   }
 
   #ended(how: 'committed' | 'rolledBack'): number {
-    return this.#scanners.reduce((count, { resolver }) => count + resolver.ended[how], 0)
+    return this.#allScanners.reduce((count, { resolver }) => count + resolver.ended[how], 0)
   }
 
   #onChange(): void {
@@ -163,13 +230,13 @@ export class Recovery {
       this.#schedule(SCANS.activeMs)
     if (!statuses.hasSubscribers) return
     statuses.publish({
-      decideIn: this.#parts.settings.decideIn.name,
+      decideIn: this.#parts.deciders.names,
       oldestInDoubtMs: this.oldestInDoubtMs,
       problems: problemsOf(obstacles.filter(({ needsOperator }) => needsOperator)),
     } satisfies RecoveryStatus)
   }
 
-  /** Scans all databases after `delayMs`, unless that is due earlier. */
+  /** Scans all servers after `delayMs`, unless that is due earlier. */
   #schedule(delayMs: number): void {
     const { clock } = this.#parts
     const dueMs = clock.monotonicMs() + delayMs
@@ -196,27 +263,16 @@ export class Recovery {
   }
 
   #onTimer(): void {
-    const { clock, random } = this.#parts
-    const nowMs = clock.monotonicMs()
+    const { random } = this.#parts
     const isIdle = this.#transactions === this.#transactionsAtTimer
     this.#transactionsAtTimer = this.#transactions
     this.#dueMs = Number.POSITIVE_INFINITY
     this.#schedule((isIdle ? SCANS.idleMs : SCANS.activeMs) * (1 - random() / 5))
-    for (const scanner of this.#scanners) scanner.scan()
-    if (this.#scanners.length === 0) this.#onChange()
+    for (const scanner of this.#allScanners) scanner.scan()
+    if (this.#scanners.size === 0) this.#onChange()
     // A process that only loads the application, such as a build, must not create the tables.
-    if (this.#transactions === 0 || this.#cleanUp !== undefined) return
-    const { everyMs } = this.#cleanUps
-    // A database that was away may have failed over, and the clean-up finds what it has lost.
-    const returns = this.#scanners.reduce((count, scanner) => count + scanner.returns, 0)
-    const isDisturbed = returns > this.#returnsAtCleanUp || this.#cleanUps.obstacles.some((each) => !each.needsOperator)
-    const isEarly = isDisturbed && this.#parts.settings.resources.some(({ inDoubt }) => inDoubt.witnesses)
-    if (!isEarly && nowMs < this.#cleanUpDueMs) return
-    this.#returnsAtCleanUp = returns
-    this.#cleanUpDueMs = nowMs + everyMs
-    this.#cleanUp = this.#cleanUps.runInTurn(isEarly ? Math.min(everyMs, SCANS.activeMs / 2) : everyMs).then(() => {
-      this.#cleanUp = undefined
-      this.#onChange()
-    })
+    if (this.#transactions === 0) return
+    const returns = this.#allScanners.reduce((count, scanner) => count + scanner.returns, 0)
+    for (const cleanUps of this.#cleanUps) cleanUps.runIfDue(returns, () => this.#onChange())
   }
 }

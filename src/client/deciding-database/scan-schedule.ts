@@ -3,7 +3,7 @@ import type { AnyResource } from '../../databases/sql/index.ts'
 
 type Kind = AnyResource<unknown>['kind']
 
-/** The periodic scans of all databases. */
+/** The periodic scans of all servers. */
 export const SCANS = {
   /** After the first transaction of a short-lived process. */
   firstMs: 200,
@@ -13,7 +13,7 @@ export const SCANS = {
   idleMs: 15_000,
 } as const
 
-/** A busy process lists no more databases than this in a second, but each of them once a second. */
+/** A busy process lists no more servers than this in a second, but each of them once a second. */
 const LISTINGS_PER_SECOND_MAX = 50
 const BUSY_PAUSE_MS_MAX = 1_000
 
@@ -27,16 +27,16 @@ export function busyTransactions(databases: number): number {
 }
 
 /**
- * The pause between the listings of a database in which a statement waits. PostgreSQL reports a branch's age, so it only has to be seen
+ * The pause between the listings of a server in which a statement waits. PostgreSQL reports a branch's age, so it only has to be seen
  * within its grace period. With XA that period begins when it is seen.
  */
 export function waitingPauseMs(kind: Kind): number {
   return kind === 'mysql' ? 100 : 400
 }
 
-/** The same for every database, while the process is busy or a statement waits anywhere. */
-export function busyPauseMs(kind: Kind, databases: number): number {
-  return Math.max(waitingPauseMs(kind), Math.min(BUSY_PAUSE_MS_MAX, (databases * 1_000) / LISTINGS_PER_SECOND_MAX))
+/** The same for every server, while the process is busy or a statement waits anywhere. */
+export function busyPauseMs(kind: Kind, servers: number): number {
+  return Math.max(waitingPauseMs(kind), Math.min(BUSY_PAUSE_MS_MAX, (servers * 1_000) / LISTINGS_PER_SECOND_MAX))
 }
 
 /** Whether a statement may be waiting for a lock. In a distant database every statement is slow. */

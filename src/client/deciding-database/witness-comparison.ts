@@ -1,4 +1,4 @@
-import { type IssuerId, issuerOf, makeTxid, type Txid, toError, txidTimeMs } from '../../base/index.ts'
+import { type ClusterId, type IssuerId, issuerOf, makeTxid, type Txid, toError, txidTimeMs } from '../../base/index.ts'
 import type {
   AnyResource,
   DecisionRow,
@@ -7,8 +7,9 @@ import type {
   StoredClaim,
   WitnessEntry,
 } from '../../databases/sql/index.ts'
+import { claimKeyOf } from './clusters.ts'
 import { isSame } from './decisions.ts'
-import { DECIDING_CLUSTER } from './options.ts'
+import { clusterIn } from './row-names.ts'
 
 export const PAGE_ROWS = 1_000
 /** The largest time that a txid can have. */
@@ -41,6 +42,8 @@ export interface Comparison {
 
 export interface ComparisonParts {
   readonly store: DecisionStore
+  /** Of the transactions to compare. */
+  readonly cluster: ClusterId
   /** Each has `inDoubt.witnesses`. */
   readonly databases: readonly AnyResource<unknown>[]
   /** The times of the txids to compare. */
@@ -92,7 +95,10 @@ class Comparer {
   async compare(span: Span, rows: readonly DecisionRow[]): Promise<void> {
     const { name } = this.#database
     const isWitnessing = this.#parts.witnessing?.has(name) === true
-    const named = rows.filter(({ others, witnessed }) => (isWitnessing ? others : witnessed)?.includes(name))
+    const named = rows.filter(
+      ({ others, witnessed }) =>
+        (isWitnessing ? others : witnessed)?.includes(name) && clusterIn(others) === this.#parts.cluster,
+    )
     const committed = new Set(rows.map(({ txid }) => txid))
     const unwitnessed = new Map(named.map((row) => [row.txid, row]))
     const undecided: WitnessEntry[] = []
@@ -120,12 +126,12 @@ class Comparer {
     const { name, inDoubt } = this.#database
     const witnesses = inDoubt.witnesses!
     const run = await witnesses.serverRun()
-    const prepared = await inDoubt.listOnPrimary?.(DECIDING_CLUSTER)
+    const prepared = await inDoubt.listOnPrimary?.(this.#parts.cluster)
     if (prepared === undefined) throw new Error('it is a standby or a read-only replica; connect to the primary')
     for (const { txid } of prepared) suspects.delete(txid)
     await this.#readWitnesses(span, ({ txid }) => suspects.delete(txid))
     if (suspects.size === 0) return
-    const recordedMs = await witnesses.horizonMs(DECIDING_CLUSTER)
+    const recordedMs = await witnesses.horizonMs(this.#parts.cluster)
     if ((await witnesses.serverRun()) !== run) throw new Error('it has restarted or failed over during the comparison')
     const { committed, watermarkMs } = await this.#parts.store.transact((tables) =>
       readAgain(tables, [...suspects.keys()]),
@@ -139,7 +145,7 @@ class Comparer {
 
   /** A witness row becomes visible after its commit row. So a LATER reading finds that, unless the watermark has passed it by then. */
   async #confirmLostDecisions(suspects: readonly WitnessEntry[]): Promise<void> {
-    const { store } = this.#parts
+    const { store, cluster } = this.#parts
     const { committed, watermarkMs, history } = await store.transact((tables) =>
       readAgain(
         tables,
@@ -150,7 +156,8 @@ class Comparer {
     for (const { txid, commit } of suspects) {
       const [issuer, madeMs] = [issuerOf(txid), txidTimeMs(txid)]
       if (committed.has(txid) || madeMs < watermarkMs) continue
-      const claims = claimsByIssuer.get(issuer) ?? (await store.transact((tables) => tables.claimsOf(issuer!)))
+      const claims =
+        claimsByIssuer.get(issuer) ?? (await store.transact((tables) => tables.claimsOf(claimKeyOf(cluster, issuer!))))
       claimsByIssuer.set(issuer, claims)
       // The claim of this txid may be lost too, so any claim of its issuer counts.
       if (commit === 'prepared') this.result.mismatches.set(txid, claims.length > 0 ? 'decisionLost' : 'foreign')
@@ -164,7 +171,7 @@ class Comparer {
   async #readWitnesses([first, last]: Span, visit: (entry: WitnessEntry) => void): Promise<void> {
     for (let after: Txid | undefined = first; after !== undefined; ) {
       const page = await this.#database.inDoubt.witnesses!.page({
-        cluster: DECIDING_CLUSTER,
+        cluster: this.#parts.cluster,
         after,
         last,
         limit: PAGE_ROWS,

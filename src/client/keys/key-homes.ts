@@ -6,15 +6,15 @@ import {
   KeyTableError,
   Retention,
 } from '../../databases/sql/index.ts'
+import type { DecidingSettings } from '../deciding-database/options.ts'
 import { UnsupportedTransactionError } from '../errors.ts'
+import { tenantOf } from '../tenants/tenant.ts'
 import { checkHome, DEFAULT_KEEP_MS, DEFAULT_KEY_TABLE, type KeySettings } from './options.ts'
 
 export interface KeyHomesParts {
   /** Undefined without the option `keys`. */
   readonly options: KeySettings | undefined
-  readonly deciding:
-    | { readonly decideIn: AnyResource<unknown>; readonly create: boolean; readonly table: string }
-    | undefined
+  readonly deciding: Pick<DecidingSettings, 'deciding' | 'isList' | 'create' | 'table'> | undefined
   readonly clock: Clock
   readonly random: () => number
   readonly logger: Logger
@@ -38,16 +38,22 @@ export interface Home {
 export class KeyHomes {
   readonly #parts: KeyHomesParts
   readonly #homes = new Map<AnyResource<unknown>, Home>()
+  /** These may be closed at any time, so no timer deletes their keys. */
+  readonly #tenantHomes = new WeakMap<AnyResource<unknown>, Home>()
   #isClosed = false
 
   constructor(parts: KeyHomesParts) {
     this.#parts = parts
   }
 
-  /** The home of calls that name none. It depends on the options alone, so every replica looks for a key in the same place. */
+  /**
+   * The home of calls that name none. It depends on the options alone, so every replica looks for a key in the same place. A list
+   * of deciding databases gives no default, because its order may change.
+   */
   get usual(): AnyResource<unknown> | undefined {
     const { options, deciding } = this.#parts
-    return options?.home ?? (deciding?.decideIn.keyStore && deciding.decideIn)
+    const only = deciding?.isList === false ? deciding.deciding[0] : undefined
+    return options?.home ?? (only?.keyStore && only)
   }
 
   get keepMs(): number {
@@ -63,10 +69,10 @@ export class KeyHomes {
   homeOf(resource = this.usual): Home {
     if (resource === undefined) {
       throw new UnsupportedTransactionError(
-        'a key needs a database that keeps it, and this Concordat has no deciding database. Name one in the option keys: { home: database }',
+        'a key needs a database that keeps it, and this Concordat has no single deciding database. Name one in the option keys: { home: database }',
       )
     }
-    const known = this.#homes.get(resource)
+    const known = this.#homes.get(resource) ?? this.#tenantHomes.get(resource)
     if (known !== undefined) return known
     const { clock, random, logger } = this.#parts
     const deleteBatch = (): Promise<boolean> => this.#deleteBatch(home)
@@ -79,14 +85,16 @@ export class KeyHomes {
       logger,
     })
     const home: Home = { resource, store: this.#storeIn(resource), retention, queues: new Map(), expiresMs: 0 }
-    this.#homes.set(resource, home)
-    if (!this.#isClosed) retention.start()
+    const isTenant = tenantOf(resource) !== undefined
+    ;(isTenant ? this.#tenantHomes : this.#homes).set(resource, home)
+    if (!this.#isClosed && !isTenant) retention.start()
     return home
   }
 
   /** Call it when a call has ended. */
   used(home: Home): void {
     home.expiresMs = this.#parts.clock.monotonicMs() + this.keepMs
+    tenantOf(home.resource)?.maintain('keys', this.keepMs / 10, () => this.#deleteAllIn(home.resource))
   }
 
   /**
@@ -110,7 +118,7 @@ export class KeyHomes {
 
   #storeIn(resource: AnyResource<unknown>): KeyStore {
     const { options, deciding } = this.#parts
-    const schema = resource === deciding?.decideIn ? deciding.table.slice(0, deciding.table.indexOf('.') + 1) : ''
+    const schema = deciding?.deciding.includes(resource) ? deciding.table.slice(0, deciding.table.indexOf('.') + 1) : ''
     const table = options?.table ?? `${schema}${DEFAULT_KEY_TABLE}`
     return resource.keyStore!({ table, create: options?.create ?? deciding?.create ?? false })
   }

@@ -40,7 +40,7 @@ export class MysqlInDoubt implements PreparedBranches {
     return this.#run(async (run) => ownBranches(await xaRecover(run), cluster))
   }
 
-  listOnPrimary(cluster: ClusterId): Promise<readonly PreparedBranch[] | undefined> {
+  listOnPrimary(cluster: ClusterId | undefined): Promise<readonly PreparedBranch[] | undefined> {
     return this.#run(async (run) => ((await isReplica(run)) ? undefined : ownBranches(await xaRecover(run), cluster)))
   }
 
@@ -76,10 +76,10 @@ export class MysqlInDoubt implements PreparedBranches {
     return await this.#run(async (run) => ((await table.exists(run)) ? table.present(run, gids) : []))
   }
 
-  async forgetEvidence(cluster: ClusterId, beforeMs: number): Promise<void> {
+  async forgetEvidence(cluster: ClusterId, beforeMs: number, { needsHorizon = false } = {}): Promise<void> {
     const witness = this.#witness
     if (witness === undefined) return
-    await this.#run((run) => witness.forget(run, cluster, beforeMs))
+    await this.#run((run) => witness.forget(run, cluster, beforeMs, needsHorizon))
   }
 
   close(): Promise<void> {

@@ -17,6 +17,7 @@ import {
   CALL_MS_MAX,
   checkInSession,
   checkPreparedMax,
+  type DatabaseServer,
   type DecisionStore,
   type DecisionStoreOptions,
   examineInSession,
@@ -53,6 +54,7 @@ import { MysqlInDoubt } from './in-doubt.ts'
 import { inspectMysql, mysqlBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
+import { mysqlServer } from './server.ts'
 import { surveyMysql } from './setup-check.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { Witness } from './witness.ts'
@@ -176,6 +178,7 @@ export class MysqlResource<Client> implements Resource<Client> {
   readonly kind = 'mysql'
   readonly name: string
   readonly inDoubt: PreparedBranches
+  readonly server: DatabaseServer
   readonly inspection: DatabaseInspector
   readonly lockWaits: LockWaitSource
   readonly #access: Access<HeldSession<Client>>
@@ -209,6 +212,7 @@ export class MysqlResource<Client> implements Resource<Client> {
     this.#witness = witness === false ? undefined : new Witness(name, witness, clock)
     const access = this.#access
     this.inDoubt = new MysqlInDoubt(access, this.#witness, close)
+    this.server = mysqlServer(access, pool?.key)
     this.#blockers = new BlockerSearch(name, clock, () =>
       withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => mysqlBlockers(run, clock)),
     )
@@ -228,6 +232,11 @@ export class MysqlResource<Client> implements Resource<Client> {
 
   get sessionsMax(): number | undefined {
     return this.#access.pool?.max()
+  }
+
+  get hasBranches(): boolean | undefined {
+    const { pool } = this.#access
+    return pool && sessionAllocator.isActive(pool)
   }
 
   reserveSession(): (() => void) | undefined {

@@ -125,15 +125,16 @@ export class Witness {
 
   /**
    * Removes old rows. By default each application uses the table in its own default database, so all of those are
-   * swept.
+   * swept, unless `isOwnOnly`.
    */
-  async forget(run: Run, cluster: ClusterId, beforeMs: number): Promise<void> {
+  async forget(run: Run, cluster: ClusterId, beforeMs: number, isOwnOnly = false): Promise<void> {
     if (this.isRequired) {
       if (await this.table.exists(run)) await this.table.forget(run, cluster, beforeMs)
       return
     }
+    const own = isOwnOnly ? 'AND table_schema = DATABASE()' : ''
     const rows = await run(
-      `SELECT table_schema AS place FROM information_schema.tables WHERE table_name = '${DEFAULT_WITNESS_TABLE}' ${NO_LIMIT}`,
+      `SELECT table_schema AS place FROM information_schema.tables WHERE table_name = '${DEFAULT_WITNESS_TABLE}' ${own} ${NO_LIMIT}`,
     )
     for (const { place } of rows) {
       await new WitnessTable(`${String(place)}.${DEFAULT_WITNESS_TABLE}`)

@@ -102,7 +102,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly keepsSessionForRetry = true
   readonly closesAtHandOver = false
   readonly #resource: string
-  readonly #gid: Gid
+  #gid: Gid
+  /** The gid with which the branch began; see `openingSql`. */
+  readonly #marker: Gid
   readonly #queue: StatementQueue
   readonly #opening: Opening | undefined
   readonly #statements: BranchStatements
@@ -118,7 +120,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     this.#gate = slots
     this.#slotsOf = slotsOf
     this.#resource = access.resource
-    this.#gid = gid
+    this.#gid = this.#marker = gid
     this.#queue = queue
     this.#opening = opening
     this.#statements = statements
@@ -141,13 +143,17 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return this.#hasPromisedWitness
   }
 
+  rename(gid: Gid): void {
+    this.#gid = gid
+  }
+
   explainPrepare(refusal: unknown): Error {
     return explainPrepare(this.#resource, this.#gid, refusal)
   }
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
     const { probes } = this.#statements
-    const marker = this.#opening === undefined ? this.#gid : ''
+    const marker = this.#opening === undefined ? this.#marker : ''
     const statements = this.#statements.insertCommitRow(marker, table, row, probes.isDue(held))
     const inserted = ({ rows: [first] }: PostgresResult): InsertResult => {
       if (first?.ours !== true) throw this.#queue.escape()
@@ -174,7 +180,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   storeResult(table: string, row: CompleteKeyRow): void {
-    this.#result = resultStatement(this.#opening === undefined ? this.#gid : '', table, row)
+    this.#result = resultStatement(this.#opening === undefined ? this.#marker : '', table, row)
   }
 
   commitOnePhase(held: DriverSession<unknown>): Promise<Error | undefined> {
@@ -346,7 +352,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const { xid, branch, place } = reply.rows[0]
     return {
       xid: typeof xid === 'string' ? xid : undefined,
-      isOurs: this.#opening !== undefined || branch === this.#gid,
+      isOurs: this.#opening !== undefined || branch === this.#marker,
       place,
     }
   }

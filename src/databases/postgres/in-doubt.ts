@@ -3,6 +3,7 @@ import { withoutWitnessMark } from '../../protocol/index.ts'
 import type {
   BranchIdentity,
   Evidence,
+  ListOptions,
   PhaseTwoVerb,
   PreparedBranch,
   PreparedBranches,
@@ -40,19 +41,22 @@ export class PostgresInDoubt implements PreparedBranches {
     this.witnesses = witness?.rows((work) => this.#run(work))
   }
 
-  list(cluster?: ClusterId): Promise<readonly PreparedBranch[]> {
-    return this.#run(async (run) => ownBranches((await run(PREPARED)).rows, cluster))
+  list(cluster?: ClusterId, options?: ListOptions): Promise<readonly PreparedBranch[]> {
+    return this.#run(async (run) => ownBranches((await run(prepared(options))).rows, cluster))
   }
 
-  listOnPrimary(cluster: ClusterId, { isDurable = false } = {}): Promise<readonly PreparedBranch[] | undefined> {
+  listOnPrimary(
+    cluster: ClusterId | undefined,
+    options: ListOptions & { readonly isDurable?: boolean } = {},
+  ): Promise<readonly PreparedBranch[] | undefined> {
     const list = async (run: Run): Promise<readonly PreparedBranch[] | undefined> => {
       // In one statement, because a pooler may send the next one to another server.
       const { rows } = await run(
-        `SELECT pg_is_in_recovery() AS standby, gid, age FROM (SELECT) AS one LEFT JOIN (${PREPARED}) AS prepared ON true`,
+        `SELECT pg_is_in_recovery() AS standby, gid, age, other FROM (SELECT) AS one LEFT JOIN (${prepared(options)}) AS prepared ON true`,
       )
       return rows[0]?.standby === false ? ownBranches(rows, cluster) : undefined
     }
-    return isDurable ? this.#readDurably(list) : this.#run(list)
+    return options.isDurable === true ? this.#readDurably(list) : this.#run(list)
   }
 
   find({ cluster, txid, branch }: BranchIdentity): Promise<{ readonly evidence: string } | undefined> {
@@ -162,13 +166,18 @@ export function widen(xid: bigint, near: bigint): string {
   return String(distance < -WRAP / 2n ? full + WRAP : full)
 }
 
-/** Prepared transactions of another database can't be ended from this one, so they are not listed. */
-const PREPARED = `SELECT gid, (extract(epoch FROM clock_timestamp() - prepared) * 1000)::float8 AS age FROM pg_prepared_xacts WHERE database = current_database()`
+const PREPARED = `SELECT gid, (extract(epoch FROM clock_timestamp() - prepared) * 1000)::float8 AS age,
+  nullif(database, current_database())::text AS other FROM pg_prepared_xacts`
+
+/** A prepared transaction can be ended only from its own database. */
+function prepared(options: ListOptions | undefined): string {
+  return options?.isWholeServer === true ? PREPARED : `${PREPARED} WHERE database = current_database()`
+}
 
 function ownBranches(rows: readonly Row[], cluster: ClusterId | undefined): readonly PreparedBranch[] {
-  return rows.flatMap(({ gid, age }) => {
+  return rows.flatMap(({ gid, age, other }) => {
     const identity = parseGid(String(gid))
     if (identity === undefined || (cluster !== undefined && identity.cluster !== cluster)) return []
-    return [{ gid: gid as Gid, ...identity, ageMs: Number(age) }]
+    return [{ gid: gid as Gid, ...identity, ageMs: Number(age), ...(typeof other === 'string' && { database: other }) }]
   })
 }

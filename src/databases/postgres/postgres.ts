@@ -19,6 +19,7 @@ import {
   CALL_MS_MAX,
   checkInSession,
   checkPreparedMax,
+  type DatabaseServer,
   type DecisionStore,
   type DecisionStoreOptions,
   examineInSession,
@@ -61,6 +62,7 @@ import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
 import { ambientSql } from './postgres-js/ambient-sql.ts'
 import { assertReservable, postgresJsDriver } from './postgres-js/driver.ts'
 import { RawSqlWatch } from './postgres-js/raw-pool.ts'
+import { postgresServer } from './server.ts'
 import { readServerProfile, surveyPostgres } from './setup-check.ts'
 import { commitDurably } from './standby-wait.ts'
 import { PostgresWitness } from './witness.ts'
@@ -210,6 +212,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly kind = 'postgres'
   readonly name: string
   readonly inDoubt: PreparedBranches
+  readonly server: DatabaseServer
   readonly inspection: DatabaseInspector
   readonly lockWaits: LockWaitSource
   readonly #access: Access<DriverSession<Client>>
@@ -247,6 +250,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     const access = this.#access
     const direct = { ...access, driver: this.#phaseTwo ?? driver }
     this.inDoubt = new PostgresInDoubt(direct, this.#witness, close)
+    this.server = postgresServer(access, pool?.key)
     this.#blockers = new BlockerSearch(name, clock, () =>
       withSession(direct, LOCK_QUERY_MS_MAX, ({ run }) => postgresBlockers(run)),
     )
@@ -266,6 +270,11 @@ export class PostgresResource<Client> implements Resource<Client> {
 
   get sessionsMax(): number | undefined {
     return this.#access.pool?.max()
+  }
+
+  get hasBranches(): boolean | undefined {
+    const { pool } = this.#access
+    return pool && sessionAllocator.isActive(pool)
   }
 
   reserveSession(): (() => void) | undefined {

@@ -1,4 +1,14 @@
-import { assert, ConcordatError, deferred, type Gid, unreachable, waitAtMost } from '../../base/index.ts'
+import {
+  assert,
+  type ClusterId,
+  ConcordatError,
+  deferred,
+  type Gid,
+  makeGid,
+  parseGid,
+  unreachable,
+  waitAtMost,
+} from '../../base/index.ts'
 import type { Savepoint } from './ambient/savepoints.ts'
 import { LENDABLE, type Lendable } from './ambient/statement-gate.ts'
 import { BranchConnection } from './branch-connection.ts'
@@ -33,7 +43,7 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     },
   }
 
-  readonly gid: Gid
+  gid: Gid
   declare readonly session: Client
   wasTerminated = false
   readonly [LENDABLE]: Lendable | undefined
@@ -112,6 +122,14 @@ export class BranchLifecycle<Client, Session extends PooledSession>
 
   promiseWitness(): boolean {
     return this.#parts.steps.promiseWitness?.() === true
+  }
+
+  rename(cluster: ClusterId): void {
+    const { steps } = this.#parts
+    if (steps.rename === undefined || this.#state.kind !== 'open') return
+    const { txid, branch } = parseGid(this.gid)!
+    this.gid = makeGid(cluster, txid, branch)
+    steps.rename(this.gid)
   }
 
   prepare(): Promise<PrepareResult> {

@@ -30,20 +30,27 @@ export interface PreparedBranch {
   readonly ageMs: number | undefined
   /** False: it never voted commit. Only services list such branches. Default true. */
   readonly isPromised?: boolean
+  /** Only with `isWholeServer`: the server's name of its database, if it can't be ended from the one that listed it. */
+  readonly database?: string
+}
+
+export interface ListOptions {
+  /** Includes the other databases of the server. XA always does. */
+  readonly isWholeServer?: boolean
 }
 
 /** Finds and settles prepared branches from any process. Every call may throw ResourceUnavailableError. */
 export interface PreparedBranches {
   /** All prepared branches of `cluster`, or of every cluster. Foreign prepared transactions are not listed. */
-  list(cluster?: ClusterId): Promise<readonly PreparedBranch[]>
+  list(cluster?: ClusterId, options?: ListOptions): Promise<readonly PreparedBranch[]>
   /**
    * The same, but undefined on a standby or a replica, whose list may lack branches.
    *
    * @param options `isDurable`: waits until a synchronous standby has the end of every branch that is not listed
    */
   listOnPrimary?(
-    cluster: ClusterId,
-    options?: { readonly isDurable?: boolean },
+    cluster: ClusterId | undefined,
+    options?: ListOptions & { readonly isDurable?: boolean },
   ): Promise<readonly PreparedBranch[] | undefined>
   /**
    * The branch if it is prepared, with the evidence that `prepare` would have returned. Without this method, callers
@@ -59,7 +66,8 @@ export interface PreparedBranches {
   /**
    * Forgets evidence kept in the database (witness rows) of transactions made before `beforeMs` (txid time).
    *
-   * @param options `needsHorizon`: whether `WitnessRows.horizonMs` must show the deletion. That needs the privilege INSERT
+   * @param options `needsHorizon`: whether `WitnessRows.horizonMs` must show the deletion. That needs the privilege INSERT, and
+   * is limited to this database's own table, because the caller has compared only its rows
    */
   forgetEvidence(cluster: ClusterId, beforeMs: number, options?: { readonly needsHorizon?: boolean }): Promise<void>
   /** Absent if branches write no witness rows that could be compared with the decisions. */

@@ -1,5 +1,6 @@
-import type { Gid } from '../../base/index.ts'
+import type { ClusterId, Gid } from '../../base/index.ts'
 import type { Savepoint } from './ambient/savepoints.ts'
+import type { DatabaseServer } from './database-server.ts'
 import type { DecidingSession, DecisionStore, DecisionStoreOptions } from './decisions/decision-store.ts'
 import type { DatabaseInspector } from './inspection.ts'
 import type { KeyedSession, KeyStore, KeyStoreOptions } from './keys/key-store.ts'
@@ -31,11 +32,16 @@ export interface Resource<Session, Kind extends string = ResourceKind> {
   readonly poolState?: string | undefined
   /** The maximum size of the pool, if known. */
   readonly sessionsMax?: number | undefined
+  /** Whether branches hold sessions of its pool, if known. */
+  readonly hasBranches?: boolean | undefined
   /** Keeps one session of its pool free of transactions, until the returned function is called. */
   reserveSession?(): (() => void) | undefined
 
   /** Used by the resolver and by operators. */
   readonly inDoubt: PreparedBranches
+
+  /** Absent if it shares its server with no other database, as far as recovery can tell. */
+  readonly server?: DatabaseServer
 
   /** Absent if it can't be a deciding database. Connects at first use. */
   decisionStore?(options: DecisionStoreOptions): DecisionStore
@@ -110,6 +116,9 @@ export interface BranchSession<Session>
   readonly savepoint?: Savepoint | undefined
   /** Absent if a prepared branch keeps all its locks. */
   readonly unpreparedLocks?: UnpreparedLocks
+
+  /** Gives the open branch the `gid` of another cluster. No effect where the server has been told the gid, as with XA. */
+  rename?(cluster: ClusterId): void
 
   /** Phase one. Ends the application's use of the session. Database errors are returned, never thrown. */
   prepare(): Promise<PrepareResult>

@@ -130,6 +130,11 @@ export class SessionAllocator {
     return this.#owners.has(txid)
   }
 
+  /** Whether transactions hold sessions of the pool, or wait for one. */
+  isActive({ key }: SharedPool): boolean {
+    return this.#active.has(this.#pools.get(key)!)
+  }
+
   /** For an error message. */
   describe({ key, max }: SharedPool): string {
     const { held, reservations } = this.#pools.get(key)!

@@ -1,6 +1,6 @@
 import { type DynamicModule, Inject, Module, type OnApplicationShutdown, type Provider } from '@nestjs/common'
 import { InvalidOptionsError, option } from '../../base/index.ts'
-import { Concordat, type ConcordatOptions, type DecidingDatabaseOptions } from '../../client/index.ts'
+import { Concordat, type ConcordatOptions, type DecidingDatabaseOptions, Tenants } from '../../client/index.ts'
 import { ConcordatHealth } from './concordat-health.ts'
 import { type OptionsFactory, type WorkerOptions, workerProviders } from './workers.ts'
 
@@ -147,13 +147,15 @@ function participantsOf(options: ConcordatModuleOptions): Participants {
   const { decideIn, resources } = options as Partial<DecidingDatabaseOptions>
   const databases = [decideIn, resources]
     .flat()
-    .flatMap((each) => (each?.name === undefined ? [] : [[each.name, each]]))
+    .flatMap((each) => (each !== undefined && 'name' in each ? [[each.name, each]] : []))
   return { ...Object.fromEntries(databases), ...options.participants }
 }
 
 function poolsOf(options: ConcordatModuleOptions): ReadonlySet<Pool> {
   const { decideIn, resources } = options as Partial<DecidingDatabaseOptions>
-  const all = [decideIn, resources, Object.values(options.participants ?? {})].flat() as (
+  const tenants = [resources].flat().filter((each) => each instanceof Tenants)
+  const ofTenants = tenants.flatMap((each) => [{ pool: { end: () => each.close() } }, ...each.servers])
+  const all = [decideIn, resources, ofTenants, Object.values(options.participants ?? {})].flat() as (
     | { readonly pool?: Pool }
     | undefined
   )[]

@@ -32,7 +32,14 @@ export async function findLostCommits({
   await Promise.all(others.map(probe))
   const databases = others.filter(({ name }) => !failed.has(name))
   return new Map([
-    ...(await compareWitnesses({ store, databases, fromMs: 0, beforeMs: END_OF_TIME_MS, witnessing })),
+    ...(await compareWitnesses({
+      cluster: DECIDING_CLUSTER,
+      store,
+      databases,
+      fromMs: 0,
+      beforeMs: END_OF_TIME_MS,
+      witnessing,
+    })),
     ...failed,
   ])
 }

@@ -23,6 +23,8 @@ export interface OrmHooks {
 
 /** The running transaction, for plain calls of a resource anywhere in its callback. */
 export interface AmbientTransaction {
+  /** Calls `listener` when the transaction has ended. */
+  onRelease?(listener: () => void): void
   readonly txid: Txid
   /** The result of `currentTransaction()`; undefined once the transaction has ended. */
   readonly transaction: object | undefined

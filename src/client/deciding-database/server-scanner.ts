@@ -2,10 +2,15 @@ import { type Gid, sleep, type Timer } from '../../base/index.ts'
 import { detached } from '../../databases/sql/index.ts'
 import { BranchResolver, type BranchResolverParts, RETRY_MS } from './branch-resolver.ts'
 import { GRACE_MS, GracePeriods, type Sighting } from './grace-period.ts'
-import { DECIDING_CLUSTER } from './options.ts'
 import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems.ts'
+import type { Server, Servers } from './servers.ts'
 
-/** A database whose listing takes longer is left out of a clean-up. */
+export interface ServerScannerParts extends BranchResolverParts {
+  readonly server: Server
+  readonly servers: Pick<Servers, 'locate'>
+}
+
+/** A server whose listing takes longer is left out of a clean-up. */
 export const SILENT_MS = 2_000
 /** So that one scan finds the branches that were prepared at about the same time. */
 const FOLLOW_UP_SLACK_MS = 10
@@ -20,16 +25,16 @@ const NEVER = Number.POSITIVE_INFINITY
 type Purpose = 'requested' | 'followUp' | 'resolve'
 
 /**
- * Lists the prepared branches of one database, and passes the abandoned ones to its resolver. Each database has its own scanner, so one
+ * Lists the prepared branches of one server, and passes the abandoned ones to its resolver. Each server has its own scanner, so one
  * that does not answer delays no other. A scan does not wait for the branches of earlier ones.
  */
-export class DatabaseScanner {
+export class ServerScanner {
   readonly resolver: BranchResolver
   /** The duration of the fastest listing, which is about one round trip. 0 before the first. */
   roundTripMs = 0
   /** How often a listing has succeeded after one that failed. */
   returns = 0
-  readonly #parts: BranchResolverParts
+  readonly #parts: ServerScannerParts
   readonly #gracePeriods = new GracePeriods()
   /** Listings run one at a time. */
   #listing: { readonly sinceMs: number; readonly done: Promise<void> } | undefined
@@ -42,14 +47,14 @@ export class DatabaseScanner {
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(parts: BranchResolverParts) {
+  constructor(parts: ServerScannerParts) {
     this.#parts = parts
     this.resolver = new BranchResolver(parts)
     this.#listedMs = parts.clock.monotonicMs()
   }
 
-  get resource(): BranchResolverParts['resource'] {
-    return this.#parts.resource
+  get server(): Server {
+    return this.#parts.server
   }
 
   get isAnswering(): boolean {
@@ -63,7 +68,10 @@ export class DatabaseScanner {
   }
 
   get obstacles(): readonly Obstacle[] {
-    const own = this.#failure === undefined ? [] : [obstacleOf('listing', this.resource.name, this.#failure)]
+    const failure = this.#failure
+    // The members take turns after a failure, and the problem must keep its name.
+    const [name = ''] = failure === undefined ? [] : this.server.members.map((each) => each.name).sort()
+    const own = failure === undefined ? [] : [obstacleOf('listing', name, failure)]
     return [...own, ...this.resolver.obstacles]
   }
 
@@ -123,9 +131,9 @@ export class DatabaseScanner {
   }
 
   async #list(purpose: Purpose, sinceMs: number): Promise<void> {
-    const { resource, clock } = this.#parts
+    const { server, servers, clock } = this.#parts
     try {
-      const branches = await resource.inDoubt.list(DECIDING_CLUSTER)
+      const branches = await servers.locate(server)
       const nowMs = clock.monotonicMs()
       if (this.#failure !== undefined) this.returns += 1
       this.#failure = undefined

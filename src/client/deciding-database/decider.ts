@@ -1,0 +1,117 @@
+import { assert, type Clock, type ClusterId, type Logger, toError, waitAtMost, warn } from '../../base/index.ts'
+import { type AnyResource, type DecisionStore, HIDDEN_TIMELINE, type StoreState } from '../../databases/sql/index.ts'
+import type { ClaimReply, ClaimRequest, Refusal } from '../../protocol/index.ts'
+import { DECIDING_CLUSTER, namedClusterOf } from './clusters.ts'
+import { Decisions, isSame } from './decisions.ts'
+import type { DecidingSettings } from './options.ts'
+
+export interface DeciderParts {
+  readonly settings: DecidingSettings
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly isClosed: () => boolean
+}
+
+/** One deciding database. It takes the claims of txids. */
+export class Decider {
+  readonly database: AnyResource<unknown>
+  /** Of the transactions that this process decides here. */
+  readonly cluster: ClusterId
+  readonly store: DecisionStore
+  /** The decisions of replicas that have a single `decideIn`. */
+  readonly single: Decisions
+  /** Those of replicas that have a list. Both are in the same tables. */
+  readonly named: Decisions
+  readonly #parts: DeciderParts
+  /** As of the last claim. */
+  #state: StoreState | undefined
+  #claiming: Promise<unknown> | undefined
+
+  constructor(database: AnyResource<unknown>, parts: DeciderParts) {
+    const { deciding, isList, needsClaims, table, create, synchronousFailover } = parts.settings
+    assert(database.decisionStore !== undefined, 'the options were checked')
+    this.#parts = parts
+    this.database = database
+    // A process with a single database only reads tables that others have created.
+    this.store = database.decisionStore({ table, create: create && needsClaims && deciding.includes(database) })
+    this.single = new Decisions(this.store, synchronousFailover)
+    this.named = new Decisions(this.store, synchronousFailover, namedClusterOf(database.name))
+    this.cluster = isList ? this.named.cluster : DECIDING_CLUSTER
+  }
+
+  get decisions(): Decisions {
+    return this.cluster === DECIDING_CLUSTER ? this.single : this.named
+  }
+
+  async clusterId(): Promise<ClusterId> {
+    return this.cluster
+  }
+
+  /** The `logId` of a claim names the server and the tables' history, so an issuer notices when either changes. */
+  async claim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
+    const { settings, clock, isClosed } = this.#parts
+    const names = settings.resources.map(({ name }) => name)
+    let mayHaveWritten = false
+    const isExpected = (state: StoreState): boolean => {
+      const matches = logIdOf(state) === request.logId
+      mayHaveWritten ||= matches
+      return matches
+    }
+    // Once more, because a pool may hand out a connection that a restart of the server has closed.
+    const attempt = (): Promise<StoreState> => this.decisions.claim(request, names, isExpected)
+    const claiming = attempt().catch((error: unknown) => {
+      if (isClosed()) throw error
+      return attempt()
+    })
+    this.#claiming = claiming.catch(() => {})
+    try {
+      const state = await waitAtMost(clock, timeoutMs, claiming)
+      // The statement may still run.
+      mayHaveWritten ||= state === undefined
+      if (state === undefined) throw new Error(`"${this.database.name}" did not answer within ${timeoutMs} ms`)
+      this.#noteState(state)
+      return {
+        kind: 'claimed',
+        logId: logIdOf(state),
+        hasUnanswered: mayHaveWritten && logIdOf(state) !== request.logId,
+      }
+    } catch (thrown) {
+      return { ...refusalOf(thrown), code: mayHaveWritten ? 'OUTCOME_PENDING' : 'SHUTTING_DOWN' }
+    }
+  }
+
+  /** Resolves when the latest claim has ended. */
+  async idle(): Promise<void> {
+    await this.#claiming
+  }
+
+  #noteState(state: StoreState): void {
+    const { logger, settings } = this.#parts
+    const { synchronousFailover } = settings
+    const [before, resource] = [this.#state, this.database.name]
+    this.#state = state
+    if (before === undefined && state.history.timeline === HIDDEN_TIMELINE && !synchronousFailover) {
+      const message = `"${resource}" does not reveal its history, so a failover that loses decisions would go unnoticed. If its failover is synchronous, set the option synchronousFailover`
+      warn(logger, { resource }, message)
+    }
+    if (before === undefined || isSame(before.history, state.history)) return
+    if (synchronousFailover && before.history.tables === state.history.tables) return
+    const message = `"${resource}" has failed over, or its decision tables were restored or recreated, so decisions may be lost. Check for branches in doubt with concordat in-doubt --decide-in`
+    warn(logger, { resource }, message)
+  }
+}
+
+function logIdOf({ server, history }: StoreState): string {
+  return `${server} ${history.tables} ${history.timeline}`
+}
+
+/** The `StoreState.server` in a `logId`. */
+export function serverOf(logId: string): string {
+  return logId.slice(0, logId.indexOf(' '))
+}
+
+export function refusalOf(thrown: unknown): Refusal {
+  const cause = toError(thrown)
+  const retryable = (cause as { retryable?: unknown }).retryable !== false
+  return { kind: 'refused', code: 'OUTCOME_PENDING', message: cause.message, retryable, leader: undefined, cause }
+}
