@@ -72,7 +72,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
   const { outbox } = await load(environment, 'messages')
   const outboxes = await bySide(async (side) => {
     const made: Outbox = outbox(concordat, { database: databases[side].resource, name: 'programs', create: true })
-    await made.list()
+    if (!setup.isCold) await made.list()
     return made
   })
   const close = async (): Promise<void> => {

@@ -4,6 +4,10 @@ import type { Fault } from './program.ts'
 
 /** Long enough for the program's other statements to overtake the reply. */
 const DELAY_MS = 15
+/** A word of the query with which the first branch surveys a PostgreSQL server. Other branches hold unused sessions meanwhile. */
+const SURVEY = 'server_version_num'
+/** Long enough for those sessions to connect. */
+const SURVEY_DELAY_MS = 200
 
 /** A TCP proxy between a driver and its server. A message is whatever one read from the driver's socket returns. */
 export class FaultProxy {
@@ -12,6 +16,8 @@ export class FaultProxy {
   readonly #target: URL
   readonly #server: Server = createServer({ noDelay: true }, (socket) => this.#relay(socket))
   readonly #sockets = new Set<Socket>()
+  /** For each connection that waits for no reply, the function that drops it. */
+  readonly #idle = new Set<() => void>()
   /** Faults that wait for a message with their tag. */
   readonly #armed = new Map<string, Fault>()
   /** Faults that count the messages of a connection. They may hit the connection's next user. */
@@ -30,7 +36,7 @@ export class FaultProxy {
   }
 
   arm(tag: string, fault: Fault): void {
-    this.#armed.set(tag, fault)
+    this.#armed.set(fault.kind === 'drop-idle' ? SURVEY : tag, fault)
   }
 
   disarm(): void {
@@ -52,7 +58,9 @@ export class FaultProxy {
       server.destroy()
     }
     driver.on('data', (message: Buffer) => {
+      this.#idle.delete(drop)
       due ??= this.#faultAt(driver, message)
+      if (due === 'drop-idle') this.#dropIdleBefore(server)
       if (due === 'drop-request') drop()
       else server.write(message)
     })
@@ -63,10 +71,20 @@ export class FaultProxy {
         setTimeout(() => driver.uncork(), DELAY_MS)
       }
       due = undefined
+      this.#idle.add(drop)
       driver.write(reply)
     })
+    server.on('close', () => this.#idle.delete(drop))
     this.#closeTogether(driver, server)
     this.#closeTogether(server, driver)
+  }
+
+  #dropIdleBefore(survey: Socket): void {
+    survey.cork()
+    setTimeout(() => {
+      for (const drop of this.#idle) drop()
+      survey.uncork()
+    }, SURVEY_DELAY_MS)
   }
 
   #closeTogether(socket: Socket, other: Socket): void {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { generateRound } from './generate.ts'
+import { DEFAULT_HAZARDS, generateRound } from './generate.ts'
 import { cellsMatching } from './matrix.ts'
-import { flatten, HAZARDS, type Round } from './program.ts'
+import { flatten, type Round } from './program.ts'
 import { shrink } from './shrink.ts'
 
 const cell = cellsMatching('pg/no-orm/fleet/on')[0]!
@@ -12,9 +12,9 @@ test('the printed seed and strictness generate the same round again', () => {
   expect(generateRound(cell, 8, 50).programs).not.toEqual(round.programs)
 })
 
-test('every hazard is generated somewhere in the matrix', () => {
+test('every default hazard is generated somewhere in the matrix', () => {
   const programs = cellsMatching('no-orm').flatMap((each) => generateRound(each, 1, 50).programs)
-  expect(new Set(programs.flatMap(({ hazards }) => hazards))).toEqual(new Set(HAZARDS))
+  expect(new Set(programs.flatMap(({ hazards }) => hazards))).toEqual(new Set(DEFAULT_HAZARDS))
 })
 
 test('a round shrinks to the operation that fails', async () => {

@@ -32,6 +32,9 @@ const VIAS: readonly Via[] = ['orm', 'orm', 'orm', 'pool', 'enlisted', 'borrowed
 const DRIVER_VIAS: readonly Via[] = ['pool', 'enlisted', 'enlisted', 'borrowed', 'borrowed']
 const DEPTH_MAX = 3
 
+/** `idle` must be requested: postgres.js 3 can hang by itself if an idle connection closes just as it is written to. */
+export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => hazard !== 'idle')
+
 /** The same arguments give the same round, and a larger `count` only appends programs. */
 export function generateRound(cell: Cell, seed: number, count: number, { isStrict, only }: Focus = {}): Round {
   const random = new Prng(
@@ -41,15 +44,17 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
       .readUIntBE(0, 6),
   )
   const [drawnStrict, drawnProxy] = [random.chance(0.5), random.chance(0.25)]
+  const isCold = only?.includes('idle') === true
   const setup: Setup = {
     cell,
     stacks: { a: cell, b: random.pick([cell, PLAIN_PG]) },
     isStrict: isStrict ?? drawnStrict,
     decideIn: random.pick(SIDES),
     poolSize: random.pick([3, 6]),
-    hasProxy: only?.includes('network') ?? drawnProxy,
+    hasProxy: isCold || (only?.includes('network') ?? drawnProxy),
+    isCold,
   }
-  const hazards = (only ?? HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
+  const hazards = (only ?? DEFAULT_HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
   const programs = Array.from({ length: count }, () => {
     const hasHazard = hazards.length > 0 && random.chance(only === undefined ? 0.33 : 0.9)
     const drawn = hasHazard ? [random.pick(hazards), ...(random.chance(0.15) ? [random.pick(hazards)] : [])] : []
@@ -63,6 +68,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
   const { server, driver, orm } = stacks[side]
   switch (hazard) {
     case 'network':
+    case 'idle':
       return hasProxy
     case 'original':
       return hasOriginalPool(orm)
@@ -118,7 +124,7 @@ class ProgramGenerator {
     if (random.chance(hazards.length > 0 ? 0.3 : 0.05))
       body.push({ kind: random.pick(['throw', 'throw', 'abort', 'retry']) })
     const attempts = body.at(-1)?.kind === 'retry' || random.chance(0.3) ? 2 : 1
-    return { hazards, frame, attempts, fault: hazards.includes('network') ? this.#fault() : undefined, body }
+    return { hazards, frame, attempts, fault: this.#fault(), body }
   }
 
   #frame(): Frame {
@@ -135,7 +141,9 @@ class ProgramGenerator {
     return { kind: hazard === 'loose-send' || (hazard === undefined && random.chance(0.1)) ? 'request' : 'transaction' }
   }
 
-  #fault(): Fault {
+  #fault(): Fault | undefined {
+    if (this.#hazards.includes('idle')) return { kind: 'drop-idle', side: this.#random.pick(SIDES), after: 0 }
+    if (!this.#hazards.includes('network')) return undefined
     const kind = this.#random.pick(['drop-request', 'drop-reply', 'delay-reply'] as const)
     return { kind, side: this.#random.pick(SIDES), after: this.#random.below(7) }
   }

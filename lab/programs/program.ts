@@ -23,6 +23,7 @@ export const HAZARDS = [
   'loose-send',
   'late-send',
   'network',
+  'idle',
 ] as const
 export type Hazard = (typeof HAZARDS)[number]
 
@@ -101,9 +102,12 @@ export type Frame =
       readonly nextUser: 'transaction' | 'list' | 'send'
     }
 
-/** What the proxy does to the connection that carries the program's first write to `side`, `after` messages later. */
+/**
+ * What the proxy does to the connection that carries the program's first write to `side`, `after` messages later. `drop-idle`
+ * instead drops the connections that wait for no reply while the round's first branch surveys the server.
+ */
 export interface Fault {
-  readonly kind: 'drop-request' | 'drop-reply' | 'delay-reply'
+  readonly kind: 'drop-request' | 'drop-reply' | 'drop-idle' | 'delay-reply'
   readonly side: Side
   readonly after: number
 }
@@ -124,6 +128,8 @@ export interface Setup {
   readonly decideIn: Side
   readonly poolSize: number
   readonly hasProxy: boolean
+  /** Whether the programs are the application's first transactions. */
+  readonly isCold: boolean
 }
 
 /** Programs that share an application. The oracle reads the databases once, after the last of them. */

@@ -33,6 +33,8 @@ export async function runRound({ setup, programs }: Round, environment: Environm
     await inspector.rollBackPrepared()
     return inspector
   })
+  // A cold application does not create the outboxes' tables, which the inspectors read.
+  if (setup.isCold) await (await openApplication({ ...setup, isCold: false }, environment)).close()
   const app = await openApplication(setup, environment)
   await bySide((side) => inspectors[side].deleteRows())
 

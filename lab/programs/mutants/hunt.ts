@@ -31,10 +31,10 @@ export async function hunt(mutant: ProgramMutant, lane: Lane, seed: number): Pro
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
       const round = generateRound(cell, seed + index, mutant.shape ? CANDIDATES : ROUND_PROGRAMS, focus)
       const programs = round.programs.filter(mutant.shape ?? (() => true)).slice(0, ROUND_PROGRAMS)
-      const { violations } = await lane.run({ ...round, programs }, { entry, patienceMs: PATIENCE_MS })
-      // A mutant that cannot even start proves nothing. A leak belongs to no single program.
-      for (const { check, program } of violations)
-        if (program !== undefined || check === 'leaked-connection') failed.add(check)
+      const { violations, outcomes } = await lane.run({ ...round, programs }, { entry, patienceMs: PATIENCE_MS })
+      // A mutant that cannot even start proves nothing. A leak or an uncaught exception belongs to no single program.
+      for (const { check, program } of outcomes.length > 0 ? violations : [])
+        if (program !== undefined || check === 'leaked-connection' || check === 'crash') failed.add(check)
     }
     return [...failed]
   } finally {

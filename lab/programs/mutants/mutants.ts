@@ -282,4 +282,11 @@ export const MUTANTS: readonly ProgramMutant[] = [
     check: 'leaked-connection',
     edits: [edit(`${SQL}/sequelize/sequelize.ts`, '!watched.has(connection)', 'false')],
   },
+  {
+    name: 'a connection of postgres.js 3 that is lost before its first statement',
+    cell: POSTGRES_JS,
+    hazard: 'idle',
+    check: 'crash',
+    edits: [edit(`${POSTGRES_JS_FOLDER}/session.ts`, 'process.nextTick(() => this.#watchIfUnused())', 'void 0')],
+  },
 ]
