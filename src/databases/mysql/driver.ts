@@ -58,9 +58,6 @@ export interface MysqlDriver<Client> {
   acquire(): Promise<MysqlPooledSession<Client>>
 }
 
-/** These need no options for their rows, so they go as a string: mysql2 copies options in a way that is slow in V8. */
-const WITHOUT_ROWS = /^(?:XA (?!RECOVER)|INSERT [^;]*$)/
-
 const ROLLBACK = /^(?:XA )?ROLLBACK\b/
 
 /** How many sessions one request may close. A listener of the pool could make every new one unusable. */
@@ -281,9 +278,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   #send(sql: string): Promise<unknown> {
-    const query: string | QueryOptions = WITHOUT_ROWS.test(sql)
-      ? sql
-      : { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }
+    const query: QueryOptions = { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }
     return new Promise((resolve, reject) => {
       const answer = (error: unknown, result: unknown): void => {
         if (this.#unanswered === sql) this.#unanswered = undefined
