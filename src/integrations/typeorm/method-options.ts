@@ -46,7 +46,10 @@ export function levelOf(
   return level
 }
 
-/** Searches the frames that the dry run has added. */
+/**
+ * Searches the frames that the dry run has added. Nothing else tells REQUIRED from SUPPORTS: both make the same calls, until one opens
+ * a transaction and the other calls the method.
+ */
 function isCalledBy(name: string): boolean {
   let stack = ''
   const prepareStackTrace = (_error: Error, sites: readonly NodeJS.CallSite[]): string =>
