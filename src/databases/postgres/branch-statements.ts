@@ -55,7 +55,7 @@ export class BranchStatements {
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     const role = literal(profile.role)
-    // Most branches keep their role, and an unconditional SET costs a twentieth of a small transaction.
+    // Most branches keep their role, and need no SET.
     const reset = `, CASE WHEN current_setting('role') <> ${role} THEN set_config('role', ${role}, true) END AS role`
     this.#beforePrepare = `${profile.maySetConfig ? reset : ''}${this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition}`
     this.#check = profile.checksConnection ? `, ${CHECK_CONNECTION} AS checks` : ''
