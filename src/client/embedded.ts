@@ -2,17 +2,27 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type ClusterId, option, parseClusterId, parseNodeId, systemClock, toError } from '../base/index.ts'
+import {
+  type ClusterId,
+  InvalidOptionsError,
+  option,
+  parseClusterId,
+  parseNodeId,
+  systemClock,
+  toError,
+} from '../base/index.ts'
 import { Replica } from '../consensus/replica/index.ts'
 import { Coordinator, localClient, remoteDatabase } from '../coordinator/commit/index.ts'
 import { DeadlockDetector } from '../coordinator/deadlock/index.ts'
-import { Resolver } from '../coordinator/resolver/index.ts'
+import { Resolver, type TenantServer, tenantDatabases } from '../coordinator/resolver/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
 import type { CoordinatorClient } from '../protocol/index.ts'
-import { databaseOf } from '../protocol/index.ts'
+import { databaseOf, tenantsName } from '../protocol/index.ts'
 import { nodeDisk } from '../wal/index.ts'
 import { UnconfiguredDatabases } from './connection/unconfigured-databases.ts'
+import { tenantsIn } from './deciding-database/options.ts'
 import { COMMON_OPTIONS, type CommonOptions, checkClusterId } from './options.ts'
+import { Tenants } from './tenants/tenants.ts'
 
 /** Options of a coordinator inside this process. */
 export interface EmbeddedOptions extends CommonOptions {
@@ -22,8 +32,8 @@ export interface EmbeddedOptions extends CommonOptions {
    * Part of the name of this coordinator's branches in the databases. Default: a random id that is kept in `dataDir`.
    */
   readonly clusterId?: string
-  /** All databases that transactions use. The coordinator ends the branches that an earlier run left prepared there. */
-  readonly resources?: readonly Resource<unknown>[]
+  /** All databases that transactions use, and at most one `Tenants`. The coordinator ends the branches that an earlier run left prepared there. */
+  readonly resources?: readonly (Resource<unknown> | Tenants)[]
 }
 
 const CLUSTER_FILE = 'cluster-id'
@@ -35,7 +45,8 @@ const LOG_FOLDER = 'log'
  * @throws InvalidOptionsError; WalLockedError when another process uses the directory; other errors of the log
  */
 export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCoordinator> {
-  const { resources, logger, clusterId: named } = check(options)
+  const { resources: given, logger, clusterId: named } = check(options)
+  const { resources, tenantServers } = databasesIn(given)
   const clusterId = named ?? (await ownClusterId(options.dataDir))
   const nodeId = parseNodeId(1)
   let onFatal: (error: Error) => void = () => {}
@@ -57,10 +68,11 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
   coordinator.observe({
     leading: () => coordinator.liftGuard('an embedded coordinator lifts its guard itself', () => {}),
   })
+  const databases = [...resources, ...tenantDatabases(tenantServers)]
   const resolver = new Resolver({
     ...parts,
     coordinator,
-    participants: resources.map(remoteDatabase),
+    participants: databases.map(remoteDatabase),
     seed: randomSeed(),
   })
   const deadlocks = new DeadlockDetector({ resources, clock: systemClock, logger })
@@ -77,17 +89,42 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
   await coordinator.start()
   resolver.start()
   const coordinators = localClient(coordinator, systemClock, deadlocks)
-  const names = resources.map(({ name }) => name)
+  const names = databases.map(({ name }) => name)
   const unconfigured = new UnconfiguredDatabases(logger, 'Add it to `resources` of Concordat.embedded().')
   const commit: CoordinatorClient['commit'] = (request) => {
-    const databases = request.branches.flatMap((record) => databaseOf(record) ?? [])
+    const used = request.branches.flatMap((record) => databaseOf(record) ?? [])
     unconfigured.warnAbout(
-      databases.filter((name) => !names.includes(name)),
+      used.filter((name) => !names.includes(name)),
       names,
     )
     return coordinators.commit(request)
   }
-  return { ...coordinators, databases: resources, commit, close }
+  const servers = tenantServers.map(({ server }) => tenantsName(server))
+  return { ...coordinators, databases, tenantServers: async () => servers, commit, close }
+}
+
+/** The servers of a `Tenants` count as resources. @throws InvalidOptionsError */
+function databasesIn(given: NonNullable<EmbeddedOptions['resources']>): {
+  readonly resources: readonly Resource<unknown>[]
+  readonly tenantServers: readonly TenantServer[]
+} {
+  const tenants = tenantsIn(given)
+  const servers = (tenants?.servers ?? []) as readonly Resource<unknown>[]
+  const resources = [...new Set(given.flatMap((each) => (each instanceof Tenants ? servers : each)))]
+  if (tenants === undefined) return { resources, tenantServers: [] }
+  const names = resources.map(({ name }) => name)
+  if (new Set(names).size < names.length)
+    throw new InvalidOptionsError('resources', 'databases with different names', names)
+  const targets = resources.flatMap(({ server }) => server?.target ?? [])
+  const tenantServers = servers.map(
+    (server): TenantServer => ({
+      server,
+      isConfigured: (name) =>
+        targets.some(({ address, database }) => database === name && address === server.server?.target?.address),
+      visit: (name, work) => tenants.visit(name, server, work),
+    }),
+  )
+  return { resources, tenantServers }
 }
 
 interface EmbeddedCoordinator extends CoordinatorClient {
@@ -98,7 +135,10 @@ const check = option.object({
   ...COMMON_OPTIONS,
   dataDir: option.directory,
   clusterId: checkClusterId,
-  resources: option.withDefault(option.rule<readonly Resource<unknown>[]>('an array of resources', Array.isArray), []),
+  resources: option.withDefault(
+    option.rule<NonNullable<EmbeddedOptions['resources']>>('an array of resources', Array.isArray),
+    [],
+  ),
 } satisfies option.ChecksOf<EmbeddedOptions>)
 
 /** Reads the directory's cluster id, or creates one. It is durable before a branch can carry it. */

@@ -82,7 +82,7 @@ export class LockWaitReporter implements WaitListener {
     const owners = [...this.#parts.running.values()].filter(
       (tx) =>
         tx.mayWaitElsewhere &&
-        [...tx.working()].some(({ participant, session }) => keys.has(`${participant} ${session}`)),
+        [...tx.working()].some(({ participant, server = participant, session }) => keys.has(`${server} ${session}`)),
     )
     for (const tx of owners) this.#askedUntilMs.set(tx, this.#parts.clock.monotonicMs() + ASKED_MS)
     if (owners.length > 0) this.#report([...this.#waiting(false)])
@@ -126,7 +126,7 @@ export class LockWaitReporter implements WaitListener {
   /** @param firstLooks the count for a statement that no check has seen yet */
   #branchesOf(tx: WatchedTransaction, isCheck: boolean, firstLooks: number): readonly WaitingBranch[] {
     const branches: WaitingBranch[] = []
-    for (const { branchId, participant, session, underWay, branch } of tx.working()) {
+    for (const { branchId, participant, server = participant, session, underWay, branch } of tx.working()) {
       const before = this.#seen.get(branch)
       const isSame = underWay !== undefined && before?.statement === underWay
       const looks = isSame ? before.looks + (isCheck ? 1 : 0) : firstLooks
@@ -134,7 +134,7 @@ export class LockWaitReporter implements WaitListener {
       const statement = looks >= LOOKS_UNTIL_WAITING ? (underWay ?? 0) : 0
       // Must come before the report. A coordinator may then end the statement late, when the session would be back in the pool.
       if (tx.isDying && statement > 0) branch.closeAtEnd?.()
-      branches.push({ branch: branchId, participant, session, statement })
+      branches.push({ branch: branchId, participant: server, session, statement })
     }
     return branches
   }

@@ -30,3 +30,8 @@ export async function resourceFromUrl(url: string, options: ResourceFromUrlOptio
       )
   }
 }
+
+/** Another database on the PostgreSQL server of `url`, with the same user and settings. See `resourceFromUrl`. */
+export async function postgresBeside(url: string, database: string): Promise<Resource<unknown>> {
+  return (await import('./postgres/index.ts')).postgresBeside(url, database)
+}

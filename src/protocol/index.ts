@@ -54,6 +54,7 @@ export type {
   RefusalCode,
   Reply,
 } from './requests.ts'
+export { tenantsName } from './tenants-name.ts'
 export type {
   AbortReason,
   BranchRecord,

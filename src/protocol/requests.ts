@@ -130,6 +130,8 @@ export interface CoordinatorClient {
    * another fleet with the same name.
    */
   claim?(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply>
+  /** The `tenantsName` of each server on which the leader recovers tenants. Without this method there is none. */
+  tenantServers?(timeoutMs: number): Promise<readonly string[] | Refusal>
   /** Describes, for an error message, why no leader answers. */
   describe?(): string
   /** One-way. Repeated automatically after a change of the leader. */

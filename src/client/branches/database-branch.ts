@@ -9,6 +9,7 @@ import {
   type SettleResult,
 } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision } from '../../protocol/index.ts'
+import { tenantOf } from '../tenants/tenant.ts'
 import { type BranchProgress, nextProgress, type ProgressEvent } from './branch-progress.ts'
 import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-branch.ts'
 
@@ -114,7 +115,8 @@ export class DatabaseBranch implements SessionBranch {
     // A branch keeps its locks until its rollback is over. If the client gives the rollback up, a statement may still run.
     const mayRunStatements = this.phase === 'open' || this.#state.kind === 'rollingBack' || underWay !== undefined
     if (branch === undefined || sessionId === undefined || !mayRunStatements) return undefined
-    return { branchId, participant: this.resource.name, session: sessionId, underWay, branch }
+    const server = tenantOf(this.resource)?.server?.name
+    return { branchId, participant: this.resource.name, server, session: sessionId, underWay, branch }
   }
 
   get hasEnded(): boolean {

@@ -31,6 +31,8 @@ export interface SessionBranch {
 export interface WorkingBranch {
   readonly branchId: BranchId
   readonly participant: string
+  /** For a tenant: the database through which the waits on its server are read. */
+  readonly server?: string | undefined
   /** The database's number of its session; empty for a key-value store, which identifies a branch by its txid. */
   readonly session: string
   /** The number of the running statement, from 1. */

@@ -16,6 +16,7 @@ import { databasesIn, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
 import type { WorkingBranch } from '../branches/session-branch.ts'
 import { escapesOf, logEscape } from '../commit/escapes.ts'
+import { isInTenant } from '../commit/tenant-branches.ts'
 import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
@@ -289,7 +290,7 @@ export class JoinedTransaction {
     if (unawaited !== undefined) return notAwaited(unawaited)
     for (const branch of branches.filter(hasSession)) {
       const { kind, participant } = branch.record
-      if (kind === 'local' && this.#parts.resource(participant) === undefined) {
+      if (kind === 'local' && (isInTenant(branch) || this.#parts.resource(participant) === undefined)) {
         return new Error(`"${participant}" is not among the resources that were given to joining()`)
       }
       const objection = branch.objection()

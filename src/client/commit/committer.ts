@@ -25,9 +25,10 @@ import { decidedAbort, refusedAbort, votedAbort } from './abort-errors.ts'
 import type { Finisher, TransactionBranches } from './finisher.ts'
 import type { GroupCommit } from './group-commit.ts'
 import type { IsolationWarning } from './isolation-warning.ts'
+import { assertTenantsRecoverable, isInTenant, recordOf } from './tenant-branches.ts'
 import type { UnknownOutcomes } from './unknown-outcomes.ts'
 
-type Coordinators = Pick<CoordinatorClient, 'commit'>
+type Coordinators = Pick<CoordinatorClient, 'commit' | 'tenantServers'>
 
 export interface CommitterParts {
   readonly decider: Coordinators | DecisionClient
@@ -101,6 +102,9 @@ export class Committer {
     const { tracing, finisher, groupCommit } = this.#parts
     const { txid } = tx
     if (!tx.isClaimed && !(await tx.unlessAborted(isReadOnly(tx)))) await tx.awaitClaim(this.#parts.decisionTimeoutMs)
+    // A transaction that is still unclaimed has only read.
+    if (tx.branches.some(isInTenant) && tx.isClaimed)
+      await tx.unlessAborted(assertTenantsRecoverable(tx, coordinators, this.#decisionWaitMs(tx)))
     hit('client.prepare.before', txid)
     const fromMs = groupCommit.preparing()
     const votes = this.#prepareDatabases(txid, databasesIn(tx.branches))
@@ -276,7 +280,7 @@ export class Committer {
     const all = this.#branchesOf(tx)
     assert(all !== undefined, 'a branch is open, so the cluster is known')
     const { clusterId, txid } = all
-    const branches = undecided.map(({ record }) => record)
+    const branches = undecided.map(recordOf)
     // The coordinators stop waiting for votes before the client stops waiting for them, so their answer can name the reason.
     const needsVotes = branches.some(({ kind }) => kind !== 'local')
     const answerMs = needsVotes ? timeoutMs + DEFAULTS.answerSlackMs : timeoutMs

@@ -15,6 +15,7 @@ import { type CommitStage, DatabaseBranch, type Finished } from '../branches/dat
 import type { DecisionClient } from '../deciding-database/decision-client.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Issuer } from '../issuer.ts'
+import { recordOf } from './tenant-branches.ts'
 
 /** A transaction's branches, and the cluster that decides it. */
 export interface TransactionBranches {
@@ -212,8 +213,8 @@ export class Finisher {
     const coordinators = this.#coordinators
     if (coordinators === undefined) return this.informRecovery(clusterId, txid, 'abort')
     const databases = databasesIn(left)
-    const branches = left.map(({ record }) => record)
-    const request = { clusterId, txid, participant: databases[0]?.record.participant, branches }
+    const branches = left.map(recordOf)
+    const request = { clusterId, txid, participant: databases[0] && recordOf(databases[0]).participant, branches }
     this.#background.repeat({ txid, work: 'abort' }, async () => {
       // P9: the log refuses an abort that arrives before the claim.
       if (issuer !== undefined && (await issuer.claim(txid, DEFAULTS.outcomeTimeoutMs))?.retryable === true)

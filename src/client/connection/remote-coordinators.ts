@@ -6,6 +6,7 @@ import type {
   CommitRequest,
   CoordinatorClient,
   InquireRequest,
+  Refusal,
   Reply,
   TransactionWait,
   WaitingTransaction,
@@ -37,6 +38,8 @@ export class RemoteCoordinators implements CoordinatorClient {
   readonly #waiters = new Set<(id: ClusterId | undefined, error?: unknown) => void>()
   #clusterId: ClusterId | undefined
   #leader: Connection | undefined
+  /** The answer of the latest leader. Its configuration changes only with a restart, which ends the connection. */
+  #tenantServers: Promise<readonly string[] | Refusal> | undefined
   #running: readonly Txid[] = []
   #waits: WaitListener | undefined
   #retryTimer: Timer | undefined
@@ -52,6 +55,7 @@ export class RemoteCoordinators implements CoordinatorClient {
       onCluster: (clusterId) => this.#clusterFound(clusterId),
       onLeader: (connection) => {
         this.#leader = connection
+        if (connection !== undefined) this.#tenantServers = undefined
         this.#requests.switchTo(connection)
         this.#acks.switchTo(connection)
       },
@@ -117,6 +121,13 @@ export class RemoteCoordinators implements CoordinatorClient {
     return this.#requests.submit({ kind: 'claim', requestId: this.#requests.nextId(), ...request }, timeoutMs)
   }
 
+  tenantServers(timeoutMs: number): Promise<readonly string[] | Refusal> {
+    if (this.#isClosed) return Promise.reject(new ConcordatClosedError())
+    this.#start()
+    this.#tenantServers ??= this.#askTenantServers(timeoutMs)
+    return this.#tenantServers
+  }
+
   describe(): string {
     return this.#fleet.describe()
   }
@@ -171,6 +182,20 @@ export class RemoteCoordinators implements CoordinatorClient {
     if (this.#retryTimer !== undefined || this.#isClosed) return
     this.#retryTimer = this.#options.clock.every(RETRY_MS, () => this.#retry())
     this.#fleet.start()
+  }
+
+  async #askTenantServers(timeoutMs: number): Promise<readonly string[] | Refusal> {
+    const request = {
+      kind: 'admin',
+      requestId: this.#requests.nextId(),
+      method: 'tenants.servers',
+      json: '{}',
+    } as const
+    const answer = await this.#requests.submit(request, timeoutMs)
+    if (answer.kind === 'adminResult') return JSON.parse(answer.json) as readonly string[]
+    this.#tenantServers = undefined
+    // An earlier release does not know the request, or denies it. The request changes nothing, so no outcome is pending.
+    return answer.retryable ? { ...answer, code: 'NOT_LEADER' } : []
   }
 
   #retry(): void {

@@ -8,6 +8,12 @@ export type RequestMessage = Extract<ClientMessage, { kind: 'commit' | 'abort' |
 
 type ClaimMessage = Extract<ClientMessage, { kind: 'claim' }>
 
+type AdminMessage = Extract<ClientMessage, { kind: 'admin' }>
+
+type AdminResult = Extract<ServerMessage, { kind: 'adminResult' }>
+
+type Answer = Reply | ClaimReply | AdminResult
+
 type Refused = Extract<ServerMessage, { kind: 'refused' }>
 
 export interface RequestTableParts {
@@ -22,12 +28,13 @@ export interface RequestTableParts {
 /** Retryable refusals that end the request at once: a full disk stays full for longer than databases should hold locks. */
 const NOT_RETRIED_HERE: ReadonlySet<string> = new Set<RefusalCode>(['DISK_FULL'])
 
-/** Crash points of a request's first attempt. `inquire` and `claim` have none, because they change no branch. */
+/** Crash points of a request's first attempt. The others have none, because they change no branch. */
 const POINTS = {
   commit: { before: 'client.commit.before-send', after: 'client.commit.sent' },
   abort: { before: 'client.abort.before-send', after: 'client.abort.sent' },
   inquire: undefined,
   claim: undefined,
+  admin: undefined,
 } as const
 
 /** A request without an answer yet. */
@@ -35,8 +42,8 @@ interface Request {
   readonly deadline: Timer
   /** The time until which a coordinator may collect the votes of a commit. */
   readonly votesDueMs: number
-  readonly resolve: (reply: Reply | ClaimReply) => void
-  message: RequestMessage | ClaimMessage
+  readonly resolve: (reply: Answer) => void
+  message: RequestMessage | ClaimMessage | AdminMessage
   /** The connection of the last attempt; undefined while the request waits for a leader. */
   sentOn: Connection | undefined
   /** The connections of earlier attempts without an answer. They may still take effect, even if the last attempt is refused. */
@@ -77,7 +84,8 @@ export class RequestTable {
   /** Sends `message` to the leader, and again to each new one, until an answer comes or `timeoutMs` is over. Never rejects. */
   submit(message: RequestMessage, timeoutMs: number): Promise<Reply>
   submit(message: ClaimMessage, timeoutMs: number): Promise<ClaimReply>
-  submit(message: Request['message'], timeoutMs: number): Promise<Reply | ClaimReply> {
+  submit(message: AdminMessage, timeoutMs: number): Promise<AdminResult | Refusal>
+  submit(message: Request['message'], timeoutMs: number): Promise<Answer> {
     return new Promise((resolve) => {
       const { clock } = this.#parts
       const request: Request = {
@@ -118,6 +126,9 @@ export class RequestTable {
     } else if (message.kind === 'claimed') {
       const request = this.#requests.get(message.requestId)
       if (request !== undefined) this.#claimed(request, message.logId)
+    } else if (message.kind === 'adminResult') {
+      const request = this.#requests.get(message.requestId)
+      if (request !== undefined) this.#finish(request, message)
     } else if (message.kind === 'refused') {
       this.#refused(message, from)
     }
@@ -156,7 +167,7 @@ export class RequestTable {
     request.attempts += 1
     const { message } = request
     const points = request.attempts === 1 ? POINTS[message.kind] : undefined
-    const txid = message.kind === 'claim' ? undefined : message.txid
+    const txid = message.kind === 'claim' || message.kind === 'admin' ? undefined : message.txid
     if (points !== undefined) hit(points.before, txid)
     if (connection.send(message)) request.sentOn = connection
     else this.#sendLater(request)
@@ -198,7 +209,7 @@ export class RequestTable {
     if (request.sentOn === undefined) this.#sendLater(request)
   }
 
-  #finish(request: Request, reply: Reply | ClaimReply): void {
+  #finish(request: Request, reply: Answer): void {
     this.#requests.delete(request.message.requestId)
     this.#parts.clock.cancel(request.deadline)
     const mayTakeEffect = request.isPending || request.sentOn !== undefined || request.unanswered.length > 0

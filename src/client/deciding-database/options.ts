@@ -99,7 +99,8 @@ function checkList(given: readonly unknown[], key: string): readonly AnyResource
   return list
 }
 
-function tenantsIn(resources: readonly unknown[]): Tenants | undefined {
+/** @throws InvalidOptionsError */
+export function tenantsIn(resources: readonly unknown[]): Tenants | undefined {
   const [tenants, second] = new Set(resources.filter((each): each is Tenants => each instanceof Tenants))
   if (second !== undefined) throw new InvalidOptionsError('resources', 'an array with at most one Tenants', 'several')
   if (tenants?.servers.length === 0)

@@ -15,7 +15,7 @@ export interface TenantsOptions<Database> {
    * more connection.
    */
   readonly connectionsMax: number
-  /** With `decideIn`: one ordinary database on each server that has tenants. Recovery lists the branches of a server through it. */
+  /** One ordinary database on each server that has tenants, through which recovery lists its branches. A fleet must know it by the same name. */
   readonly servers?: readonly AnyResource<unknown>[]
   /** How long an unused pool stays open, from 1 ms. Default 10,000. */
   readonly idleMs?: number

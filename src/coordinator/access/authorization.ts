@@ -51,6 +51,7 @@ const PERMISSIONS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
     waiting: ['application'],
     running: ['application'],
     'leader.missed': ['application'],
+    'tenants.servers': ['application'],
     // `concordat doctor` uses the participant's certificate and token.
     status: [...READERS, 'participant'],
     outcome: [...READERS, 'application'],

@@ -30,6 +30,8 @@ interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDou
   /** Undefined if no console is configured. */
   readonly activity?: Pick<ActivityRecorder, 'history'> | undefined
   readonly reachability: Pick<Reachability, 'reportUnreachable'>
+  /** See `CoordinatorClient.tenantServers`. */
+  readonly tenantServers?: readonly string[]
 }
 
 /** Bounded because requests are parsed on the thread that sends the leader's heartbeats. */
@@ -71,6 +73,7 @@ export class AdminHandler {
         reachability.reportUnreachable(caller.address, node)
         return {}
       },
+      'tenants.servers': () => parts.tenantServers ?? [],
       outcome: (request) => this.#outcome(request),
       list: (request) => this.#list(request),
       'in-doubt': (request) => inDoubt.survey(request),

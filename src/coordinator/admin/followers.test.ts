@@ -51,6 +51,7 @@ const REQUESTS: {
   status: ['answers', {}],
   recent: ['answers', { kind: 'slow' }],
   'leader.missed': ['answers', { node: 9 }],
+  'tenants.servers': ['answers', {}],
   // From the replicated state, after a read barrier.
   list: ['answers', {}],
   guard: ['answers', {}],

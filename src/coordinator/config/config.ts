@@ -63,6 +63,13 @@ const resource = z.strictObject({
       z.union([z.boolean(), z.string()]).optional(),
     )
     .optional(),
+  /** Whether applications open other databases of its server with `Tenants`. */
+  tenants: z
+    .preprocess(
+      (given: boolean | string | undefined) => (typeof given === 'string' ? (parseBoolean(given) ?? given) : given),
+      z.boolean('expected true or false').optional(),
+    )
+    .optional(),
 })
 
 /** A participant's name, or an object with its settings. */

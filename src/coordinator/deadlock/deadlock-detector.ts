@@ -242,9 +242,13 @@ function sessionsToQuery(
 ): ReadonlyMap<string, readonly string[]> | undefined {
   const byParticipant = new Map<string, string[]>()
   let isAnyAborting = false
+  let hasSeveralSessions = hasJoinedServices
   let waits = 0
   for (const { transaction } of reported) {
     isAnyAborting ||= transaction.isDying
+    // Tenants are reported under the name of their server.
+    const participants = new Set(transaction.branches.map(({ participant }) => participant))
+    hasSeveralSessions ||= participants.size < transaction.branches.length
     for (const { participant, session, statement } of transaction.branches) {
       if (statement === 0) continue
       waits += 1
@@ -253,5 +257,5 @@ function sessionsToQuery(
       else sessions.push(session)
     }
   }
-  return byParticipant.size > 1 || isAnyAborting || (hasJoinedServices && waits > 1) ? byParticipant : undefined
+  return byParticipant.size > 1 || isAnyAborting || (hasSeveralSessions && waits > 1) ? byParticipant : undefined
 }

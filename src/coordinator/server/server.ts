@@ -2,7 +2,7 @@ import { ConfigError, deferred, isLoopback, type Logger, type NodeId, sleep, tru
 import type { FleetLog, StopReason } from '../../consensus/decision-log/index.ts'
 import { resourceFromUrl } from '../../databases/from-url.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { resourceOfJoined } from '../../protocol/index.ts'
+import { resourceOfJoined, tenantsName } from '../../protocol/index.ts'
 import {
   type Connection,
   type Endpoint,
@@ -57,12 +57,13 @@ import {
   ParticipantRegistry,
   refuseParticipant,
 } from '../participants/index.ts'
-import { Resolver } from '../resolver/index.ts'
+import { Resolver, tenantDatabases } from '../resolver/index.ts'
 import { ClientSession } from './client-session.ts'
 import { openLog } from './open-log.ts'
 import { ParticipantSession } from './participant-session.ts'
 import { type ChosenSeams, chooseSeams, drawSeed, type ServerSeams } from './seams.ts'
 import { ConnectedOwners } from './session-owners.ts'
+import { tenantServersOf } from './tenant-servers.ts'
 
 /** How long a stopping server waits for pending decisions. */
 const DRAIN_MS = 5_000
@@ -97,6 +98,8 @@ export class CoordinatorServer {
   readonly #callerLog: CallerLog
   readonly #replica: FleetLog
   readonly #resources: readonly Resource<unknown>[]
+  /** The names under which applications may record database branches. */
+  readonly #databaseNames: readonly string[]
   readonly #coordinator: Coordinator
   readonly #resolver: Resolver
   readonly #deadlocks: DeadlockDetector
@@ -136,6 +139,10 @@ export class CoordinatorServer {
     this.#startedMs = clock.monotonicMs()
     this.#replica = replica
     this.#resources = resources
+    const tenantServers = tenantServersOf(config.resources, resources)
+    const tenants = tenantDatabases(tenantServers)
+    const databases = [...resources, ...tenants]
+    this.#databaseNames = [...config.resources, ...tenants].map(({ name }) => name)
     this.#services = services
     this.failed = failed
     this.#participants = new ParticipantRegistry(
@@ -162,7 +169,7 @@ export class CoordinatorServer {
         ...[...(seams.observers ?? []), times, this.#recent, this.#activity].filter((each) => each !== undefined),
       ],
     })
-    this.#configured = new ConfiguredParticipants(resources, services, {
+    this.#configured = new ConfiguredParticipants(databases, services, {
       clusterId: config.cluster,
       coordinator: this.#coordinator,
       registry: this.#participants,
@@ -201,7 +208,8 @@ export class CoordinatorServer {
       clusterId: config.cluster,
       node: config.node,
       clock,
-      resources,
+      resources: databases,
+      tenantServers: tenantServers.map(({ server }) => tenantsName(server)),
       resolver: this.#resolver,
       sources: () => [...this.#configured.sources, ...connectedParticipants(this.#participants)],
       backups: this.#backups,
@@ -416,7 +424,7 @@ export class CoordinatorServer {
       deadlocks: this.#deadlocks,
       participants: this.#seams.participants ?? this.#participants,
       limits: this.#config.clients,
-      databases: this.#config.resources.map(({ name }) => name),
+      databases: this.#databaseNames,
       hint: (leader) => this.#hint(leader),
       onEnd: (ended, reason) => {
         this.#sessions.delete(ended)

@@ -29,6 +29,12 @@ export async function postgresFromUrl(url: string, options: PostgresOptions): Pr
   return new PostgresResource(options, driver, close)
 }
 
+/** As `postgresFromUrl`, for another database of the same server. The drivers can't read every name from a URL. */
+export async function postgresBeside(url: string, database: string): Promise<Resource<unknown>> {
+  const { driver, close } = (await openPg(url, database)) ?? (await openPostgresJs(url, database)) ?? noDriver()
+  return new PostgresResource({ name: database }, driver, close)
+}
+
 /** The PreparedBranches of `postgresFromUrl`. @throws DriverMissingError when no driver is installed */
 export async function postgresInDoubtFromUrl(url: string, options: PostgresOptions): Promise<PreparedBranches> {
   return (await postgresFromUrl(url, options)).inDoubt
@@ -39,11 +45,19 @@ interface OwnPool {
   readonly close: () => Promise<void>
 }
 
-async function openPg(url: string): Promise<OwnPool | undefined> {
+async function openPg(url: string, database?: string): Promise<OwnPool | undefined> {
   const loaded = await import(/* webpackIgnore: true */ 'pg').catch(() => undefined)
   if (loaded === undefined) return undefined
+  // `pg` prefers the URL's database to the setting, even if the URL has none.
+  class Client extends loaded.default.Client {
+    constructor(config?: string | object) {
+      super(config)
+      Object.assign((this as { connectionParameters?: object }).connectionParameters ?? {}, { database })
+    }
+  }
   const pool = new loaded.default.Pool({
     connectionString: url,
+    ...(database !== undefined && { Client }),
     max: SESSIONS_MAX,
     connectionTimeoutMillis: CONNECT_MS_MAX,
     allowExitOnIdle: true,
@@ -54,10 +68,11 @@ async function openPg(url: string): Promise<OwnPool | undefined> {
   return { driver: pgDriver(pool as unknown as PgPoolShape), close: () => pool.end() }
 }
 
-async function openPostgresJs(url: string): Promise<OwnPool | undefined> {
+async function openPostgresJs(url: string, database?: string): Promise<OwnPool | undefined> {
   const loaded = await import(/* webpackIgnore: true */ 'postgres').catch(() => undefined)
   if (loaded === undefined) return undefined
   const sql = loaded.default(url, {
+    ...(database !== undefined && { database }),
     max: SESSIONS_MAX,
     connect_timeout: CONNECT_MS_MAX / 1000,
     connection: { application_name: APPLICATION_NAME },

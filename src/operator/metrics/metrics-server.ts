@@ -5,6 +5,7 @@ import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import type { CoordinatorObserver } from '../../coordinator/commit/index.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { CoordinatorServer } from '../../coordinator/server/index.ts'
+import { tenantsName } from '../../protocol/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 import type { DiskFile } from '../../wal/index.ts'
 import { type Disk, nodeDisk } from '../../wal/index.ts'
@@ -32,7 +33,9 @@ export class MetricsServer {
 
   constructor(config: ServerConfig) {
     this.#config = config
-    this.#metrics = new Metrics([...config.resources, ...config.participants].map(({ name }) => name))
+    const tenants = config.resources.filter((each) => each.tenants === true).map(tenantsName)
+    const names = [...config.resources, ...config.participants].map(({ name }) => name)
+    this.#metrics = new Metrics([...new Set([...names, ...tenants])])
   }
 
   /** Counts what the coordinator does. */

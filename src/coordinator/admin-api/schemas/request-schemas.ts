@@ -41,6 +41,8 @@ export const REQUEST_SCHEMAS = {
   }),
   /** Sent by an application that can't connect to the leader that this coordinator named. */
   'leader.missed': z.object({ node }),
+  /** Sent by an application before it prepares a branch in a tenant. */
+  'tenants.servers': nothing,
   outcome: z.object({ txid: z.string(), cluster, settle: z.boolean().default(false) }),
   list: z.object({ state: state.default('open'), limit }),
   'in-doubt': z.strictObject({ own, limit, waitMs }),
