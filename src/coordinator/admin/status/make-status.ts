@@ -1,5 +1,6 @@
 import { packageVersion } from '../../../base/package-files.ts'
 import type { MembersView, MemberView } from '../../../consensus/decision-log/index.ts'
+import { tenantsName } from '../../../protocol/index.ts'
 import type {
   DecisionRates,
   LateDecisions,
@@ -92,7 +93,10 @@ export function makeStatus({
       oldestMs,
       error: error ?? fatalOf(name),
     })),
-    configured: config.resources.map(({ name, kind, url }) => ({ name, kind, place: databaseLocationOf(url) })),
+    configured: config.resources.flatMap(({ name, kind, url, tenants }) => {
+      const names = new Set([name, tenants === true ? tenantsName({ name, kind }) : name])
+      return [...names].map((each) => ({ name: each, kind, place: databaseLocationOf(url) }))
+    }),
     unconfigured: resolver.unconfigured.map(({ participant, branchCount }) => ({
       name: participant,
       branches: branchCount,
