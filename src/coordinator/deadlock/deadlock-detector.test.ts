@@ -291,19 +291,19 @@ describe('a transaction that services have joined', () => {
     expect(verdicts).toEqual([])
   })
 
-  test('may have several sessions in one database, which sees no cycle then', async () => {
-    north.waits = [
-      { session: '3', wait: 'a', blockers: ['1'] },
-      { session: '2', wait: 'b', blockers: ['4'] },
-    ]
-    const inNorth = [parts[0], [part(OLD, 'north', '2', 2), part(YOUNG, 'north', '4', 0)]]
-    hasJoinedServices = false
-    await say(8, inNorth)
-    expect([verdicts, asked]).toEqual([[], []])
-    hasJoinedServices = true
-    await say(8, inNorth)
-    expect(detector.status.found).toBe(1)
-  })
+  test.each([true, false])(
+    'may have several sessions on one server, as with tenants (joined: %s)',
+    async (isJoined) => {
+      north.waits = [
+        { session: '3', wait: 'a', blockers: ['1'] },
+        { session: '2', wait: 'b', blockers: ['4'] },
+      ]
+      const inNorth = [parts[0], [part(OLD, 'north', '2', 2), part(YOUNG, 'north', '4', 0)]]
+      hasJoinedServices = isJoined
+      await say(8, inNorth)
+      expect(detector.status.found).toBe(1)
+    },
+  )
 
   test('has only those statements ended of which their own process says that it dies', async () => {
     await say(8, [[{ ...parts[0][1], isDying: true }], [part(YOUNG, 'south', '2', 2)]])
