@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import { TXIDS } from '../../../lab/support/base/txids.ts'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import { parseBranchId, silentLogger, type Txid } from '../../base/index.ts'
+import { cyclesOf, parseBranchId, silentLogger, type Txid } from '../../base/index.ts'
 import type { LockWait } from '../../databases/sql/index.ts'
 import type { BlockingSession, DeadlockVictim, WaitingTransaction } from '../../protocol/index.ts'
-import { cyclesOf, edgesOf, type WaitEdge } from './cycles.ts'
+import { edgesOf, type StatementEdge } from './edges.ts'
 import { DeadlockDetector } from './index.ts'
 
 const [OLD, YOUNG, THIRD] = TXIDS as [Txid, Txid, Txid]
@@ -336,7 +336,7 @@ describe('edges and cycles', () => {
   })
 
   test('two cycles with one victim need one death, and those that are apart one each', () => {
-    const edge = (waiter: Txid, blocker: Txid): WaitEdge => {
+    const edge = (waiter: Txid, blocker: Txid): StatementEdge => {
       return { waiter, blocker, participant: 'p', branch: parseBranchId(0), statement: 1, key: `${waiter} ${blocker}` }
     }
     const joined = [edge(OLD, THIRD), edge(THIRD, OLD), edge(YOUNG, THIRD), edge(THIRD, YOUNG)]

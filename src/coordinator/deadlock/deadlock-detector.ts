@@ -1,7 +1,7 @@
-import type { Timer, Txid } from '../../base/index.ts'
+import { type Cycle, cyclesOf, describeCycle, type Timer, type Txid } from '../../base/index.ts'
 import type { BlockingSession, TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
 import { WAITS_MAX } from '../../protocol/wire/index.ts'
-import { type Cycle, cyclesOf, describeCycle, edgesOf, unownedBlockers, type WaitSnapshot } from './cycles.ts'
+import { edgesOf, type StatementEdge, unownedBlockers, type WaitSnapshot } from './edges.ts'
 import { LockWaitClient, type LockWaitClientParts } from './lock-wait-client.ts'
 import { type ReportedTransaction, WaitRegistry, type WaitSource } from './wait-registry.ts'
 
@@ -79,7 +79,7 @@ export class DeadlockDetector {
   /** The keys of its edges, each with the number of consecutive snapshots that contain it. */
   #edges: ReadonlyMap<string, number> = new Map()
   /** Cycles in the last snapshots, and the number of the last report at that time. */
-  #suspects: { readonly cycles: readonly Cycle[]; readonly report: number } = { cycles: [], report: 0 }
+  #suspects: { readonly cycles: readonly Cycle<StatementEdge>[]; readonly report: number } = { cycles: [], report: 0 }
   #timer: Timer | undefined
   #isTakingSnapshot = false
   #lastSnapshotMs = Number.NEGATIVE_INFINITY
@@ -194,7 +194,7 @@ export class DeadlockDetector {
   #abortConfirmed(reported: ReadonlyMap<Txid, ReportedTransaction>): void {
     const { cycles, report } = this.#suspects
     if (cycles.length === 0) return
-    const isConfirmed = (cycle: Cycle): boolean =>
+    const isConfirmed = (cycle: Cycle<StatementEdge>): boolean =>
       cycle.edges.every(({ waiter, branch, statement }) => {
         const latest = reported.get(waiter)
         if (latest === undefined || latest.report <= report || latest.transaction.isDying) return false
@@ -205,7 +205,7 @@ export class DeadlockDetector {
     this.#suspects = { cycles: cycles.filter((cycle) => !confirmed.includes(cycle)), report }
   }
 
-  #abortVictim(cycle: Cycle, reported: ReadonlyMap<Txid, ReportedTransaction>): void {
+  #abortVictim(cycle: Cycle<StatementEdge>, reported: ReadonlyMap<Txid, ReportedTransaction>): void {
     const { victim, edges } = cycle
     const { branch, statement } = edges.find(({ waiter }) => waiter === victim)!
     const description = describeCycle(cycle)

@@ -1,4 +1,4 @@
-import { type BranchId, type Txid, WaitForGraph } from '../../base/index.ts'
+import type { BranchId, Txid, WaitEdge } from '../../base/index.ts'
 import type { LockWait } from '../../databases/sql/index.ts'
 import type { BlockingSession, TransactionWait, WaitingTransaction } from '../../protocol/index.ts'
 
@@ -10,11 +10,8 @@ export interface WaitSnapshot {
   readonly stores: ReadonlyMap<string, readonly TransactionWait[]>
 }
 
-/** One transaction waits for another in one participant. */
-export interface WaitEdge {
-  readonly waiter: Txid
-  readonly blocker: Txid
-  readonly participant: string
+/** The wait of a reported statement. */
+export interface StatementEdge extends WaitEdge {
   readonly branch: BranchId
   /** The waiting transaction's statement. */
   readonly statement: number
@@ -22,13 +19,6 @@ export interface WaitEdge {
   readonly isIndirect?: boolean
   /** Equal in two snapshots only if the same statement still waits for the same transaction. */
   readonly key: string
-}
-
-/** Transactions that each wait for the next one, and the last one for the first. */
-export interface Cycle {
-  readonly victim: Txid
-  /** The edge from each transaction to the next. */
-  readonly edges: readonly WaitEdge[]
 }
 
 /** A wait as participants report it: databases by sessions, stores by txids. */
@@ -46,7 +36,7 @@ interface Wait {
 export function edgesOf(
   transactions: Iterable<WaitingTransaction>,
   { databases, stores }: WaitSnapshot,
-): ReadonlyMap<string, WaitEdge> {
+): ReadonlyMap<string, StatementEdge> {
   const byParticipant = new Map<string, readonly Wait[]>()
   for (const [name, waits] of stores) {
     byParticipant.set(
@@ -61,7 +51,7 @@ export function edgesOf(
     )
   }
   const all = [...transactions]
-  const edges = new Map<string, WaitEdge>()
+  const edges = new Map<string, StatementEdge>()
   for (const [participant, waits] of byParticipant) {
     for (const edge of edgesAt(participant, all, waits, stores.has(participant))) edges.set(edge.key, edge)
   }
@@ -73,7 +63,7 @@ function* edgesAt(
   transactions: readonly WaitingTransaction[],
   waits: readonly Wait[],
   isStore: boolean,
-): Generator<WaitEdge> {
+): Generator<StatementEdge> {
   const here = transactions.flatMap(({ txid, branches }) =>
     branches
       .filter((each) => each.participant === participant && (isStore || each.session !== ''))
@@ -123,67 +113,4 @@ function reachable(
     else for (const next of waitOf.get(node)?.blockers ?? []) seen.add(next)
   }
   return found
-}
-
-/**
- * The cycles among these edges. Each has a different victim: once a transaction is one cycle's victim, it belongs to no
- * later cycle.
- */
-export function cyclesOf(edges: Iterable<WaitEdge>): readonly Cycle[] {
-  const graph = new WaitForGraph()
-  const between = new Map<string, WaitEdge>()
-  for (const edge of pruneAcyclic([...edges])) {
-    graph.add(edge.key, edge.waiter, [edge.blocker])
-    between.set(`${edge.waiter} ${edge.blocker}`, edge)
-  }
-  const cycles: Cycle[] = []
-  const lengthOf = (waiter: Txid): number => graph.deadlockOf(waiter)?.cycle.length ?? 0
-  const waiters = [...new Set([...between.values()].map((edge) => edge.waiter))]
-  const lengths = new Map(waiters.map((waiter) => [waiter, lengthOf(waiter)]))
-  // Shortest first: a transaction that only queues for a lock of a deadlock is on a longer cycle, which ends with the
-  // shorter one.
-  for (const waiter of waiters.sort((a, b) => lengths.get(a)! - lengths.get(b)!)) {
-    for (let found = graph.deadlockOf(waiter); found !== undefined; found = graph.deadlockOf(waiter)) {
-      const { cycle, victim } = found
-      cycles.push({
-        victim,
-        edges: cycle.map((txid, index) => between.get(`${txid} ${cycle[(index + 1) % cycle.length]}`)!),
-      })
-      graph.remove(victim)
-    }
-  }
-  return cycles
-}
-
-/**
- * Removes edges to transactions that do not wait, repeatedly, until only edges remain that lead into a cycle. This
- * takes linear time, and usually removes everything: even among a thousand waiting transactions there is hardly ever a
- * cycle.
- */
-function pruneAcyclic(edges: readonly WaitEdge[]): readonly WaitEdge[] {
-  const waitsLeft = new Map<Txid, number>()
-  const towards = new Map<Txid, WaitEdge[]>()
-  for (const edge of edges) {
-    waitsLeft.set(edge.waiter, (waitsLeft.get(edge.waiter) ?? 0) + 1)
-    const others = towards.get(edge.blocker)
-    if (others === undefined) towards.set(edge.blocker, [edge])
-    else others.push(edge)
-  }
-  const free = [...towards.keys()].filter((txid) => !waitsLeft.has(txid))
-  for (const txid of free) {
-    for (const { waiter } of towards.get(txid) ?? []) {
-      const left = waitsLeft.get(waiter)! - 1
-      waitsLeft.set(waiter, left)
-      if (left === 0) free.push(waiter)
-    }
-  }
-  const gone = new Set(free)
-  return edges.filter(({ waiter, blocker }) => !gone.has(waiter) && !gone.has(blocker))
-}
-
-/** `A waits for B in flights, B waits for A in hotels`. */
-export function describeCycle({ edges }: Cycle): string {
-  return edges
-    .map(({ waiter, blocker, participant }) => `${waiter} waits for ${blocker} in "${participant}"`)
-    .join(', ')
 }
