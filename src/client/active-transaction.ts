@@ -241,6 +241,12 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return true
   }
 
+  /** Aborts the transaction, because its wait in `participant` would not end soon, and stops the statements that it runs. */
+  abortWait(reason: 'deadlock' | 'blocked', what: string, participant: string): void {
+    for (const { session } of databasesIn(this.branches)) session?.noteBlocked?.()
+    this.interrupt(this.abortedError(reason, what, true, undefined, participant))
+  }
+
   /** Notes that the callback called a database's own pool directly. */
   usedRaw(use: RawUse): void {
     noteRawUse(this, use, this.parts.clock)

@@ -28,6 +28,7 @@ import { DECIDING_CLUSTER } from './deciding-database/clusters.ts'
 import { CLAIM_LEAD_MS, DecisionClient } from './deciding-database/decision-client.ts'
 import { checkDeciding, type DecidingDatabaseOptions } from './deciding-database/options.ts'
 import type { ResolveReport } from './deciding-database/recovery.ts'
+import { WaitMonitor } from './deciding-database/waits/wait-monitor.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
 import { ConcordatClosedError, UnsupportedTransactionError } from './errors.ts'
@@ -122,6 +123,7 @@ export class Concordat {
       isShared: deciding.settings.isList,
     }
     const { logger, decisionTimeoutMs, deadlockDetection } = settings
+    const limitsBlocked = Array.isArray((options as Partial<DecidingDatabaseOptions>).decideIn)
     if (!settings.interceptRejections) stopIntercepting()
     const tracing = new Tracing(settings.tracer)
     const background = new Background({ clock, random, logger })
@@ -174,6 +176,7 @@ export class Concordat {
       isStrict: settings.strict,
       deciders: deciding?.deciders,
       statementRuns: deciding?.needsClaims ? (name, ms) => deciding.recovery.statementRuns(name, ms) : undefined,
+      waits: deciding && new WaitMonitor({ ...settings, settings: deciding.settings, limitsBlocked, clock, random }),
       tracing,
       clusterId: (waitMs, cancellation) =>
         this.#clusterId ?? detached(() => this.#askClusterId(waitMs, cancellation.signal)),

@@ -16,6 +16,8 @@ export type TransactionAbortReason =
   | 'notAwaited'
   /** It was the youngest transaction in a deadlock over several databases. Run it again. */
   | 'deadlock'
+  /** It held scarce sessions or locks while it waited for a branch in doubt, or for a server that does not answer. */
+  | 'blocked'
   /** A call to a service that joins failed, or its outcome is unknown. */
   | 'callFailed'
   /** It still ran when `close()` stopped waiting. */

@@ -36,8 +36,8 @@ export interface CommonOptions {
   /** How long `close()` waits for running transactions before it aborts them, and again for unfinished branches. Default 10,000. */
   readonly closeTimeoutMs?: number
   /**
-   * Whether to report waiting transactions to the coordinators. They find deadlocks over several databases, and the youngest transaction
-   * in each aborts (reason `deadlock`). This costs nothing while no transaction waits. Default true.
+   * Whether to detect deadlocks over several databases. The youngest transaction in each aborts (reason `deadlock`). Every process in
+   * the cycle must take part. This costs nothing while no transaction waits. Default true.
    */
   readonly deadlockDetection?: boolean
   /** Gets the events that no call reports, for example a branch that could not be ended at once. Default: none. */

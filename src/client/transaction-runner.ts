@@ -8,6 +8,7 @@ import { type Escapes, escapesOf } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
 import { StatementWatch, type StatementWatchParts } from './deciding-database/statement-watch.ts'
+import type { WaitMonitor } from './deciding-database/waits/wait-monitor.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, TransactionAbortedError } from './errors.ts'
 import type { Ending, Hooks } from './hooks.ts'
@@ -39,6 +40,7 @@ export interface TransactionRunnerParts {
   readonly deciders: Deciders | undefined
   /** Defined if this process recovers abandoned branches itself. */
   readonly statementRuns: StatementWatchParts['statementRuns'] | undefined
+  readonly waits: WaitMonitor | undefined
   readonly tracing: Tracing
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
@@ -56,10 +58,10 @@ export class TransactionRunner {
   #isClosing = false
 
   constructor(parts: TransactionRunnerParts) {
-    const { coordinators, clock, deadlockDetection, statementRuns } = parts
+    const { coordinators, clock, deadlockDetection, statementRuns, waits } = parts
     this.#parts = parts
     if (statementRuns !== undefined) {
-      this.#lockWaits = new StatementWatch({ clock, running: this.#running, statementRuns })
+      this.#lockWaits = new StatementWatch({ clock, running: this.#running, statementRuns, waits })
     } else if (deadlockDetection && coordinators.waiting !== undefined) {
       this.#lockWaits = new LockWaitReporter({ coordinators, clock, running: this.#running })
     }
@@ -113,6 +115,7 @@ export class TransactionRunner {
     await waitAtMost(clock, timeoutMs, this.#idle())
     for (const tx of this.#running.values()) tx.abortOnClose()
     await waitAtMost(clock, timeoutMs, this.#idle())
+    if (this.#parts.waits !== undefined) await this.#parts.waits.close()
   }
 
   #begin({ signal, isolation }: CheckedTransactionOptions, timeoutMs: number): ActiveTransaction {

@@ -1,23 +1,30 @@
 import type { Clock, Timer } from '../../base/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
+import type { WaitMonitor } from './waits/wait-monitor.ts'
+import type { Wait, Waiter } from './waits/waiter.ts'
 
 const LOOK_MS = 50
+/** A statement, or a request for a session, counts as a wait when it has been seen for this long. */
+const WAIT_MS = 150
+/** In place of a statement's number, which begins at 1. */
+const OPENING = 0
 
 export interface StatementWatchParts {
   readonly clock: Clock
   /** The running transactions, oldest first. */
-  readonly running: { readonly size: number; values(): Iterable<Pick<ActiveTransaction, 'ageMs' | 'branches'>> }
+  readonly running: { readonly size: number; values(): Iterable<ActiveTransaction> }
   readonly statementRuns: (database: string, runningMs: number) => void
+  readonly waits: Pick<WaitMonitor, 'check'> | undefined
 }
 
 /**
- * Tells recovery about the slow statements of transactions. Unlike `LockWaitReporter` it needs no session ids, so it works behind a pooler.
+ * Tells recovery and the `WaitMonitor` about the slow statements of transactions. It needs no session ids, so it works behind a pooler.
  * It costs nothing per statement, because a timer checks the running ones.
  */
 export class StatementWatch {
   readonly #parts: StatementWatchParts
-  /** By session: its latest statement that a check has seen, and about when that began. */
+  /** By branch: its latest statement that a check has seen, and the time of the first such check. */
   readonly #seen = new WeakMap<object, { readonly statement: number; readonly sinceMs: number }>()
   #timer: Timer | undefined
 
@@ -31,20 +38,34 @@ export class StatementWatch {
   }
 
   #look(): void {
-    const { clock, running, statementRuns } = this.#parts
+    const { clock, running, waits: monitor } = this.#parts
     const nowMs = clock.monotonicMs()
-    for (const { ageMs, branches } of running.values()) {
-      if (ageMs < LOOK_MS / 2) break
-      for (const { resource, session } of databasesIn(branches)) {
-        const statement = session?.underWay
-        if (session === undefined || statement === undefined) continue
-        const seen = this.#seen.get(session)
-        if (seen?.statement === statement) statementRuns(resource.name, nowMs - seen.sinceMs)
-        else this.#seen.set(session, { statement, sinceMs: nowMs - LOOK_MS })
-      }
+    const waiters: Waiter[] = []
+    for (const tx of running.values()) {
+      if (tx.ageMs < LOOK_MS / 2) break
+      const waits = this.#waitsOf(tx, nowMs)
+      if (waits.length > 0 && tx.isOpen) waiters.push({ tx, waits })
     }
+    monitor?.check(waiters)
     if (running.size > 0 || this.#timer === undefined) return
     clock.cancel(this.#timer)
     this.#timer = undefined
+  }
+
+  #waitsOf({ branches }: ActiveTransaction, nowMs: number): readonly Wait[] {
+    const waits: Wait[] = []
+    for (const branch of databasesIn(branches)) {
+      const { resource, session } = branch
+      const statement = session === undefined ? OPENING : session.underWay
+      if (statement === undefined) continue
+      const seen = this.#seen.get(branch)
+      if (seen?.statement !== statement) {
+        this.#seen.set(branch, { statement, sinceMs: nowMs })
+        continue
+      }
+      if (statement !== OPENING) this.#parts.statementRuns(resource.name, nowMs - seen.sinceMs + LOOK_MS)
+      if (nowMs - seen.sinceMs >= WAIT_MS) waits.push({ branch, sinceMs: seen.sinceMs })
+    }
+    return waits
   }
 }

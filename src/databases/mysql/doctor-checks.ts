@@ -112,7 +112,7 @@ async function canSeeTransactions(run: Run, isMariadb: boolean): Promise<Observa
     if (errnoOf(refusal) === undefined) throw refusal
     return warning(
       'transactionsHidden',
-      "Without PROCESS, a fleet can't detect deadlocks over this and other databases, concordat in-doubt can't show what prepared branches block, and replicas are not seen here.",
+      "Without PROCESS, deadlocks over this and other databases are not detected, concordat in-doubt can't show what prepared branches block, and replicas are not seen here.",
       'GRANT PROCESS ON *.* TO that user.',
     )
   }

@@ -19,14 +19,18 @@ const MYSQL = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS
  * plug-in or instrument.
  */
 export async function mysqlLockWaits(run: Run, sessions: readonly string[]): Promise<readonly LockWait[]> {
-  if (sessionNumbers(sessions).length === 0) return []
-  if (await isMariadb(run)) return mariadbWaitsIn(await run(MARIADB_WAITS))
-  const found = new Map<string, { session: string; wait: string; blockers: Set<string> }>()
+  return sessionNumbers(sessions).length === 0 ? [] : allInnodbWaits(run, await isMariadb(run))
+}
+
+export async function allInnodbWaits(run: Run, onMariadb: boolean): Promise<readonly LockWait[]> {
+  if (onMariadb) return mariadbWaitsIn(await run(MARIADB_WAITS))
+  const found = new Map<string, { session: string; wait: string; blockers: Set<string>; isForPrepared?: true }>()
   for (const row of await run(MYSQL)) {
     const [session, blocker, wait] = [row.session, row.blocker, row.wait].map(String) as [string, string, string]
     const known = found.get(session) ?? { session, wait, blockers: new Set() }
     // 0 is a prepared branch whose session has ended.
-    if (blocker !== '0') known.blockers.add(blocker)
+    if (blocker === '0') known.isForPrepared = true
+    else known.blockers.add(blocker)
     found.set(session, known)
   }
   return [...found.values()].map((each) => ({ ...each, blockers: [...each.blockers] }))

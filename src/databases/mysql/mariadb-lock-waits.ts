@@ -42,7 +42,8 @@ export function mariadbWaitsIn(rows: readonly Row[]): readonly LockWait[] {
     if (waiter.requested === undefined) return []
     const blockers = [...state.writersBlocking(waiter.requested), ...state.readersBlocking(waiter, waiter.requested)]
     const sessions = blockers.map(({ session }) => session).filter((session) => session !== NO_SESSION)
-    return [{ session: waiter.session, wait: waiter.wait, blockers: sessions }]
+    const wait = { session: waiter.session, wait: waiter.wait, blockers: sessions }
+    return [sessions.length < blockers.length ? { ...wait, isForPrepared: true } : wait]
   })
 }
 

@@ -53,6 +53,7 @@ import { keepsSession, MYSQL_ERRORS } from './errors.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
 import { inspectMysql, mysqlBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
+import { mysqlLockView } from './lock-view.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
 import { mysqlServer } from './server.ts'
 import { surveyMysql } from './setup-check.ts'
@@ -227,6 +228,7 @@ export class MysqlResource<Client> implements Resource<Client> {
     this.lockWaits = {
       list: (sessions) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => mysqlLockWaits(run, sessions)),
       cancel: (wait) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => cancelMysqlWait(run, wait)),
+      view: mysqlLockView((work) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => work(run))),
     }
   }
 

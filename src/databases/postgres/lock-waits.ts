@@ -19,13 +19,20 @@ const WAITS = `SELECT l.pid::text AS session, ${WAIT} AS wait, array_to_string(p
   FROM pg_locks l WHERE NOT l.granted`
 
 export async function postgresLockWaits(run: Run, sessions: readonly string[]): Promise<readonly LockWait[]> {
-  if (sessionNumbers(sessions).length === 0) return []
+  return sessionNumbers(sessions).length === 0 ? [] : allPostgresWaits(run)
+}
+
+export async function allPostgresWaits(run: Run): Promise<readonly LockWait[]> {
   const { rows } = await run(WAITS)
-  return rows.map(({ session, wait, blockers }) => ({
-    session: String(session),
-    wait: String(wait),
-    blockers: [...new Set(String(blockers).split(','))].filter((pid) => pid !== '' && pid !== '0'),
-  }))
+  return rows.map(({ session, wait, blockers }) => {
+    const pids = new Set(String(blockers).split(','))
+    return {
+      session: String(session),
+      wait: String(wait),
+      blockers: [...pids].filter((pid) => pid !== '' && pid !== '0'),
+      ...(pids.has('0') && { isForPrepared: true }),
+    }
+  })
 }
 
 /**

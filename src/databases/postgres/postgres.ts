@@ -53,6 +53,7 @@ import { keepsSession, POSTGRES_ERRORS } from './errors.ts'
 import { PostgresInDoubt } from './in-doubt.ts'
 import { inspectPostgres, postgresBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
+import { postgresLockView } from './lock-view.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
 import { observePgPool, observeSql } from './observe-pool.ts'
 import { Opening, openingSql } from './opening.ts'
@@ -265,6 +266,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     this.lockWaits = {
       list: (sessions) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => postgresLockWaits(run, sessions)),
       cancel: (wait) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => cancelPostgresWait(run, wait)),
+      view: postgresLockView((work) => withSession(direct, LOCK_QUERY_MS_MAX, ({ run }) => work(run))),
     }
   }
 

@@ -25,6 +25,7 @@ const BEHIND_STREAM_MS_MAX = 2_000
 export class BranchConnection<Session extends PooledSession> {
   /** See `WatchedSession.closeAtEnd`. */
   closesAtEnd = false
+  abortWaitMs = ABORT_WAIT_MS
   readonly #parts: BranchParts<unknown, Session>
   #held: Session | undefined
 
@@ -127,7 +128,7 @@ export class BranchConnection<Session extends PooledSession> {
     const { gid, queue, access } = this.#parts
     const endsWithin = async (ms: number): Promise<boolean> =>
       (await waitAtMost(access.clock, ms, Promise.allSettled([running]))) !== undefined
-    if (await endsWithin(ABORT_WAIT_MS)) return this.rollBack()
+    if (await endsWithin(this.abortWaitMs)) return this.rollBack()
     queue.stop(new BranchEndedError(gid))
     if ((await this.#held?.interrupt?.()) === true && (await endsWithin(CANCEL_MS_MAX))) return this.rollBack()
     this.discard()

@@ -98,6 +98,10 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     this.#connection.closesAtEnd = true
   }
 
+  noteBlocked(): void {
+    this.#connection.abortWaitMs = 0
+  }
+
   describeWait(): Promise<string | undefined> | undefined {
     const { blockers, queue, held } = this.#parts
     const { kind } = this.#state

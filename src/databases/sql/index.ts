@@ -110,7 +110,7 @@ export {
   type StoredKey,
 } from './keys/key-store.ts'
 export { SqlKeyStore } from './keys/sql-key-store.ts'
-export type { LockWait, LockWaitSource } from './lock-waits.ts'
+export type { LockView, LockWait, LockWaitSource } from './lock-waits.ts'
 export { LOCK_QUERY_MS_MAX, sessionNumbers } from './lock-waits.ts'
 export { once } from './once.ts'
 export { interceptMethods, missingMember } from './orm-objects/intercept.ts'

@@ -286,7 +286,7 @@ test('on MySQL the waits are those of performance_schema, and a session that is 
   }
   expect(await mysqlLockWaits(run, ['7', '10'])).toEqual([
     { session: '7', wait: '1/2/3', blockers: ['8', '9'] },
-    { session: '10', wait: '4/5/6', blockers: [] },
+    { session: '10', wait: '4/5/6', blockers: [], isForPrepared: true },
   ])
   expect(asked[1]).toMatch(/performance_schema\.data_lock_waits/)
 })

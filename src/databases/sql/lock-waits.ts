@@ -21,6 +21,9 @@ export interface LockWaitSource {
    * @throws ResourceUnavailableError, also when the user lacks the privilege
    */
   cancel(wait: LockWait): Promise<boolean>
+
+  /** If absent, only coordinators detect deadlocks in this database. */
+  readonly view?: LockView
 }
 
 /** One session that waits for a lock. */
@@ -33,6 +36,8 @@ export interface LockWait {
    * not identify.
    */
   readonly blockers: readonly string[]
+  /** Present if it waits for a prepared branch that has no session. */
+  readonly isForPrepared?: true
 }
 
 /** Session ids are interpolated into SQL, so only positive integers are kept. */
@@ -42,3 +47,24 @@ export function sessionNumbers(sessions: readonly string[]): readonly number[] {
 
 /** Timeout of a query about lock waits. It is short because blocked transactions wait for the result. */
 export const LOCK_QUERY_MS_MAX = 2_000
+
+/**
+ * The lock waits of a whole server, for any number of processes that read them at the same time, and that tell each other through
+ * **notices** whose sessions these are. Each call uses a pooled session for one moment, and leaves nothing in it.
+ */
+export interface LockView {
+  /** Plans a reading in `delayMs` or later. Returns a promise only if it asks the server. */
+  plan(delayMs: number): PlannedReading | Promise<PlannedReading>
+  /** Shows a notice to all clients of the server, from now until `durationMs` is over. @param words unsigned 32-bit numbers */
+  post(words: readonly number[], durationMs: number): Promise<void>
+  /** The notices that are shown now. One may lack some of its words, or be another program's data. */
+  notices(): Promise<readonly (readonly number[])[]>
+  /** What an operator must do, if a call failed with `error` because of privileges or settings. */
+  adviceOn(error: Error): string | undefined
+}
+
+export interface PlannedReading {
+  readonly delayMs: number
+  /** Call it after `delayMs`. @returns the waits as of that time or later; undefined if the server shows older ones */
+  read(): Promise<readonly LockWait[] | undefined>
+}

@@ -165,6 +165,8 @@ export interface WatchedSession {
    * coordinator was asked to cancel the running statement, and a late cancellation must not hit another transaction.
    */
   closeAtEnd(): void
+  /** The running statement waits for a lock that is not about to be released, so a rollback stops it at once. */
+  noteBlocked(): void
   /** Names the prepared branches that its running statement waits for, as a clause for an error message. Never rejects. */
   describeWait(): Promise<string | undefined> | undefined
 }

@@ -135,6 +135,16 @@ export class SessionAllocator {
     return this.#active.has(this.#pools.get(key)!)
   }
 
+  /** The transactions of which one must return a session before `txid` gets the next. Empty if it waits for none. */
+  holdersBefore(txid: Txid): readonly Txid[] {
+    const waiter = this.#owners.get(txid)?.waiters[0]
+    if (waiter === undefined) return []
+    const isFull = waiter.pool.freeFor(waiter.owner) <= 0
+    // A free session is withheld because of rule 1, which looks at every pool that is short of sessions.
+    const isScarce = (pool: Pool): boolean => pool === waiter.pool || (!isFull && pool.free < pool.wanted)
+    return this.#holders.filter(({ sessions }) => sessions.some(isScarce)).map((holder) => holder.txid)
+  }
+
   /** For an error message. */
   describe({ key, max }: SharedPool): string {
     const { held, reservations } = this.#pools.get(key)!

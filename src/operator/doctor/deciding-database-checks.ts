@@ -2,7 +2,7 @@ import type { AnyResource, Observation } from '../../databases/sql/index.ts'
 import type { Deployment } from '../direct-databases/index.ts'
 import { type Finding, Findings } from './finding.ts'
 
-/** No process detects deadlocks in this mode. */
+/** In this mode a victim's own process stops its statement. */
 const IRRELEVANT = /^victimsLinger/
 const OF_PREPARE = /^(preparedTransactions|slots)/
 
