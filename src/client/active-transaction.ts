@@ -242,7 +242,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   }
 
   /** Aborts the transaction, because its wait in `participant` would not end soon, and stops the statements that it runs. */
-  abortWait(reason: 'deadlock' | 'blocked', what: string, participant: string): void {
+  abortWait(reason: 'deadlock' | 'unavailable', what: string, participant: string): void {
     for (const { session } of databasesIn(this.branches)) session?.noteBlocked?.()
     this.interrupt(this.abortedError(reason, what, true, undefined, participant))
   }

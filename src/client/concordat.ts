@@ -123,7 +123,6 @@ export class Concordat {
       isShared: deciding.settings.isList,
     }
     const { logger, decisionTimeoutMs, deadlockDetection } = settings
-    const limitsBlocked = Array.isArray((options as Partial<DecidingDatabaseOptions>).decideIn)
     if (!settings.interceptRejections) stopIntercepting()
     const tracing = new Tracing(settings.tracer)
     const background = new Background({ clock, random, logger })
@@ -176,7 +175,7 @@ export class Concordat {
       isStrict: settings.strict,
       deciders: deciding?.deciders,
       statementRuns: deciding?.needsClaims ? (name, ms) => deciding.recovery.statementRuns(name, ms) : undefined,
-      waits: deciding && new WaitMonitor({ ...settings, settings: deciding.settings, limitsBlocked, clock, random }),
+      waits: deciding && new WaitMonitor({ settings: deciding.settings, deadlockDetection, clock, random, logger }),
       tracing,
       clusterId: (waitMs, cancellation) =>
         this.#clusterId ?? detached(() => this.#askClusterId(waitMs, cancellation.signal)),

@@ -10,14 +10,12 @@ export type TransactionAbortReason =
   | 'cancelled'
   /** The coordinators refused the commit request; `cause` says why. */
   | 'refused'
-  /** The commit request reached no coordinator, so everything was rolled back. */
+  /** The commit request reached no coordinator, or the transaction held up others while it waited because of a server that is down. */
   | 'unavailable'
   /** The callback did not await a call, so only a part of its work may be done. */
   | 'notAwaited'
   /** It was the youngest transaction in a deadlock over several databases. Run it again. */
   | 'deadlock'
-  /** It held scarce sessions or locks while it waited for a branch in doubt, or for a server that does not answer. */
-  | 'blocked'
   /** A call to a service that joins failed, or its outcome is unknown. */
   | 'callFailed'
   /** It still ran when `close()` stopped waiting. */

@@ -1,7 +1,7 @@
 // One replica of an application with deciding databases. It runs each transaction step by step, as lines of JSON on stdin tell it.
 import { createInterface } from 'node:readline'
 import pg from 'pg'
-import { Concordat, type DecidingDatabaseOptions } from '../../src/client/index.ts'
+import { Concordat, type DecidingDatabaseOptions, Tenants } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Driver } from '../deciding-database/deployment.support.ts'
@@ -14,6 +14,8 @@ export interface Shard {
 
 export interface Orders extends Pick<DecidingDatabaseOptions, 'deadlockDetection'> {
   readonly shards: readonly Shard[]
+  /** On the servers of `shards`, with pools of two sessions. */
+  readonly tenants?: readonly Shard[]
   /** The size of each pool. */
   readonly max?: number
   /** Whether every shard decides. Otherwise the first one does. */
@@ -41,9 +43,15 @@ export interface Line {
   readonly warning?: string
 }
 
-const { shards, max = 10, isList = false, ...options } = JSON.parse(process.argv[2] ?? '') as Orders
+const {
+  shards,
+  tenants: known,
+  max: size = 10,
+  isList = false,
+  ...options
+} = JSON.parse(process.argv[2] ?? '') as Orders
 
-async function open({ name, driver, url }: Shard) {
+async function open({ name, driver, url }: Shard, max = size) {
   if (driver === 'postgres.js') {
     const resource = postgres((await import('postgres')).default(url, { max, onnotice: () => {} }), { name })
     return { resource, query: async (sql: string): Promise<unknown> => resource.sql.unsafe(sql) }
@@ -65,9 +73,18 @@ function write(line: Line): void {
 
 const databases = new Map(await Promise.all(shards.map(async (shard) => [shard.name, await open(shard)] as const)))
 const resources = [...databases.values()].map(({ resource }) => resource)
+const tenants = new Tenants({
+  servers: resources,
+  connectionsMax: 10,
+  async open(name) {
+    const database = await open(known!.find((shard) => shard.name === name)!, 2)
+    databases.set(name, database)
+    return database.resource
+  },
+})
 const concordat = new Concordat({
-  decideIn: isList ? (resources as never) : resources[0]!,
-  resources,
+  decideIn: isList ? resources : resources[0]!,
+  resources: known === undefined ? resources : [tenants],
   create: true,
   timeoutMs: 600_000,
   logger: { debug() {}, info() {}, error() {}, warn: (_: object, warning: string) => write({ warning }) },
@@ -77,11 +94,16 @@ const concordat = new Concordat({
 /** By transaction: passes it its next step. */
 const idle = new Map<number, (step: Step) => void>()
 
+async function run([name, sql]: Step['statements'][number]): Promise<void> {
+  if (known?.some((shard) => shard.name === name)) await tenants.get(name)
+  await databases.get(name)!.query(sql)
+}
+
 function begin(first: Step): void {
   let step = first
   const work = async ({ txid }: { readonly txid: string }): Promise<void> => {
     while (step.statements.length > 0) {
-      await Promise.all(step.statements.map(([shard, sql]) => databases.get(shard)!.query(sql)))
+      await Promise.all(step.statements.map(run))
       write({ id: step.id, txid })
       step = await new Promise((resolve) => idle.set(first.tx, resolve))
     }

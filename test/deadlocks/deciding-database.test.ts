@@ -155,6 +155,18 @@ test.for([1, 2])('a cycle through pools that are full of its waiters has one vic
   expect(await Promise.all(queued)).toEqual(queued.map(() => 'survived'))
 })
 
+test('tenants whose pools are full of waiters have one victim', { tags: ['mariadb'] }, async () => {
+  const all = await createShards('pg', 'MariaDB', 'pg', 'MariaDB')
+  const tenants = all.slice(2).map((shard) => ({ ...shard, name: new URL(shard.url).pathname.slice(1) }))
+  const [a, b] = tenants as [Shard, Shard]
+  const [one, other] = await startReplicas(2, { shards: all.slice(0, 2), tenants, isList: true })
+  const ring = [await one!.begin([a, 0], [b, 1]), await other!.begin([a, 1], [b, 0])]
+  const queued = [one!.run([a, 0]), other!.run([b, 0])]
+  await Promise.all([untilWaiting(a, 1), untilWaiting(b, 1)])
+  await expectOneVictim(ring, [ring[0]!.finish([b, 0]), ring[1]!.finish([a, 0])])
+  expect(await Promise.all(queued)).toEqual(['survived', 'survived'])
+})
+
 /** Expects that both still wait, by ending the deadlock from outside. */
 async function expectNoVictim([one, other]: readonly Replica[], [first, second]: readonly Promise<Ending>[]) {
   await other!.process.kill()
@@ -196,7 +208,7 @@ test('behind PgBouncer a replica says once that it detects nothing', { tags: ['p
   expect(await expectNoVictim(replicas, endings)).toEqual([expect.stringMatching(/"shard1" are not detected.*a proxy/)])
 })
 
-testEach(['MariaDB', 'MySQL'] as const, needsOf)(
+testEach(['MariaDB', 'MySQL'] as const, (driver) => needsOf(driver))(
   '%s: a copy of the waits that is not refreshed is not used',
   async (driver) => {
     const [{ url }] = (await createShards(driver)) as [Shard]

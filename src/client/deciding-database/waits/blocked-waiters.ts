@@ -37,7 +37,7 @@ export function limitBlocked(waiters: readonly Waiter[], serverOf: ServerOf): re
     const harm = full
       ? `such transactions already hold their share of the pool of "${full.name}"`
       : 'others waited for its locks'
-    tx.abortWait('blocked', `it waited ${cause}, and ${harm}`, name)
+    tx.abortWait('unavailable', `it waited ${cause}, and ${harm}`, name)
     return false
   })
 }

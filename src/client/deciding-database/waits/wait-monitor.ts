@@ -2,6 +2,8 @@ import { type Clock, describeCycle, type Logger, type Txid, waitAtMost, warn } f
 import { type AnyResource, sessionAllocator } from '../../../databases/sql/index.ts'
 import { databasesIn } from '../../branches/branch.ts'
 import { DEFAULTS } from '../../defaults.ts'
+import { tenantOf } from '../../tenants/tenant.ts'
+import type { DecidingSettings } from '../options.ts'
 import { announcementsOf } from './announcements.ts'
 import { limitBlocked } from './blocked-waiters.ts'
 import { type Announcement, digestOf } from './notice.ts'
@@ -20,13 +22,8 @@ const TRAIL_MS = 1_000
 const WARN_AFTER_MS = 5_000
 
 export interface WaitMonitorParts {
-  /** `resources` have a session that transactions leave free. */
-  readonly settings: { readonly resources: readonly AnyResource<unknown>[] }
-  /** For a database that is opened at run time: the one of `resources` on the same server. */
-  readonly serverOf?: (database: AnyResource<unknown>) => AnyResource<unknown> | undefined
+  readonly settings: Pick<DecidingSettings, 'resources' | 'isList'>
   readonly deadlockDetection: boolean
-  /** See `limitBlocked`. */
-  readonly limitsBlocked: boolean
   readonly clock: Clock
   readonly random: () => number
   readonly logger: Logger
@@ -54,7 +51,9 @@ export class WaitMonitor {
   /** Call it every few dozen milliseconds, and last without waiters. @param all oldest first */
   check(all: readonly Waiter[]): void {
     if (all.length === 0 && this.#watched.size === 0) return
-    const { deadlockDetection, limitsBlocked } = this.#parts
+    const { deadlockDetection, settings } = this.#parts
+    // With one deciding database, its outage stops all transactions anyway.
+    const limitsBlocked = settings.isList
     const waiters = limitsBlocked ? limitBlocked(all, this.#serverOf) : all
     const suspects = deadlockDetection ? waiters.filter((waiter) => idleBranches(waiter).length > 0) : []
     for (const suspect of suspects) this.#warnIfHidden(suspect)
@@ -111,7 +110,7 @@ export class WaitMonitor {
     return digests.flatMap((digest) => this.#watchOf(this.#databases?.get(digest)) ?? [])
   }
 
-  readonly #serverOf: ServerOf = ({ resource }) => this.#watchOf(this.#parts.serverOf?.(resource) ?? resource)
+  readonly #serverOf: ServerOf = ({ resource }) => this.#watchOf(readerOf(resource))
 
   #watchOf(database: AnyResource<unknown> | undefined): ServerWatch | undefined {
     const view = database?.lockWaits?.view
@@ -129,7 +128,7 @@ export class WaitMonitor {
   #warnIfHidden({ tx, waits }: Waiter): void {
     if (this.#parts.clock.monotonicMs() - waits[0]!.sinceMs < WARN_AFTER_MS) return
     for (const branch of databasesIn(tx.branches)) {
-      const { name, lockWaits, sessionsMax } = this.#parts.serverOf?.(branch.resource) ?? branch.resource
+      const { name, lockWaits, sessionsMax } = readerOf(branch.resource)
       if (lockWaits?.view === undefined || branch.isOpening) continue
       if (sessionsMax === 1) this.#warn(name, 'its pool has a single session, and detection needs a second')
       else if (sessionOf(branch) === undefined) this.#warn(name, 'a proxy hides the ids of its sessions')
@@ -146,4 +145,9 @@ export class WaitMonitor {
 
 function holdersBefore(txid: Txid): readonly Txid[] {
   return sessionAllocator.holdersBefore(txid)
+}
+
+/** The database through which the waits in `resource` are read. Unlike a tenant's pool, its own has a session that transactions leave free. */
+function readerOf(resource: AnyResource<unknown>): AnyResource<unknown> {
+  return tenantOf(resource)?.server ?? resource
 }
