@@ -135,7 +135,7 @@ export class RecoveryWorld {
     this.recovery = new Recovery({
       settings,
       deciders: {
-        all: [{ database: all[0], store, cluster: DECIDING_CLUSTER }],
+        all: [{ database: all[0], store, cluster: DECIDING_CLUSTER, decisions: { cluster: DECIDING_CLUSTER } }],
         names: 'flights',
         inquirerOf: () => ({ name: 'flights', inquire: (txid: Txid) => this.#inquire(txid) }),
       },

@@ -14,7 +14,7 @@ const OVERDUE_MS_MAX = 600_000
 
 export interface CleanUpsParts {
   readonly settings: DecidingSettings
-  readonly decider: Pick<Decider, 'database' | 'store' | 'cluster'>
+  readonly decider: Pick<Decider, 'database' | 'store' | 'cluster' | 'decisions'>
   /** The clusters whose witness rows it deletes. */
   readonly clusters: readonly ClusterId[]
   readonly servers: Servers
@@ -109,7 +109,7 @@ export class CleanUps {
     const cleaner = new Cleaner({
       ...this.#parts,
       store,
-      cluster: decider.cluster,
+      decisions: decider.decisions,
       answering: () => answering().filter((each) => databases.includes(each)),
     })
     let witnesses: Promise<unknown> | undefined

@@ -1,6 +1,7 @@
-import { type Clock, type ClusterId, type IssuerId, issuerOf, sleep, type Txid, txidTimeMs } from '../../base/index.ts'
+import { type Clock, type IssuerId, issuerOf, sleep, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { AnyResource, DecisionRow, DecisionStore, PreparedBranch } from '../../databases/sql/index.ts'
 import { claimKeyOf } from './clusters.ts'
+import type { Decisions } from './decisions.ts'
 import type { DecidingSettings } from './options.ts'
 import { clusterIn, placesIn } from './row-names.ts'
 import type { Server, Servers } from './servers.ts'
@@ -14,8 +15,8 @@ const LOCK_RETRY_MS = 200
 
 export interface CleanerParts {
   readonly settings: Pick<DecidingSettings, 'resources' | 'keepMs' | 'isList'>
-  /** Of the transactions that this process decides in `store`. */
-  readonly cluster: ClusterId
+  /** Those that this process makes in `store`. */
+  readonly decisions: Pick<Decisions, 'cluster' | 'peek'>
   readonly store: DecisionStore
   readonly servers: Pick<Servers, 'of'>
   readonly clock: Clock
@@ -74,7 +75,7 @@ export class Cleaner {
       const rows = await store.transact((tables) => tables.commitRows(after, beforeMs, BATCH_ROWS))
       const listings = await this.#list(rows)
       const ended = rows.filter(({ txid, others }) => listsNone(listings, others, (branch) => branch.txid === txid))
-      const isCut = this.#cutAtBranches(ended, listings)
+      const isCut = this.#parts.settings.isList && (await this.#cutAtBranches(ended, listings))
       const newest = ended.at(-1)
       if (newest !== undefined) {
         const deletion = store.transact(async (tables) => {
@@ -92,19 +93,22 @@ export class Cleaner {
   }
 
   /**
-   * With a list, a branch below the watermark needs an operator (rule 5 in decisions.ts). So the watermark passes no branch, and does not
+   * With a list, a branch below the watermark needs an operator (rule 5 in decisions.ts). So the watermark passes no undecided branch, and does not
    * rise at all while a server can't be listed.
    *
    * @returns whether it has removed rows from the end of `ended`
    */
-  #cutAtBranches(ended: DecisionRow[], listings: Listings): boolean {
-    const { settings, cluster } = this.#parts
-    if (!settings.isList) return false
-    const branches = [...new Set(listings.values())].flat().filter((branch) => branch.cluster === cluster)
-    const oldestMs = branches.reduce((oldest, { txid }) => Math.min(oldest, txidTimeMs(txid)), Number.POSITIVE_INFINITY)
-    const isComplete = settings.resources.every(({ name }) => listings.has(name))
-    const at = isComplete ? ended.findIndex(({ txid }) => txidTimeMs(txid) >= oldestMs) : 0
-    return at >= 0 && ended.splice(at).length > 0
+  async #cutAtBranches(ended: DecisionRow[], listings: Listings): Promise<boolean> {
+    const { settings, decisions } = this.#parts
+    if (!settings.resources.every(({ name }) => listings.has(name))) return ended.splice(0).length > 0
+    const count = ended.length
+    for (const { cluster, txid } of [...new Set(listings.values())].flat()) {
+      const at = ended.findIndex((row) => txidTimeMs(row.txid) >= txidTimeMs(txid))
+      if (cluster !== decisions.cluster || at < 0) continue
+      // The watermark can't harm these. A foreign one may belong to another application, and stay for ever.
+      if (!['committed', 'foreign'].includes(await decisions.peek(txid))) ended.splice(at)
+    }
+    return ended.length < count
   }
 
   /** To delete a claim is always safe. But a prepared branch without one would wait for an operator. */
@@ -141,10 +145,10 @@ export class Cleaner {
 
   /** Lists only the servers that these rows name, or with a list all of them. */
   async #list(rows: readonly Pick<DecisionRow, 'others'>[]): Promise<Listings> {
-    const { settings, servers, answering, cluster } = this.#parts
+    const { settings, servers, answering, decisions } = this.#parts
     const names = new Set(rows.flatMap(({ others }) => databasesIn(others)))
     if (settings.isList && rows.length > 0) for (const { name } of settings.resources) names.add(name)
-    const clusters = [...new Set([cluster, ...rows.map(({ others }) => clusterIn(others))])]
+    const clusters = [...new Set([decisions.cluster, ...rows.map(({ others }) => clusterIn(others))])]
     const named = answering().filter(({ name }) => names.has(name) && !this.#unlisted.has(name))
     const listings = new Map<string, readonly PreparedBranch[]>()
     const list = async (server: Server): Promise<void> => {

@@ -183,10 +183,10 @@ export class Recovery {
     return scanner
   }
 
-  /** A first scan may show that more scanners are needed. */
+  /** The check of a server may add scanners. */
   async #resolveAll(scanners: readonly ServerScanner[]): Promise<true> {
     const known = this.#scanners.size
-    await Promise.all(scanners.map((scanner) => scanner.resolve()))
+    await Promise.all(scanners.flatMap((scanner) => [scanner.resolve(), scanner.server.check().catch(() => {})]))
     return this.#scanners.size === known || this.#resolveAll(this.#allScanners.slice(known))
   }
 

@@ -1,9 +1,16 @@
 import type { ClusterId } from '../../base/index.ts'
-import type { AnyResource, PreparedBranch, SettleResult } from '../../databases/sql/index.ts'
+import {
+  type AnyResource,
+  once,
+  type PreparedBranch,
+  type ServerIdentity,
+  type SettleResult,
+} from '../../databases/sql/index.ts'
 import { isDecidingCluster } from './clusters.ts'
 import type { DecidingSettings } from './options.ts'
 
 type Database = AnyResource<unknown>
+type Identified = ServerIdentity & { readonly of: Database }
 
 /** A listed branch, and the way to its database. */
 export interface LocatedBranch extends PreparedBranch {
@@ -19,10 +26,9 @@ const DATABASES_AT_ONCE = 8
 /** The databases of `resources` that are on one server. One of them lists the prepared branches of all. */
 export class Server {
   #members: readonly Database[]
-  #isChecked = false
-  readonly #onSplit: (others: readonly Database[]) => void
+  readonly #onSplit: (other: Database) => void
 
-  constructor(members: readonly Database[], onSplit: (others: readonly Database[]) => void) {
+  constructor(members: readonly Database[], onSplit: (other: Database) => void) {
     this.#members = members
     this.#onSplit = onSplit
   }
@@ -32,20 +38,27 @@ export class Server {
     return this.#members
   }
 
-  /** Resolves when `members` is known to be right. A pooler may lead each database of its address to another server. */
-  async check(): Promise<void> {
-    if (this.#isChecked || this.#members.length === 1) return
-    const { isDirect } = await this.#through((database) => database.server!.identify())
-    this.#isChecked = true
-    if (isDirect) return
-    const others = this.#members.slice(1)
-    this.#members = this.#members.slice(0, 1)
-    this.#onSplit(others)
-  }
+  /** Resolves when `members` is known to be right. Until it has succeeded once, it connects to each, one at a time. */
+  readonly check = once(async (): Promise<void> => {
+    const isCrowded = this.#members.length > DATABASES_AT_ONCE
+    if (this.#members.length === 1) return
+    const identify = async (of: Database): Promise<Identified> => ({ ...(await of.server!.identify()), of })
+    const first = await this.#through(identify)
+    for (const other of this.#members.filter((each) => each !== first.of)) {
+      // A pooler may lead each database of its address to another server, now or later.
+      const found = first.isDirect ? await identify(other).catch(() => undefined) : undefined
+      if (found !== undefined && isCrowded) await other.server!.closeSession()
+      if (found?.run === first.run && [first, found].every(isAsConfigured)) continue
+      if (first.isDirect && (await identify(first.of)).run !== first.run) throw new Error('its server has restarted')
+      this.#members = this.#members.filter((each) => each !== other)
+      this.#onSplit(other)
+    }
+  })
 
   /** The branches of every cluster, and the database that listed them. */
   async list(): Promise<{ readonly branches: readonly PreparedBranch[]; readonly through: Database }> {
-    if (this.#members.length > 1) await this.check()
+    // A failure is reported by the listing itself.
+    if (this.#members.length > 1) this.check().catch(() => {})
     return this.#through(async (through) => {
       return { branches: await through.inDoubt.list(undefined, WHOLE_SERVER), through }
     })
@@ -76,9 +89,14 @@ export class Server {
   }
 }
 
-/** Groups the databases by server, without connecting to each. */
+/** A pool that an ORM lends its connections to has a configuration which it does not use. */
+function isAsConfigured({ database, of }: Identified): boolean {
+  return database === of.server!.target!.database
+}
+
+/** Groups the databases by server. */
 export class Servers {
-  /** Grows when a group turns out to be behind a pooler. */
+  /** Grows when a database turns out to be elsewhere than its address suggests. */
   readonly all: Server[] = []
   onAdded: ((server: Server) => void) | undefined
   readonly #settings: Pick<DecidingSettings, 'resources' | 'tenants'>
@@ -136,9 +154,7 @@ export class Servers {
   }
 
   #add(members: readonly Database[]): void {
-    const server = new Server(members, (others) => {
-      for (const other of others) this.#add([other])
-    })
+    const server = new Server(members, (other) => this.#add([other]))
     for (const { name } of members) this.#byName.set(name, server)
     this.all.push(server)
     this.onAdded?.(server)

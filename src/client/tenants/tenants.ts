@@ -12,7 +12,7 @@ import { DEFAULTS } from '../defaults.ts'
 import { ConcordatClosedError, TransactionEndedError, TransactionRequiredError } from '../errors.ts'
 import type { Transaction } from '../transaction.ts'
 import { type Lease, OpenPools, TenantPool } from './open-pools.ts'
-import { checkDatabase, checkName, checkTenants, type TenantsOptions } from './options.ts'
+import { checkClose, checkDatabase, checkName, checkTenants, type TenantsOptions } from './options.ts'
 import type { Holder } from './pool-budget.ts'
 import { registerTenant, type Tenant, tenantOf } from './tenant.ts'
 import { TenantServers } from './tenant-servers.ts'
@@ -210,6 +210,7 @@ export class Tenants<Database extends AnyResource<unknown> = AnyResource<unknown
     const database = checkDatabase(await open(name), key)
     if (this.servers.includes(database) || tenantOf(database) !== undefined)
       throw new InvalidOptionsError(key, 'a new database with a pool of its own', database.name)
+    checkClose(this.#settings.close, database)
     const size = database.sessionsMax ?? Number.POSITIVE_INFINITY
     if (database.name === name && 2 * size <= connectionsMax) return database
     await this.#close(database)

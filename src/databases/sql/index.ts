@@ -42,7 +42,7 @@ export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call
 export { Cancellation, LazyBeginOptions, withSignal } from './cancellation.ts'
 export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
-export { closeSessionOf, type DatabaseServer, type PoolTarget } from './database-server.ts'
+export { closeSessionOf, type DatabaseServer, type PoolTarget, type ServerIdentity } from './database-server.ts'
 export {
   type CommitRow,
   canDecide,

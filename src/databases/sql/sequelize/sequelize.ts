@@ -151,9 +151,9 @@ export type ConnectionSource = Pick<
   'lib' | 'config' | 'getConnection' | 'releaseConnection' | 'destroyConnection'
 >
 
-/** A driver's pool that hands out the connections of `source`. */
+/** A driver's pool that hands out the connections of `source`. Its `end()` closes none of them. */
 export function poolOver(database: Database, source: ConnectionSource): EventEmitter {
-  return (database === 'postgres' ? pgPool : mysqlPool)(source)
+  return Object.assign((database === 'postgres' ? pgPool : mysqlPool)(source), { isBorrowing: true })
 }
 
 /** A pg Pool that hands out Sequelize's connections, and opens none itself. */
