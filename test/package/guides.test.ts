@@ -81,6 +81,22 @@ test('the order service of the guides resumes a killed saga and compensates a re
   expect(await second.process.kill('SIGTERM')).toBe(0)
 })
 
+test('the examples of the guide to tenants and shards move money', { tags: ['slow'] }, async () => {
+  const [cwd, server] = [projectOfGuides(), await testServers().startPostgres()]
+  const env = { PGHOST: server.host, PGPORT: String(server.port), PGUSER: server.user }
+  const pool = testPool({ connectionString: server.url() })
+  for (const name of ['control', 'acme', 'globex', 'shard0', 'shard1']) {
+    await pool.query(`create database ${name}`)
+    await testPool({
+      connectionString: server.url(name),
+    }).query(`create table accounts (id int primary key, balance int);
+      insert into accounts values (1, 100), (2, 100)`)
+  }
+  const run = (...args: string[]): Promise<string> => TestProcess.node(args, { cwd, env }).outputAt(0)
+  expect(await run('tenants.mjs', 'acme', 'globex')).toBe('110\n')
+  expect(await run('shards.mjs', '1', '2')).toBe('110\n')
+})
+
 test('the example tests of the testing guide pass', { tags: ['slow'] }, async () => {
   const env = { TEST_DATABASE_URL: (await testServers().startPostgres()).url() }
   const tests = TestProcess.node(['--test', '--test-reporter=tap', 'trips.test.mjs'], { cwd: projectOfGuides(), env })
