@@ -1,7 +1,7 @@
 // One replica of an application with deciding databases. It runs each transaction step by step, as lines of JSON on stdin tell it.
 import { createInterface } from 'node:readline'
 import pg from 'pg'
-import { Concordat, type DecidingDatabaseOptions, Tenants } from '../../src/client/index.ts'
+import { Concordat, type DecidingDatabaseOptions, Tenants, type Transaction } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Driver } from '../deciding-database/deployment.support.ts'
@@ -101,9 +101,11 @@ async function run([name, sql]: Step['statements'][number]): Promise<void> {
 
 function begin(first: Step): void {
   let step = first
-  const work = async ({ txid }: { readonly txid: string }): Promise<void> => {
+  const work = async ({ txid, signal }: Transaction): Promise<void> => {
     while (step.statements.length > 0) {
       await Promise.all(step.statements.map(run))
+      // A victim's statement may still get its lock.
+      signal.throwIfAborted()
       write({ id: step.id, txid })
       step = await new Promise((resolve) => idle.set(first.tx, resolve))
     }

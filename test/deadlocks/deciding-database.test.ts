@@ -3,6 +3,7 @@ import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { amount, seeds } from '../../lab/support/base/extent.ts'
 import { needsOf, testEach } from '../../lab/support/base/tags.ts'
 import { Prng } from '../../src/base/index.ts'
+import type { LockView } from '../../src/databases/sql/index.ts'
 import { connect, type Driver, Servers } from '../deciding-database/deployment.support.ts'
 import { startPgBouncer } from '../support/pgbouncer.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -215,17 +216,19 @@ testEach(['MariaDB', 'MySQL'] as const, (driver) => needsOf(driver))(
     const { resource, query } = connect(driver, url, 'hotels')
     await query('SET GLOBAL TRANSACTION ISOLATION LEVEL READ COMMITTED')
     onTestFinished(async () => void (await query('SET GLOBAL TRANSACTION ISOLATION LEVEL REPEATABLE READ')))
-    const read = async (view = resource.lockWaits!.view!) => {
+    const read = async (view: LockView, meanwhile?: () => Promise<unknown>) => {
       const reading = await view.plan(0)
       const dueMs = performance.now() + reading.delayMs
-      await until('the reading is due', async () => (isMonitored && !(await monitor())) || performance.now() >= dueMs)
+      await until('the reading is due', async () => {
+        await meanwhile?.()
+        return performance.now() >= dueMs
+      })
       return reading.read()
     }
     const monitor = () => query('SELECT 1 FROM information_schema.innodb_trx')
-    let isMonitored = true
-    await until('a reading is outdated', async () => (await read()) === undefined)
-    isMonitored = false
+    await until('a reading is outdated', async () => (await read(resource.lockWaits!.view!, monitor)) === undefined)
+    // Only new sessions have the isolation level.
     const { view } = connect(driver, url, 'hotels').resource.lockWaits!
-    expect(await until('a reading is new', () => read(view))).toEqual([])
+    expect(await until('a reading is new', () => read(view!))).toEqual([])
   },
 )

@@ -44,7 +44,9 @@ export class StatementWatch {
     for (const tx of running.values()) {
       if (tx.ageMs < LOOK_MS / 2) break
       const waits = this.#waitsOf(tx, nowMs)
-      if (waits.length > 0 && tx.isOpen) waiters.push({ tx, waits })
+      // Without a session it is in no other transaction's way.
+      if (waits.length > 0 && tx.isOpen && databasesIn(tx.branches).some(({ isOpening }) => !isOpening))
+        waiters.push({ tx, waits })
     }
     monitor?.check(waiters)
     if (running.size > 0 || this.#timer === undefined) return
