@@ -4,6 +4,7 @@ import {
   type AnyResource,
   type BranchSession,
   detached,
+  GLOBALLY_SERIALIZABLE,
   type Hook,
   type IsolationLevel,
   LazyBeginOptions,
@@ -25,6 +26,7 @@ import { noteRawUse } from './direct-pool-calls.ts'
 import { TooManyBranchesError, TransactionEndedError } from './errors.ts'
 import { Hooks } from './hooks.ts'
 import type { Unawaited } from './not-awaited.ts'
+import { notSerializable, type SerializableCall } from './serializable/serializable-call.ts'
 import type { Transaction } from './transaction.ts'
 import { TransactionLifecycle } from './transaction-lifecycle.ts'
 
@@ -87,9 +89,14 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return this.parts.isolation === 'serializable'
   }
 
+  get serializable(): SerializableCall | undefined {
+    return this.parts.serializable
+  }
+
   /** The isolation level that the caller set for this database. */
   isolationOf(resource: string): IsolationLevel | undefined {
     const { isolation } = this.parts
+    if (isolation === GLOBALLY_SERIALIZABLE) return 'serializable'
     if (typeof isolation !== 'object') return isolation
     // A tenant may be called "constructor".
     return Object.hasOwn(isolation, resource) ? isolation[resource] : undefined
@@ -285,6 +292,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
 
   #calling(): OutgoingCalls {
     this.scopes?.checkCaller()
+    if (this.serializable !== undefined) throw this.#refuse(notSerializable('a service'))
     this.#calls ??= new OutgoingCalls(this, this.#numbers)
     return this.#calls
   }
@@ -294,18 +302,21 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     this.scopes?.checkCaller()
     if (!this.isOpen) return this.scopes?.refusal ?? new TransactionEndedError(this.txid)
     for (const known of this.branches) if (isBranchOf(known, participant)) return known
+    const refusal = this.serializable?.refusalOf(participant)
+    if (refusal !== undefined) return this.#refuse(refusal)
     const number = this.#numbers.take()
-    if (number === undefined) {
-      const error = tooMany()
-      this.abortWith(error)
-      return error
-    }
+    if (number === undefined) return this.#refuse(tooMany())
     const onFailure = (error: unknown): void => this.abortWith(this.#enlistFailed(participant.name, toError(error)))
     const branch = openBranch(this, participant, number, onFailure)
     this.branches.push(branch)
     this.enlisted.push(branch)
     this.scopes?.follow(branch)
     return branch
+  }
+
+  #refuse(error: Error): Error {
+    this.abortWith(error)
+    return error
   }
 
   /** Wraps a driver's error, so the caller can tell it from an error of the application. Errors of Concordat stay as they are. */

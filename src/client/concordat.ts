@@ -430,6 +430,7 @@ export class Concordat {
     await this.#transactions.close(closeTimeoutMs)
     this.#background.track(this.#keyHomes.close())
     await this.#background.idle(closeTimeoutMs)
+    this.#background.track(this.#transactions.releaseDatabases())
     this.#background.stop()
     // The background work now hands its branches over to the resolver. A database that hangs must not delay close().
     await this.#background.idle(DEFAULTS.backoffMaxMs)

@@ -7,7 +7,7 @@ import {
   parseAddress,
   silentLogger,
 } from '../base/index.ts'
-import { ISOLATION_LEVELS, type IsolationLevel } from '../databases/sql/index.ts'
+import { GLOBALLY_SERIALIZABLE, ISOLATION_LEVELS, type IsolationLevel } from '../databases/sql/index.ts'
 import type { TlsOptions } from '../protocol/wire/index.ts'
 import { DEFAULTS } from './defaults.ts'
 import { type CallKey, checkKeyOptions, type KeyOptions } from './keys/options.ts'
@@ -28,6 +28,8 @@ export interface CommonOptions {
   readonly interceptRejections?: boolean
   /** The default of a transaction's `timeoutMs`, 1 to 86,400,000. Default 30,000. */
   readonly timeoutMs?: number
+  /** The default of a transaction's `isolation`. Default: each database's own level. */
+  readonly isolation?: TransactionOptions['isolation']
   /**
    * The shortest time to wait for a decision, even if the transaction's own time is nearly over. A coordinator's crash and the election
    * after it should fit in. If no answer comes, the call throws OutcomeUnknownError. Default 5,000.
@@ -89,9 +91,12 @@ const ADDRESS_FORM = '"host:port" with a port from 1 to 65535, for example "10.0
 
 const timeout = option.milliseconds(DEFAULTS.timeoutMsMin, DEFAULTS.timeoutMsMax)
 const address = option.parsed(ADDRESS_FORM, parseAddress)
-const level = option.rule<IsolationLevel>(`one of ${ISOLATION_LEVELS.map((each) => `"${each}"`).join(', ')}`, (value) =>
-  ISOLATION_LEVELS.includes(value as IsolationLevel),
-)
+const oneOf = <Level>(levels: readonly Level[]) =>
+  option.rule<Level>(`one of ${levels.map((each) => `"${each}"`).join(', ')}`, (value) =>
+    levels.includes(value as Level),
+  )
+const level = oneOf<IsolationLevel>(ISOLATION_LEVELS)
+const commonLevel = oneOf([...ISOLATION_LEVELS, GLOBALLY_SERIALIZABLE] as const)
 
 const outcomeOptions = option.object({
   timeoutMs: option.withDefault(timeout, DEFAULTS.outcomeTimeoutMs),
@@ -113,6 +118,7 @@ export const COMMON_OPTIONS = {
   strict: option.withDefault(option.flag, false),
   interceptRejections: option.withDefault(option.flag, true),
   timeoutMs: option.withDefault(timeout, DEFAULTS.timeoutMs),
+  isolation: option.optional(checkIsolation),
   decisionTimeoutMs: option.withDefault(timeout, DEFAULTS.decisionTimeoutMs),
   closeTimeoutMs: option.withDefault(timeout, DEFAULTS.closeTimeoutMs),
   deadlockDetection: option.withDefault(option.flag, true),
@@ -200,12 +206,17 @@ export function checkFleet(options: ConcordatOptions): { readonly settings: Sett
 /** @throws InvalidOptionsError */
 export function checkTransaction(options: TransactionOptions, settings: Settings): CheckedTransactionOptions {
   const checked = transactionOptions(options)
-  return { ...checked, timeoutMs: checked.timeoutMs ?? settings.timeoutMs }
+  return {
+    ...checked,
+    timeoutMs: checked.timeoutMs ?? settings.timeoutMs,
+    isolation: checked.isolation ?? settings.isolation,
+  }
 }
 
 /** One level for all databases, or one for each by its name. */
 function checkIsolation(isolation: unknown, key: string): TransactionOptions['isolation'] {
-  if (typeof isolation !== 'object' || isolation === null || Array.isArray(isolation)) return level(isolation, key)
+  if (typeof isolation !== 'object' || isolation === null || Array.isArray(isolation))
+    return commonLevel(isolation, key)
   for (const [resource, each] of Object.entries(isolation)) level(each, `${key}.${resource}`)
   return isolation as TransactionOptions['isolation']
 }

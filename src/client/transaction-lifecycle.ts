@@ -15,6 +15,7 @@ import type { Deciders } from './deciding-database/deciders.ts'
 import type { SharedIssuer } from './deciding-database/shared-issuer.ts'
 import { needsCoordinators, TransactionAbortedError, type TransactionAbortReason } from './errors.ts'
 import type { Issuer } from './issuer.ts'
+import type { SerializableCall } from './serializable/serializable-call.ts'
 import type { TransactionOptions } from './transaction.ts'
 import { nextTransactionState, type TransactionEvent, type TransactionState } from './transaction-state.ts'
 
@@ -28,6 +29,8 @@ export interface TransactionParts {
   /** The `signal` option of the caller. */
   readonly signal: AbortSignal | undefined
   readonly isolation?: TransactionOptions['isolation']
+  /** Defined at the level `globally serializable`. */
+  readonly serializable?: SerializableCall | undefined
   readonly clock: Clock
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>

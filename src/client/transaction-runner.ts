@@ -1,8 +1,15 @@
 import { ChurnMap, type Clock, type ClusterId, type Logger, type Txid, waitAtMost } from '../base/index.ts'
-import { type Cancellation, UnsafeCallError, within } from '../databases/sql/index.ts'
+import {
+  type Cancellation,
+  type CommitOrdering,
+  GLOBALLY_SERIALIZABLE,
+  UnsafeCallError,
+  within,
+} from '../databases/sql/index.ts'
 import type { OutcomeSource } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
+import { databasesIn } from './branches/branch.ts'
 import type { Committer } from './commit/committer.ts'
 import { type Escapes, escapesOf } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
@@ -18,6 +25,7 @@ import type { CheckedTransactionOptions } from './options.ts'
 import type { Outcomes } from './outcomes.ts'
 import { pause } from './pause.ts'
 import { markRetryable, mayRunAgain } from './retryable.ts'
+import { SerializableCall } from './serializable/serializable-call.ts'
 import type { Tracing } from './tracing.ts'
 import type { Transaction } from './transaction.ts'
 import type { TxidSource } from './txid-source.ts'
@@ -52,6 +60,8 @@ export class TransactionRunner {
   readonly #running = new ChurnMap<Txid, ActiveTransaction>()
   readonly #lockWaits: LockWaitReporter | StatementWatch | undefined
   readonly #reporter: RunningReporter
+  /** The databases that keep something for the level `globally serializable`. */
+  readonly #orderings = new Set<CommitOrdering>()
   #whenIdle: (() => void)[] = []
   /** How many ended transactions still run their hooks. */
   #inHooks = 0
@@ -78,9 +88,11 @@ export class TransactionRunner {
     const { clock, random, tracing } = this.#parts
     const dueMs = clock.monotonicMs() + timeoutMs
     const release = clock.hold?.()
+    const serializable =
+      options.isolation === GLOBALLY_SERIALIZABLE ? new SerializableCall(this.#orderings, attempts) : undefined
     try {
       for (let attempt = 1, leftMs = timeoutMs; ; attempt++) {
-        const tx = this.#begin(options, leftMs)
+        const tx = this.#begin(options, leftMs, serializable)
         const ambient = new Ambient(tx, this.#parts.isStrict, { isRepeat: attempt > 1, mayRepeat: attempt < attempts })
         let failure: unknown
         let ending: Ending = 'committed'
@@ -99,6 +111,11 @@ export class TransactionRunner {
         if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
         if (ambient.repeatObjection !== undefined)
           throw new UnsafeCallError(ambient.repeatObjection, { cause: failure })
+        if (serializable !== undefined) {
+          const isOver = () => signal?.aborted === true || this.#isClosing || clock.monotonicMs() + pauseMs >= dueMs
+          await serializable.afterFailure(attempt, databasesIn(tx.branches), isOver)
+          if (isOver()) throw failure
+        }
         await pause(clock, pauseMs, signal)
         if (signal?.aborted === true || this.#isClosing) throw failure
         leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))
@@ -118,7 +135,16 @@ export class TransactionRunner {
     if (this.#parts.waits !== undefined) await this.#parts.waits.close()
   }
 
-  #begin({ signal, isolation }: CheckedTransactionOptions, timeoutMs: number): ActiveTransaction {
+  /** Call it when the branches have ended. Never rejects. */
+  releaseDatabases(): Promise<unknown> {
+    return Promise.all([...this.#orderings].map((ordering) => ordering.release?.()))
+  }
+
+  #begin(
+    { signal, isolation }: CheckedTransactionOptions,
+    timeoutMs: number,
+    serializable: SerializableCall | undefined,
+  ): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
     const { txids, clock, clusterId, deciders } = this.#parts
     const { txid, issuer, sharedIssuer } = txids.next()
@@ -129,6 +155,7 @@ export class TransactionRunner {
       timeoutMs,
       signal,
       isolation,
+      serializable,
       clock,
       clusterId,
       deciders,

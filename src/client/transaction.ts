@@ -122,8 +122,8 @@ export interface TransactionOptions {
    */
   readonly attempts?: number
   /**
-   * The isolation level for all databases, or one for each database's name. Default: the database's own. Key-value stores are always
-   * serializable; services use the level of their own databases. A level holds inside each database, not across them: see
+   * The isolation level for all databases, or one for each database's name. Default: that of the `Concordat`. Key-value stores are always
+   * serializable; services use the level of their own databases. Only `globally serializable` holds across databases: see
    * docs/concepts/isolation.md.
    *
    * @example
@@ -132,7 +132,7 @@ export interface TransactionOptions {
    *   await hotels.query('insert into nights values (?, ?)', [101, 'Ann'])
    * })
    */
-  readonly isolation?: IsolationLevel | Readonly<Record<string, IsolationLevel>> | undefined
+  readonly isolation?: IsolationLevel | 'globally serializable' | Readonly<Record<string, IsolationLevel>> | undefined
   /**
    * Aborts the transaction if it fires before the commit request is sent. Later it has no effect.
    */

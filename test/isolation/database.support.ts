@@ -63,7 +63,8 @@ function overPg(url: string, directUrl: string, { name }: MysqlOptions): Access 
     direct,
     query: async (sql) => (await resource.query(sql)).rows,
     lockWaits: async () => (await direct('SELECT DISTINCT pid FROM pg_locks WHERE NOT granted')).length,
-    prepared: async () => (await direct('SELECT gid FROM pg_prepared_xacts')).map(({ gid }) => String(gid)),
+    prepared: async () =>
+      (await direct("SELECT gid FROM pg_prepared_xacts WHERE gid LIKE 'cdt%'")).map(({ gid }) => String(gid)),
     end: () => Promise.allSettled([pool.end(), admin.end()]),
   }
 }

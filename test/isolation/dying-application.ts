@@ -7,17 +7,18 @@ import { postgres } from '../../src/databases/postgres/index.ts'
 
 export interface Order {
   readonly dataDir: string
+  readonly isolation?: 'globally serializable'
   readonly databases: readonly { readonly name: string; readonly url: string; readonly statements: readonly string[] }[]
 }
 
-const { dataDir, databases } = JSON.parse(process.argv[2]!) as Order
+const { dataDir, databases, isolation } = JSON.parse(process.argv[2]!) as Order
 const resources = databases.map(({ name, url }) =>
   url.startsWith('postgres')
     ? postgres(new pg.Pool({ connectionString: url }), { name })
     : mysql(mysql2.createPool(url), { name }),
 )
 const concordat = await Concordat.embedded({ dataDir, resources, timeoutMs: 600_000 })
-await concordat.transaction(async () => {
+await concordat.transaction({ isolation }, async () => {
   for (const [index, { statements }] of databases.entries()) {
     for (const sql of statements) await (resources[index]!.query as (sql: string) => Promise<unknown>)(sql)
   }

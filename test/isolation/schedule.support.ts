@@ -15,7 +15,7 @@ export type PhaseTwo = 'prompt' | 'late' | 'cut'
 export interface Setting {
   readonly concordat: Concordat
   readonly databases: readonly [Database, Database]
-  readonly isolation: IsolationLevel
+  readonly isolation: IsolationLevel | 'globally serializable'
   readonly phaseTwo: PhaseTwo
   /** The first statements of each transaction. */
   readonly begin: () => Promise<void>

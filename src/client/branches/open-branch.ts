@@ -10,6 +10,7 @@ import {
 } from '../../databases/sql/index.ts'
 import type { Service } from '../calls/service.ts'
 import { TransactionEndedError } from '../errors.ts'
+import type { SerializableCall } from '../serializable/serializable-call.ts'
 import type { Branch } from './branch.ts'
 import { DatabaseBranch } from './database-branch.ts'
 import { ServiceBranch } from './service-branch.ts'
@@ -28,6 +29,7 @@ interface EnlistingTransaction {
   readonly isOpen: boolean
   readonly remainingMs: number
   readonly hasDeciders: boolean
+  readonly serializable: SerializableCall | undefined
   cluster(): ClusterId | Promise<ClusterId>
   databaseCluster(resource: AnyResource<unknown>): ClusterId | Promise<ClusterId>
   ticketCluster(): ClusterId | Promise<ClusterId>
@@ -57,7 +59,12 @@ export function openBranch(
     return store
   }
   const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name), tx.hasDeciders)
-  const opening = begin(tx, branch, (identity) => participant.begin(identity, options), tx.databaseCluster(participant))
+  const opening = begin(
+    tx,
+    branch,
+    (identity) => tx.serializable?.begin(participant, identity, options, tx) ?? participant.begin(identity, options),
+    tx.databaseCluster(participant),
+  )
   return new DatabaseBranch(branch, participant, opening, onFailure)
 }
 

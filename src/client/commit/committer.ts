@@ -75,13 +75,19 @@ export class Committer {
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; the client goes on asking in the background
    */
   commit(tx: ActiveTransaction): Promise<void> | void {
-    return hasPrepareHooks(tx) || isOpening(tx) ? this.#commitWhenReady(tx) : this.#commitNow(tx)
+    return hasPrepareHooks(tx) || isOpening(tx) || tx.serializable !== undefined
+      ? this.#commitWhenReady(tx)
+      : this.#commitNow(tx)
   }
 
   async #commitWhenReady(tx: ActiveTransaction): Promise<void> {
     if (hasPrepareHooks(tx)) await this.#runPrepareHooks(tx)
     // If a branch fails to open, the transaction aborts. Wait for the others anyway, so that none opens after the transaction's end.
     if (isOpening(tx)) await tx.unlessAborted(Promise.allSettled(tx.enlisted.map(({ opening }) => opening)))
+    if (tx.serializable !== undefined) {
+      checkWork(tx)
+      await tx.unlessAborted(Promise.all(tx.serializable.ready(tx.txid, databasesIn(tx.branches))))
+    }
     await this.#commitNow(tx)
   }
 

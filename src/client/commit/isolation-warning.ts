@@ -24,7 +24,7 @@ export class IsolationWarning {
       this.#logger,
       { txid, resource: name },
       `isolation: 'serializable' holds inside the PostgreSQL database "${name}", but not across it and other participants: ` +
-        'read skew and write skew are possible. docs/concepts/isolation.md shows how to prevent them. ' +
+        "read skew and write skew are possible. isolation: 'globally serializable' prevents them; see docs/concepts/isolation.md. " +
         `If each database's own guarantee is enough, name the databases: isolation: { ${name}: 'serializable', … }.`,
     )
   }

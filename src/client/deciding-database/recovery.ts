@@ -134,6 +134,8 @@ export class Recovery {
 
   async resolve(): Promise<ResolveReport> {
     const [committed, rolledBack] = [this.#ended('committed'), this.#ended('rolledBack')]
+    // No scan would find the helper of a dead process.
+    if (this.#scanners.size === 0) await this.#parts.settings.resources[0]?.inDoubt.retireHelpers?.().catch(() => {})
     const scans = this.#resolveAll(this.#allScanners)
     try {
       // A job may be stopped before a silent database times out.

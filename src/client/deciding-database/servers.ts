@@ -1,6 +1,7 @@
 import type { ClusterId } from '../../base/index.ts'
 import {
   type AnyResource,
+  type ListOptions,
   once,
   type PreparedBranch,
   type ServerIdentity,
@@ -56,11 +57,13 @@ export class Server {
   })
 
   /** The branches of every cluster, and the database that listed them. */
-  async list(): Promise<{ readonly branches: readonly PreparedBranch[]; readonly through: Database }> {
+  async list(
+    options?: ListOptions,
+  ): Promise<{ readonly branches: readonly PreparedBranch[]; readonly through: Database }> {
     // A failure is reported by the listing itself.
     if (this.#members.length > 1) this.check().catch(() => {})
     return this.#through(async (through) => {
-      return { branches: await through.inDoubt.list(undefined, WHOLE_SERVER), through }
+      return { branches: await through.inDoubt.list(undefined, { ...options, ...WHOLE_SERVER }), through }
     })
   }
 
@@ -120,7 +123,13 @@ export class Servers {
 
   /** The branches on a server that deciding databases decide, in the databases that this process can open. */
   async locate(server: Server): Promise<readonly LocatedBranch[]> {
-    const { branches, through } = await server.list()
+    const withHelpers = new Set<string | undefined>()
+    const { branches, through } = await server.list({ onAbandonedHelper: (name) => withHelpers.add(name) })
+    for (const name of withHelpers) {
+      const member =
+        name === undefined ? through : server.members.find((each) => each.server?.target?.database === name)
+      await member?.inDoubt.retireHelpers?.().catch(() => {})
+    }
     return branches.flatMap((branch) => {
       const found = isDecidingCluster(branch.cluster) && this.#wayTo(branch, server, through)
       return found ? { ...branch, ...found } : []

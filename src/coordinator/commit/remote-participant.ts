@@ -73,7 +73,13 @@ export function remoteDatabase({
       return { vote: found === undefined ? 'abort' : 'commit', evidence: found?.evidence }
     },
     decide: (branch, decision) => (decision === 'commit' ? inDoubt.commit(branch) : inDoubt.abort(branch)),
-    inDoubt: () => inDoubt.list(),
+    inDoubt() {
+      if (inDoubt.retireHelpers === undefined) return inDoubt.list()
+      const abandoned = new Set<unknown>()
+      return inDoubt
+        .list(undefined, { onAbandonedHelper: (database) => abandoned.add(database) })
+        .finally(() => (abandoned.size > 0 ? inDoubt.retireHelpers?.().catch(() => {}) : undefined))
+    },
     ended: inDoubt,
   }
 }

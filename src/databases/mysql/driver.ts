@@ -37,6 +37,8 @@ import { type WatchedPool, WatchedSession, watchPool } from './watched-session.t
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
 export interface MysqlPooledSession<Client> extends ApplicationSession {
+  /** Identifies the driver's connection, across its uses. */
+  readonly connection: object
   /** Whether the pool has the option `multipleStatements`. */
   readonly allowsMultipleStatements: boolean
   /** Changes with the session's SQL mode. */
@@ -139,6 +141,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   get isReady(): boolean {
     const { status, identity } = this.#watched
     return identity !== undefined && status.isClean && status.hasAutocommit === true
+  }
+
+  get connection(): object {
+    return this.#core
   }
 
   get syntax(): Syntax {

@@ -15,6 +15,7 @@ import {
   BlockerSearch,
   beginInSession,
   CALL_MS_MAX,
+  type CommitOrdering,
   checkInSession,
   checkPreparedMax,
   type DatabaseServer,
@@ -55,6 +56,7 @@ import { inspectMysql, mysqlBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
 import { mysqlLockView } from './lock-view.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './lock-waits.ts'
+import { LOCKING_BRANCH, RestartFence } from './ordering/restart-fence.ts'
 import { mysqlServer } from './server.ts'
 import { surveyMysql } from './setup-check.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -182,6 +184,8 @@ export class MysqlResource<Client> implements Resource<Client> {
   readonly server: DatabaseServer
   readonly inspection: DatabaseInspector
   readonly lockWaits: LockWaitSource
+  readonly ordering: CommitOrdering
+  readonly #fence: RestartFence
   readonly #access: Access<HeldSession<Client>>
   readonly #witness: Witness | undefined
   readonly #blockers: BlockerSearch
@@ -214,6 +218,8 @@ export class MysqlResource<Client> implements Resource<Client> {
     const access = this.#access
     this.inDoubt = new MysqlInDoubt(access, this.#witness, close)
     this.server = mysqlServer(access, pool?.key)
+    this.#fence = new RestartFence(name, clock)
+    this.ordering = this.#fence
     this.#blockers = new BlockerSearch(name, clock, () =>
       withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => mysqlBlockers(run, clock)),
     )
@@ -251,13 +257,21 @@ export class MysqlResource<Client> implements Resource<Client> {
     return pool && sessionAllocator.describe(pool)
   }
 
-  async begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
+  begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
+    if (options.ordering === undefined) return this.#begin(identity, options)
+    return this.#fence
+      .whenOpen(() => this.#begin(identity, options), LazyBeginOptions.signalOf(options))
+      .then((branch) => Object.assign(branch, { ordered: LOCKING_BRANCH }))
+  }
+
+  async #begin(identity: BranchIdentity, options: BeginOptions): Promise<BranchSession<Client>> {
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const signal = LazyBeginOptions.signalOf(options)
     const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
     return beginInSession(access, identity.txid, signal, async (held) => {
       const { hasServerSessionId, server, whyNotPrepare } = await this.#survey(held)
       const witness = await this.#witness?.rowFor(held.run)
+      if (options.ordering !== undefined) await this.#fence.pass(held, witness, hasServerSessionId)
       if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)
       const { isolation } = options
       // For the next transaction only: the session returns to its pool unchanged.
@@ -286,7 +300,8 @@ export class MysqlResource<Client> implements Resource<Client> {
         locks,
         whyNotPrepare,
         isMariadb: server.isMariadb,
-        writesRowFirst: server.isMariadb && isSerializable,
+        // A rollback to a savepoint that precedes InnoDB's first statement would release the read locks.
+        writesRowFirst: (server.isMariadb && isSerializable) || options.ordering !== undefined,
       })
     })
   }

@@ -139,6 +139,18 @@ export class WitnessTable {
     return Number(horizon?.made_ms ?? 0)
   }
 
+  /** The run of the server in which `RestartFence` last opened. */
+  async clearedRun(run: Run): Promise<number> {
+    return -Number((await run(`SELECT made_ms FROM ${this.#quoted} WHERE gid = 'cleared' LIMIT 1`))[0]?.made_ms)
+  }
+
+  /** @param id is stored as a negative number, which is no time */
+  async recordClearedRun(run: Run, id: number): Promise<void> {
+    await run(
+      `INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('cleared', ${-id}) ON DUPLICATE KEY UPDATE made_ms = ${-id}`,
+    )
+  }
+
   /**
    * Whether the branch that has written its row was committed. Waits for the branch's end: until then the row is
    * locked.

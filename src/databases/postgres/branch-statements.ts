@@ -106,10 +106,11 @@ export class BranchStatements {
     return probes ? [{ text: `SELECT ${PROBE.always}${this.#check}` }, ...statements] : statements
   }
 
-  /** Adds the statement that stores a key's result before the last of `ending`. The application's own role may not write it. */
-  withResult(ending: readonly OwnStatement[], result: OwnStatement): readonly OwnStatement[] {
-    const resetRole = this.#resetRole.filter((statement) => !ending.includes(statement))
-    return [...ending.slice(0, -1), ...resetRole, result, ...ending.slice(-1)]
+  /** Adds writes to Concordat's tables before the last of `ending`. The application's own role may not write there. */
+  withWrites(ending: readonly OwnStatement[], writes: readonly OwnStatement[]): readonly OwnStatement[] {
+    const last = ending.at(-1)!
+    const resetRole = last.text.startsWith('PREPARE') ? [] : this.#resetRole.filter((each) => !ending.includes(each))
+    return [...ending.slice(0, -1), ...resetRole, ...writes, last]
   }
 
   #insertionsInto(table: string): CommitRowInsertions {

@@ -38,6 +38,7 @@ import { explainPrepare, isRefusal, sqlStateOf } from './errors.ts'
 import { evidenceToken, findPrepared } from './in-doubt.ts'
 import { reserveKey, resultStatement } from './keys.ts'
 import type { Opening } from './opening.ts'
+import type { PostgresOrderedBranch } from './ordering/ordered-branch.ts'
 import { endPrepared } from './phase-two.ts'
 import { confirmWait, readDurably, readProbe } from './standby-wait.ts'
 import { CACHE_POSITION, UNKNOWN_POSITION } from './wal-position.ts'
@@ -58,6 +59,7 @@ interface Parts<Client> {
   readonly prepareObstacle: (held: DriverSession<unknown>) => Promise<string | undefined> | undefined
   readonly blockers: BlockerSearch
   readonly phaseTwo: PostgresDriver<Client> | undefined
+  readonly ordered?: PostgresOrderedBranch | undefined
 }
 
 interface DeferredRow {
@@ -76,10 +78,10 @@ type Progress =
 
 /** A branch in PostgreSQL: BEGIN … PREPARE TRANSACTION … COMMIT PREPARED. */
 export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Client> {
-  const { gid, queue, access, held, statements, slots, phaseTwo, blockers } = parts
+  const { gid, queue, access, held, statements, slots, phaseTwo, blockers, ordered } = parts
   const lendable = held.lend(queue)
   const steps = new PostgresSteps(parts)
-  return new BranchLifecycle({
+  const branch = new BranchLifecycle({
     gid,
     guard: () => held.guarded(lendable),
     lendable,
@@ -92,6 +94,7 @@ export function postgresBranch<Client>(parts: Parts<Client>): BranchSession<Clie
     phaseTwo,
     blockers,
   })
+  return ordered === undefined ? branch : Object.assign(branch, { ordered })
 }
 
 /**
@@ -111,12 +114,14 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly prepareObstacle: Parts<unknown>['prepareObstacle']
   readonly #gate: PreparedSlotGate | undefined
   readonly #slotsOf: Parts<unknown>['slotsOf']
+  readonly #ordered: PostgresOrderedBranch | undefined
   #progress: Progress = { kind: 'working' }
   #hasPromisedWitness = false
   /** Stores the result of the branch's idempotency key. */
   #result: OwnStatement | undefined
 
-  constructor({ access, gid, queue, opening, statements, slots, slotsOf, prepareObstacle }: Parts<unknown>) {
+  constructor({ access, gid, queue, opening, statements, slots, slotsOf, prepareObstacle, ordered }: Parts<unknown>) {
+    this.#ordered = ordered
     this.#gate = slots
     this.#slotsOf = slotsOf
     this.#resource = access.resource
@@ -191,7 +196,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const { probes } = this.#statements
     const send = () =>
       progress.kind === 'rowInserted'
-        ? held.run('COMMIT')
+        ? this.#watched(held.run('COMMIT'))
         : this.#send(held, this.#ending(this.#statements.commit(!isKnown, probes.isDue(held))))
     const { cancelledWaits } = held
     const escaped = (): Error => new BranchOutcomeUnknownError(this.#gid, { cause: this.#queue.escape() })
@@ -235,12 +240,15 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   get #mustPrepare(): boolean {
     const { mayHaveWritten, affectsOthers } = this.#queue.work
-    return mayHaveWritten || affectsOthers || this.#result !== undefined
+    return mayHaveWritten || affectsOthers || this.#result !== undefined || this.#ordered !== undefined
   }
 
-  /** The first round trip after the application's last statement also stores the result. */
+  /** The first round trip after the application's last statement also stores the result, and orders the commit. */
   #ending(statements: readonly OwnStatement[]): readonly OwnStatement[] {
-    return this.#result === undefined ? statements : this.#statements.withResult(statements, this.#result)
+    const result = this.#result
+    if (result === undefined && this.#ordered === undefined) return statements
+    const ordering = this.#ordered?.statements(this.#opening === undefined ? this.#marker : '') ?? []
+    return this.#statements.withWrites(statements, result === undefined ? ordering : [result, ...ordering])
   }
 
   /** Calls `work` when the server has answered all statements of the application, unless one of them has ended the transaction. */
@@ -261,7 +269,11 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   #send(held: DriverSession<unknown>, statements: readonly OwnStatement[]): Promise<PostgresResult> {
     const pipeline = this.#statements.profile.hasServerSessionId ? held.pipeline : undefined
-    return pipeline?.isIdle === true ? pipeline.run(statements) : held.run(asOneString(statements))
+    return this.#watched(pipeline?.isIdle === true ? pipeline.run(statements) : held.run(asOneString(statements)))
+  }
+
+  #watched(reply: Promise<PostgresResult>): Promise<PostgresResult> {
+    return this.#ordered === undefined ? reply : reply.catch(this.#ordered.failed)
   }
 
   #committed(
@@ -285,7 +297,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
       return Promise.reject(new BranchAbortedError(this.#gid))
     const { table, row } = deferred
     const statements = this.#statements.commitWithRow(table, row, this.#statements.probes.isDue(held))
-    const commit = () => pipeline.run(this.#ending(statements))
+    const commit = () => this.#watched(pipeline.run(this.#ending(statements)))
     return withCrashPoints('one-phase', this.#gid, this.#resource, commit).then(
       (reply) => this.#committed(held, cancelledWaits, reply),
       (error: unknown) => {
@@ -298,7 +310,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const countsSlots = this.#gate?.isDue === true
     const { probes } = this.#statements
-    const assignsXid = this.#queue.work.affectsOthers || this.#hasPromisedWitness
+    const assignsXid = this.#queue.work.affectsOthers || this.#hasPromisedWitness || this.#ordered !== undefined
     const statements = this.#ending(this.#statements.prepare(this.#gid, assignsXid, countsSlots, probes.isDue(held)))
     const { cancelledWaits } = held
     return withCrashPoints('prepare', this.#gid, this.#resource, () => this.#send(held, statements)).then((reply) => {

@@ -2,6 +2,7 @@ import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
 import { type Blocker, type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, statementHead } from '../sql/index.ts'
 import { blockedBy, type PreparedLock, sessionsBehind, type Waiter } from './blocked-sessions.ts'
 import type { Row, Run } from './driver.ts'
+import { isHelper } from './ordering/helper-sql.ts'
 import { mayActAs } from './privileges.ts'
 import { elementsOf } from './result-values.ts'
 
@@ -56,7 +57,8 @@ export async function inspectPostgres(run: Run, cluster: ClusterId | undefined):
   const server = (await run(SLOTS)).rows[0] ?? {}
   const prepared = (await run(PREPARED)).rows
   const isIdle = prepared.length === 0
-  const here = prepared.filter((row) => row.here === true)
+  const others = prepared.filter(({ gid }) => !isHelper(gid))
+  const here = others.filter((row) => row.here === true)
   const held = isIdle ? [] : heldBy(here, (await run(HELD)).rows)
   const waiters = isIdle ? [] : (await run(WAITING)).rows.map(toWaiter)
   const blocking = blockedBy(held, waiters)
@@ -80,7 +82,7 @@ export async function inspectPostgres(run: Run, cluster: ClusterId | undefined):
     branches,
     otherClusters: all.filter((each) => each.cluster !== cluster),
     unattributed: NOTHING_BLOCKED,
-    foreign: { here: here.length - branches.length, elsewhere: prepared.length - here.length },
+    foreign: { here: here.length - branches.length, elsewhere: others.length - here.length },
     slots: { max: Number(server.max), used: prepared.length },
     refusal: refusalOf(here.filter(({ gid }) => parseGid(String(gid))?.cluster === cluster && cluster !== undefined)),
     notes: server.sees_all === true ? [] : [NOT_ALL_SEEN],

@@ -13,6 +13,7 @@ import type {
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
 import type { DriverSession, Row, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
+import { ABANDONED_MS, isAbandonedHelper, retireOlder } from './ordering/retirement.ts'
 import { endPrepared } from './phase-two.ts'
 import { firstRowIfAllowed } from './privileges.ts'
 import { readDurably, readProbe } from './standby-wait.ts'
@@ -42,7 +43,16 @@ export class PostgresInDoubt implements PreparedBranches {
   }
 
   list(cluster?: ClusterId, options?: ListOptions): Promise<readonly PreparedBranch[]> {
-    return this.#run(async (run) => ownBranches((await run(prepared(options))).rows, cluster))
+    return this.#run(async (run) => {
+      const { rows } = await run(prepared(options))
+      for (const row of rows)
+        if (isAbandonedHelper(row)) options?.onAbandonedHelper?.((row.other as string) ?? undefined)
+      return ownBranches(rows, cluster)
+    })
+  }
+
+  async retireHelpers(): Promise<void> {
+    await withSession(this.#access, this.#callMs, (session) => retireOlder(session, ABANDONED_MS))
   }
 
   listOnPrimary(

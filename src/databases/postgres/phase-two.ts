@@ -43,7 +43,7 @@ function refused(error: unknown): SettleResult {
  *
  * @throws `refusal` when it may not
  */
-async function asOwner(run: Run, gid: Gid, end: () => Promise<unknown>, refusal: unknown): Promise<void> {
+export async function asOwner(run: Run, gid: string, end: () => Promise<unknown>, refusal: unknown): Promise<void> {
   const owner = `SELECT current_setting('role') AS role, set_config('role', owner::text, false) AS owner
     FROM pg_prepared_xacts WHERE gid = '${gid}' AND database = current_database()`
   const taken = (await run(owner).catch(() => undefined))?.rows[0]

@@ -17,6 +17,7 @@ import {
   BlockerSearch,
   beginInSession,
   CALL_MS_MAX,
+  type CommitOrdering,
   checkInSession,
   checkPreparedMax,
   type DatabaseServer,
@@ -57,6 +58,9 @@ import { postgresLockView } from './lock-view.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
 import { observePgPool, observeSql } from './observe-pool.ts'
 import { Opening, openingSql } from './opening.ts'
+import { examineHelpers } from './ordering/helper-setup.ts'
+import { Helpers } from './ordering/helpers.ts'
+import { closeGate, orderedRules, PostgresOrderedBranch } from './ordering/ordered-branch.ts'
 import { ambientPgPool } from './pg/ambient-pool.ts'
 import { pgDriver } from './pg/driver.ts'
 import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
@@ -216,6 +220,8 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly server: DatabaseServer
   readonly inspection: DatabaseInspector
   readonly lockWaits: LockWaitSource
+  readonly ordering: CommitOrdering
+  readonly #helpers: Helpers
   readonly #access: Access<DriverSession<Client>>
   readonly #phaseTwo: PostgresDriver<Client> | undefined
   readonly #blockers: BlockerSearch
@@ -252,15 +258,18 @@ export class PostgresResource<Client> implements Resource<Client> {
     const direct = { ...access, driver: this.#phaseTwo ?? driver }
     this.inDoubt = new PostgresInDoubt(direct, this.#witness, close)
     this.server = postgresServer(access, pool?.key)
+    this.#helpers = new Helpers(settle === undefined ? access : { ...direct, pool: undefined })
+    this.ordering = this.#helpers
     this.#blockers = new BlockerSearch(name, clock, () =>
       withSession(direct, LOCK_QUERY_MS_MAX, ({ run }) => postgresBlockers(run)),
     )
     this.inspection = {
       inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster)),
       examine: () =>
-        examineInSession(access, async ({ run }) => [
-          ...(await examinePostgres(run, clock)),
-          ...(await examineWitness(run, this.#witness)),
+        examineInSession(access, async (session) => [
+          ...(await examinePostgres(session.run, clock)),
+          ...(await examineWitness(session.run, this.#witness)),
+          ...(await examineHelpers(session)),
         ]),
     }
     this.lockWaits = {
@@ -311,15 +320,21 @@ export class PostgresResource<Client> implements Resource<Client> {
   #open(
     held: DriverSession<Client>,
     identity: BranchIdentity,
-    { isolation, mayDeferBegin }: BeginOptions,
+    { isolation, mayDeferBegin, ordering }: BeginOptions,
   ): BranchSession<Client> | Promise<BranchSession<Client>> {
     const { resource, clock } = this.#access
     const statements = this.#statements!
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    const defers = mayDeferBegin === true && statements.profile.hasServerSessionId && held.pipeline !== undefined
+    const gateMs = ordering?.excludesWritersMs
+    const defers =
+      mayDeferBegin === true &&
+      gateMs === undefined &&
+      statements.profile.hasServerSessionId &&
+      held.pipeline !== undefined
     const opening = defers ? new Opening(resource, held, isolation) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
-    const queue = new StatementQueue({ gid, resource, rules: statements.rules, clock, opening, hasServerEnded })
+    const rules = ordering === undefined ? statements.rules : orderedRules(statements.rules)
+    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded })
     const branch = postgresBranch({
       gid,
       queue,
@@ -332,11 +347,12 @@ export class PostgresResource<Client> implements Resource<Client> {
       prepareObstacle: this.#prepareObstacle,
       phaseTwo: this.#phaseTwo,
       blockers: this.#blockers,
+      ordered: ordering && new PostgresOrderedBranch(this.#helpers, held, queue),
     })
     if (defers) return branch
     return held
       .run(openingSql(gid, isolation, !held.canCancel && statements.profile.checksConnection))
-      .then(() => branch)
+      .then(() => (gateMs === undefined ? branch : closeGate(held.run, gateMs).then(() => branch)))
   }
 
   /** Asks again each time, because the operator may have changed the setting. */

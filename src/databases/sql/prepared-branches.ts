@@ -37,6 +37,8 @@ export interface PreparedBranch {
 export interface ListOptions {
   /** Includes the other databases of the server. XA always does. */
   readonly isWholeServer?: boolean
+  /** Called if a database needs `retireHelpers`. @param database as in `PreparedBranch` */
+  readonly onAbandonedHelper?: (database: string | undefined) => void
 }
 
 /** Finds and settles prepared branches from any process. Every call may throw ResourceUnavailableError. */
@@ -70,6 +72,8 @@ export interface PreparedBranches {
    * is limited to this database's own table, because the caller has compared only its rows
    */
   forgetEvidence(cluster: ClusterId, beforeMs: number, options?: { readonly needsHorizon?: boolean }): Promise<void>
+  /** Rolls back the helper transactions of the level `globally serializable` that dead processes have left, and that no branch needs. */
+  retireHelpers?(): Promise<void>
   /** Absent if branches write no witness rows that could be compared with the decisions. */
   readonly witnesses?: WitnessRows | undefined
   close(): Promise<void>

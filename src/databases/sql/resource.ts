@@ -5,6 +5,7 @@ import type { DecidingSession, DecisionStore, DecisionStoreOptions } from './dec
 import type { DatabaseInspector } from './inspection.ts'
 import type { KeyedSession, KeyStore, KeyStoreOptions } from './keys/key-store.ts'
 import type { LockWaitSource } from './lock-waits.ts'
+import type { CommitOrdering, OrderedBranch, OrderingRequest } from './ordering/commit-ordering.ts'
 import type { BranchIdentity, PreparedBranches, SettleResult } from './prepared-branches.ts'
 
 /**
@@ -43,6 +44,9 @@ export interface Resource<Session, Kind extends string = ResourceKind> {
   /** Absent if it shares its server with no other database, as far as recovery can tell. */
   readonly server?: DatabaseServer
 
+  /** Absent if it can't give the level `globally serializable`. */
+  readonly ordering?: CommitOrdering
+
   /** Absent if it can't be a deciding database. Connects at first use. */
   decisionStore?(options: DecisionStoreOptions): DecisionStore
 
@@ -65,6 +69,8 @@ export interface BeginOptions {
   readonly signal?: AbortSignal | undefined
   /** Default: the session's level. */
   readonly isolation?: IsolationLevel | undefined
+  /** Only with `serializable`, and after `CommitOrdering.admit`. */
+  readonly ordering?: OrderingRequest
   /** Whether the branch may stay unprepared beside other branches. Then its caller asks `prepareObstacle` before PREPARE. */
   readonly mayStayUnprepared?: boolean
   /**
@@ -116,6 +122,8 @@ export interface BranchSession<Session>
   readonly savepoint?: Savepoint | undefined
   /** Absent if a prepared branch keeps all its locks. */
   readonly unpreparedLocks?: UnpreparedLocks
+  /** Defined if it began with the option `ordering`. */
+  readonly ordered?: OrderedBranch
 
   /** Gives the open branch the `gid` of another cluster. No effect where the server has been told the gid, as with XA. */
   rename?(cluster: ClusterId): void

@@ -218,7 +218,7 @@ export class ApplicationTables {
 
   #transact<T>(isolation: IsolationLevel | undefined, work: (tx: Transaction) => Promise<T>): Promise<T> {
     return outside(() =>
-      this.#concordat.transaction({ attempts: ATTEMPTS, isolation }, (tx) => {
+      this.#concordat.transaction({ attempts: ATTEMPTS, isolation: isolation ?? {} }, (tx) => {
         if (!this.#sessions.isLocated) this.#own.add(tx)
         return work(tx)
       }),

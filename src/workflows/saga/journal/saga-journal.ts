@@ -100,7 +100,7 @@ export class SagaJournal extends ApplicationTables {
   /** Probes the database with a single attempt to read the saga. */
   isReachable({ name, id }: Owned): Promise<boolean> {
     const read = async (tx: Transaction): Promise<unknown> => this.find(await this.sendIn(tx), name, id)
-    return outside(() => this.#concordat.transaction({ attempts: 1, timeoutMs: PROBE_MS }, read)).then(
+    return outside(() => this.#concordat.transaction({ attempts: 1, timeoutMs: PROBE_MS, isolation: {} }, read)).then(
       () => true,
       () => false,
     )
