@@ -10,7 +10,7 @@ import { isExpected, Verifier } from './lib/spin.mjs'
 
 const USAGE = `Usage: npm run models -- [options] [name ...]
 
-Checks the models of the commit protocol. With names, runs only those checks, or those of the model "fleet", "deciding", "shards" or "keys".
+Checks the models of the commit protocol. With names, runs only those checks, or those of the model "fleet", "deciding", "shards", "keys" or "serializable".
 
   --quick  only the searches that npm test runs
   --slow   only the other searches

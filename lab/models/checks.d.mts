@@ -1,5 +1,5 @@
 export interface Check {
-  readonly model: 'fleet' | 'deciding' | 'shards' | 'keys'
+  readonly model: 'fleet' | 'deciding' | 'shards' | 'keys' | 'serializable'
   readonly kind: 'design' | 'reachable' | 'variant' | 'limit'
   readonly name: string
   readonly variant?: string

@@ -2,6 +2,7 @@
 import { DECIDING_CHECKS } from './deciding/checks.mjs'
 import { KEY_CHECKS } from './keys/checks.mjs'
 import { fails, holds, long, variant } from './searches.mjs'
+import { SERIALIZABLE_CHECKS } from './serializable/checks.mjs'
 import { SHARD_CHECKS } from './shards/checks.mjs'
 
 const SAFETY = ['p1', 'p2', 'p5', 'p8', 'p9']
@@ -88,4 +89,5 @@ export const CHECKS = [
   ...DECIDING_CHECKS.map((check) => ({ ...check, model: 'deciding' })),
   ...SHARD_CHECKS.map((check) => ({ ...check, model: 'shards' })),
   ...KEY_CHECKS.map((check) => ({ ...check, model: 'keys' })),
+  ...SERIALIZABLE_CHECKS.map((check) => ({ ...check, model: 'serializable' })),
 ]

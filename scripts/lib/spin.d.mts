@@ -8,7 +8,7 @@ export interface Report {
 }
 
 export function modelOptions(
-  model: 'fleet' | 'deciding' | 'shards' | 'keys',
+  model: 'fleet' | 'deciding' | 'shards' | 'keys' | 'serializable',
 ): Record<'variant' | 'scenario' | 'checked', Map<string, number>>
 export function readReport(output: string, exitCode: number | string): Report
 export function isExpected(check: { expected: string; properties: readonly string[] }, report: Report): boolean

@@ -10,6 +10,7 @@ const MODELS = {
   deciding: { folder: join(root, 'lab/models/deciding'), main: 'deciding.pml' },
   shards: { folder: join(root, 'lab/models/shards'), main: 'shards.pml' },
   keys: { folder: join(root, 'lab/models/keys'), main: 'keys.pml' },
+  serializable: { folder: join(root, 'lab/models/serializable'), main: 'serializable.pml' },
 }
 const MEMORY_MB_MAX = 3500
 const PROGRESS_STATES_MIN = 1_000_000

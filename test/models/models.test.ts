@@ -55,6 +55,7 @@ test.each([
   ['deciding', 'The deciding database model'],
   ['shards', 'The shard model'],
   ['keys', 'The key model'],
+  ['serializable', 'The isolation model'],
 ] as const)('every variant of the model %s has a quick search, and "%s" names every check', (model, heading) => {
   const checks = CHECKS.filter((check) => check.model === model)
   const quick = checks.filter(({ kind, isQuick }) => kind === 'variant' && isQuick).map(({ name }) => name)

@@ -25,7 +25,7 @@ test('each variant of the models has one mutant, and no mutant names another var
   // These rules, and those of keys, are in SQL statements or in the drivers, which the simulator does not run.
   const inSql = ['insert-outside-branch', 'delete-abort-rows', 'terminated-after-commit']
   // The simulator has a single deciding database.
-  const simulated = CHECKS.filter(({ model }) => model !== 'keys' && model !== 'shards')
+  const simulated = CHECKS.filter(({ model }) => model === 'fleet' || model === 'deciding')
   const variants = new Set(simulated.flatMap(({ variant }) => variant ?? []))
   expect([...MUTANTS.flatMap(({ variant }) => variant ?? []), ...inSql].sort()).toEqual([...variants].sort())
 })
