@@ -31,6 +31,7 @@ import { benchRecovery } from './recovery.ts'
 import { benchRestart } from './restart.ts'
 import { benchRoundTrips } from './round-trips.ts'
 import { benchSagas } from './sagas.ts'
+import { benchSerializable } from './serializable.ts'
 import { benchServices } from './services.ts'
 import { benchSim } from './sim.ts'
 import { benchTransfer } from './transfer.ts'
@@ -46,6 +47,7 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   services: benchServices,
   'key-value': benchKeyValue,
   deadlocks: benchDeadlocks,
+  serializable: benchSerializable,
   metrics: benchMetrics,
   console: benchConsole,
   'console-pages': benchConsolePages,
