@@ -14,10 +14,13 @@ export interface ApplicationConfig {
   /** The file to which each known outcome is appended, as a line `booking outcome`. */
   readonly outcomesFile: string
   readonly horizon: number
+  /** Whether it also transfers money between the two databases, and sums it. */
+  readonly hasAuditor?: boolean | undefined
 }
 
 export type ApplicationMessage =
   | ApplicationReport
+  | { readonly kind: 'audited'; readonly isRight: boolean }
   /** From a replica, before its first booking. All its txids name the same issuer as this one. */
   | { readonly kind: 'started'; readonly txid: Txid }
   /** From a replica, after its last report. It keeps running, because without a fleet only replicas recover. */

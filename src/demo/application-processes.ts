@@ -12,6 +12,7 @@ interface ApplicationListeners {
   readonly onReport: (report: ApplicationReport) => void
   /** Called just before a replica is killed, with the issuer of its txids. */
   readonly onReplicaKill: (issuer: IssuerId) => void
+  readonly onAudit?: (isRight: boolean) => void
   readonly onUnexpectedEnd: (line: string) => void
 }
 
@@ -51,6 +52,7 @@ export class ApplicationProcesses {
     const onMessage = (message: ApplicationMessage): void => {
       if (message.kind === 'started') application.issuer = issuerOf(message.txid)
       else if (message.kind === 'finished') onFinished()
+      else if (message.kind === 'audited') this.#listeners.onAudit?.(message.isRight)
       else {
         application.isBooking = true
         this.#listeners.onReport(message)

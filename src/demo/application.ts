@@ -31,7 +31,8 @@ class Application {
     this.#horizon = config.horizon
     this.#prng = new Prng(config.seed)
     this.#outcomesFile = openSync(config.outcomesFile, 'a')
-    const { name, endpoints, concurrency } = config
+    const { name, endpoints } = config
+    const concurrency = config.concurrency + (config.hasAuditor === true ? 3 : 0)
     if ('coordinators' in endpoints) {
       this.#concordat = new Concordat({ coordinators: endpoints.coordinators, name, strict: true })
       this.#book = bookings(this.#concordat, openCompanies(endpoints, concurrency + 2))
@@ -48,7 +49,15 @@ class Application {
     if (isReplica) send({ kind: 'started', txid: await this.#concordat.transaction(async ({ txid }) => txid) })
     const timer = setInterval(() => this.#report(), 50)
     this.#sagasStarted = untilDone(() => this.#book.sagas.start())
-    await Promise.all(Array.from({ length: this.#config.concurrency }, () => this.#bookUntilStopped()))
+    const { bank } = this.#book
+    const banking = [
+      () => bank.transfer(this.#prng),
+      async () => send({ kind: 'audited', isRight: await bank.audit() }),
+    ]
+    await Promise.all([
+      ...Array.from({ length: this.#config.concurrency }, () => this.#bookUntilStopped()),
+      ...(this.#config.hasAuditor === true ? banking.map((work) => this.#repeatUntilStopped(work)) : []),
+    ])
     await this.#sagasStarted
     await untilDone(() => this.#finishSagas())
     await this.#book.sagas.close()
@@ -73,6 +82,11 @@ class Application {
       const trip = this.#nextTrip()
       await (this.#sequence % 3 === 0 ? this.#bookInSteps(trip) : this.#bookAtOnce(trip))
     }
+  }
+
+  /** A kill may fail an attempt. */
+  async #repeatUntilStopped(work: () => Promise<void>): Promise<void> {
+    while (!this.#stopping) await Promise.all([work().catch(() => {}), pause(50)])
   }
 
   #nextTrip(): Trip {

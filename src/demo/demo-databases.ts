@@ -1,4 +1,5 @@
 import type pg from 'pg'
+import { CREATE_BANK } from './auditor/bank.ts'
 import {
   type DatabaseEndpoints,
   type Databases,
@@ -26,13 +27,13 @@ export class DemoDatabases {
   readonly #hotels: HotelsPool
   #blocks = 0
 
-  private constructor(servers: LocalServers, flights: LocalServer, hotels: LocalServer, decideIn: DecideIn) {
+  private constructor(servers: LocalServers, flights: LocalServer, hotels: LocalServer, neverPrepares: boolean) {
     this.#servers = servers
     this.servers = [
       ['flights', flights],
       ['hotels', hotels],
     ]
-    const role = decideIn === 'database' ? '; decides, and can’t prepare' : ''
+    const role = neverPrepares ? '; decides, and can’t prepare' : ''
     this.described = [describe('flights', flights) + role, describe('hotels', hotels)]
     this.endpoints = {
       flights: flights.url(),
@@ -46,18 +47,22 @@ export class DemoDatabases {
   }
 
   /** Starts the servers and fills the tables. Takes a few seconds on a cold machine. */
-  static async start(decideIn: DecideIn, progress: (line: string) => void): Promise<DemoDatabases> {
+  static async start(decideIn: DecideIn, progress: (line: string) => void, hasBank = false): Promise<DemoDatabases> {
     const servers = new LocalServers()
     try {
       const postgresOptions = { settings: { max_prepared_transactions: PREPARED_MAX, max_connections: '200' } }
       progress('starting PostgreSQL for flights')
       const flights = await servers.startPostgres({
-        settings: { ...postgresOptions.settings, ...(decideIn === 'database' && { max_prepared_transactions: '0' }) },
+        settings: {
+          ...postgresOptions.settings,
+          ...(decideIn === 'database' && !hasBank && { max_prepared_transactions: '0' }),
+        },
       })
       const hotels = await startHotels(servers, postgresOptions, progress)
-      const databases = new DemoDatabases(servers, flights, hotels, decideIn)
+      const databases = new DemoDatabases(servers, flights, hotels, decideIn === 'database' && !hasBank)
       progress(decideIn === 'fleet' ? 'creating seats, rooms, tickets and policies' : 'creating seats and rooms')
       await databases.#createTables()
+      if (hasBank) await databases.#createBank()
       if (decideIn === 'fleet') await databases.#createServiceDatabases()
       await databases.extendTo(0)
       return databases
@@ -102,6 +107,11 @@ export class DemoDatabases {
   async #createTables(): Promise<void> {
     await this.#flights.query('create table seats (id int primary key, taken_by text)')
     await createRooms(this.#hotels)
+  }
+
+  async #createBank(): Promise<void> {
+    const hotels: { query(sql: string): Promise<unknown> } = this.#hotels.pool
+    for (const sql of CREATE_BANK) await Promise.all([this.#flights.query(sql), hotels.query(sql)])
   }
 
   /** They are on the same server as flights, but separate from it. */

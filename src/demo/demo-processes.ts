@@ -37,6 +37,8 @@ export interface DemoOptions {
   readonly kills: KillSchedule
   readonly killsMax: number | undefined
   readonly seed: number
+  /** Adds transfers and an auditor at the level `globally serializable`. */
+  readonly hasAuditor?: boolean
   readonly decideIn: DecideIn
   /** Where the coordinators keep the decisions. */
   readonly log: 'raft' | 'etcd'
@@ -50,6 +52,7 @@ export class DemoProcesses {
   readonly #outcomesFile = join(this.#directory, 'told')
   readonly #watchdog: CleanupWatchdog
   readonly #statistics = new Statistics()
+  readonly #totals = { right: 0, wrong: 0 }
   readonly #console = new DemoConsole()
   #consoleLink: string | undefined
   #databases: DemoDatabases | undefined
@@ -72,10 +75,10 @@ export class DemoProcesses {
   }
 
   async setUp(stop: StopRequest): Promise<void> {
-    const { decideIn, concurrency, seed, kills } = this.#options
+    const { decideIn, concurrency, seed, kills, hasAuditor } = this.#options
     const say = (line: string): void => this.#view.say(line)
     const fail = (line: string): void => this.#fail(line)
-    const databases = await DemoDatabases.start(decideIn, say)
+    const databases = await DemoDatabases.start(decideIn, say, hasAuditor)
     this.#databases = databases
     stop.throwIfRequested()
     const withFleet = decideIn === 'fleet' ? await this.#startFleet(databases, stop) : undefined
@@ -86,9 +89,12 @@ export class DemoProcesses {
     this.#monitor = monitor
     const endpoints = withFleet?.endpoints ?? databases.endpoints
     this.#applications = new ApplicationProcesses(
-      { endpoints, concurrency, outcomesFile: this.#outcomesFile },
+      { endpoints, concurrency, outcomesFile: this.#outcomesFile, hasAuditor },
       {
         onReport: (report) => this.#statistics.add(report),
+        onAudit: (isRight) => {
+          this.#totals[isRight ? 'right' : 'wrong'] += 1
+        },
         onReplicaKill: (issuer) => monitor.killedReplicas.add(issuer, performance.now()),
         onUnexpectedEnd: fail,
       },
@@ -170,7 +176,8 @@ export class DemoProcesses {
     const found = await audit(this.#companies!, this.#outcomesFile)
     const resources = this.#described.map((line) => line.replace(/\s+/g, ' '))
     const run = { decideIn: this.#options.decideIn, seconds: this.#runMs / 1_000, resources }
-    return { report: makeReport(run, this.#statistics, found, this.#monitor!), found }
+    const report = makeReport(run, this.#statistics, found, this.#monitor!)
+    return { report: this.#options.hasAuditor === true ? { ...report, totals: this.#totals } : report, found }
   }
 
   /** Waits until nothing is in doubt, as long as branches keep ending. */

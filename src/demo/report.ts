@@ -41,6 +41,8 @@ export interface DemoReport {
   /** With a deciding database: the kills that left prepared branches, and the time from each until they had ended. */
   readonly locksFreeMs: { readonly kills: number; readonly p50: number | null; readonly max: number | null }
   readonly resources: readonly string[]
+  /** With `--auditor`: the totals of both banks that it saw. */
+  readonly totals?: { readonly right: number; readonly wrong: number }
 }
 
 export function makeReport(
@@ -86,6 +88,7 @@ export function isGood(report: DemoReport): boolean {
     report.moneyConserved !== false &&
     report.inDoubtAfter === 0 &&
     report.openSagas === 0 &&
+    (report.totals?.wrong ?? 0) === 0 &&
     report.contradictions === 0
   )
 }
@@ -142,11 +145,15 @@ function verdict(report: DemoReport, audit: Audit, colors: Colors): string {
 function companyLines(report: DemoReport, audit: Audit, colors: Colors): readonly string[] {
   const line = (what: string, good: boolean): string =>
     `  ${what.padEnd(36)} ${good ? colors.green('yes') : colors.red('NO')}`
+  const { totals } = report
   const booked = Object.entries(audit.booked).map(([what, bookings]) => `${formatCount(bookings)} ${what}`)
   return [
     `  ${booked.join(', ')}`,
     line('every booking is all or nothing', report.atomic),
     ...(report.moneyConserved === null ? [] : [line('money conserved', report.moneyConserved)]),
+    ...(totals === undefined
+      ? []
+      : [line(`${plural(totals.right + totals.wrong, 'audit')} saw the same total`, totals.wrong === 0)]),
     line('no branch left in doubt', report.inDoubtAfter === 0),
     line('every saga whole, or undone', report.openSagas === 0),
     line('every reported outcome is true', report.contradictions === 0),

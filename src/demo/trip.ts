@@ -3,6 +3,7 @@ import { mysql } from '../databases/mysql/index.ts'
 import { postgres } from '../databases/postgres/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
 import { Refused, type Sagas, sagas } from '../workflows/saga/index.ts'
+import { Bank } from './auditor/bank.ts'
 import type { Companies, Databases, HotelsPool } from './companies.ts'
 import { hasMoney } from './participant-processes.ts'
 import { RoundRobinClient } from './round-robin-client.ts'
@@ -27,6 +28,7 @@ export interface Bookings {
   /** In steps. A payment is then a call to a card company, which takes part in no transaction. */
   readonly inSteps: Book
   readonly sagas: Sagas
+  readonly bank: Bank
 }
 
 /**
@@ -34,7 +36,7 @@ export interface Bookings {
  * function; everything else in this folder runs and checks the demo.
  */
 export function bookings(concordat: Concordat, companies: Companies): Bookings {
-  const { flights, takeSeat, freeSeat, takeRoom, freeRoom } = seatsAndRooms(companies)
+  const { flights, hotels, takeSeat, freeSeat, takeRoom, freeRoom } = seatsAndRooms(companies)
   const { payments, endpoints } = companies
   const cards = new CardCompany(endpoints.cards)
   const issueTicket = caller('tickets', [endpoints.tickets.url])
@@ -71,6 +73,7 @@ export function bookings(concordat: Concordat, companies: Companies): Bookings {
       }),
     inSteps: (trip) => bookTrip.run(trip.booking, trip),
     sagas: trips,
+    bank: new Bank(concordat, [flights, hotels]),
   }
 }
 
@@ -93,6 +96,7 @@ export function databaseBookings(databases: Databases): Bookings & { readonly co
       }),
     inSteps: (trip) => bookTrip.run(trip.booking, trip),
     sagas: trips,
+    bank: new Bank(concordat, [flights, hotels]),
     concordat,
   }
 }

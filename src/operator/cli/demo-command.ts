@@ -7,6 +7,7 @@ interface DemoFlags {
   readonly json?: boolean
   readonly yes?: boolean
   readonly databasesOnly?: boolean
+  readonly auditor?: boolean
   readonly seconds?: number
   readonly decideIn: 'fleet' | 'database'
   readonly applications?: number
@@ -40,6 +41,7 @@ export function addDemoCommand(program: Command): void {
     .option('--json', 'print the result as one line of JSON (the last line of stdout)')
     .option('--yes', 'install drivers and a database server for the demo, if they are missing, without a question')
     .option('--databases-only', 'only start two temporary PostgreSQL servers and print their URLs; Ctrl-C deletes them')
+    .option('--auditor', 'also move money between the two databases, and sum it in globally serializable transactions')
     .option('--seconds <n>', 'how long a --once run books (default: 30; with --kills no limit)', positive)
     .addOption(
       new Option('--decide-in <where>', 'database: run on two databases alone, and kill only the applications')
@@ -82,6 +84,7 @@ export function addDemoCommand(program: Command): void {
         kills: schedule(flags),
         killsMax: flags.kills,
         seed: flags.seed,
+        hasAuditor: flags.auditor === true,
         decideIn: flags.decideIn,
         log: flags.log,
       })
