@@ -6,7 +6,7 @@ import proofs from './promises.json' with { type: 'json' }
 test('every promise and every failure of the design page has proofs', () => {
   const design = readFileSync(new URL('../../docs/internals/design.md', import.meta.url), 'utf8')
   const promises = [...design.matchAll(/^\| (P\d+) \|/gm)].map(([, promise]) => promise)
-  expect(promises).toHaveLength(11)
+  expect(promises).toHaveLength(12)
   const failures = Array.from({ length: 9 }, (_, index) => `F${index + 1}`)
   expect(new Set(proofs.map(({ promise }) => promise))).toEqual(new Set([...promises, ...failures]))
 })
