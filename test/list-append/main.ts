@@ -108,7 +108,7 @@ async function playRound(seed: number): Promise<void> {
       committed: verdict.size.ok,
       applicationKills,
       serverKills,
-      isValid: verdict.valid,
+      isValid: verdict.valid && verdict.size.appendsUnobserved === 0,
       adya: outside?.status,
     }
     const line = JSON.stringify({ seed, mode, second, ...result, failed: verdict.size.fail, anomalies: verdict.counts })

@@ -91,8 +91,10 @@ export class SerializableCall {
     if (ordered.some(({ refusal }) => refusal === 'conflict')) this.#conflicts += 1
     const isLastChance = this.#conflicts > 0 && attempt + 1 === this.#attempts
     this.#excludesWriters = !this.#hasWritten && (this.#conflicts >= CONFLICTS_MAX || isLastChance)
-    for (const { session, resource } of branches) {
-      let isExcluded = session?.ordered?.refusal === 'excluded'
+    if (!ordered.some(({ refusal }) => refusal === 'excluded')) return
+    // The reader's branches don't end at the same moment.
+    for (const { resource } of branches) {
+      let isExcluded = true
       while (isExcluded && !isOver()) isExcluded = (await resource.ordering?.excludesWriters?.()) === true
     }
   }
