@@ -92,6 +92,7 @@ const seconds = Number(values.seconds) / modes.length / builds.length
 const unused = {
   transactions: 0,
   kills: 0,
+  tenants: 0,
   warmUp: 0,
   callers: 0,
   only: undefined,

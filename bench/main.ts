@@ -33,7 +33,9 @@ import { benchRoundTrips } from './round-trips.ts'
 import { benchSagas } from './sagas.ts'
 import { benchSerializable } from './serializable.ts'
 import { benchServices } from './services.ts'
+import { benchShardCosts, benchShardDeadlocks, benchShardKills, benchShardOutage, benchShardUpgrade } from './shards.ts'
 import { benchSim } from './sim.ts'
+import { benchTenantRecovery, benchTenants } from './tenants.ts'
 import { benchTransfer } from './transfer.ts'
 
 const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
@@ -59,6 +61,13 @@ const BENCHES: Readonly<Record<string, (run: Run) => Promise<Report>>> = {
   logs: benchLogs,
   'in-doubt': benchInDoubt,
   recovery: benchRecovery,
+  tenants: benchTenants,
+  'tenant-recovery': benchTenantRecovery,
+  'shard-costs': benchShardCosts,
+  'shard-outage': benchShardOutage,
+  'shard-kills': benchShardKills,
+  'shard-upgrade': benchShardUpgrade,
+  'shard-deadlocks': benchShardDeadlocks,
   'catch-up': benchCatchUp,
   restart: benchRestart,
   sim: benchSim,
@@ -74,11 +83,13 @@ const ONLY_NAMED = ['one-database', 'sagas', 'peers', 'peers-mariadb', 'peer-loc
 const TAKEN_BY = {
   only: ['peers', 'peers-mariadb', 'peer-locks'],
   node: ['peers', 'peers-mariadb'],
+  tenants: ['tenants'],
   callers: ['costs', 'one-database-costs', 'recovery'],
   'warm-up': ['costs', 'one-database-costs', 'one-database', 'peers', 'peers-mariadb'],
 }
 
 const KILLS = 100
+const TENANTS = 1_000
 const WARM_UP = 10_000
 /** Also the most: each row has a connection for each caller, and all rows share the servers. */
 const CALLERS = 32
@@ -92,7 +103,8 @@ Without a name, all benchmarks run except those that install other systems: ${ON
 
   --seconds <n>        measuring time for each figure (default: 5)
   --transactions <n>   transactions in the memory and restart benchmarks (default: 1000000)
-  --kills <n>          kills in the failover, logs, in-doubt and recovery benchmarks (default: ${KILLS})
+  --kills <n>          kills in failover, logs, in-doubt, recovery, tenant-recovery, shard-kills, shard-upgrade (default: ${KILLS})
+  --tenants <n>        databases in the tenants benchmark, about 4 MB of disk each (default: ${TENANTS})
   --warm-up <n>        transactions before measuring, in ${TAKEN_BY['warm-up'].join(', ')} (default: ${WARM_UP})
   --callers <n>        callers in ${TAKEN_BY.callers.join(', ')}, from 1 to ${CALLERS} (default: ${CALLERS})
   --only <a,b>         contenders in ${TAKEN_BY.only.join(', ')}: ${NAMES.join(', ')}
@@ -111,6 +123,7 @@ const { values, positionals } = parseArgs({
     kills: { type: 'string', default: String(KILLS) },
     'warm-up': { type: 'string' },
     callers: { type: 'string' },
+    tenants: { type: 'string' },
     only: { type: 'string' },
     node: { type: 'string' },
     json: { type: 'boolean', default: false },
@@ -128,9 +141,10 @@ const [seconds, transactions, kills] = [values.seconds, values.transactions, val
 ]
 const warmUp = Number(values['warm-up'] ?? WARM_UP)
 const callers = Number(values.callers ?? CALLERS)
+const tenants = Number(values.tenants ?? TENANTS)
 const unknown = names.find((name) => BENCHES[name] === undefined)
 const isUsable =
-  unknown === undefined && seconds > 0 && [transactions, kills, warmUp, callers].every(isCount) && callers <= CALLERS
+  unknown === undefined && seconds > 0 && [transactions, kills, warmUp, callers, tenants].every(isCount) && callers <= CALLERS
 
 if (values.help || !isUsable) {
   console.error(unknown === undefined ? USAGE : `there is no benchmark "${unknown}"\n\n${USAGE}`)
@@ -151,6 +165,7 @@ const options = {
   kills,
   warmUp,
   callers,
+  tenants,
   profile,
   only: values.only?.split(','),
   node: values.node,
@@ -187,7 +202,7 @@ if (values.json) console.log(JSON.stringify(all))
 function commandOf(name: string): string {
   const words = [`npm run bench -- ${name} --seconds ${seconds}`]
   if (kills !== KILLS) words.push(`--kills ${kills}`)
-  for (const option of ['warm-up', 'callers', 'only', 'node'] as const) {
+  for (const option of ['warm-up', 'callers', 'tenants', 'only', 'node'] as const) {
     if (option in values && TAKEN_BY[option].includes(name))
       words.push(`--${option}`, option === 'node' ? 'PATH' : values[option]!)
   }

@@ -6,6 +6,8 @@ export interface RunOptions {
   readonly transactions: number
   /** How often the failover benchmarks kill the leader. */
   readonly kills: number
+  /** The number of tenant databases. */
+  readonly tenants: number
   /** How many transactions an application runs before it is measured. */
   readonly warmUp: number
   /** The concurrency of the cost tables. */

@@ -24,7 +24,7 @@ export const previousReleaseFolder = join(root, 'node_modules/.cache/concordat',
 /** What the build reads. */
 const SOURCES = ['entry', 'scripts', 'src', 'package.json', 'tsconfig.json', 'tsconfig.build.json']
 /** What the command and the entry points load. */
-const PACKAGE_FILES = ['entry', 'bin', 'dist/exports', 'dist/if-this-file-is-missing', 'package.json']
+export const PACKAGE_FILES = ['entry', 'bin', 'dist/exports', 'dist/if-this-file-is-missing', 'package.json']
 
 export const RELEASE_NEEDS = {
   'previous-release': {
