@@ -144,7 +144,10 @@ const callers = Number(values.callers ?? CALLERS)
 const tenants = Number(values.tenants ?? TENANTS)
 const unknown = names.find((name) => BENCHES[name] === undefined)
 const isUsable =
-  unknown === undefined && seconds > 0 && [transactions, kills, warmUp, callers, tenants].every(isCount) && callers <= CALLERS
+  unknown === undefined &&
+  seconds > 0 &&
+  [transactions, kills, warmUp, callers, tenants].every(isCount) &&
+  callers <= CALLERS
 
 if (values.help || !isUsable) {
   console.error(unknown === undefined ? USAGE : `there is no benchmark "${unknown}"\n\n${USAGE}`)

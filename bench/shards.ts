@@ -39,7 +39,9 @@ export async function benchShardOutage(run: Run): Promise<Report> {
       const title = `${product}: ${titles[phase as keyof typeof titles]}`
       rows.push([title, perSecond.toFixed(1), ...[p50Ms, p99Ms, maxMs].map(ms), countsText(failures)])
     }
-    notes.push(`${product}: ${own.inDoubt} in doubt on the other servers, ended ${ms(own.recoveryMs)} after the restart.`)
+    notes.push(
+      `${product}: ${own.inDoubt} in doubt on the other servers, ended ${ms(own.recoveryMs)} after the restart.`,
+    )
     found.push(own)
   }
   const head = ['the fourth server', 'commits per second', 'p50', 'p99', 'max', 'failures']
@@ -77,7 +79,10 @@ export async function benchShardUpgrade(run: Run): Promise<Report> {
 export async function benchShardCosts(run: Run): Promise<Report> {
   const deployment = await Deployment.start(run, MIXED.slice(0, 3))
   const [pairs, rows] = [[] as object[], [] as string[][]]
-  for (const names of [['a', 'b'], ['a', 'c']] as const) {
+  for (const names of [
+    ['a', 'b'],
+    ['a', 'c'],
+  ] as const) {
     const [from, to] = [deployment.serverOf(names[0]), deployment.serverOf(names[1])]
     const { rates, roundTrips } = await compareWithSingle(deployment, from, to, run.seconds)
     const products = productsOf(deployment, names)
@@ -102,14 +107,25 @@ export async function benchShardCosts(run: Run): Promise<Report> {
   return report(
     { pairs, statements },
     table(['a, b', 'transfers', '`decideIn: a`', '`decideIn: [a, b]`', 'ratio'], rows),
-    table(['shards', 'statements: deciding server', 'preparing server', 'other servers', 'total with recovery'], counts),
+    table(
+      ['shards', 'statements: deciding server', 'preparing server', 'other servers', 'total with recovery'],
+      counts,
+    ),
   )
 }
 
 export async function benchShardDeadlocks(run: Run): Promise<Report> {
   const deployment = await startMixed(run)
   const rounds = Math.ceil(run.seconds * DEADLOCKS_PER_SECOND)
-  const { pairs, audit } = await deadlocks(deployment, [['a', 'b'], ['a', 'c'], ['c', 'd']], rounds)
+  const { pairs, audit } = await deadlocks(
+    deployment,
+    [
+      ['a', 'b'],
+      ['a', 'c'],
+      ['c', 'd'],
+    ],
+    rounds,
+  )
   const rows = pairs.map(({ pair, rounds }) => {
     const { p50Ms, maxMs } = spread(rounds.map((round) => round.ms))
     const single = rounds.filter(({ errors }) => errors.length === 1).length

@@ -64,7 +64,8 @@ export async function audit(deployment: Deployment, replicas: readonly Replica[]
       if (from.database === name) expected[from.id]! -= 1
       else expected[to.id]! += 1
     }
-    for (const { id, balance } of accounts) if (Number(balance) !== expected[Number(id)]) wrongBalances.push(`${name} ${id}`)
+    for (const { id, balance } of accounts)
+      if (Number(balance) !== expected[Number(id)]) wrongBalances.push(`${name} ${id}`)
     moneyCreated += sum(accounts.map(({ balance }) => Number(balance) - BALANCE))
   }
 

@@ -13,7 +13,9 @@ export function open(options: ApplicationOptions) {
   let made = 0
   /** Each caller has accounts of its own. */
   const run = (from: string, to: string, callers: number, seconds: number) =>
-    drive(callers, seconds, (caller) => transfer(from, to, caller + callers * (++made % Math.floor(ACCOUNTS / callers))))
+    drive(callers, seconds, (caller) =>
+      transfer(from, to, caller + callers * (++made % Math.floor(ACCOUNTS / callers))),
+    )
   return {
     transfer,
     rate: async (from: string, to: string, callers: number, seconds: number): Promise<number> =>

@@ -63,7 +63,12 @@ export async function compareWithSingle(deployment: Deployment, from: Server, to
  * @param decideIn default: all of these shards
  * @returns the fewest that a transfer needed, and the mean, which includes claims and the scans of recovery
  */
-export async function statementsPerTransfer(deployment: Deployment, shards: number, transfers: number, decideIn?: string) {
+export async function statementsPerTransfer(
+  deployment: Deployment,
+  shards: number,
+  transfers: number,
+  decideIn?: string,
+) {
   const { run, prng } = deployment
   const names = deployment.shards.slice(0, shards)
   const statements = await countAll(run, deployment.servers.slice(0, shards))

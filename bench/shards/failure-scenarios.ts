@@ -38,7 +38,9 @@ export async function outage(deployment: Deployment, { victim, perSecond, upMs, 
   const killedMs = journal.lastCrash.atMs
   const during = { fromMs: killedMs, toMs: (await timed(killedMs + downMs - Date.now())).toMs }
   await deployment.commits('while the server is down', () => true)
-  const inDoubt = (await deployment.prepared(others)).map(({ txid }) => journal.get(txid)).filter((each) => uses(each, victim))
+  const inDoubt = (await deployment.prepared(others))
+    .map(({ txid }) => journal.get(txid))
+    .filter((each) => uses(each, victim))
   const lockedRows = inDoubt.flatMap(({ from, to }) => [from, to]).filter(({ database }) => database !== victim)
 
   await server.local.restart()
@@ -51,7 +53,8 @@ export async function outage(deployment: Deployment, { victim, perSecond, upMs, 
   const found = await audit(deployment, replicas)
   await Promise.all(replicas.map((replica) => replica.stop()))
 
-  const isLocked = (account: Account) => lockedRows.some(({ database, id }) => database === account.database && id === account.id)
+  const isLocked = (account: Account) =>
+    lockedRows.some(({ database, id }) => database === account.database && id === account.id)
   const needsLockedRow = ({ from, to }: Transfer): boolean => isLocked(from) || isLocked(to)
   const summary = ({ fromMs, toMs }: typeof before, matches: (transfer: Transfer) => boolean) => {
     const all = journal.transfers.filter(
@@ -98,7 +101,8 @@ export async function killAtRandom(deployment: Deployment, { kills, replicas: pl
 
   const done: string[] = []
   while (done.length < kills) {
-    if (done.length % 25 === 0) progress(`kill ${done.length + 1} of ${kills}, ${journal.committed.length} transfers committed`)
+    if (done.length % 25 === 0)
+      progress(`kill ${done.length + 1} of ${kills}, ${journal.committed.length} transfers committed`)
     await pause(prng.below(PAUSE_MS_MAX))
     const kind = KILLS[done.length % KILLS.length]!
     const spared = Math.floor(done.length / SPARED_KILLS) % plans.length
@@ -138,7 +142,12 @@ async function deletedRows({ journal, servers }: Deployment): Promise<number> {
 }
 
 /** Two replicas each lock an account, and then need the other's. */
-export async function deadlocks(deployment: Deployment, pairs: readonly (readonly [string, string])[], rounds: number, timeoutMs?: number) {
+export async function deadlocks(
+  deployment: Deployment,
+  pairs: readonly (readonly [string, string])[],
+  rounds: number,
+  timeoutMs?: number,
+) {
   const options = timeoutMs === undefined ? {} : { timeoutMs }
   const [first, second] = [await deployment.startReplica(options), await deployment.startReplica(options)]
   const found = []

@@ -39,7 +39,10 @@ export async function startIdleReplicas(deployment: Deployment, count: number, i
     const user = await createUser(deployment, `idle_${tenants.length}_${replicas.length}`)
     const replica = await deployment.startReplica({ ...options, user })
     const first = prng.below(tenants.length - 1)
-    await until('a transfer commits', async () => (await replica.transfer(tenants[first]!, tenants[first + 1]!)) === 'committed')
+    await until(
+      'a transfer commits',
+      async () => (await replica.transfer(tenants[first]!, tenants[first + 1]!)) === 'committed',
+    )
     startupsMs.push(await replica.uptimeMs())
     users.push(user)
     replicas.push(replica)
