@@ -93,6 +93,7 @@ const unused = {
   transactions: 0,
   kills: 0,
   tenants: 0,
+  replicas: 0,
   warmUp: 0,
   callers: 0,
   only: undefined,

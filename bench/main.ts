@@ -84,12 +84,14 @@ const TAKEN_BY = {
   only: ['peers', 'peers-mariadb', 'peer-locks'],
   node: ['peers', 'peers-mariadb'],
   tenants: ['tenants'],
+  replicas: ['tenants'],
   callers: ['costs', 'one-database-costs', 'recovery'],
   'warm-up': ['costs', 'one-database-costs', 'one-database', 'peers', 'peers-mariadb'],
 }
 
 const KILLS = 100
 const TENANTS = 1_000
+const REPLICAS = 10
 const WARM_UP = 10_000
 /** Also the most: each row has a connection for each caller, and all rows share the servers. */
 const CALLERS = 32
@@ -105,6 +107,7 @@ Without a name, all benchmarks run except those that install other systems: ${ON
   --transactions <n>   transactions in the memory and restart benchmarks (default: 1000000)
   --kills <n>          kills in failover, logs, in-doubt, recovery, tenant-recovery, shard-kills, shard-upgrade (default: ${KILLS})
   --tenants <n>        databases in the tenants benchmark, about 4 MB of disk each (default: ${TENANTS})
+  --replicas <n>       idle replicas in the tenants benchmark (default: ${REPLICAS})
   --warm-up <n>        transactions before measuring, in ${TAKEN_BY['warm-up'].join(', ')} (default: ${WARM_UP})
   --callers <n>        callers in ${TAKEN_BY.callers.join(', ')}, from 1 to ${CALLERS} (default: ${CALLERS})
   --only <a,b>         contenders in ${TAKEN_BY.only.join(', ')}: ${NAMES.join(', ')}
@@ -124,6 +127,7 @@ const { values, positionals } = parseArgs({
     'warm-up': { type: 'string' },
     callers: { type: 'string' },
     tenants: { type: 'string' },
+    replicas: { type: 'string' },
     only: { type: 'string' },
     node: { type: 'string' },
     json: { type: 'boolean', default: false },
@@ -142,11 +146,12 @@ const [seconds, transactions, kills] = [values.seconds, values.transactions, val
 const warmUp = Number(values['warm-up'] ?? WARM_UP)
 const callers = Number(values.callers ?? CALLERS)
 const tenants = Number(values.tenants ?? TENANTS)
+const replicas = Number(values.replicas ?? REPLICAS)
 const unknown = names.find((name) => BENCHES[name] === undefined)
 const isUsable =
   unknown === undefined &&
   seconds > 0 &&
-  [transactions, kills, warmUp, callers, tenants].every(isCount) &&
+  [transactions, kills, warmUp, callers, tenants, replicas].every(isCount) &&
   callers <= CALLERS
 
 if (values.help || !isUsable) {
@@ -169,6 +174,7 @@ const options = {
   warmUp,
   callers,
   tenants,
+  replicas,
   profile,
   only: values.only?.split(','),
   node: values.node,
@@ -205,7 +211,7 @@ if (values.json) console.log(JSON.stringify(all))
 function commandOf(name: string): string {
   const words = [`npm run bench -- ${name} --seconds ${seconds}`]
   if (kills !== KILLS) words.push(`--kills ${kills}`)
-  for (const option of ['warm-up', 'callers', 'tenants', 'only', 'node'] as const) {
+  for (const option of ['warm-up', 'callers', 'tenants', 'replicas', 'only', 'node'] as const) {
     if (option in values && TAKEN_BY[option].includes(name))
       words.push(`--${option}`, option === 'node' ? 'PATH' : values[option]!)
   }

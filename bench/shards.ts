@@ -101,16 +101,13 @@ export async function benchShardCosts(run: Run): Promise<Report> {
   }
   const counts = Object.entries(statements).map(([title, { fewest, mean }]) => [
     title,
-    ...[fewest.from, fewest.to, fewest.others].map(count),
+    ...[fewest.participants, fewest.others].map(count),
     mean.toFixed(2),
   ])
   return report(
     { pairs, statements },
     table(['a, b', 'transfers', '`decideIn: a`', '`decideIn: [a, b]`', 'ratio'], rows),
-    table(
-      ['shards', 'statements: deciding server', 'preparing server', 'other servers', 'total with recovery'],
-      counts,
-    ),
+    table(['shards', 'statements: its two servers', 'other servers', 'total with recovery'], counts),
   )
 }
 

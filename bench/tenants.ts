@@ -7,7 +7,6 @@ import { churn, recoverNewTenants, startIdleReplicas } from './shards/tenant-sce
 
 const KINDS = ['postgres', 'mariadb'] as const
 const FEW_TENANTS = 10
-const REPLICAS = 10
 /** By default one minute, the period of the cleanup. */
 const WATCH_TIMES = 12
 const CHURN = { passes: 5, connectionsMax: 20, callers: 16 }
@@ -27,15 +26,15 @@ async function withTenants(run: Run, tenants: number): Promise<Deployment> {
 export async function benchTenants(run: Run): Promise<Report> {
   if (run.tenants < FEW_TENANTS) throw new CannotRunError(`--tenants must be at least ${FEW_TENANTS}`)
   const [few, many] = [await withTenants(run, FEW_TENANTS), await withTenants(run, run.tenants)]
-  progress(`tenants: starting ${REPLICAS} replicas twice`)
-  const groups = [await startIdleReplicas(few, REPLICAS), await startIdleReplicas(many, REPLICAS)]
+  progress(`tenants: starting ${run.replicas} replicas twice`)
+  const groups = [await startIdleReplicas(few, run.replicas), await startIdleReplicas(many, run.replicas)]
   progress(`tenants: watching them for ${run.seconds * WATCH_TIMES} s, once their tenants are closed`)
   const idle = await Promise.all(groups.map((group) => group.watch(run.seconds * WATCH_TIMES * 1_000)))
   const { passes, results } = await churn(many, CHURN)
 
   const row = (title: string, cell: (found: (typeof idle)[number]) => string) => [title, ...idle.map(cell)]
   const idleTable = table(
-    [`each of ${REPLICAS} idle replicas`, ...idle.map(({ tenants }) => `${count(tenants)} tenants`)],
+    [`each of ${run.replicas} idle replicas`, ...idle.map(({ tenants }) => `${count(tenants)} tenants`)],
     [
       row('start to first commit, median', ({ startupMs }) => ms(startupMs.median)),
       row('start to first commit, max', ({ startupMs }) => ms(startupMs.max)),

@@ -8,6 +8,8 @@ export interface RunOptions {
   readonly kills: number
   /** The number of tenant databases. */
   readonly tenants: number
+  /** The number of idle replicas beside them. */
+  readonly replicas: number
   /** How many transactions an application runs before it is measured. */
   readonly warmUp: number
   /** The concurrency of the cost tables. */

@@ -74,17 +74,17 @@ export async function statementsPerTransfer(
   const statements = await countAll(run, deployment.servers.slice(0, shards))
   const load = await start(deployment, statements.urls, decideIn ?? names)
   for (const [at, name] of names.entries()) await load.transfer(name, names[(at + 1) % shards]!, 0)
-  const counts: Record<'from' | 'to' | 'others', number>[] = []
+  const counts: Record<'participants' | 'others', number>[] = []
   const all = await statements.during(async () => {
     while (counts.length < transfers) {
       const from = decideIn ?? prng.pick(names)
       const to = prng.pick(names.filter((name) => name !== from))
       const each = await statements.during(() => load.transfer(from, to, 0))
-      const [first, second] = [each[names.indexOf(from)]!, each[names.indexOf(to)]!]
-      counts.push({ from: first, to: second, others: sum(each) - first - second })
+      const participants = each[names.indexOf(from)]! + each[names.indexOf(to)]!
+      counts.push({ participants, others: sum(each) - participants })
     }
   })
   await load.stop()
   const fewest = (key: keyof (typeof counts)[number]): number => Math.min(...counts.map((each) => each[key]))
-  return { fewest: { from: fewest('from'), to: fewest('to'), others: fewest('others') }, mean: sum(all) / transfers }
+  return { fewest: { participants: fewest('participants'), others: fewest('others') }, mean: sum(all) / transfers }
 }

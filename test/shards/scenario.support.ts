@@ -10,7 +10,7 @@ import { program } from '../support/program.support.ts'
 export function testDeployment(...kinds: readonly Kind[]): Promise<Deployment> {
   // Throws if the build is older than its sources.
   program()
-  const sizes = { seconds: 0, transactions: 0, kills: 0, tenants: 0, warmUp: 0, callers: 0 }
+  const sizes = { seconds: 0, transactions: 0, kills: 0, tenants: 0, replicas: 0, warmUp: 0, callers: 0 }
   const defer: Run['defer'] = (stop) => onTestFinished(async () => void (await stop()))
   const run = { ...sizes, only: undefined, node: undefined, profile: undefined, directory: testFolder(), defer }
   return Deployment.start(run, kinds, { seed: SEED })

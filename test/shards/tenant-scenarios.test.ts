@@ -7,7 +7,9 @@ import { testDeployment } from './scenario.support.ts'
 
 const tags = ['slow', 'mariadb']
 
-test('the connections, recovery statements and memory of a replica do not grow with the tenants', { tags }, async () => {
+test('the connections, recovery statements and memory of a replica do not grow with the tenants', {
+  tags,
+}, async () => {
   const deployment = await testDeployment('postgres', 'mariadb')
   const idleWith = async (tenants: number) => {
     await deployment.addTenants(tenants - deployment.tenants.length)
@@ -28,7 +30,9 @@ test('the connections, recovery statements and memory of a replica do not grow w
   for (const { connections } of passes) expect(connections.median).toBeLessThanOrEqual(4)
 })
 
-test('a replica ends the branches that a killed one left in tenants which were added under load', { tags }, async () => {
+test('a replica ends the branches that a killed one left in tenants which were added under load', {
+  tags,
+}, async () => {
   const { rounds, audit } = await recoverNewTenants(await testDeployment('postgres', 'mariadb'), amount(2, 20))
 
   for (const { step, outcome } of rounds) expect(outcome).toBe(step === 'commit' ? 'committed' : 'aborted')
