@@ -7,8 +7,8 @@ import { churn, recoverNewTenants, startIdleReplicas } from './shards/tenant-sce
 
 const KINDS = ['postgres', 'mariadb'] as const
 const FEW_TENANTS = 10
-/** By default one minute, the period of the cleanup. */
-const WATCH_TIMES = 12
+/** By default two minutes, because one of the replicas cleans up about once a minute. */
+const WATCH_TIMES = 24
 const CHURN = { passes: 5, connectionsMax: 20, callers: 16 }
 
 const mib = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
@@ -38,6 +38,7 @@ export async function benchTenants(run: Run): Promise<Report> {
     [
       row('start to first commit, median', ({ startupMs }) => ms(startupMs.median)),
       row('start to first commit, max', ({ startupMs }) => ms(startupMs.max)),
+      row('connections to a server, median', ({ connections }) => count(connections.median)),
       row('connections to a server, max', ({ connections }) => count(connections.max)),
       row('statements per minute', ({ statementsPerMinute }) => statementsPerMinute.toFixed(1)),
       row('statements of one `resolve()`', ({ statementsOfResolve }) => count(statementsOfResolve)),

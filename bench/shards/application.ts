@@ -21,7 +21,7 @@ export interface ApplicationOptions {
   readonly timeoutMs?: number
 }
 
-export const TENANT_POOL_SIZE = 2
+const TENANT_POOL_SIZE = 2
 
 export type Database = ReturnType<typeof postgresAdapter.postgres> & { query(sql: string): Promise<unknown> }
 
@@ -30,19 +30,21 @@ export function openApplication(options: ApplicationOptions) {
   const [loadDriver, load] = [createRequire(import.meta.url), createRequire(join(folder, 'package.json'))]
   const { Concordat, Tenants } = load('concordat') as typeof client
 
-  const connect = (name: string, max: number): Database => {
+  const connect = (name: string, max: number, maxIdle = max): Database => {
     const url = new URL(urls[serverNameOf(name)]!)
     url.pathname = name
     url.username = user ?? url.username
     if (url.protocol === 'mysql:') {
-      const pool = loadDriver('mysql2/promise').createPool({ uri: url.href, connectionLimit: max })
+      const pool = loadDriver('mysql2/promise').createPool({ uri: url.href, connectionLimit: max, maxIdle })
       return (load('concordat/mysql') as typeof mysqlAdapter).mysql(pool, { name }) as unknown as Database
     }
     const pool = new (loadDriver('pg').Pool)({ connectionString: url.href, max }).on('error', () => {})
     return (load('concordat/postgres') as typeof postgresAdapter).postgres(pool, { name }) as unknown as Database
   }
 
-  const shards = new Map(Object.keys(urls).map((name) => [name, connect(name, poolSize)]))
+  // Unlike `pg`, mysql2 keeps every idle connection by default.
+  const maxIdle = options.tenants === undefined ? poolSize : 1
+  const shards = new Map(Object.keys(urls).map((name) => [name, connect(name, poolSize, maxIdle)]))
   /** Weak, so that it shows which of them Concordat still holds. */
   const opened = new Set<WeakRef<Database>>()
   const open = (name: string): Database => {

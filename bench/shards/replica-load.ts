@@ -103,7 +103,7 @@ export function open(options: ReplicaOptions) {
     async begin(names: readonly string[], { perSecond, runningMax }: Arrivals): Promise<void> {
       const arrive = (): void => {
         if (running.size >= runningMax) return
-        const one = transferAtRandom(names).then(() => running.delete(one))
+        const one: Promise<unknown> = transferAtRandom(names).then(() => running.delete(one))
         running.add(one)
       }
       clearInterval(arrivals)

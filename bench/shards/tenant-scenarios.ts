@@ -38,7 +38,8 @@ export async function startIdleReplicas(deployment: Deployment, count: number, i
   while (replicas.length < count) {
     const user = await createUser(deployment, `idle_${tenants.length}_${replicas.length}`)
     const replica = await deployment.startReplica({ ...options, user })
-    const first = prng.below(tenants.length - 1)
+    // From the first server to the second, so that all replicas do the same work.
+    const first = 2 * prng.below(Math.floor(tenants.length / 2))
     await until(
       'a transfer commits',
       async () => (await replica.transfer(tenants[first]!, tenants[first + 1]!)) === 'committed',
@@ -70,7 +71,7 @@ export async function startIdleReplicas(deployment: Deployment, count: number, i
       heapBytes: median(heaps).value,
     }
   }
-  return { watch }
+  return { watch, connections: async () => (await connectionsDuring(deployment, users, Promise.resolve(), 'all')).max }
 }
 
 async function holdsNoTenant(replica: Replica): Promise<boolean> {
@@ -130,7 +131,7 @@ export async function recoverNewTenants(deployment: Deployment, kills: number) {
     await deployment.commits('in a new tenant', (transfer) => added.some((name) => uses(transfer, name)))
     // So that the kill falls anywhere between two scans.
     await pause(prng.below(400))
-    const step = STEPS[rounds.length % STEPS.length]!
+    const step: Step = STEPS[rounds.length % STEPS.length]!
     const [from, to] = prng.chance(0.5) ? added : added.toReversed()
     const { transfer, atMs } = await deployment.killBefore(step, victim, from!, to!)
     const left = async () => (await deployment.prepared()).filter(({ txid }) => journal.get(txid).pid === victim.pid)
