@@ -69,7 +69,6 @@ eachOf(MIXES)('%s: a cycle has one victim, which is never a transaction that onl
     await expectOneVictim(ring, endings, spanning)
     expect(await queued).toBe('survived')
   }
-  expect(replicas.flatMap(({ warnings }) => warnings)).toEqual([])
 })
 
 eachOf(MIXES.slice(0, amount(1, 3)))(

@@ -30,8 +30,6 @@ export interface ServerWatchParts {
   readonly clock: Clock
   readonly random: () => number
   readonly logger: Logger
-  /** Reports why deadlocks in this database are not detected. */
-  readonly onObstacle: (why: string) => void
 }
 
 /** What the process needs of a server now. */
@@ -52,6 +50,8 @@ export class ServerWatch {
   observations = new Observations()
   /** The sessions that wait for a branch in doubt, directly or behind others, as of the latest reading. */
   behindInDoubt: ReadonlySet<number> = new Set()
+  /** Why the waits can't be read, if that needs an operator. */
+  obstacle: string | undefined
   readonly #parts: ServerWatchParts
   #interest: Interest | undefined
   #running: Promise<void> | undefined
@@ -119,8 +119,9 @@ export class ServerWatch {
     const waits = await this.#answerTo(read())
     this.#outdated = waits === undefined ? this.#outdated + 1 : 0
     if (this.#outdated === OUTDATED_MAX)
-      this.#parts.onObstacle('another program reads innodb_trx so often that the server never refreshes it')
+      this.obstacle = 'another program reads innodb_trx so often that the server never refreshes it'
     if (waits !== undefined) {
+      this.obstacle = undefined
       this.observations.noteWaits(waits, { fromMs: plannedMs + delayMs, toMs: this.#nowMs })
       this.#findBranchesInDoubt()
     }
@@ -163,10 +164,10 @@ export class ServerWatch {
   }
 
   #failed(error: Error): void {
-    const { name, view, logger, onObstacle } = this.#parts
+    const { name, view, logger } = this.#parts
     const advice = view.adviceOn(error)
     this.#retryAtMs = this.#nowMs + (advice === undefined ? RETRY_MS.failed : RETRY_MS.refused)
     if (advice === undefined) return logger.debug({ resource: name, err: error }, 'could not read the lock waits')
-    onObstacle(`${toError([...withCauses(error)].at(-1)).message}. ${advice}`)
+    this.obstacle = `${toError([...withCauses(error)].at(-1)).message}. ${advice}`
   }
 }

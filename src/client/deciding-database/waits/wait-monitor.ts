@@ -119,7 +119,7 @@ export class WaitMonitor {
     const { name } = database
     let server = this.#servers.get(name)
     if (server === undefined && this.#parts.settings.resources.some((known) => known.name === name)) {
-      server = new ServerWatch({ ...this.#parts, name, view, onObstacle: (why) => this.#warn(name, why) })
+      server = new ServerWatch({ ...this.#parts, name, view })
       this.#servers.set(name, server)
     }
     return server
@@ -130,7 +130,9 @@ export class WaitMonitor {
     for (const branch of databasesIn(tx.branches)) {
       const { name, lockWaits, sessionsMax } = readerOf(branch.resource)
       if (lockWaits?.view === undefined || branch.isOpening) continue
-      if (sessionsMax === 1) this.#warn(name, 'its pool has a single session, and detection needs a second')
+      const obstacle = this.#serverOf(branch)?.obstacle
+      if (obstacle !== undefined) this.#warn(name, obstacle)
+      else if (sessionsMax === 1) this.#warn(name, 'its pool has a single session, and detection needs a second')
       else if (sessionOf(branch) === undefined) this.#warn(name, 'a proxy hides the ids of its sessions')
     }
   }
