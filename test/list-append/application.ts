@@ -4,15 +4,21 @@ import { setTimeout as pause } from 'node:timers/promises'
 import mysql2, { type RowDataPacket } from 'mysql2/promise'
 import pg from 'pg'
 import type { Operation } from '../../lab/history/index.ts'
-import { Prng } from '../../src/base/index.ts'
-import { Concordat } from '../../src/client/index.ts'
-import { mysql } from '../../src/databases/mysql/index.ts'
-import { postgres } from '../../src/databases/postgres/index.ts'
+import { Prng } from '../../src/base/prng.ts'
+import type * as core from '../../src/exports/concordat.ts'
+import type * as mysqlEntry from '../../src/exports/mysql.ts'
+import type * as postgresEntry from '../../src/exports/postgres.ts'
 import { type Entry, listOf, nowUs, type Order, planOperations, THREADS } from './plan.ts'
+
+// The built package starts much faster than its sources, and every kill costs a start.
+const entry = (name: string) => import(new URL(`../../entry/${name}.js`, import.meta.url).href)
+const { Concordat }: typeof core = await entry('concordat')
+const { mysql }: typeof mysqlEntry = await entry('mysql')
+const { postgres }: typeof postgresEntry = await entry('postgres')
 
 const order = JSON.parse(process.argv[2]!) as Order
 const journal = openSync(order.journal, 'a')
-const note = (...entry: Entry): void => void writeSync(journal, `${JSON.stringify(entry)}\n`)
+const note = (...line: Entry): void => void writeSync(journal, `${JSON.stringify(line)}\n`)
 
 function open(url: string, index: number) {
   const [name, max] = [`db${index}`, THREADS + 2]
