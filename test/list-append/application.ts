@@ -48,7 +48,7 @@ function open(url: string, index: number) {
 const databases = order.urls.map(open)
 const resources = databases.map(({ resource }) => resource)
 const logger = { debug() {}, info() {}, warn() {}, error() {} }
-const options = { isolation: order.isolation, timeoutMs: 2_000, strict: true, logger }
+const options = { isolation: order.isolation, timeoutMs: 2_000, logger }
 const concordat =
   order.mode === 'embedded'
     ? await Concordat.embedded({ dataDir: order.dataDir, resources, ...options })

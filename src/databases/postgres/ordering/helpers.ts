@@ -3,7 +3,6 @@ import { sleep, type Timer, toError } from '../../../base/index.ts'
 import {
   type Access,
   CALL_MS_MAX,
-  type Cancellable,
   type CommitOrdering,
   detached,
   FENCE,
@@ -59,7 +58,7 @@ export class Helpers implements CommitOrdering {
     this.#access = access
   }
 
-  admit(signal?: Cancellable): Promise<void> | undefined {
+  admit(signal?: { readonly aborted: boolean }): Promise<void> | undefined {
     const nowMs = this.#access.clock.monotonicMs()
     this.#usedMs = nowMs
     if (nowMs - this.#preparedMs >= AGE_MS.trusted) return this.#awaitHelper(signal)
@@ -101,7 +100,7 @@ export class Helpers implements CommitOrdering {
     this.#unreserve = undefined
   }
 
-  async #awaitHelper(signal: Cancellable | undefined): Promise<void> {
+  async #awaitHelper(signal: { readonly aborted: boolean } | undefined): Promise<void> {
     const { resource, clock } = this.#access
     const untilMs = clock.monotonicMs() + FENCE.patienceMs
     while (!(await this.#renew())) {
