@@ -53,6 +53,7 @@ export {
   u53,
   variants,
 } from './fields.ts'
+export { groupBy } from './group-by.ts'
 export {
   BRANCHES_MAX,
   type BranchId,
@@ -87,7 +88,7 @@ export { Prng } from './prng.ts'
 export { RecentMap } from './recent-map.ts'
 export { resendDelayMs } from './resend-delay.ts'
 export { resolveUserPath } from './resolve-user-path.ts'
-export { decodeText, printable, truncate } from './text.ts'
+export { decodeText, listSome, printable, truncate } from './text.ts'
 export { parseTraceContext, type TraceContext, traceContextField, traceIdsOf } from './trace-context.ts'
 export { TrustedTime } from './trusted-time.ts'
 export { type Cycle, cyclesOf, describeCycle, type WaitEdge } from './wait-cycles.ts'

@@ -23,6 +23,14 @@ export function printable(text: string): string {
   )
 }
 
+const LISTED_MAX = 5
+
+/** The first few items, for a message. */
+export function listSome(items: readonly string[]): string {
+  const more = items.length > LISTED_MAX ? ` and ${items.length - LISTED_MAX} more` : ''
+  return `${items.slice(0, LISTED_MAX).join(', ')}${more}`
+}
+
 /** Shortens a caller's string for a message or a log line. */
 export function truncate(text: string, charactersMax: number): string {
   return text.length <= charactersMax ? text : `${text.slice(0, charactersMax - 1)}…`

@@ -29,6 +29,7 @@ export type { RecoveryProblem } from './deciding-database/problems.ts'
 export { RECOVERY_CHANNEL, type RecoveryStatus, type ResolveReport } from './deciding-database/recovery.ts'
 export { clusterIn, placesIn } from './deciding-database/row-names.ts'
 export {
+  type ComparedDatabase,
   type Comparison,
   compareWitnesses,
   END_OF_TIME_MS,

@@ -5,6 +5,8 @@ export interface ResourceFromUrlOptions {
   readonly name: string
   /** See MysqlOptions and PostgresOptions. */
   readonly witness?: boolean | string
+  /** Another database of the same server. Its name may be any string. */
+  readonly database?: string | undefined
 }
 
 /**
@@ -18,10 +20,10 @@ export async function resourceFromUrl(url: string, options: ResourceFromUrlOptio
   switch (scheme) {
     case 'postgres':
     case 'postgresql':
-      return (await import('./postgres/index.ts')).postgresFromUrl(url, options)
+      return (await import('./postgres/index.ts')).openPostgresUrl(url, options, options.database)
     case 'mysql':
     case 'mariadb':
-      return (await import('./mysql/index.ts')).mysqlFromUrl(url, options)
+      return (await import('./mysql/index.ts')).openMysqlUrl(url, options, options.database)
     default:
       // The URL may contain a password, so the message does not repeat it.
       throw new ResourceMisconfiguredError(
@@ -29,9 +31,4 @@ export async function resourceFromUrl(url: string, options: ResourceFromUrlOptio
         `the scheme of its URL is ${JSON.stringify(scheme ?? '')}; use postgres:// or mysql:// (mariadb:// too).`,
       )
   }
-}
-
-/** Another database on the PostgreSQL server of `url`, with the same user and settings. See `resourceFromUrl`. */
-export async function postgresBeside(url: string, database: string): Promise<Resource<unknown>> {
-  return (await import('./postgres/index.ts')).postgresBeside(url, database)
 }

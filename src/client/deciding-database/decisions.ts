@@ -30,11 +30,11 @@ const KNOWN_COMMITS_MAX = 10_000
 export class Decisions {
   /** Of the branches that it answers for. */
   readonly cluster: ClusterId
-  readonly #store: DecisionStore
+  readonly #store: Pick<DecisionStore, 'transact'>
   readonly #isFailoverSynchronous: boolean
   readonly #knownCommits = new Set<Txid>()
 
-  constructor(store: DecisionStore, isFailoverSynchronous: boolean, cluster = DECIDING_CLUSTER) {
+  constructor(store: Pick<DecisionStore, 'transact'>, isFailoverSynchronous: boolean, cluster = DECIDING_CLUSTER) {
     this.cluster = cluster
     this.#store = store
     this.#isFailoverSynchronous = isFailoverSynchronous

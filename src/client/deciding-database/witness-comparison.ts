@@ -1,11 +1,12 @@
 import { type ClusterId, type IssuerId, issuerOf, makeTxid, type Txid, toError, txidTimeMs } from '../../base/index.ts'
 import type {
-  AnyResource,
   DecisionRow,
   DecisionStore,
   DecisionTables,
+  PreparedBranches,
   StoredClaim,
   WitnessEntry,
+  WitnessRows,
 } from '../../databases/sql/index.ts'
 import { claimKeyOf } from './clusters.ts'
 import { isSame } from './decisions.ts'
@@ -40,12 +41,21 @@ export interface Comparison {
   error?: Error
 }
 
+export interface ComparedDatabase {
+  readonly name: string
+  readonly inDoubt: Pick<PreparedBranches, 'listOnPrimary'> & {
+    readonly witnesses?: Omit<WitnessRows, 'missing'> | undefined
+  }
+}
+
 export interface ComparisonParts {
-  readonly store: DecisionStore
+  readonly store: Pick<DecisionStore, 'transact'>
   /** Of the transactions to compare. */
   readonly cluster: ClusterId
   /** Each has `inDoubt.witnesses`. */
-  readonly databases: readonly AnyResource<unknown>[]
+  readonly databases: readonly ComparedDatabase[]
+  /** The name of the database that an entry of a commit row means. By default the entry itself. */
+  readonly nameOf?: (entry: string) => string
   /** The times of the txids to compare. */
   readonly fromMs: number
   readonly beforeMs: number
@@ -84,9 +94,9 @@ class Comparer {
   readonly result: Comparison = { mismatches: new Map(), witnessRows: 0, commitRows: 0 }
   isActive = true
   readonly #parts: ComparisonParts
-  readonly #database: AnyResource<unknown>
+  readonly #database: ComparedDatabase
 
-  constructor(parts: ComparisonParts, database: AnyResource<unknown>) {
+  constructor(parts: ComparisonParts, database: ComparedDatabase) {
     this.#parts = parts
     this.#database = database
   }
@@ -97,7 +107,7 @@ class Comparer {
     const isWitnessing = this.#parts.witnessing?.has(name) === true
     const named = rows.filter(
       ({ others, witnessed }) =>
-        (isWitnessing ? others : witnessed)?.includes(name) && clusterIn(others) === this.#parts.cluster,
+        this.#isIn(isWitnessing ? others : witnessed) && clusterIn(others) === this.#parts.cluster,
     )
     const committed = new Set(rows.map(({ txid }) => txid))
     const unwitnessed = new Map(named.map((row) => [row.txid, row]))
@@ -123,7 +133,7 @@ class Comparer {
    * reading on the same server finds its witness row, unless the horizon has passed it by then.
    */
   async #confirmLostBranches(span: Span, suspects: Map<Txid, DecisionRow>): Promise<void> {
-    const { name, inDoubt } = this.#database
+    const { inDoubt } = this.#database
     const witnesses = inDoubt.witnesses!
     const run = await witnesses.serverRun()
     const prepared = await inDoubt.listOnPrimary?.(this.#parts.cluster)
@@ -138,7 +148,7 @@ class Comparer {
     )
     for (const { txid, witnessed } of suspects.values()) {
       // An earlier release records no horizon, and deletes the commit rows first.
-      const isProven = witnessed?.includes(name) === true && txidTimeMs(txid) >= (recordedMs ?? watermarkMs)
+      const isProven = this.#isIn(witnessed) && txidTimeMs(txid) >= (recordedMs ?? watermarkMs)
       if (committed.has(txid)) this.result.mismatches.set(txid, isProven ? 'branchLost' : 'unwitnessed')
     }
   }
@@ -166,6 +176,10 @@ class Comparer {
       )
         this.result.mismatches.set(txid, 'maybeAlone')
     }
+  }
+
+  #isIn(entries: readonly string[] = []): boolean {
+    return entries.some((entry) => (this.#parts.nameOf?.(entry) ?? entry) === this.#database.name)
   }
 
   async #readWitnesses([first, last]: Span, visit: (entry: WitnessEntry) => void): Promise<void> {

@@ -1,4 +1,4 @@
-import { postgresBeside } from '../../databases/from-url.ts'
+import { resourceFromUrl } from '../../databases/from-url.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { databaseLocationOf, type ServerConfig } from '../config/index.ts'
 import type { TenantServer } from '../resolver/index.ts'
@@ -17,7 +17,7 @@ export function tenantServersOf(
       server,
       isConfigured: (database) => locations.has(`${address}/${encodeURIComponent(database)}`),
       async visit(database, work) {
-        const tenant = await postgresBeside(url, database)
+        const tenant = await resourceFromUrl(url, { name: database, database })
         try {
           await assertBeside(tenant, server)
           return await work(tenant)

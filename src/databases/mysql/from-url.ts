@@ -19,12 +19,26 @@ const CONNECT_MS_MAX = 5_000
  * // When the process no longer needs the database:
  * await hotels.inDoubt.close()
  */
-export async function mysqlFromUrl(url: string, options: MysqlOptions): Promise<Resource<unknown>> {
+export function mysqlFromUrl(url: string, options: MysqlOptions): Promise<Resource<unknown>> {
+  return openMysqlUrl(url, options, undefined)
+}
+
+/** @param database replaces the one in the URL */
+export async function openMysqlUrl(
+  url: string,
+  options: MysqlOptions,
+  database: string | undefined,
+): Promise<Resource<unknown>> {
   const loaded = await import(/* webpackIgnore: true */ 'mysql2').catch((cause: unknown) => {
     throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
   })
   const uri = url.replace(/^mariadb:/, 'mysql:')
-  const pool = loaded.default.createPool({ uri, connectionLimit: SESSIONS_MAX, connectTimeout: CONNECT_MS_MAX })
+  const pool = loaded.default.createPool({
+    uri,
+    ...(database !== undefined && { database }),
+    connectionLimit: SESSIONS_MAX,
+    connectTimeout: CONNECT_MS_MAX,
+  })
   const close = (): Promise<void> => new Promise((resolve) => pool.end(() => resolve()))
   return new MysqlResource(options, mysqlDriver(pool), close)
 }

@@ -1,6 +1,6 @@
 import { type Clock, type ClusterId, parseGid, txidTimeMs } from '../../base/index.ts'
 import type { Blocker, PreparedBranch } from '../sql/index.ts'
-import { type Blocked, type InDoubtReport, NOTHING_BLOCKED } from '../sql/index.ts'
+import { type Blocked, type InDoubtReport, type InspectionScope, NOTHING_BLOCKED } from '../sql/index.ts'
 import { type InnodbBlocking, innodbBlocking, metadataWaiters } from './blocked-sessions.ts'
 import { isMariadb } from './setup-check.ts'
 import type { Run } from './shapes.ts'
@@ -12,10 +12,14 @@ import { gidOf, ownBranches, xaRecover } from './xa.ts'
  * InnoDB does not map its transactions to xids, so blocked sessions can be attributed to a branch only when exactly one
  * is prepared.
  */
-export async function inspectMysql(run: Run, cluster: ClusterId | undefined): Promise<InDoubtReport> {
+export async function inspectMysql(
+  run: Run,
+  cluster: ClusterId | undefined,
+  scope?: InspectionScope,
+): Promise<InDoubtReport> {
   const rows = await xaRecover(run)
   const listed = ownBranches(rows)
-  const isOwn = (branch: PreparedBranch): boolean => branch.cluster === cluster
+  const isOwn = (branch: PreparedBranch): boolean => scope?.selects?.(branch) ?? branch.cluster === cluster
   const rest = { slots: undefined, foreign: { here: rows.length - listed.filter(isOwn).length, elsewhere: 0 } }
   if (rows.length === 0) return { ...rest, branches: [], unattributed: NOTHING_BLOCKED, notes: [] }
 

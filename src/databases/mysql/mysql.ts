@@ -224,7 +224,7 @@ export class MysqlResource<Client> implements Resource<Client> {
       withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => mysqlBlockers(run, clock)),
     )
     this.inspection = {
-      inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectMysql(run, cluster)),
+      inDoubt: (cluster, scope) => withSession(access, CALL_MS_MAX, ({ run }) => inspectMysql(run, cluster, scope)),
       examine: () =>
         examineInSession(access, async ({ run }) => [
           ...(await examineMysql(run, clock)),

@@ -1,5 +1,5 @@
 import type { PreparedBranches, Resource } from '../sql/index.ts'
-import { DriverMissingError } from '../sql/index.ts'
+import { DriverMissingError, pgClientIn } from '../sql/index.ts'
 import type { PostgresDriver } from './driver.ts'
 import { pgDriver } from './pg/driver.ts'
 import type { PgPoolShape } from './pg/shapes.ts'
@@ -24,15 +24,18 @@ const CONNECT_MS_MAX = 5_000
  * // When the process no longer needs the database:
  * await flights.inDoubt.close()
  */
-export async function postgresFromUrl(url: string, options: PostgresOptions): Promise<Resource<unknown>> {
-  const { driver, close } = (await openPg(url)) ?? (await openPostgresJs(url)) ?? noDriver()
-  return new PostgresResource(options, driver, close)
+export function postgresFromUrl(url: string, options: PostgresOptions): Promise<Resource<unknown>> {
+  return openPostgresUrl(url, options, undefined)
 }
 
-/** As `postgresFromUrl`, for another database of the same server. The drivers can't read every name from a URL. */
-export async function postgresBeside(url: string, database: string): Promise<Resource<unknown>> {
+/** @param database replaces the one in the URL */
+export async function openPostgresUrl(
+  url: string,
+  options: PostgresOptions,
+  database: string | undefined,
+): Promise<Resource<unknown>> {
   const { driver, close } = (await openPg(url, database)) ?? (await openPostgresJs(url, database)) ?? noDriver()
-  return new PostgresResource({ name: database }, driver, close)
+  return new PostgresResource(options, driver, close)
 }
 
 /** The PreparedBranches of `postgresFromUrl`. @throws DriverMissingError when no driver is installed */
@@ -45,19 +48,12 @@ interface OwnPool {
   readonly close: () => Promise<void>
 }
 
-async function openPg(url: string, database?: string): Promise<OwnPool | undefined> {
+async function openPg(url: string, database: string | undefined): Promise<OwnPool | undefined> {
   const loaded = await import(/* webpackIgnore: true */ 'pg').catch(() => undefined)
   if (loaded === undefined) return undefined
-  // `pg` prefers the URL's database to the setting, even if the URL has none.
-  class Client extends loaded.default.Client {
-    constructor(config?: string | object) {
-      super(config)
-      Object.assign((this as { connectionParameters?: object }).connectionParameters ?? {}, { database })
-    }
-  }
   const pool = new loaded.default.Pool({
     connectionString: url,
-    ...(database !== undefined && { Client }),
+    Client: pgClientIn(loaded.default.Client, database),
     max: SESSIONS_MAX,
     connectionTimeoutMillis: CONNECT_MS_MAX,
     allowExitOnIdle: true,
@@ -68,7 +64,7 @@ async function openPg(url: string, database?: string): Promise<OwnPool | undefin
   return { driver: pgDriver(pool as unknown as PgPoolShape), close: () => pool.end() }
 }
 
-async function openPostgresJs(url: string, database?: string): Promise<OwnPool | undefined> {
+async function openPostgresJs(url: string, database: string | undefined): Promise<OwnPool | undefined> {
   const loaded = await import(/* webpackIgnore: true */ 'postgres').catch(() => undefined)
   if (loaded === undefined) return undefined
   const sql = loaded.default(url, {

@@ -1,5 +1,12 @@
 import { type ClusterId, type Gid, parseGid } from '../../base/index.ts'
-import { type Blocker, type BranchInDoubt, type InDoubtReport, NOTHING_BLOCKED, statementHead } from '../sql/index.ts'
+import {
+  type Blocker,
+  type BranchInDoubt,
+  type InDoubtReport,
+  type InspectionScope,
+  NOTHING_BLOCKED,
+  statementHead,
+} from '../sql/index.ts'
 import { blockedBy, type PreparedLock, sessionsBehind, type Waiter } from './blocked-sessions.ts'
 import type { Row, Run } from './driver.ts'
 import { isHelper } from './ordering/helper-sql.ts'
@@ -10,7 +17,7 @@ const SLOTS = `SELECT current_setting('max_prepared_transactions')::int AS max,
   pg_has_role(current_user, 'pg_read_all_stats', 'USAGE') AS sees_all`
 
 const PREPARED = `SELECT gid, owner, current_user AS username, coalesce(${mayActAs('current_user', 'owner')}, current_setting('is_superuser') = 'on') AS may_end,
-  database = current_database() AS here, transaction::text AS xid,
+  database = current_database() AS here, database::text AS database, transaction::text AS xid,
   (extract(epoch FROM clock_timestamp() - prepared) * 1000)::float8 AS age, age(transaction)::float8 AS xids,
   (SELECT coalesce(max(greatest(age(backend_xid), age(backend_xmin))), 0) FROM pg_stat_activity
     WHERE pid <> pg_backend_pid() AND (datname = current_database() OR datname IS NULL))::float8 AS sessions_xids,
@@ -21,6 +28,9 @@ const TAG = `concat_ws('/', l.locktype, coalesce(l.database::text, '-'), coalesc
   coalesce(l.page::text, '-'), coalesce(l.tuple::text, '-'), coalesce(l.virtualxid, '-'),
   coalesce(l.transactionid::text, '-'), coalesce(l.classid::text, '-'), coalesce(l.objid::text, '-'),
   coalesce(l.objsubid::text, '-'))`
+
+/** An oid names a table only within its database. */
+const THIS_DATABASE = '(SELECT oid FROM pg_database WHERE datname = current_database())'
 
 /** Null without a table; `format` would return a string instead. */
 const TABLE_NAME = `c.relnamespace::regnamespace || '.' || quote_ident(c.relname)`
@@ -35,7 +45,7 @@ const HELD = `SELECT l.virtualtransaction AS owner, l.transactionid::text AS xid
     CASE WHEN c.relkind IN ('r', 'p', 'm', 'f') AND c.relnamespace <> 'pg_catalog'::regnamespace
       THEN ${TABLE_NAME} END AS table_name
   FROM pg_locks l
-  LEFT JOIN pg_class c ON l.locktype = 'relation' AND c.oid = l.relation
+  LEFT JOIN pg_class c ON l.locktype = 'relation' AND c.oid = l.relation AND l.database = ${THIS_DATABASE}
   WHERE l.pid IS NULL AND l.granted`
 
 /**
@@ -47,23 +57,30 @@ const WAITING = `SELECT l.pid, ${TAG} AS tag, l.mode, l.locktype, pg_blocking_pi
     ${TABLE_NAME} AS relation,
     a.usename, a.application_name, a.client_addr::text AS address, a.query
   FROM pg_locks l
-  JOIN pg_stat_activity a ON a.pid = l.pid AND a.datname = current_database()
+  JOIN pg_stat_activity a ON a.pid = l.pid
   LEFT JOIN pg_locks t ON t.pid = l.pid AND t.locktype = 'tuple' AND t.granted AND l.locktype = 'transactionid'
-  LEFT JOIN pg_class c ON c.oid = coalesce(l.relation, t.relation)
+  LEFT JOIN pg_class c ON c.oid = coalesce(l.relation, t.relation) AND a.datname = current_database()
   WHERE NOT l.granted`
+const WAITING_HERE = `${WAITING} AND a.datname = current_database()`
 
 /** The prepared branches of `cluster` in this database, and what they block. */
-export async function inspectPostgres(run: Run, cluster: ClusterId | undefined): Promise<InDoubtReport> {
+export async function inspectPostgres(
+  run: Run,
+  cluster: ClusterId | undefined,
+  scope: InspectionScope = {},
+): Promise<InDoubtReport> {
+  const { isWholeServer = false, selects = (branch) => branch.cluster === cluster } = scope
   const server = (await run(SLOTS)).rows[0] ?? {}
   const prepared = (await run(PREPARED)).rows
   const isIdle = prepared.length === 0
   const others = prepared.filter(({ gid }) => !isHelper(gid))
   const here = others.filter((row) => row.here === true)
-  const held = isIdle ? [] : heldBy(here, (await run(HELD)).rows)
-  const waiters = isIdle ? [] : (await run(WAITING)).rows.map(toWaiter)
+  const seen = isWholeServer ? others : here
+  const held = isIdle ? [] : heldBy(seen, (await run(HELD)).rows)
+  const waiters = isIdle ? [] : (await run(isWholeServer ? WAITING : WAITING_HERE)).rows.map(toWaiter)
   const blocking = blockedBy(held, waiters)
   const oldest = here.reduce((most, { xids }) => Math.max(most, Number(xids)), 0)
-  const all = here.flatMap((row): BranchInDoubt[] => {
+  const all = seen.flatMap((row): BranchInDoubt[] => {
     const identity = parseGid(String(row.gid))
     if (identity === undefined) return []
     return [
@@ -72,19 +89,23 @@ export async function inspectPostgres(run: Run, cluster: ClusterId | undefined):
         ...identity,
         ageMs: Number(row.age),
         owner: String(row.owner),
-        vacuum: { xids: Number(row.xids), isOldest: isOldest(row, oldest) },
+        vacuum: row.here === true ? { xids: Number(row.xids), isOldest: isOldest(row, oldest) } : undefined,
+        ...(row.here !== true && { database: String(row.database) }),
         ...(blocking.get(String(row.xid)) ?? NOTHING_BLOCKED),
       },
     ]
   })
-  const branches = all.filter((each) => each.cluster === cluster)
+  const branches = all.filter(selects)
+  const gids = new Set<unknown>(branches.map(({ gid }) => gid))
+  const foreign = others.filter(({ gid }) => !gids.has(gid))
+  const foreignHere = foreign.filter((row) => row.here === true).length
   return {
     branches,
-    otherClusters: all.filter((each) => each.cluster !== cluster),
+    otherClusters: all.filter(({ gid }) => !gids.has(gid)),
     unattributed: NOTHING_BLOCKED,
-    foreign: { here: here.length - branches.length, elsewhere: others.length - here.length },
+    foreign: { here: foreignHere, elsewhere: foreign.length - foreignHere },
     slots: { max: Number(server.max), used: prepared.length },
-    refusal: refusalOf(here.filter(({ gid }) => parseGid(String(gid))?.cluster === cluster && cluster !== undefined)),
+    refusal: refusalOf(seen.filter(({ gid }) => gids.has(gid))),
     notes: server.sees_all === true ? [] : [NOT_ALL_SEEN],
   }
 }
@@ -106,7 +127,7 @@ function refusalOf(prepared: readonly Row[]): string | undefined {
 export async function postgresBlockers(run: Run): Promise<readonly Blocker[]> {
   const prepared = (await run(PREPARED)).rows.filter((row) => row.here === true)
   if (prepared.length === 0) return []
-  const waiters = (await run(WAITING)).rows.map(toWaiter)
+  const waiters = (await run(WAITING_HERE)).rows.map(toWaiter)
   const wanted = new Set(waiters.map(({ tag }) => tag))
   const held = heldBy(prepared, (await run(HELD)).rows).filter(({ tag }) => wanted.has(tag))
   return prepared.map(({ gid, age, xid }) => {

@@ -2,7 +2,7 @@
 
 export type { DriverSession } from './driver.ts'
 export { POSTGRES_ERRORS, sqlStateOf } from './errors.ts'
-export { postgresBeside, postgresFromUrl, postgresInDoubtFromUrl } from './from-url.ts'
+export { openPostgresUrl, postgresFromUrl, postgresInDoubtFromUrl } from './from-url.ts'
 export { PRISMA_WATCH, type PrismaWatch } from './pg/prisma-watch.ts'
 export {
   type PostgresDatabase,

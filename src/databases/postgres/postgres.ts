@@ -264,7 +264,7 @@ export class PostgresResource<Client> implements Resource<Client> {
       withSession(direct, LOCK_QUERY_MS_MAX, ({ run }) => postgresBlockers(run)),
     )
     this.inspection = {
-      inDoubt: (cluster) => withSession(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster)),
+      inDoubt: (cluster, scope) => withSession(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster, scope)),
       examine: () =>
         examineInSession(access, async (session) => [
           ...(await examinePostgres(session.run, clock)),

@@ -91,6 +91,7 @@ export type {
   BranchInDoubt,
   DatabaseInspector,
   InDoubtReport,
+  InspectionScope,
   LockedTable,
   Observation,
 } from './inspection.ts'
@@ -171,7 +172,7 @@ export { MYSQL_SYNTAX, POSTGRES_SYNTAX, type Syntax, splitStatements } from './s
 export { BLANK, LEADING, markStarts, START, statementHead } from './sql-text.ts'
 export type { DeferredOpening } from './statement-queue.ts'
 export { NESTED_WAIT_MS, StatementQueue } from './statement-queue.ts'
-export { assertPool, unsupportedPool } from './supported-pools.ts'
+export { assertPool, pgClientIn, unsupportedPool } from './supported-pools.ts'
 export type { Ask, SessionFacts } from './tables/catalog.ts'
 export { askThrough, readFacts } from './tables/catalog.ts'
 export { deleteByKey } from './tables/delete-by-key.ts'

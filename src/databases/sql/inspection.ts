@@ -1,5 +1,5 @@
 import type { ClusterId } from '../../base/index.ts'
-import type { PreparedBranch } from './prepared-branches.ts'
+import type { ListOptions, PreparedBranch } from './prepared-branches.ts'
 
 /** Diagnostics for operators. Read-only: nothing here changes a row, a lock or a setting. */
 export interface DatabaseInspector {
@@ -7,13 +7,19 @@ export interface DatabaseInspector {
    * The prepared branches of `cluster` and of other clusters, and what they block.
    * @throws ResourceUnavailableError, ResourceMisconfiguredError
    */
-  inDoubt(cluster: ClusterId | undefined): Promise<InDoubtReport>
+  inDoubt(cluster: ClusterId | undefined, scope?: InspectionScope): Promise<InDoubtReport>
 
   /**
    * Checks that the database's settings, version and privileges support Concordat's guarantees. Never throws: an
    * unreachable database is reported as an observation.
    */
   examine(): Promise<readonly Observation[]>
+}
+
+/** PostgreSQL does not name the tables of other databases. */
+export interface InspectionScope extends ListOptions {
+  /** Chooses the report's `branches`, instead of the cluster. */
+  readonly selects?: (branch: Pick<PreparedBranch, 'cluster' | 'database'>) => boolean
 }
 
 /** The branches that are prepared in one database. */

@@ -68,3 +68,19 @@ export function assertPool(database: Database, given: unknown): void {
 export function unsupportedPool(database: Database, got: string, advice?: string): DriverMissingError {
   return new DriverMissingError(`${database}() needs ${NEEDED[database]}, but got ${got}.${advice ? ` ${advice}` : ''}`)
 }
+
+/**
+ * The option `Client` of a `pg` pool that connects to another database than its URL names. `pg` prefers the URL to the option `database`,
+ * and does not decode `?` or `#` in its path, so a URL can't carry every name.
+ */
+export function pgClientIn<Client>(Client: Client, database: string | undefined): Client {
+  if (database === undefined) return Client
+  const Base = Client as new (options: unknown) => { database: string; connectionParameters: { database: string } }
+  return class extends Base {
+    constructor(options: unknown) {
+      super(options)
+      this.database = database!
+      this.connectionParameters.database = database!
+    }
+  } as Client
+}

@@ -1,5 +1,5 @@
 import { systemClock, withinTime } from '../../base/index.ts'
-import { DriverMissingError, ResourceMisconfiguredError, type Send } from '../../databases/sql/index.ts'
+import { DriverMissingError, pgClientIn, ResourceMisconfiguredError, type Send } from '../../databases/sql/index.ts'
 import { mysqlPoolSend } from './mysql-send.ts'
 import { sendIn } from './table-sessions.ts'
 
@@ -30,12 +30,17 @@ const KINDS = [
 /** A server that does not respond within this time counts as unreachable. */
 const CONNECT_MS_MAX = 5_000
 
-/** Connects lazily, at the first statement. @throws DriverMissingError, ResourceMisconfiguredError */
-export async function openDatabaseUrl(url: string, connectionsMax = 1): Promise<UrlDatabase> {
+/**
+ * Connects lazily, at the first statement.
+ *
+ * @param database replaces the one in the URL
+ * @throws DriverMissingError, ResourceMisconfiguredError
+ */
+export async function openDatabaseUrl(url: string, connectionsMax = 1, database?: string): Promise<UrlDatabase> {
   const kind = KINDS.find(([, form]) => form.test(url))?.[0]
   // The URL may contain a password, so the message does not repeat it.
   if (kind === undefined) throw new ResourceMisconfiguredError('sagas', 'write its URL as postgres://… or mysql://…')
-  return kind === 'postgres' ? openPostgres(url, connectionsMax) : openMysql(url, connectionsMax)
+  return (kind === 'postgres' ? openPostgres : openMysql)(url, connectionsMax, database)
 }
 
 /** The same database, whose `send` has a time limit. The server also stops waiting for locks then. */
@@ -58,11 +63,12 @@ export function withTimeLimit(database: UrlDatabase, limitMs: number): UrlDataba
   return { ...database, send: (...statement) => withinTime(systemClock, limitMs, limited(...statement), late) }
 }
 
-async function openPostgres(url: string, max: number): Promise<UrlDatabase> {
+async function openPostgres(url: string, max: number, database?: string): Promise<UrlDatabase> {
   const pg = await import(/* webpackIgnore: true */ 'pg').catch(() => undefined)
-  if (pg === undefined) return openPostgresJs(url, max)
+  if (pg === undefined) return openPostgresJs(url, max, database)
   const pool = new pg.default.Pool({
     connectionString: url,
+    Client: pgClientIn(pg.default.Client, database),
     max,
     connectionTimeoutMillis: CONNECT_MS_MAX,
     keepAlive: true,
@@ -78,12 +84,17 @@ async function openPostgres(url: string, max: number): Promise<UrlDatabase> {
   return { kind: 'postgres', pool, send: sendIn('postgres', pool), session, close: () => pool.end() }
 }
 
-async function openPostgresJs(url: string, max: number): Promise<UrlDatabase> {
+async function openPostgresJs(url: string, max: number, database?: string): Promise<UrlDatabase> {
   const js = await import(/* webpackIgnore: true */ 'postgres').catch(() => undefined)
   if (js === undefined) {
     throw new DriverMissingError('no PostgreSQL driver is installed; run "npm install pg" (or "npm install postgres")')
   }
-  const sql = js.default(url, { max, connect_timeout: CONNECT_MS_MAX / 1000, onnotice: () => {} })
+  const sql = js.default(url, {
+    ...(database !== undefined && { database }),
+    max,
+    connect_timeout: CONNECT_MS_MAX / 1000,
+    onnotice: () => {},
+  })
   const session = async (): Promise<Session> => {
     const client = await sql.reserve()
     return { client, run: (text) => client.unsafe(text), release: () => client.release() }
@@ -91,12 +102,17 @@ async function openPostgresJs(url: string, max: number): Promise<UrlDatabase> {
   return { kind: 'postgres', pool: sql, send: sendIn('postgres', sql), session, close: () => sql.end({ timeout: 1 }) }
 }
 
-async function openMysql(url: string, connectionLimit: number): Promise<UrlDatabase> {
+async function openMysql(url: string, connectionLimit: number, database?: string): Promise<UrlDatabase> {
   const mysql = await import(/* webpackIgnore: true */ 'mysql2/promise').catch((cause: unknown) => {
     throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
   })
   const uri = url.replace(/^mariadb:/, 'mysql:')
-  const pool = mysql.default.createPool({ uri, connectionLimit, connectTimeout: CONNECT_MS_MAX })
+  const pool = mysql.default.createPool({
+    uri,
+    ...(database !== undefined && { database }),
+    connectionLimit,
+    connectTimeout: CONNECT_MS_MAX,
+  })
   const session = async (): Promise<Session> => {
     const client = await pool.getConnection()
     return { client, run: (text) => client.query(text), release: () => client.release() }

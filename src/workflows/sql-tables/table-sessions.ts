@@ -155,6 +155,9 @@ export class TableSessions {
 
   /** P10: a query of the pool itself could run in a transaction that the session's previous user left open. */
   #poolSend(): Send {
+    // An operator's `UrlDatabase` may open its pool on demand.
+    const { send: own } = this.#resource as { readonly send?: Send }
+    if (own !== undefined) return own
     const send = this.#resource.kind === 'mysql' ? mysqlPoolSend(this.#pool) : postgresSend(this.#pool, this.#quirks)
     const autocommit = this.watch?.autocommit
     if (autocommit === undefined) return send

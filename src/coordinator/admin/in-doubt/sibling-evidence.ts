@@ -10,11 +10,11 @@ const LOOKED_UP_MAX = 50
  * Adds to each guarded branch what witness rows prove about its transaction. Evidence that does not arrive within
  * `waitMs` is omitted.
  */
-export async function withCommittedSiblings(
-  branches: readonly InDoubtBranch[],
+export async function withCommittedSiblings<Branch extends InDoubtBranch>(
+  branches: readonly Branch[],
   { resources, clock }: { readonly resources: Parameters<typeof committedSiblings>[0]; readonly clock: Clock },
   waitMs: number,
-): Promise<readonly InDoubtBranch[]> {
+): Promise<readonly Branch[]> {
   const gids = new Map(branches.filter(({ guarded }) => guarded).map(({ txid, gid }) => [txid, gid]))
   if (gids.size === 0) return branches
   const found = new Map<Txid, WitnessEvidence>()

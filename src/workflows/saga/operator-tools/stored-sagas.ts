@@ -56,10 +56,10 @@ export class StoredSagas {
   readonly #database: UrlDatabase
 
   constructor(database: UrlDatabase, table: string) {
-    const { kind, pool } = database
+    const { kind, pool, send } = database
     const transaction = (_options: unknown, work: (tx: Transaction) => Promise<unknown>): Promise<unknown> =>
       inTransaction(database, work)
-    this.#journal = new SagaJournal({ transaction } as never, { kind, pool } as never, table)
+    this.#journal = new SagaJournal({ transaction } as never, { kind, pool, send } as never, table)
     this.#database = database
     this.browser = new SagaBrowser(database, table)
   }
