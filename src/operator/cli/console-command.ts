@@ -85,14 +85,13 @@ async function serve(given: readonly string[], flags: ConsoleFlags): Promise<voi
     import('../direct-databases/index.ts'),
     import('../gateway/index.ts').then(({ loadConsole }) => loadConsole()),
   ])
-  const { coordinators, decideIn, resources = [], table, synchronousFailover = false } = flags
+  const { coordinators, decideIn, resources = [], tenants = false, table, synchronousFailover = false } = flags
   const urls = readUrlArguments(given, decideIn === undefined ? [] : readNamedUrls(decideIn, resources))
   // The process list would show the passwords in the URLs for as long as the console runs.
   process.title = 'concordat console'
   const stopped = stopRequest()
   const { link, close } = await serveConsole({
-    ...{ urls, table, synchronousFailover },
-    decideIn: decideIn === undefined ? undefined : urls[0]?.name,
+    ...{ urls, tenants, table, synchronousFailover },
     fleet: coordinators && { addresses: coordinators, ask: askOptions(flags) },
     port: flags.port ?? 0,
     name: operatorName(flags),

@@ -8,7 +8,6 @@ import { printJson } from './output.ts'
 
 interface DoctorFlags extends DecidingFlags {
   readonly config?: string
-  readonly quiet?: boolean
 }
 
 const MARKS: Readonly<Record<Level, string>> = { ok: 'ok     ', warning: 'WARNING', error: 'ERROR  ' }

@@ -2,6 +2,7 @@ import { makeTxid, type Txid } from '../../base/index.ts'
 import type { OperatedMongodb } from '../../databases/mongodb/index.ts'
 import { type DecisionRow, type DecisionStore, parseNames, quoted } from '../../databases/sql/index.ts'
 import type { UrlDatabase } from '../../workflows/sql-tables/index.ts'
+import type { Database } from './server.ts'
 
 /** The first nine hexadecimal digits of a txid identify a period of this length. */
 export const PERIOD_MS = 4_096
@@ -13,10 +14,10 @@ export type DecisionReader = Pick<OperatedMongodb, 'newestDecisions' | 'countCom
 /** Reads the decision table for display. The rows must not be acted on: `Decisions` has the rules. */
 export class DecisionRows {
   readonly #reader: DecisionReader
-  readonly #store: DecisionStore
+  readonly #store: Pick<DecisionStore, 'transact'>
   readonly #table: string
 
-  constructor(reader: DecisionReader, store: DecisionStore, table: string) {
+  constructor(reader: DecisionReader, store: Pick<DecisionStore, 'transact'>, table: string) {
     this.#reader = reader
     this.#store = store
     this.#table = table
@@ -41,7 +42,18 @@ export class DecisionRows {
   }
 }
 
-export function sqlDecisionReader({ kind, send }: UrlDatabase): DecisionReader {
+/** @param connection for slow reads, unless the database is a MongoDB */
+export function decisionReaderOf(database: Database, connection: UrlDatabase | undefined): DecisionReader {
+  if (connection !== undefined) return sqlDecisionReader(connection)
+  const read = <T>(work: (reader: DecisionReader) => Promise<T>): Promise<T> =>
+    database.server.use(database, (open) => work(open as OperatedMongodb))
+  return {
+    newestDecisions: (...question) => read((reader) => reader.newestDecisions(...question)),
+    countCommits: (...question) => read((reader) => reader.countCommits(...question)),
+  }
+}
+
+function sqlDecisionReader({ kind, send }: UrlDatabase): DecisionReader {
   return {
     async newestDecisions(table, onlyAborted, limit) {
       const { rows } = await send(`SELECT txid, CASE WHEN committed THEN 1 ELSE 0 END, ${quoted(kind, 'others')}

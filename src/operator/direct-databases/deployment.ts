@@ -1,161 +1,228 @@
-import { ConfigError, systemClock, type Txid, toError, withinTime } from '../../base/index.ts'
-import { DECIDING_CLUSTER, DEFAULT_DECISION_TABLE, Decisions, type Verdict } from '../../client/index.ts'
-import { withCommittedSiblings } from '../../coordinator/admin/index.ts'
-import type { InDoubtBranch, InDoubtResource } from '../../coordinator/admin-api/index.ts'
-import { resourceFromUrl } from '../../databases/from-url.ts'
-import type { OperatedMongodb } from '../../databases/mongodb/index.ts'
 import {
-  type AnyResource,
-  type DecisionStore,
-  type Resource,
-  ResourceUnavailableError,
-  tableOptions,
-} from '../../databases/sql/index.ts'
-import { type Knowledge, untilOrphanMs } from '../../protocol/index.ts'
-import { DirectDatabases } from './direct-databases.ts'
-import { isMongodbUrl, type NamedUrl, readNamedUrls } from './named-urls.ts'
+  BRANCHES_MAX,
+  type ClusterId,
+  ConfigError,
+  type Gid,
+  systemClock,
+  type Txid,
+  toError,
+} from '../../base/index.ts'
+import { DECIDING_CLUSTER, DEFAULT_DECISION_TABLE, isDecidingCluster } from '../../client/index.ts'
+import { withCommittedSiblings } from '../../coordinator/admin/index.ts'
+import { tableOptions } from '../../databases/sql/index.ts'
+import type { Decision } from '../../protocol/index.ts'
+import { Decider } from './decider.ts'
+import { Deciders, type OperatorVerdict, type Usages } from './deciders.ts'
+import { confirmEnd, endIn } from './direct-databases.ts'
+import { type DeploymentBranch, judgeBranches } from './judged-branches.ts'
+import { groupByServer, type NamedUrl } from './named-urls.ts'
+import { type Database, Server, type ServerOptions } from './server.ts'
+import { type ListedBranch, type ListedResource, type Listing, listServers } from './server-listing.ts'
 
-export interface DeploymentOptions {
-  /** `NAME=URL` or `URL`, like each of `resources`. */
-  readonly decideIn: string
-  readonly resources: readonly string[]
+export interface DeploymentOptions extends ServerOptions {
+  readonly urls: readonly NamedUrl[]
   readonly table: string | undefined
-  /** The table of witness rows in each database, if it is not the default one. */
-  readonly witness?: string | undefined
   readonly synchronousFailover: boolean
-  /** How long to wait for each answer. */
-  readonly waitMs: number
-}
-
-/** A prepared branch. It is `guarded` if the tables can't be relied on for it. */
-export interface DeploymentBranch extends InDoubtBranch {
-  /** `unavailable`: the decision tables could not be read. */
-  readonly verdict: Verdict | 'unavailable'
-  /** For how long a guarded branch may still belong to a running transaction that these tables know nothing of. */
-  readonly mayRunMs: number
+  /** Called during work in every database, if there are many. */
+  readonly onProgress?: ((task: string, done: number, total: number) => void) | undefined
 }
 
 export interface DeploymentAnswer {
   /** The oldest first. */
   readonly branches: readonly DeploymentBranch[]
   readonly branchCount: number
-  readonly resources: readonly InDoubtResource[]
+  readonly resources: readonly ListedResource[]
   /** The names of databases that applications use, and that were not given. */
   readonly notGiven: readonly string[]
-  /** Why the decision tables could not be read. */
+  /** Whether applications use tenants, and the operator has not asked for them. */
+  readonly omitsTenants: boolean
+  /** Why some decision tables could not be read. */
   readonly tablesError: string | undefined
+  /** The deciding databases that have those tables. */
+  readonly unreadDeciders: readonly string[]
 }
 
-const CLAIMS_READ_MAX = 10_000
-const IF_MISSING = 'Check --decide-in and --table. An application with a single database has no such tables'
+export interface AllDatabases {
+  /** The named ones and the tenants. */
+  readonly databases: readonly Database[]
+  /** The servers whose tenants could not be listed. */
+  readonly failures: ReadonlyMap<Server, Error>
+}
+
+export interface DeploymentOutcome {
+  readonly verdict: OperatorVerdict
+  /** The name of the database that has answered. */
+  readonly decider: string | undefined
+  /** False if any of several databases may decide the transaction. Then none was asked to abort it. */
+  readonly isLocated: boolean
+}
+
+/** Where to look for witness rows that prove a commit. */
+type EvidenceScope = 'nowhere' | 'named' | 'all'
+
+/** Each database has its own time limit, and the wait for its turn has none. */
+const SEARCH_MS_MAX = 86_400_000
 
 /** The databases of an application that uses `decideIn`, as an operator reaches them. */
 export class Deployment {
-  readonly deciding: Resource<unknown> | OperatedMongodb
-  readonly others: readonly Resource<unknown>[]
+  readonly servers: readonly Server[]
+  /** The named databases, in the order of `options.urls`. */
+  readonly databases: readonly Database[]
+  readonly deciders: Deciders
   readonly options: DeploymentOptions
   readonly table: string
-  /** Never creates the tables. */
-  readonly store: DecisionStore
-  readonly decisions: Decisions
-  readonly databases: DirectDatabases
+  /** Of the branches of the last listing. */
+  #homes: ReadonlyMap<Gid, Database> = new Map()
 
-  private constructor(
-    deciding: Deployment['deciding'],
-    others: readonly Resource<unknown>[],
-    table: string,
-    options: DeploymentOptions,
-  ) {
-    this.deciding = deciding
-    this.others = others
+  private constructor(options: DeploymentOptions) {
+    const { urls, synchronousFailover } = options
+    const ordered = urls.toSorted((a, b) => Number(a.isDeciding) - Number(b.isDeciding))
     this.options = options
-    this.table = table
-    this.store = storeOf(this.deciding, table, options.waitMs)
-    this.decisions = new Decisions(this.store, options.synchronousFailover)
-    // The deciding database is last, because it rarely owns a branch that several databases of a MySQL server list.
-    this.databases = new DirectDatabases([...others, this.deciding], options.waitMs)
+    this.table = tableOptions(DEFAULT_DECISION_TABLE).table(options.table, '--table')
+    this.servers = groupByServer(ordered).map((own) => new Server(own, options))
+    const byName = new Map(this.servers.flatMap(({ members }) => members.map((each) => [each.name, each])))
+    this.databases = urls.map(({ name }) => byName.get(name)!)
+    const deciding = this.databases.filter(({ isDeciding }) => isDeciding)
+    this.deciders = new Deciders(deciding.map((each) => new Decider(each, this.table, synchronousFailover)))
   }
 
   /** Connections are opened on first use. @throws ConfigError, InvalidOptionsError, DriverMissingError */
   static async open(options: DeploymentOptions): Promise<Deployment> {
-    const table = tableOptions(DEFAULT_DECISION_TABLE).table(options.table, '--table')
-    const [first, ...rest] = readNamedUrls(options.decideIn, options.resources)
-    const openSql = ({ name, url }: NamedUrl) => resourceFromUrl(url, { name, witness: options.witness ?? true })
-    const deciding = isMongodbUrl(first!.url) ? await openMongodb(first!, options.waitMs) : await openSql(first!)
-    return new Deployment(deciding, await Promise.all(rest.map(openSql)), table, options)
+    const deployment = new Deployment(options)
+    await Promise.all(deployment.servers.map((server) => server.use(server.members[0]!, async () => {})))
+    return deployment
+  }
+
+  get isLarge(): boolean {
+    return this.servers.some(({ isLarge }) => isLarge)
   }
 
   /** @param cluster from a gid. @throws ConfigError if it is a fleet's */
-  assertOwn(cluster: string | undefined): void {
-    if (cluster === undefined || cluster === DECIDING_CLUSTER) return
+  ownCluster(cluster: string | undefined): ClusterId | undefined {
+    if (cluster === undefined || isDecidingCluster(cluster)) return cluster as ClusterId | undefined
     throw new ConfigError(`this gid belongs to the fleet "${cluster}"; ask its coordinators instead of --decide-in`)
   }
 
   /** The prepared branches with what the tables say about them. Changes nothing, and reports what it can't read. */
-  async list(limit: number, only?: Txid): Promise<DeploymentAnswer> {
-    const listing = await this.databases.listCluster(DECIDING_CLUSTER)
-    const all = listing.branches.filter(({ txid }) => only === undefined || txid === only)
-    // Witness rows are read before the tables, because a commit row is visible before them.
-    const evidence = { resources: [this.deciding, ...this.others], clock: systemClock }
-    const listed = await withCommittedSiblings(all.slice(0, limit), evidence, this.options.waitMs)
-    const verdicts = new Map<Txid, Verdict>()
-    let notGiven: readonly string[] = []
-    let tablesError: string | undefined
-    try {
-      const { given, used } = await this.names()
-      notGiven = used.filter((name) => !given.includes(name))
-      for (const { txid } of listed) if (!verdicts.has(txid)) verdicts.set(txid, await this.decisions.peek(txid))
-    } catch (thrown) {
-      tablesError = toError(thrown).message
-    }
-    const branches = listed.map((each) => withVerdict(each, verdicts.get(each.txid) ?? 'unavailable'))
-    return { branches, branchCount: all.length, resources: listing.resources, notGiven, tablesError }
+  list(limit: number, only?: Txid): Promise<DeploymentAnswer> {
+    return this.#list(limit, only, this.isLarge ? 'nowhere' : 'named')
   }
 
-  /** The names of the given databases, and of those that applications use. A claim begins with the deciding database's. */
-  async names(): Promise<{ readonly given: readonly string[]; readonly used: readonly string[] }> {
-    const claims = await this.store.transact((tables) =>
-      tables.endedClaims(undefined, Number.MAX_SAFE_INTEGER, CLAIMS_READ_MAX),
+  /** The same before a transaction is settled. Tenants are searched for evidence only if the tables can't decide it. */
+  async examine(txid: Txid): Promise<DeploymentAnswer> {
+    const answer = await this.list(BRANCHES_MAX, txid)
+    const has = (...verdicts: DeploymentBranch['verdict'][]): boolean =>
+      answer.branches.some(({ verdict }) => verdicts.includes(verdict))
+    if (!this.isLarge) return answer
+    if (has('foreign', 'otherHistory')) return this.#list(BRANCHES_MAX, txid, 'all')
+    return has('undecided', 'aborted', 'forgotten') ? this.#list(BRANCHES_MAX, txid, 'named') : answer
+  }
+
+  /**
+   * Only the database that decides a transaction may presume its abort. In a list, only a gid tells which one that is.
+   *
+   * @param cluster from a gid
+   * @throws the error of a database that may have the decision
+   */
+  async outcome(question: 'peek' | 'inquire', txid: Txid, cluster?: ClusterId): Promise<DeploymentOutcome> {
+    // Without a gid this finds a commit row or a proven abort row of any cluster, and presumes no abort for a list.
+    const { verdict, decider } = await this.deciders.ask(question, { cluster: cluster ?? DECIDING_CLUSTER, txid })
+    if (cluster !== undefined || verdict !== 'foreign' || !(await this.deciders.isOfList(txid)))
+      return { verdict, decider: verdict === 'foreign' ? undefined : decider?.name, isLocated: true }
+    const found = (await listServers(this)).branches.find(({ branch }) => branch.txid === txid)
+    if (found !== undefined) return this.outcome(question, txid, found.cluster)
+    return { verdict: 'undecided', decider: undefined, isLocated: false }
+  }
+
+  /** Ends a branch of the last listing. @throws SettleBusyError, SettleNotPreparedError, SettleUnfinishedError */
+  settle(branch: DeploymentBranch, action: Decision): Promise<void> {
+    const database = this.#homes.get(branch.gid)!
+    return confirmEnd(
+      branch,
+      database.server.ask(database, ({ inDoubt }) => endIn(inDoubt, branch, action)),
     )
-    const given = [this.deciding, ...this.others].map(({ name }) => name)
-    return {
-      given: [...new Set([...given, ...claims.flatMap(({ others }) => others.slice(0, 1))])],
-      used: [...new Set(claims.flatMap(({ others }) => others))].sort(),
+  }
+
+  /** Never rejects. */
+  async withTenants(): Promise<AllDatabases> {
+    const failures = new Map<Server, Error>()
+    const tenantsOf = (server: Server) => server.tenants().catch((thrown) => void failures.set(server, toError(thrown)))
+    const tenants = await Promise.all(this.servers.map(tenantsOf))
+    return { databases: [...this.databases, ...tenants.flatMap((each) => each ?? [])], failures }
+  }
+
+  /** Reports the progress of work in `total` databases. Call the result when some are done. */
+  progress(task: string, total: number): (count?: number) => void {
+    const onProgress = this.isLarge ? this.options.onProgress : undefined
+    let done = 0
+    onProgress?.(task, done, total)
+    return (count = 1) => {
+      done += count
+      onProgress?.(task, done, total)
     }
   }
 
-  close(): Promise<void> {
-    return this.databases.close()
+  async close(): Promise<void> {
+    await Promise.all(this.servers.map((server) => server.close()))
   }
-}
 
-async function openMongodb({ name, url }: NamedUrl, waitMs: number): Promise<OperatedMongodb> {
-  const { mongodbFromUrl } = await import('../../databases/mongodb/index.ts')
-  // Less than `waitMs`, so that the driver's error, which has the cause, comes first.
-  return mongodbFromUrl(url, name, Math.ceil(waitMs * 0.8))
-}
+  async #list(limit: number, only: Txid | undefined, scope: EvidenceScope): Promise<DeploymentAnswer> {
+    const [listing, usages] = await Promise.all([listServers(this), this.deciders.usages()])
+    this.#homes = new Map(listing.branches.map(({ branch, database }) => [branch.gid, database]))
+    const all = listing.branches.map(({ branch }) => branch).filter(({ txid }) => only === undefined || txid === only)
+    // Witness rows are read before the decisions, because a commit row is visible before them.
+    const listed = await this.#withEvidence(all.slice(0, limit), listing, scope)
+    const { branches, errors } = await judgeBranches(listed, this.deciders, usages)
+    const unread = this.deciders.all.filter((each) => usages.get(each) instanceof Error)
+    const messages = [...unread.map((each) => usages.get(each) as Error), ...errors].map(({ message }) =>
+      message.trimEnd(),
+    )
+    return {
+      branches,
+      branchCount: all.length,
+      resources: listing.resources,
+      ...this.omissions(usages),
+      tablesError: messages.length === 0 ? undefined : messages.join('\n'),
+      unreadDeciders: (errors.length > 0 && unread.length === 0 ? this.deciders.all : unread).map(({ name }) => name),
+    }
+  }
 
-function withVerdict({ orphan: _, ...branch }: InDoubtBranch, verdict: DeploymentBranch['verdict']): DeploymentBranch {
-  const { txid, ageMs, committedSiblings = [] } = branch
-  const isContradicted = verdict !== 'committed' && committedSiblings.length > 0
-  const guarded = isContradicted || verdict === 'foreign' || verdict === 'otherHistory' || verdict === 'unavailable'
-  const nowMs = systemClock.wallMs()
-  const mayRunMs = guarded ? untilOrphanMs({ txid, preparedMs: ageMs, nowMs, startedMs: nowMs }) : 0
-  return { ...branch, verdict, decision: knowledgeOf(verdict), guarded, mayRunMs }
-}
+  /** What applications use, and the operator has left out. @param alsoUsed further names of databases */
+  omissions(usages: Usages, alsoUsed: readonly string[] = []): Pick<DeploymentAnswer, 'notGiven' | 'omitsTenants'> {
+    const read = [...usages.values()].flatMap((usage) => (usage instanceof Error ? [] : usage))
+    const given = new Set([...this.databases.map(({ name }) => name), ...read.flatMap(({ aliases }) => aliases)])
+    const used = new Set([...read.flatMap(({ names }) => names), ...alsoUsed])
+    return {
+      notGiven: [...used].filter((name) => !given.has(name)).sort(),
+      omitsTenants: !this.options.tenants && read.some(({ hasTenants }) => hasTenants),
+    }
+  }
 
-function knowledgeOf(verdict: DeploymentBranch['verdict']): Knowledge {
-  if (verdict === 'aborted') return { kind: verdict, reason: 'presumed', participant: undefined }
-  return { kind: verdict === 'committed' || verdict === 'forgotten' ? verdict : 'unknown' }
-}
-
-/** The database's store, with a time limit for each transaction. */
-function storeOf(database: AnyResource<unknown>, table: string, waitMs: number): DecisionStore {
-  const store = database.decisionStore!({ table, create: false, ifMissing: IF_MISSING })
-  const late = (): Error => new ResourceUnavailableError(database.name, `no answer within ${waitMs} ms`)
-  return {
-    schema: store.schema,
-    insertCommitRow: (branch, row) => store.insertCommitRow(branch, row),
-    transact: (work) => withinTime(systemClock, waitMs, store.transact(work), late),
+  async #withEvidence(
+    listed: readonly ListedBranch[],
+    { unread }: Listing,
+    scope: EvidenceScope,
+  ): Promise<readonly ListedBranch[]> {
+    if (scope === 'nowhere' || listed.length === 0) return listed
+    const { databases, failures } =
+      scope === 'all' ? await this.withTenants() : { databases: this.databases, failures: [] }
+    const readable = databases.filter((each) => !unread.has(each))
+    const advance = this.progress('Searching for witness rows', readable.length)
+    const searched = readable.map((database) => {
+      const witnessed = (gids: readonly Gid[]) =>
+        database.server.ask(database, async ({ inDoubt }) => inDoubt.witnessed?.(gids) ?? []).finally(advance)
+      return { name: database.name, inDoubt: { witnessed } }
+    })
+    const unreadNames = [...unread].map(({ name, server }) => (server.isLarge ? server.address : name))
+    const skipped = [...new Set([...unreadNames, ...[...failures].map(([{ address }]) => address)])]
+    const resources = [
+      ...searched,
+      ...skipped.map((name) => ({ name, inDoubt: { witnessed: () => Promise.reject() } })),
+    ]
+    return withCommittedSiblings(
+      listed,
+      { resources, clock: systemClock },
+      this.isLarge ? SEARCH_MS_MAX : this.options.waitMs,
+    )
   }
 }

@@ -1,11 +1,17 @@
-import { type ClusterId, ConfigError, parseGid, systemClock, type Txid, toError, txidTimeMs } from '../../base/index.ts'
+import { ConfigError, parseGid, systemClock, type Txid, toError, txidTimeMs } from '../../base/index.ts'
 import { withCommittedSiblings, withTimeout } from '../../coordinator/admin/index.ts'
 import type { InDoubtBranch, InDoubtResource } from '../../coordinator/admin-api/index.ts'
 import { SettleBusyError, SettleNotPreparedError, SettleUnfinishedError } from '../../coordinator/admin-api/index.ts'
 import { databaseLocationOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
 import { reportOf } from '../../coordinator/participants/index.ts'
 import { resourceFromUrl } from '../../databases/from-url.ts'
-import type { AnyResource, BranchInDoubt, InDoubtReport } from '../../databases/sql/index.ts'
+import type {
+  AnyResource,
+  BranchInDoubt,
+  InDoubtReport,
+  PreparedBranches,
+  SettleResult,
+} from '../../databases/sql/index.ts'
 import type { Decision } from '../../protocol/index.ts'
 import { untilOrphanMs } from '../../protocol/index.ts'
 
@@ -69,7 +75,7 @@ export class DirectDatabases {
     const reports = await Promise.all(
       this.#databases.map((database) => this.#reportOf(database, () => database.inspection!.inDoubt(undefined))),
     )
-    const all = distinctBranches(reports, ({ otherClusters = [] }) => otherClusters, nowMs).filter(
+    const all = distinctBranches(reports, nowMs).filter(
       ({ txid, gid }) =>
         only === undefined ||
         (txid === only.txid && (only.cluster === undefined || only.cluster === parseGid(gid)?.cluster)),
@@ -82,40 +88,14 @@ export class DirectDatabases {
       branches: await withCommittedSiblings(old.slice(0, limit), evidence, this.#waitMs),
       branchCount: old.length,
       young: all.map((branch) => ({ txid: branch.txid, waitMs: waitMsOf(branch) })).filter(({ waitMs }) => waitMs > 0),
-      resources: reports.map((each) => describeDatabase(each, all, each.report.otherClusters ?? [])),
-    }
-  }
-
-  /** The branches of one cluster, however young, the oldest first. A standby counts as unreadable, because it may lack some. */
-  async listCluster(cluster: ClusterId): Promise<Pick<DirectAnswer, 'branches' | 'resources'>> {
-    const inspect = async ({ inDoubt, inspection }: Database): Promise<InDoubtReport> => {
-      if ((await inDoubt.listOnPrimary?.(cluster)) === undefined)
-        throw new Error('it is a standby or a read-only replica; use the URL of the primary')
-      return inspection!.inDoubt(cluster)
-    }
-    const reports = await Promise.all(this.#databases.map((each) => this.#reportOf(each, () => inspect(each))))
-    const all = distinctBranches(reports, ({ branches }) => branches, systemClock.wallMs())
-    return {
-      branches: all.sort((a, b) => b.ageMs - a.ageMs),
-      resources: reports.map((each) => describeDatabase(each, all, [])),
+      resources: reports.map((each) => describeDatabase(each, all)),
     }
   }
 
   /** Settles a listed branch. @throws SettleBusyError, SettleNotPreparedError, SettleUnfinishedError */
-  async settle({ gid, resource }: InDoubtBranch, action: Decision): Promise<void> {
-    const { inDoubt } = this.#databases.find(({ name }) => name === resource)!
-    const identity = parseGid(gid)!
-    const ending = action === 'commit' ? inDoubt.commit(identity) : inDoubt.abort(identity)
-    const { kind } = await withTimeout(systemClock, this.#waitMs, resource, ending).catch((cause: unknown) => {
-      const what = `${resource} did not confirm that the branch ended (${toError(cause).message})`
-      throw new SettleUnfinishedError(`${what}. Repeat the command to see whether it is still prepared.`, { cause })
-    })
-    if (kind === 'busy')
-      throw new SettleBusyError(
-        `the session that prepared ${gid} is still connected to ${resource}, so its application still runs. Nothing was changed.`,
-      )
-    if (kind === 'unknownGid')
-      throw new SettleNotPreparedError(`another process has just ended ${gid}. Nothing was changed.`)
+  settle(branch: InDoubtBranch, action: Decision): Promise<void> {
+    const { name, inDoubt } = this.#databases.find(({ name }) => name === branch.resource)!
+    return confirmEnd(branch, withTimeout(systemClock, this.#waitMs, name, endIn(inDoubt, branch, action)))
   }
 
   async close(): Promise<void> {
@@ -136,41 +116,61 @@ export class DirectDatabases {
   }
 }
 
+export function endIn(inDoubt: PreparedBranches, { gid }: InDoubtBranch, action: Decision): Promise<SettleResult> {
+  return inDoubt[action](parseGid(gid)!)
+}
+
+/** @throws SettleBusyError, SettleNotPreparedError, SettleUnfinishedError */
+export async function confirmEnd({ gid, resource }: InDoubtBranch, ending: Promise<SettleResult>): Promise<void> {
+  const { kind } = await ending.catch((cause: unknown) => {
+    const what = `${resource} did not confirm that the branch ended (${toError(cause).message})`
+    throw new SettleUnfinishedError(`${what}. Repeat the command to see whether it is still prepared.`, { cause })
+  })
+  if (kind === 'busy')
+    throw new SettleBusyError(
+      `the session that prepared ${gid} is still connected to ${resource}, so its application still runs. Nothing was changed.`,
+    )
+  if (kind === 'unknownGid')
+    throw new SettleNotPreparedError(`another process has just ended ${gid}. Nothing was changed.`)
+}
+
 /** A MySQL server lists its branches in each of its databases. */
-function distinctBranches(
-  reports: readonly DatabaseReport[],
-  branchesOf: (report: InDoubtReport) => readonly BranchInDoubt[],
-  nowMs: number,
-): InDoubtBranch[] {
+function distinctBranches(reports: readonly DatabaseReport[], nowMs: number): InDoubtBranch[] {
   const found = new Map<string, InDoubtBranch>()
   for (const { database, report } of reports) {
-    for (const branch of branchesOf(report))
+    for (const branch of report.otherClusters ?? [])
       if (!found.has(branch.gid)) found.set(branch.gid, toView(database.name, branch, nowMs))
   }
   return [...found.values()]
 }
 
-/** @param notForeign branches that the report counts as foreign, but the answer does not */
+/** The report counts the branches of all clusters as foreign, but the answer does not. */
 function describeDatabase(
-  { database: { name, kind }, report: { slots, foreign, unattributed, notes, refusal }, error }: DatabaseReport,
+  { database, report, error }: DatabaseReport,
   branches: readonly InDoubtBranch[],
-  notForeign: readonly BranchInDoubt[],
 ): InDoubtResource {
-  const elsewhere = `other databases of its server have ${foreign.elsewhere} prepared transactions; only those of the databases that you name are listed`
-  return {
-    name,
-    kind,
-    inDoubt: branches.filter(({ resource }) => resource === name).length,
-    slots,
-    foreign: { ...foreign, here: foreign.here - notForeign.length },
-    unattributed,
-    notes: foreign.elsewhere === 0 ? notes : [...notes, elsewhere],
-    error,
-    resolverError: refusal,
-  }
+  const { here, elsewhere } = report.foreign
+  const hint = `other databases of its server have ${elsewhere} prepared transactions; only those of the databases that you name are listed`
+  const foreign = { here: here - (report.otherClusters?.length ?? 0), elsewhere }
+  const notes = elsewhere === 0 ? report.notes : [...report.notes, hint]
+  const inDoubt = branches.filter(({ resource }) => resource === database.name).length
+  return resourceView(database, { ...report, foreign, notes }, error, inDoubt)
 }
 
-function toView(resource: string, { cluster: _, ageMs, ...branch }: BranchInDoubt, nowMs: number): InDoubtBranch {
+export function resourceView(
+  { name, kind }: Pick<Database, 'name' | 'kind'>,
+  { slots, foreign, unattributed, notes, refusal }: InDoubtReport,
+  error: string | undefined,
+  inDoubt: number,
+): InDoubtResource {
+  return { name, kind, inDoubt, slots, foreign, unattributed, notes, error, resolverError: refusal }
+}
+
+export function toView(
+  resource: string,
+  { cluster: _, ageMs, ...branch }: BranchInDoubt,
+  nowMs: number,
+): InDoubtBranch {
   return {
     ...branch,
     resource,

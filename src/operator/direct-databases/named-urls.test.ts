@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { readNamedUrls } from './named-urls.ts'
+import { groupByServer, readNamedUrls } from './named-urls.ts'
 
 const [FLIGHTS, HOTELS] = ['postgres://app:se=cret@127.0.0.1:1/flights', 'mysql://app:se,cret@127.0.0.1:2/hotels']
 const named = (decideIn: string, ...resources: string[]) =>
-  readNamedUrls(decideIn, resources).map(({ name, location }) => `${name} at ${location}`)
+  readNamedUrls([decideIn], resources).map(({ name, location }) => `${name} at ${location}`)
 
 test('a database has the given name, or else its location', () => {
   expect(named(FLIGHTS, `hotels=${HOTELS}`)).toEqual([
@@ -19,6 +19,22 @@ test('a list is split, and may repeat the deciding database', () => {
   ])
 })
 
+test('several databases decide, and --resources may name them', () => {
+  const urls = readNamedUrls([`a=${FLIGHTS}`, HOTELS], [`b=${HOTELS}`, `c=${HOTELS}2`])
+  expect(urls.map(({ name, isDeciding }) => `${name} ${isDeciding}`)).toEqual(['a true', 'b true', 'c false'])
+})
+
+test('databases share a server if their URLs lead to one address', () => {
+  const urls = [
+    'postgres://a@h:1/x',
+    'postgres://a@h:2/x',
+    'postgresql://b@h:1/y?ssl=1',
+    'postgres://a@h:1/z?host=other',
+  ]
+  const groups = groupByServer(urls.map((url, at) => ({ url, at })))
+  expect(groups.map((own) => own.map(({ at }) => at))).toEqual([[0, 2], [1], [3]])
+})
+
 test('a MongoDB may have several hosts', () => {
   expect(named('mongodb://app:secret@127.0.0.1:3,127.0.0.1:4/trips?replicaSet=a', HOTELS)[0]).toBe(
     '127.0.0.1:3,127.0.0.1:4/trips at 127.0.0.1:3,127.0.0.1:4/trips',
@@ -32,10 +48,12 @@ test.each([
   [FLIGHTS, ['cars=mongodb://app:secret@127.0.0.1:3,127.0.0.1:4/cars'], /"cars" is a MongoDB, .* only be the deciding/],
   [FLIGHTS, [HOTELS, 'app:secret@127.0.0.1/cars'], /--resources number 2 is not a database URL/],
   ['', [], /--decide-in is not a database URL/],
-  [`${FLIGHTS},${HOTELS}`, [], /takes one database/],
+  [`${FLIGHTS},${HOTELS}`, [], /give each with the application's name/],
+  [`a=mongodb://app:secret@127.0.0.1:3/trips,b=${HOTELS}`, [], /can't be one of several/],
+  [`a=${FLIGHTS},b=redis://app:secret@127.0.0.1:3`, [], /--decide-in number 2 is not a database URL/],
   [`a=${FLIGHTS}`, [`a=${HOTELS}`], /two databases are named "a"/],
   [`a=${FLIGHTS}`, [`b=${FLIGHTS}`], /has two names/],
 ])('%s with %j is refused without its password', (decideIn, resources, message) => {
-  expect(() => readNamedUrls(decideIn, resources)).toThrow(message)
-  expect(() => readNamedUrls(decideIn, resources)).not.toThrow(/cret/)
+  expect(() => readNamedUrls([decideIn], resources)).toThrow(message)
+  expect(() => readNamedUrls([decideIn], resources)).not.toThrow(/cret/)
 })

@@ -1,4 +1,4 @@
-import { ConfigError } from '../../base/index.ts'
+import { ConfigError, groupBy } from '../../base/index.ts'
 import { databaseLocationOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
 
 /** A database from the command line. No message may repeat its URL, which may contain a password. */
@@ -8,6 +8,7 @@ export interface NamedUrl {
   readonly url: string
   /** `host:port/database` */
   readonly location: string
+  readonly isDeciding: boolean
 }
 
 const NAMED_URL = /^(?:(?<name>[^=:]+)=)?(?<url>(?<scheme>[\w+]+):\/\/.*)$/s
@@ -18,20 +19,26 @@ const MONGODB_URL = /^[\w+]+:\/\/(?:[^@/?]*@)?(?<location>[^@/?]+(?:\/[^@/?]*)?)
 const SCHEMES = ['postgres', 'postgresql', 'mysql', 'mariadb']
 
 /**
- * Reads the values of `--decide-in` and `--resources`. As in the application, `resources` may repeat the deciding database.
+ * Reads the values of `--decide-in` and `--resources`. As in the application, `resources` may repeat a deciding database.
  *
- * @returns the deciding database first
+ * @returns the deciding databases first
  * @throws ConfigError
  */
-export function readNamedUrls(decideIn: string, resources: readonly string[]): readonly NamedUrl[] {
-  if (SEPARATOR.test(decideIn.trim()))
-    throw new ConfigError('--decide-in takes one database; give the others with --resources')
-  return onlyFirstMayBeMongodb([
-    readNamedUrl(decideIn, '--decide-in'),
-    ...resources
-      .flatMap((text) => text.trim().split(SEPARATOR))
-      .map((text, at) => readNamedUrl(text, `--resources number ${at + 1}`)),
+export function readNamedUrls(decideIn: readonly string[], resources: readonly string[]): readonly NamedUrl[] {
+  const flagOf = (at: number, { length }: readonly string[]) =>
+    length === 1 ? '--decide-in' : `--decide-in number ${at + 1}`
+  const databases = onlyFirstMayBeMongodb([
+    ...split(decideIn).map((text, at, all) => ({ ...readNamedUrl(text, flagOf(at, all)), isDeciding: true })),
+    ...split(resources).map((text, at) => readNamedUrl(text, `--resources number ${at + 1}`)),
   ])
+  const deciding = databases.filter(({ isDeciding }) => isDeciding)
+  if (deciding.length === 1) return databases
+  if (deciding.some(({ url }) => isMongodbUrl(url)))
+    throw new ConfigError("a MongoDB can't prepare, so it can't be one of several deciding databases")
+  if (deciding.every(hasName)) return databases
+  throw new ConfigError(
+    "a branch names its deciding database, so give each with the application's name: --decide-in NAME=URL",
+  )
 }
 
 /**
@@ -40,13 +47,45 @@ export function readNamedUrls(decideIn: string, resources: readonly string[]): r
  * @throws ConfigError
  */
 export function readUrlArguments(given: readonly string[], earlier: readonly NamedUrl[]): readonly NamedUrl[] {
-  const urls = given.flatMap((text) => text.trim().split(SEPARATOR))
-  const added = urls.map((text, at) => readNamedUrl(text, `argument number ${at + 1}`))
+  const added = split(given).map((text, at) => readNamedUrl(text, `argument number ${at + 1}`))
   return onlyFirstMayBeMongodb([...earlier, ...added.filter(({ url }) => isMongodbUrl(url)), ...added])
 }
 
 export function isMongodbUrl(url: string): boolean {
   return /^mongodb(?:\+srv)?:/.test(url)
+}
+
+/** In the order of their first databases. */
+export function groupByServer<Named extends Pick<NamedUrl, 'url'>>(databases: readonly Named[]): readonly Named[][] {
+  const keyOf = ({ url }: Named): string => {
+    if (isMongodbUrl(url)) return url
+    const { host, searchParams } = new URL(url)
+    return JSON.stringify([addressOf(url), host, searchParams.get('host'), searchParams.get('port')])
+  }
+  return [...groupBy(databases, keyOf).values()]
+}
+
+/** `host:port` */
+export function addressOf(url: string): string {
+  if (isMongodbUrl(url)) return MONGODB_URL.exec(url)!.groups!.location!.split('/')[0]!
+  const location = databaseLocationOf(url)
+  return location.slice(0, location.length - new URL(url).pathname.length)
+}
+
+/** The database that `pg` or `mysql2` opens for this URL. */
+export function databaseNameOf(url: string): string {
+  const { pathname, username } = new URL(url)
+  const path = pathname.slice(1)
+  try {
+    if (!url.startsWith('postgres')) return decodeURIComponent(path)
+    return decodeURI(path) || process.env.PGDATABASE || decodeURIComponent(username)
+  } catch {
+    return path
+  }
+}
+
+function split(values: readonly string[]): readonly string[] {
+  return values.flatMap((text) => text.trim().split(SEPARATOR))
 }
 
 function onlyFirstMayBeMongodb(given: readonly NamedUrl[]): readonly NamedUrl[] {
@@ -65,7 +104,8 @@ function distinct(given: readonly NamedUrl[]): readonly NamedUrl[] {
     byLocation.set(each.location, hasName(each) ? { ...earlier, name: each.name } : earlier)
   }
   const databases = [...byLocation.values()]
-  const twin = databases.find((each) => each !== databases.find(({ name }) => name === each.name))
+  const byName = new Map(databases.map((each) => [each.name, each]))
+  const twin = databases.find((each) => each !== byName.get(each.name))
   if (twin !== undefined) throw new ConfigError(`two databases are named "${twin.name}"; use the application's names`)
   return databases
 }
@@ -80,11 +120,11 @@ function readNamedUrl(text: string, flag: string): NamedUrl {
     const location = MONGODB_URL.exec(given)?.groups?.location
     if (location === undefined)
       throw new ConfigError(`${flag} is not a valid MongoDB URL; percent-encode @ / ? in the user and the password`)
-    return { name: name ?? location, url: given, location }
+    return { name: name ?? location, url: given, location, isDeciding: false }
   }
   const url = SCHEMES.includes(scheme) ? readDatabaseUrl(given) : undefined
   if (url === undefined)
     throw new ConfigError(`${flag} is not a database URL; use NAME=postgres://…, NAME=mysql://… or NAME=mongodb://…`)
   const location = databaseLocationOf(url)
-  return { name: name ?? location, url, location }
+  return { name: name ?? location, url, location, isDeciding: false }
 }

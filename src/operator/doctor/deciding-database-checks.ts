@@ -1,33 +1,67 @@
-import type { AnyResource, Observation } from '../../databases/sql/index.ts'
-import type { Deployment } from '../direct-databases/index.ts'
+import { toError } from '../../base/index.ts'
+import type { Observation } from '../../databases/sql/index.ts'
+import type { AllDatabases, Database, Deployment, Usages } from '../direct-databases/index.ts'
+import { condense } from './condense.ts'
 import { type Finding, Findings } from './finding.ts'
+import { checkWorkflows } from './workflow-checks.ts'
 
 /** In this mode a victim's own process stops its statement. */
 const IRRELEVANT = /^victimsLinger/
 const OF_PREPARE = /^(preparedTransactions|slots)/
+const IF_UNREACHABLE = 'Check its URL, the user’s privileges, and that this machine can reach it.'
 
-/** Checks the servers of an application with a deciding database: the checks for a fleet, where they apply. */
-export async function checkDatabases(deployment: Deployment): Promise<readonly Finding[]> {
-  const { deciding, others } = deployment
-  return (await Promise.all([deciding, ...others].map((database) => checkDatabase(database, deployment)))).flat()
+/** Checks the databases of an application with deciding ones, a few of each server at a time: the checks for a fleet, where they apply. */
+export async function checkDatabases(
+  deployment: Deployment,
+  { databases, failures }: AllDatabases,
+  usages: Usages,
+): Promise<readonly Finding[]> {
+  const isList = [...usages.values()].some((usage) => usages.size > 1 || (!(usage instanceof Error) && usage.isInList))
+  const advance = deployment.progress('Checking databases', databases.length)
+  const check = async (database: Database) => ({
+    database,
+    findings: await checkDatabase(database, deployment, isList).finally(advance),
+  })
+  const unlisted = [...failures].flatMap(([{ address }, { message }]) => {
+    const findings = new Findings(`server ${address}`)
+    findings.error('unreachable', `Its tenants could not be listed: ${message}`, IF_UNREACHABLE)
+    return findings.found
+  })
+  return [...condense(await Promise.all(databases.map(check))), ...unlisted]
 }
 
+/** @param isList whether a deciding database also has branches of transactions that another one decides */
 async function checkDatabase(
-  database: AnyResource<unknown>,
-  { deciding, options }: Deployment,
+  database: Database,
+  { options }: Deployment,
+  isList: boolean,
 ): Promise<readonly Finding[]> {
-  const isDeciding = database === deciding
-  const findings = new Findings(`${isDeciding ? 'deciding database' : 'database'} ${database.name}`)
-  for (const observation of await database.inspection!.examine()) {
+  const { name, isDeciding, server } = database
+  const findings = new Findings(`${isDeciding ? 'deciding database' : 'database'} ${name}`)
+  const prepares = isList || !isDeciding
+  const add = (observation: Observation): void => {
     const { level, what, message, advice } = observation
-    if (IRRELEVANT.test(what)) continue
-    if (what === 'refused' || what === 'unreachable')
-      findings.add(level, what, message, 'Check its URL, the user’s privileges, and that this machine can reach it.')
-    else if (what.startsWith('witness')) addForWitness(findings, observation, isDeciding)
-    else if (isDeciding) addForDeciding(findings, observation, options.synchronousFailover)
-    else findings.add(level, what, message, advice)
+    if (IRRELEVANT.test(what)) return
+    if (what === 'refused') findings.add(level, what, message, IF_UNREACHABLE)
+    else if (what.startsWith('witness')) addForWitness(findings, observation, prepares)
+    else if (!isDeciding || (prepares && OF_PREPARE.test(what))) findings.add(level, what, message, advice)
+    else addForDeciding(findings, observation, options.synchronousFailover)
   }
-  return findings.found
+  try {
+    return await server.use(database, async ({ inspection }) => {
+      const observations = await inspection!.examine()
+      // So that the other databases of a server that hangs are not tried.
+      if (observations[0]?.what === 'unreachable') throw new Error(observations[0].message)
+      for (const observation of observations) add(observation)
+      return [
+        ...findings.found,
+        ...(await checkWorkflows([database], { timeoutMs: options.waitMs, isApplicationUser: true })),
+      ]
+    })
+  } catch (thrown) {
+    findings.error('unreachable', toError(thrown).message, IF_UNREACHABLE)
+    return findings.found
+  }
 }
 
 function addForDeciding(findings: Findings, observation: Observation, synchronousFailover: boolean): void {
@@ -57,9 +91,9 @@ function addForDeciding(findings: Findings, observation: Observation, synchronou
 function addForWitness(
   findings: Findings,
   { what, message, advice, isOptional }: Observation,
-  isDeciding: boolean,
+  prepares: boolean,
 ): void {
-  if (isDeciding || what === 'witness' || isOptional) return
+  if (!prepares || what === 'witness' || isOptional) return
   const privileges =
     'If the applications use witness rows and this user, it needs SELECT, INSERT and DELETE on their table, and UPDATE in MySQL.'
   if (what === 'witnessNotWritable') findings.warning(what, message, advice!)

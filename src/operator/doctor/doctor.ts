@@ -1,6 +1,6 @@
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { KvConfig } from '../../participant/index.ts'
-import { type Deployment, readNamedUrls } from '../direct-databases/index.ts'
+import type { Deployment } from '../direct-databases/index.ts'
 import { checkOperatorRole } from './access-checks.ts'
 import { askCoordinators } from './ask-coordinators.ts'
 import { checkServedCertificates } from './certificate-checks.ts'
@@ -89,12 +89,9 @@ export async function diagnoseKeyValue(config: KvConfig, { timeoutMs }: DoctorOp
 
 /** Checks the databases of an application with a deciding database. It changes nothing. */
 export async function diagnoseDecidingDatabase(deployment: Deployment): Promise<DoctorReport> {
-  const { decideIn, resources, waitMs: timeoutMs } = deployment.options
-  const [databases, workflows] = await Promise.all([
-    checkDatabases(deployment),
-    checkWorkflows(readNamedUrls(decideIn, resources), { timeoutMs, isApplicationUser: true }),
-  ])
-  return summarize([...databases, ...(await checkDecisions(deployment)), ...workflows])
+  const [all, usages] = await Promise.all([deployment.withTenants(), deployment.deciders.usages()])
+  const databases = await checkDatabases(deployment, all, usages)
+  return summarize([...databases, ...(await checkDecisions(deployment, all.databases, usages))])
 }
 
 function summarize(findings: readonly Finding[]): DoctorReport {

@@ -19,14 +19,8 @@ export interface Finding {
   readonly advice: string | undefined
   /** All transactions that it is about. The message names only the first few. */
   readonly txids?: readonly string[]
-}
-
-const NAMED_MAX = 5
-
-/** The first few items, for a message. */
-export function some(items: readonly string[]): string {
-  const more = items.length > NAMED_MAX ? ` and ${items.length - NAMED_MAX} more` : ''
-  return `${items.slice(0, NAMED_MAX).join(', ')}${more}`
+  /** All databases that share it. The subject names only the first few. */
+  readonly databases?: readonly string[]
 }
 
 /** Collects the findings about one subject. */

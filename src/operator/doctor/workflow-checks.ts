@@ -23,6 +23,8 @@ export interface WorkflowCheckOptions {
 interface NamedDatabase {
   readonly name: string
   readonly url: string
+  /** Replaces the database in the URL. */
+  readonly tenant?: string
 }
 
 const SUBJECTS = { saga: 'sagas', outbox: 'outbox', inbox: 'inbox' } as const
@@ -36,8 +38,11 @@ export async function checkWorkflows(
 }
 
 /** Other checks report a missing driver, and a database that does not answer. */
-async function checkDatabase({ name, url }: NamedDatabase, options: WorkflowCheckOptions): Promise<readonly Finding[]> {
-  const opened = await openDatabaseUrl(url).catch(() => undefined)
+async function checkDatabase(
+  { name, url, tenant }: NamedDatabase,
+  options: WorkflowCheckOptions,
+): Promise<readonly Finding[]> {
+  const opened = await openDatabaseUrl(url, 1, tenant).catch(() => undefined)
   if (opened === undefined) return []
   const database = withTimeLimit(opened, options.timeoutMs)
   const found: Finding[] = []

@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto'
-import { ConfigError, type Logger, systemClock } from '../../base/index.ts'
+import { ConfigError, type Logger, listSome, systemClock } from '../../base/index.ts'
 import { Authorizer } from '../../coordinator/access/index.ts'
 import type { AskOptions } from '../../coordinator/admin-api/index.ts'
 import { ROLES } from '../../coordinator/config/index.ts'
@@ -72,7 +72,7 @@ export async function serveConsole(options: ConsoleOptions): Promise<RunningCons
       ...signInRoutes(signIns, false, renderSignIn()),
       ...consoleRoutes({
         subject: () =>
-          observer === undefined ? urls.map((each) => each.name).join(', ') : (observer.cluster ?? 'fleet'),
+          observer === undefined ? listSome(urls.map((each) => each.name)) : (observer.cluster ?? 'fleet'),
         transactions: observer === undefined ? deciding : fleetSource(observer),
         databases,
         signIns,

@@ -1,3 +1,4 @@
+import { listSome } from '../../../base/index.ts'
 import { printLine, red } from '../../../base/terminal.ts'
 import type { DeploymentAnswer, DeploymentBranch } from '../../direct-databases/index.ts'
 import { ExitCode } from '../exit-code.ts'
@@ -16,11 +17,13 @@ const MEANING: Readonly<Record<DeploymentBranch['verdict'], string>> = {
   undecided: `It has no row yet. Unless its application is still committing it, the branch will be rolled back. ${BY_ANY_PROCESS}`,
   foreign: `It was not begun against these tables. Check --decide-in and --table: it may belong to another application. If the tables were restored or recreated, it waits for an operator. ${BY_HAND}`,
   otherHistory: `The deciding database has failed over or was restored since it began, and may have lost its commit row. It waits for an operator. ${BY_HAND}`,
+  deciderNotGiven: `Its gid names a deciding database that was not given, and only that one knows its outcome. Unless it belongs to another application, add --decide-in NAME=URL, with the application's name for that database.`,
   unavailable: 'The decision tables could not be read. The branch keeps its locks until they can.',
 }
 
 const LEGEND: Legend<DeploymentBranch> = {
-  decisionOf: ({ verdict }) => verdict,
+  decisionOf: ({ gid, verdict, decider }) =>
+    decider === undefined || gid.startsWith('cdt_decide-in') ? verdict : `${verdict} (${decider})`,
   printMeanings(branches) {
     for (const [verdict, meaning] of Object.entries(MEANING)) {
       const found = branches.filter((each) => each.verdict === verdict)
@@ -41,15 +44,21 @@ export function listInDoubt(flags: DecidingFlags, limit: number): Promise<void> 
 
 /** @param nothing the message to print if there is no branch */
 export function printAnswer(answer: DeploymentAnswer, nothing?: string): void {
-  const { notGiven, tablesError } = answer
-  printBranchesAndResources(answer, nothing, LEGEND)
+  const { notGiven, omitsTenants, tablesError } = answer
+  printBranchesAndResources({ ...answer, resources: answer.resources.map(withSize) }, nothing, LEGEND)
   if (tablesError !== undefined) for (const line of tablesError.trimEnd().split('\n')) printLine(red(line))
   if (notGiven.length > 0)
     printLine(
-      red(
-        `Applications also use ${notGiven.join(', ')}, where more branches may be. Add each as --resources NAME=URL.`,
-      ),
+      red(`Applications also use ${listSome(notGiven)}, where more branches may be. Add each as --resources NAME=URL.`),
     )
+  if (omitsTenants) printLine(red('Applications also use tenants, where more branches may be. Add --tenants.'))
+}
+
+/** A large server has one row. */
+function withSize(resource: DeploymentAnswer['resources'][number]): DeploymentAnswer['resources'][number] {
+  const { name, databases } = resource
+  if (databases === undefined) return resource
+  return { ...resource, name: `${name} (${databases.tenants ? 'all' : databases.named} databases)` }
 }
 
 /** The names of the databases that could not be read. */

@@ -1,20 +1,23 @@
 import { type Command, Option } from 'commander'
 import type { Deployment } from '../../direct-databases/index.ts'
+import { progressPrinter } from './progress.ts'
 
 /** The flags of the commands that work with a deciding database. */
 export interface DecidingFlags {
-  readonly decideIn?: string
+  readonly decideIn?: readonly string[]
   readonly resources?: readonly string[]
+  readonly tenants?: boolean
   readonly table?: string
   readonly witness?: string
   readonly synchronousFailover?: boolean
   readonly timeout: number
   readonly json?: boolean
+  readonly quiet?: boolean
 }
 
 export const HELP_GROUP = 'With a deciding database, instead of coordinators:'
 
-const NEED_DECIDE_IN = ['resources', 'table', 'witness', 'synchronousFailover', 'trustHistory']
+const NEED_DECIDE_IN = ['resources', 'tenants', 'table', 'witness', 'synchronousFailover', 'trustHistory']
 /** Only on the command line: a shell may have the variables of a fleet. */
 const EXCLUDE_DECIDE_IN = ['coordinators', 'config', 'database', 'acknowledge', 'approve', 'alone']
 
@@ -23,18 +26,23 @@ export function addDecidingOptions(command: Command): Command {
   const options = [
     new Option(
       '--decide-in <url>',
-      'the deciding database: postgres://…, mysql://… or mongodb://…, with or without NAME=',
-    ),
+      'the deciding database: postgres://…, mysql://… or mongodb://…, with or without NAME=. Repeat it with NAME= for each in a list',
+    ).argParser(collect),
     new Option(
       '--resources <name=url>',
       "another database, with the application's name for it; repeat it for each",
-    ).argParser((text: string, earlier: readonly string[] = []) => [...earlier, text]),
+    ).argParser(collect),
+    new Option('--tenants', 'all other databases on the servers of these belong to the application too'),
     new Option('--table <name>', 'the decision table, if it is not concordat_decision'),
     new Option('--witness <name>', 'the table of witness rows, if it is not concordat_witness'),
     new Option('--synchronous-failover', 'the application sets synchronousFailover'),
   ]
   for (const option of options) command.addOption(option.helpGroup(HELP_GROUP))
   return command.hook('preAction', checkCombination)
+}
+
+function collect(text: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, text]
 }
 
 function checkCombination(command: Command): void {
@@ -54,9 +62,14 @@ export async function withDeployment<T>(
   flags: DecidingFlags,
   work: (deployment: Deployment) => Promise<T>,
 ): Promise<T> {
-  const { Deployment } = await import('../../direct-databases/index.ts')
-  const { decideIn = '', resources = [], table, witness, synchronousFailover = false, timeout: waitMs } = flags
-  const deployment = await Deployment.open({ decideIn, resources, table, witness, synchronousFailover, waitMs })
+  const { Deployment, readNamedUrls } = await import('../../direct-databases/index.ts')
+  const { decideIn = [], resources = [], tenants = false, table, witness, synchronousFailover = false } = flags
+  const deployment = await Deployment.open({
+    ...{ tenants, table, witness, synchronousFailover },
+    urls: readNamedUrls(decideIn, resources),
+    waitMs: flags.timeout,
+    onProgress: flags.quiet === true ? undefined : progressPrinter(),
+  })
   try {
     return await work(deployment)
   } finally {

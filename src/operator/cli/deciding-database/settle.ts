@@ -1,4 +1,4 @@
-import { BRANCHES_MAX, type Txid, toError } from '../../../base/index.ts'
+import { type ClusterId, parseGid, printable, type Txid, toError } from '../../../base/index.ts'
 import { printLine, red } from '../../../base/terminal.ts'
 import {
   assertMeant,
@@ -57,11 +57,11 @@ export function settleTransaction(
   meant: Meant,
 ): Promise<void> {
   return withDeployment(flags, async (deployment) => {
-    const { txid, cluster } = target
-    deployment.assertOwn(cluster)
-    const before = await deployment.list(BRANCHES_MAX, txid)
+    const { txid } = target
+    const cluster = deployment.ownCluster(target.cluster)
+    const before = await deployment.examine(txid)
     if (!flags.json) printAnswer(before, `No branch of ${txid} was found prepared.`)
-    const branches = branchesToEnd(before, target)
+    const branches = branchesToEnd(before, target, cluster)
     const first = branches[0]!
     const known = await knownDecision(deployment, first)
     const action = requested ?? decidedAction(first)
@@ -72,25 +72,26 @@ export function settleTransaction(
     const isForced = standing !== 'asDecided'
     const reason = isForced ? await overrideReason(flags, action, REASON_STORED_IN) : flags.reason
     const places = [...new Set(branches.map(({ resource }) => resource))].join(', ')
-    await confirmPhrase(confirmationPhrase(action, places, standing), flags.yes === true)
+    // A tenant's name may have characters that can't be typed.
+    await confirmPhrase(confirmationPhrase(action, printable(places).trim(), standing), flags.yes === true)
     await secureDecision(deployment, first, action)
 
     const ended = await endBranches(deployment, branches, { action, standing, by: operatorName(flags), reason })
     report(flags, { settlements: ended, before }, () => printEnded(ended))
-    if (unreadIn(before).length > 0) process.exitCode ||= ExitCode.failed
+    if (unreadIn(before).length > 0 || before.tablesError !== undefined) process.exitCode ||= ExitCode.failed
   })
 }
 
 /** One branch that fails does not keep the others prepared. */
 async function endBranches(
-  { databases }: Deployment,
+  deployment: Deployment,
   branches: readonly DeploymentBranch[],
   intent: Intent,
 ): Promise<readonly EndedBranch[]> {
   const ended: EndedBranch[] = []
   for (const each of branches) {
     const { txid, branch, gid, resource } = each
-    const failure = await databases.settle(each, intent.action).catch(toError)
+    const failure = await deployment.settle(each, intent.action).catch(toError)
     if (failure instanceof Error) process.exitCode = exitCodeOf(failure)
     const found = intent.action === 'commit' ? 'committed' : 'aborted'
     const result = failure instanceof Error ? { error: failure.message } : ({ found } as const)
@@ -110,12 +111,25 @@ function printEnded(ended: readonly EndedBranch[]): void {
   if (ended.some(({ standing }) => standing !== 'asDecided')) printLine(NOT_RECORDED)
 }
 
-function branchesToEnd(answer: DeploymentAnswer, { txid, branch }: Target): readonly DeploymentBranch[] {
-  if (answer.tablesError !== undefined)
+/** They have one cluster, and so one verdict. */
+function branchesToEnd(
+  answer: DeploymentAnswer,
+  { txid, branch }: Target,
+  cluster: ClusterId | undefined,
+): readonly DeploymentBranch[] {
+  const clusterOf = ({ gid }: DeploymentBranch): ClusterId => parseGid(gid)!.cluster
+  const chosen = answer.branches.filter((each) => branch === undefined || each.branch === branch)
+  const branches = chosen.filter((each) => clusterOf(each) === (cluster ?? clusterOf(chosen[0]!)))
+  const { verdict, decider = 'NAME' } = branches[0] ?? {}
+  const ifLost = 'If the deciding database is lost for good, use --database instead of --decide-in.'
+  if (answer.tablesError !== undefined && (verdict ?? 'unavailable') === 'unavailable')
     throw new SettleUnseenError(
-      `the decision could not be read, so nothing was changed: ${answer.tablesError}\nIf the deciding database is lost for good, use --database instead of --decide-in.`,
+      `the decision could not be read, so nothing was changed: ${answer.tablesError}\n${ifLost}`,
     )
-  const branches = answer.branches.filter((each) => branch === undefined || each.branch === branch)
+  if (verdict === 'deciderNotGiven')
+    throw new SettleNoDecisionError(
+      `${txid} is decided by a database that was not given, so nothing was changed. Add it with the application's name: --decide-in ${decider}=URL\n${ifLost}`,
+    )
   if (branches.length > 0) return branches
   assertAllRead(unreadIn(answer))
   const what = branch === undefined ? `no branch of ${txid} is` : `branch ${branch} of ${txid} is not`
@@ -123,10 +137,10 @@ function branchesToEnd(answer: DeploymentAnswer, { txid, branch }: Target): read
 }
 
 /** The abort row of a guarded transaction shows that an inquiry or an operator has begun to roll it back. */
-async function knownDecision({ decisions }: Deployment, branch: DeploymentBranch): Promise<KnownDecision> {
+async function knownDecision({ deciders }: Deployment, branch: DeploymentBranch): Promise<KnownDecision> {
   const { txid, decision, guarded, committedSiblings = [] } = branch
   if (committedSiblings.length > 0) return { txid, decision, guarded, siblingsEnded: 'commit' }
-  const hasAbortRow = guarded && (await decisions.read(txid))?.isCommitted === false
+  const hasAbortRow = guarded && (await deciders.hasAbortRow(parseGid(branch.gid)!))
   return { txid, decision, guarded, siblingsEnded: hasAbortRow ? 'abort' : undefined }
 }
 
@@ -162,11 +176,12 @@ function assertSafeToOverride(answer: DeploymentAnswer, branches: readonly Deplo
  * What the operator was shown came from a read. Only a write makes it final: it waits for a synchronous standby, and its abort row
  * refuses the commit row of a process that had stalled.
  */
-async function secureDecision({ decisions }: Deployment, shown: DeploymentBranch, action: Decision): Promise<void> {
+async function secureDecision({ deciders }: Deployment, shown: DeploymentBranch, action: Decision): Promise<void> {
   const { txid, guarded } = shown
   // The tables can't record an operator's commit, and an abort row would contradict it.
   if (guarded && action === 'commit') return
-  const verdict = await (guarded ? decisions.fence(txid) : decisions.inquire(txid))
+  const subject = parseGid(shown.gid)!
+  const verdict = guarded ? await deciders.fence(subject) : (await deciders.ask('inquire', subject)).verdict
   if (verdict === 'undecided')
     throw new SettleTooEarlyError(
       `the application of ${txid} is still committing it, so nothing was changed. If it has stalled, wait for its timeoutMs or end its session in the deciding database`,

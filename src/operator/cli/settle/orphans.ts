@@ -1,5 +1,5 @@
 import { Option } from 'commander'
-import { BRANCHES_MAX, type BranchId, parseGid } from '../../../base/index.ts'
+import { BRANCHES_MAX, type BranchId, listSome, parseGid } from '../../../base/index.ts'
 import { printLine, printLines, red } from '../../../base/terminal.ts'
 import {
   assertMeant,
@@ -41,7 +41,7 @@ export interface DirectOverride {
 }
 
 const NO_LOG =
-  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided. If their gids begin with cdt_decide-in, use --decide-in.'
+  'No coordinator was asked. If the log of these branches still exists, start its coordinator instead: it ends them as decided. If their gids begin with cdt_decide-in or cdt_in-, use --decide-in.'
 
 /** `--database URL`, which may be repeated. */
 export function directDatabaseOption(): Option {
@@ -142,7 +142,7 @@ export function assertAllRead(unread: readonly string[]): void {
 export function assertWitnessesRead({ unreadWitnesses = [] }: Pick<InDoubtBranch, 'unreadWitnesses'>): void {
   if (unreadWitnesses.length === 0) return
   throw new SettleUnseenError(
-    `the witness rows of ${unreadWitnesses.join(', ')} could not be read, and may prove a commit. Nothing was changed. Name a database in the URL, and a user that may read concordat_witness.`,
+    `the witness rows of ${listSome(unreadWitnesses)} could not be read, and may prove a commit. Nothing was changed. Name a database in the URL, and a user that may read concordat_witness.`,
   )
 }
 

@@ -38,7 +38,7 @@ interface SettleFlags extends CoordinatorFlags, DecidingFlags {
   readonly alone?: boolean
   readonly limit: number
   readonly database?: readonly string[]
-  readonly trustHistory?: boolean
+  readonly trustHistory?: true | string
 }
 
 /** The flags of `settle` contradict each other, or one is missing. */
@@ -102,9 +102,10 @@ export function addSettleCommand(program: Command): void {
 }
 
 function settleWithDecidingDatabase(text: string | undefined, flags: SettleFlags): Promise<void> {
-  if (flags.trustHistory === true && text !== undefined)
+  const { trustHistory: trusted } = flags
+  if (trusted !== undefined && text !== undefined)
     throw new SettleCallError('--trust-history applies to all transactions: leave out the txid')
-  if (flags.trustHistory === true) return trustHistory(flags, meantBy(flags))
+  if (trusted !== undefined) return trustHistory(flags, trusted === true ? undefined : trusted, meantBy(flags))
   if (text === undefined)
     throw new SettleCallError('this needs a transaction: give its txid or gid. concordat in-doubt lists them')
   return settleTransaction(flags, withBranch(parseTarget(text), flags.branch), actionOf(flags), meantBy(flags))

@@ -1,4 +1,4 @@
-import { type Clock, type Txid, toError } from '../../../base/index.ts'
+import { type Clock, listSome, type Txid, toError } from '../../../base/index.ts'
 import { DEFAULT_DECISION_TABLE } from '../../../client/index.ts'
 import { Deployment, type DeploymentOptions, isMongodbUrl, type NamedUrl } from '../../direct-databases/index.ts'
 import { oldestOf } from './model/aged.ts'
@@ -26,7 +26,7 @@ import type {
   TransactionsView,
   TransactionView,
 } from './model/pages.ts'
-import type { ApplicationDatabases, DecisionTable } from './sources/application-databases.ts'
+import type { ApplicationDatabases } from './sources/application-databases.ts'
 import { DecidingObserver } from './sources/deciding-observer.ts'
 import type { FleetObserver } from './sources/fleet-observer.ts'
 
@@ -60,15 +60,12 @@ export function fleetSource(observer: FleetObserver): TransactionSource {
   }
 }
 
-export interface DecidingSourceOptions extends Pick<DeploymentOptions, 'table' | 'synchronousFailover'> {
-  readonly urls: readonly NamedUrl[]
-  /** The name of the deciding database; undefined for the only one that has a decision table. */
-  readonly decideIn: string | undefined
-}
+/** If none of `urls` is deciding, the only one with a decision table is. */
+export type DecidingSourceOptions = Pick<DeploymentOptions, 'urls' | 'tenants' | 'table' | 'synchronousFailover'>
 
 const ANSWER_MS_MAX = 3_000
 
-/** Finds the deciding database among `databases`, also if its tables are created later. */
+/** Finds the decision tables in `databases`, also if they are created later. */
 export class DecidingSource implements TransactionSource {
   readonly #databases: ApplicationDatabases
   readonly #options: DecidingSourceOptions
@@ -130,49 +127,55 @@ export class DecidingSource implements TransactionSource {
     const found = await this.#findTable()
     if (found instanceof Error) return found
     const before = this.#opened
-    if (before?.found.database === found.database && before.found.table === found.table) return before.observer
+    if (before?.found.table === found.table && before.found.deciding[0] === found.deciding[0]) return before.observer
     void closeObserver(before?.observer)
     this.#opened = { found, observer: this.#open(found).catch(toError) }
     return this.#opened.observer
   }
 
   /** With the wrong table, every branch would look like another application's. So this does not guess among several. */
-  async #findTable(): Promise<DecisionTable | Error> {
-    const { urls, decideIn, table } = this.#options
-    const given = (database: string): DecisionTable => ({ database, table: table ?? DEFAULT_DECISION_TABLE })
-    if (this.#mongodb !== undefined) return given(this.#mongodb.name)
+  async #findTable(): Promise<DecisionTables | Error> {
+    const { urls, table } = this.#options
+    const deciding = urls.filter(({ isDeciding }) => isDeciding).map(({ name }) => name)
+    const given = { deciding, table: table ?? DEFAULT_DECISION_TABLE }
+    if (this.#mongodb !== undefined) return { ...given, deciding: [this.#mongodb.name] }
+    const mayDecide = (name: string): boolean => deciding.length === 0 || deciding.includes(name)
     const { decisionTables, unread } = await this.#databases.find()
     const candidates = decisionTables.filter(
-      (each) => each.database === (decideIn ?? each.database) && (table === undefined || isNamed(each.table, table)),
+      (each) => mayDecide(each.database) && (table === undefined || isNamed(each.table, table)),
     )
-    if (candidates.length > 1) {
-      const found = candidates.map((each) => `${each.table} in ${each.database}`).join(', ')
-      return new Error(`There are several decision tables (${found}). Choose one with --decide-in and --table.`)
+    const [first] = candidates
+    if (candidates.some((each) => (deciding.length === 0 ? each !== first : each.table !== first!.table))) {
+      const found = listSome(candidates.map((each) => `${each.table} in ${each.database}`))
+      return new Error(
+        `There are several decision tables (${found}). Name the application’s with --decide-in and --table.`,
+      )
     }
-    const found = candidates[0] ?? this.#opened?.found
-    if (found !== undefined) return found
-    const missing = unread.find(({ name }) => name === (decideIn ?? name))
+    if (first !== undefined)
+      return { deciding: deciding.length === 0 ? [first.database] : deciding, table: first.table }
+    if (this.#opened !== undefined) return this.#opened.found
+    const missing = unread.find(({ name }) => mayDecide(name))
     if (missing !== undefined) return new Error(`Transactions are not shown while ${missing.name} can’t be read.`)
     // The catalog hides a table from a user without privileges. The branches that wait for it must still be shown.
-    return decideIn !== undefined && urls.length > 1 ? given(decideIn) : new Error(NO_DECISION_TABLE)
+    return deciding.length > 0 && (urls.length > 1 || this.#options.tenants) ? given : new Error(NO_DECISION_TABLE)
   }
 
-  async #open(found: DecisionTable): Promise<DecidingObserver> {
-    const { urls, synchronousFailover } = this.#options
-    const textOf = ({ name, url, location }: NamedUrl): string => (name === location ? url : `${name}=${url}`)
-    const deployment = await Deployment.open({
-      decideIn: textOf(urls.find(({ name }) => name === found.database)!),
-      resources: urls.map(textOf),
-      table: found.table,
-      synchronousFailover,
-      waitMs: ANSWER_MS_MAX,
-    })
-    return new DecidingObserver(deployment, this.#databases.connectionTo(found.database), this.#clock)
+  async #open({ deciding, table }: DecisionTables): Promise<DecidingObserver> {
+    const { tenants, synchronousFailover } = this.#options
+    const urls = this.#options.urls.map((each) => ({ ...each, isDeciding: deciding.includes(each.name) }))
+    const deployment = await Deployment.open({ urls, tenants, table, synchronousFailover, waitMs: ANSWER_MS_MAX })
+    return new DecidingObserver(deployment, (name) => this.#databases.connectionTo(name), this.#clock)
   }
 }
 
+interface DecisionTables {
+  /** The names of their databases. */
+  readonly deciding: readonly string[]
+  readonly table: string
+}
+
 interface Opened {
-  readonly found: DecisionTable
+  readonly found: DecisionTables
   readonly observer: Promise<DecidingObserver | Error>
 }
 

@@ -1,3 +1,4 @@
+import { listSome } from '../../../../base/index.ts'
 import type { InDoubtAnswer, InDoubtBranch, InDoubtResource } from '../../../../coordinator/admin-api/index.ts'
 import { type Finding, SHOW_BRANCHES, wholeSeconds } from './finding.ts'
 import { formatList, pluralize } from './format.ts'
@@ -9,6 +10,7 @@ const OLD_MS = 5_000
 /** As in the alerts for Prometheus. */
 const VERY_OLD_MS = 60_000
 const SLOTS_SHARE = 0.8
+const NAMED_MAX = 5
 
 /** The findings about databases and services, and their branches in doubt. */
 export function branchFindings(
@@ -25,8 +27,9 @@ export function branchFindings(
   // orphans have their own.
   const plain = each.filter(({ obstacle, held }) => obstacle === undefined && waitingFor(held) === 0)
   const late = plain.flatMap(({ held }) => held).filter(({ orphan }) => !orphan)
+  const names = [...new Set(late.map(({ resource }) => resource))]
   const shared = {
-    name: formatList([...new Set(late.map(({ resource }) => resource))]),
+    name: names.length > NAMED_MAX ? listSome(names) : formatList(names),
     obstacle: undefined,
     held: late,
   }

@@ -1,15 +1,15 @@
 // The pages about transactions when a database decides. They show what its tables contain, and say what they do not.
-import { type Txid, txidTimeMs } from '../../../../base/index.ts'
-import type { DecisionRow } from '../../../../databases/sql/index.ts'
+import { listSome, type Txid, txidTimeMs } from '../../../../base/index.ts'
+import { placesIn } from '../../../../client/index.ts'
 import { type DeploymentAnswer, type DeploymentBranch, PERIOD_MS } from '../../../direct-databases/index.ts'
-import type { StoredTransaction } from '../sources/deciding-observer.ts'
+import type { FoundRow, FoundRows, StoredTransaction } from '../sources/deciding-observer.ts'
 import { type BranchCard, branchCard, sortedCards } from './branch-card.ts'
 import { branchFindings } from './branch-findings.ts'
 import { chartsOf, type Sample } from './charts.ts'
 import { type Finding, SHOW_BRANCHES } from './finding.ts'
-import { formatList, pluralize } from './format.ts'
+import { formatCount, formatList, pluralize } from './format.ts'
 import type { InDoubtView, TransactionSummary, TransactionsView, TransactionView } from './pages.ts'
-import { countInDoubt, resourceRows } from './rows.ts'
+import { countInDoubt, type ResourceRow, resourceRows } from './rows.ts'
 
 type Survey = DeploymentAnswer & { readonly atMs: number }
 
@@ -46,19 +46,30 @@ export function decidingSummary(
         ? undefined
         : { perSecond: Math.round(perSecond * 10) / 10, abortedShare: 0, p99Ms: undefined },
     charts: chartsOf([...counted, ...oldest], { range, nowMs: nowMs - PERIOD_MS, sampleMs: PERIOD_MS }),
-    limits: `${name} has a row for each commit over several databases. It records neither latencies nor ordinary rollbacks; use tracing for those. Branches in doubt are charted only while a page is open.`,
+    limits: `Each commit over several databases has a row in ${name}. Neither latencies nor ordinary rollbacks are recorded; use tracing for those. Branches in doubt are charted only while a page is open.`,
   }
   if (survey instanceof Error) return { ...shared, findings: [unreadTables(name, survey.message)] }
   return {
     ...shared,
-    findings: [...decidingFindings(name, survey), ...branchFindings(survey, survey.atMs)],
-    places: resourceRows(survey, survey.atMs),
+    findings: [...decidingFindings(survey), ...branchFindings(survey, survey.atMs)],
+    places: placeRows(survey),
     inDoubt: countInDoubt(survey),
   }
 }
 
+/** A large server has one row, with the branches of all its databases. */
+function placeRows({ resources, branches, atMs }: Survey): readonly ResourceRow[] {
+  const large = new Set(resources.flatMap(({ server, databases }) => (databases === undefined ? [] : server)))
+  const placed = branches.map((each) => (large.has(each.server) ? { ...each, resource: each.server } : each))
+  return resourceRows({ resources, branches: placed }, atMs).map((row, at) => {
+    const { databases } = resources[at]!
+    const size = databases?.tenants === false ? formatCount(databases.named) : 'all'
+    return databases === undefined ? row : { ...row, name: `${row.name} (${size} databases)` }
+  })
+}
+
 /** @param name of the deciding database; empty if none was found, which the error then explains */
-function explain(name: string, { message }: Error): string {
+function explain(name: string, { message }: Pick<Error, 'message'>): string {
   return name === '' ? message : `The decision tables in ${name} can’t be read. Cause: ${message}`
 }
 
@@ -71,10 +82,11 @@ function unreadTables(name: string, error: string): Finding {
   }
 }
 
-function decidingFindings(name: string, { branches, tablesError, notGiven }: Survey): readonly Finding[] {
-  if (tablesError !== undefined) return [unreadTables(name, tablesError)]
-  const findings: Finding[] = []
-  const { length } = branches.filter(({ guarded, mayRunMs }) => guarded && mayRunMs === 0)
+function decidingFindings(survey: Survey): readonly Finding[] {
+  const { branches, tablesError, unreadDeciders } = survey
+  const findings = tablesError === undefined ? [] : [unreadTables(listSome(unreadDeciders), tablesError)]
+  const judged = branches.filter(({ verdict }) => verdict !== 'unavailable' && verdict !== 'deciderNotGiven')
+  const { length } = judged.filter(({ guarded, mayRunMs }) => guarded && mayRunMs === 0)
   if (length > 0)
     findings.push({
       level: 'bad',
@@ -82,17 +94,28 @@ function decidingFindings(name: string, { branches, tablesError, notGiven }: Sur
       link: SHOW_BRANCHES,
       manual: MANUAL,
     })
-  if (notGiven.length > 0)
-    findings.push({
-      level: 'warn',
-      text: `The console does not see ${formatList(notGiven)}.`,
-      advice: notGivenAdvice(notGiven),
-    })
-  return findings
+  return [...findings, ...omissionsOf(survey)]
 }
 
-function notGivenAdvice(names: readonly string[]): string {
-  return `Applications also use ${formatList(names)}, which may have more branches in doubt. Start the console with ${names.map((name) => `${name}=URL`).join(' ')} too.`
+/** What applications use, and the console was started without. */
+function omissionsOf({ branches, notGiven, omitsTenants }: Survey): readonly Finding[] {
+  const unjudged = branches.filter(({ verdict }) => verdict === 'deciderNotGiven')
+  const omissions = [
+    notGiven.length > 0 && {
+      text: `The console does not see ${listSome(notGiven)}.`,
+      advice: `Applications also use ${listSome(notGiven)}, which may have more branches in doubt. Start the console with NAME=URL for each.`,
+    },
+    omitsTenants && {
+      text: 'The console does not see the tenants.',
+      advice:
+        'Applications also use tenants, which may have more branches in doubt. Start the console with --decide-in and --tenants.',
+    },
+    unjudged.length > 0 && {
+      text: `The console does not see the decisions of ${pluralize(unjudged.length, 'branch')}.`,
+      advice: 'Some branches name another deciding database. Start the console with --decide-in NAME=URL for each one.',
+    },
+  ]
+  return omissions.flatMap((each) => (each === false ? [] : { level: 'warn', ...each }))
 }
 
 export function decidingInDoubt(survey: Survey | Error, showsSessions: boolean): InDoubtView {
@@ -106,14 +129,19 @@ export function decidingInDoubt(survey: Survey | Error, showsSessions: boolean):
     attention: [],
   } as const
   if (survey instanceof Error) return { ...nothing, error: survey.message }
-  const { branches, branchCount, notGiven, tablesError, atMs } = survey
+  const { branches, branchCount, tablesError, unreadDeciders, atMs } = survey
   const unseen = unseenIn(survey)
   // If a database is down, its own notice has the cause.
-  const tablesCaveat = `The decision tables can’t be read${unseen.length > 0 ? '.' : `: ${tablesError}`}`
+  const tablesCaveat = `The decision tables in ${listSome(unreadDeciders)} can’t be read${unseen.length > 0 ? '.' : `: ${tablesError}`}`
   return {
     ...nothing,
     error: undefined,
-    caveat: tablesError !== undefined ? tablesCaveat : notGiven.length > 0 ? notGivenAdvice(notGiven) : undefined,
+    caveat:
+      tablesError !== undefined
+        ? tablesCaveat
+        : omissionsOf(survey)
+            .map(({ advice }) => advice)
+            .join(' ') || undefined,
     ...sortedCards(branches, (branch) => cardOf(branch, survey, atMs, showsSessions)),
     more: branchCount - branches.length,
     unseen,
@@ -140,6 +168,7 @@ const VERDICTS: Readonly<Record<DeploymentBranch['verdict'], readonly [BranchCar
     'lost',
     'Nothing, until an operator ends it. The deciding database has failed over or was restored since it began.',
   ],
+  deciderNotGiven: ['unsure', 'Not known, because the console was started without the database that decides it.'],
   unavailable: ['unsure', 'Nothing, until the decision tables can be read.'],
 }
 
@@ -153,7 +182,9 @@ function cardOf(
   const isContradicted = verdict !== 'committed' && verdict !== 'unavailable' && committedSiblings.length > 0
   const contradiction = 'Nothing. Another of its branches has committed, although it has no commit row.'
   const [decision, next] = isContradicted ? (['lost', contradiction] as const) : VERDICTS[verdict]
-  const refusal = resources.find(({ name }) => name === branch.resource)?.resolverError
+  const refusal = resources.find(({ name }) => name === branch.resource || name === branch.server)?.resolverError
+  const flags = `--decide-in NAME=URL --resources NAME=URL${branch.tenant === undefined ? '' : ' --tenants'}`
+  const decidedBy = branch.decider === undefined ? '' : `Its deciding database is ${branch.decider}. `
   const text = guarded
     ? 'Not safe: the tables can’t be relied on for it. This command shows the evidence, and changes nothing by itself.'
     : 'Safe: this command ends it as the tables say.'
@@ -162,7 +193,7 @@ function cardOf(
     decision,
     next: refusal === undefined ? next : next.replace(` ${SOON}`, ''),
     obstacle: refusal === undefined ? undefined : { reason: refusal, remedy: undefined },
-    byHand: { isSafe: !guarded, text, command: `concordat settle ${txid} --decide-in URL --resources NAME=URL` },
+    byHand: { isSafe: !guarded, text: `${decidedBy}${text}`, command: `concordat settle ${txid} ${flags}` },
   }
 }
 
@@ -176,19 +207,27 @@ const CONTENTS = {
 export function decidingTransactions(
   name: string,
   show: TransactionsView['show'],
-  found: readonly DecisionRow[] | Error | undefined,
+  found: FoundRows | Error | undefined,
 ): TransactionsView {
-  const rows = (found instanceof Error ? undefined : found)?.map(({ txid, isCommitted, others }) => ({
+  const { rows: stored, unread = [] } = (found instanceof Error ? undefined : found) ?? {}
+  const rows = stored?.map(({ txid, isCommitted, ...row }) => ({
     txid,
     outcome: isCommitted ? ('committed' as const) : ('aborted' as const),
     atMs: txidTimeMs(txid),
-    participants: isCommitted ? [name, ...others] : [],
+    participants: isCommitted ? databasesOf(row) : [],
     decidedMs: undefined,
     totalMs: undefined,
     cause: isCommitted ? undefined : { reason: 'presumed' as const },
   }))
-  const error = found instanceof Error ? explain(name, found) : undefined
+  const error =
+    found instanceof Error
+      ? explain(name, found)
+      : unread[0] && explain(listSome(unread.map((each) => each.name)), { message: unread[0].error })
   return { kind: 'transactions', show, filter: undefined, rows, causes: [], limits: CONTENTS[show], error }
+}
+
+function databasesOf({ decider, others }: Pick<FoundRow, 'decider' | 'others'>): readonly string[] {
+  return [decider, ...placesIn(others).map(({ resource, tenant }) => tenant ?? resource)]
 }
 
 export function decidingTransaction(
@@ -215,9 +254,9 @@ export function decidingTransaction(
       sequence: undefined,
       error: explain(name, found),
     }
-  const { verdict, row, prepared } = found
+  const { verdict, commitRow, prepared } = found
   const held = prepared.branches.map((branch) => cardOf(branch, prepared, nowMs, showsSessions))
-  const databases = row?.isCommitted === true ? [name, ...row.others] : []
+  const databases = commitRow === undefined ? [] : databasesOf(commitRow)
   return {
     ...base,
     decision: held.find(({ decision }) => decision === 'lost')?.decision ?? VERDICTS[verdict][0],

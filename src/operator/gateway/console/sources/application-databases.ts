@@ -1,20 +1,20 @@
 import type { Clock } from '../../../../base/index.ts'
 import { type OutboxStatus, StoredOutbox } from '../../../../workflows/messages/index.ts'
 import { StoredSagas } from '../../../../workflows/saga/index.ts'
+import type { TableKind, UrlDatabase } from '../../../../workflows/sql-tables/index.ts'
+import { groupByServer, OPEN_MAX } from '../../../direct-databases/index.ts'
 import {
-  type FoundTable,
-  findApplicationTables,
-  openDatabaseUrl,
-  type TableKind,
-  type UrlDatabase,
-} from '../../../../workflows/sql-tables/index.ts'
-import { type Lanes, ObservedJournal } from './observed-journal.ts'
+  type DatabaseGroup,
+  type NamedDatabase,
+  type Opened,
+  openDatabase,
+  openLargeServer,
+  type Unread,
+} from './database-groups.ts'
+import { ObservedJournal } from './observed-journal.ts'
 import { SharedRead } from './shared-read.ts'
 
-export interface NamedDatabase {
-  readonly name: string
-  readonly url: string
-}
+export type { Unread }
 
 export interface ObservedOutbox {
   readonly database: string
@@ -22,15 +22,9 @@ export interface ObservedOutbox {
   readonly status: SharedRead<OutboxStatus>
 }
 
-export interface DecisionTable {
+interface DecisionTable {
   readonly database: string
   readonly table: string
-}
-
-/** A database that could not be read. */
-export interface Unread {
-  readonly name: string
-  readonly error: string
 }
 
 /** Concordat's tables in the application's databases. */
@@ -41,70 +35,50 @@ export interface FoundTables {
   readonly unread: readonly Unread[]
 }
 
-/** An application may create its tables after the console has started. */
-const SEARCH_MS = 3_000
-const SEARCH_WAIT_MS = 2_000
-
-interface Opened {
-  readonly name: string
-  readonly pools: Lanes<UrlDatabase>
-  readonly tables: SharedRead<readonly FoundTable[]>
-}
-
 /** The databases whose sagas and outboxes the console shows. They are queried only while a page is open. */
 export class ApplicationDatabases {
-  readonly #opened: readonly Opened[]
+  readonly #groups: readonly DatabaseGroup[]
   readonly #clock: Clock
   readonly #journals = new Map<string, ObservedJournal>()
   readonly #outboxes = new Map<string, ObservedOutbox>()
 
-  private constructor(opened: readonly Opened[], clock: Clock) {
-    this.#opened = opened
+  private constructor(groups: readonly DatabaseGroup[], clock: Clock) {
+    this.#groups = groups
     this.#clock = clock
   }
 
   /** Connects at the first use. @throws DriverMissingError */
   static async open(databases: readonly NamedDatabase[], clock: Clock): Promise<ApplicationDatabases> {
-    const opening = databases.map(async ({ name, url }): Promise<Opened> => {
-      const pools = {
-        // Two slow counts must not delay a list.
-        scans: await openDatabaseUrl(url, 3),
-        details: await openDatabaseUrl(url, 1),
-        // A change must first find its table, so the search of the catalog shares its pool.
-        changes: await openDatabaseUrl(url, 2),
-      }
-      return { name, pools, tables: new SharedRead(clock, () => findApplicationTables(pools.changes), SEARCH_MS) }
-    })
+    const opening = groupByServer(databases).flatMap((own) =>
+      own.length > OPEN_MAX ? openLargeServer(own, clock) : own.map((each) => openDatabase(each, clock)),
+    )
     return new ApplicationDatabases(await Promise.all(opening), clock)
   }
 
   get names(): readonly string[] {
-    return this.#opened.map(({ name }) => name)
+    return this.#groups.map(({ name }) => name)
   }
 
   /** For slow reads. */
   connectionTo(database: string): UrlDatabase | undefined {
-    return this.#opened.find(({ name }) => name === database)?.pools.scans
+    return this.#groups.flatMap(({ opened }) => opened).find(({ name }) => name === database)?.pools.scans
   }
 
   async find(): Promise<FoundTables> {
-    const all = await Promise.all(
-      this.#opened.map(async (opened) => ({ ...opened, found: await opened.tables.get(SEARCH_WAIT_MS) })),
-    )
+    const all = await Promise.all(this.#groups.map((group) => group.search()))
+    const found = all.flatMap(({ tables }) => tables)
     const each = <T>(wanted: TableKind, make: (opened: Opened, table: string) => T): readonly T[] =>
-      all.flatMap(({ found, ...opened }) =>
-        found instanceof Error ? [] : found.filter(([kind]) => kind === wanted).map(([, table]) => make(opened, table)),
-      )
+      found.filter(({ kind }) => kind === wanted).map(({ opened, table }) => make(opened, table))
     return {
       journals: each('saga', (opened, table) => this.#journalOf(opened, table)),
       outboxes: each('outbox', (opened, table) => this.#outboxOf(opened, table)),
       decisionTables: each('decision', ({ name }, table) => ({ database: name, table })),
-      unread: all.flatMap(({ name, found }) => (found instanceof Error ? [{ name, error: found.message }] : [])),
+      unread: all.flatMap(({ unread }) => unread),
     }
   }
 
   async close(): Promise<void> {
-    await Promise.allSettled(this.#opened.flatMap(({ pools }) => Object.values(pools).map((pool) => pool.close())))
+    await Promise.all(this.#groups.map((group) => group.close()))
   }
 
   #journalOf({ name, pools }: Opened, table: string): ObservedJournal {

@@ -1,22 +1,35 @@
-import { BRANCHES_MAX, type Clock, type Txid, toError } from '../../../../base/index.ts'
-import type { Verdict } from '../../../../client/index.ts'
+import { BRANCHES_MAX, type Clock, listSome, parseGid, type Txid, toError } from '../../../../base/index.ts'
 import type { DecisionRow } from '../../../../databases/sql/index.ts'
 import type { UrlDatabase } from '../../../../workflows/sql-tables/index.ts'
 import {
+  type Decider,
   DecisionRows,
   type Deployment,
   type DeploymentAnswer,
+  decisionReaderOf,
+  type OperatorVerdict,
   PERIOD_MS,
-  sqlDecisionReader,
 } from '../../../direct-databases/index.ts'
 import type { Sample } from '../model/charts.ts'
+import type { Unread } from './application-databases.ts'
 import { HISTORY_MS } from './fleet-history.ts'
 import { SharedRead } from './shared-read.ts'
 
+/** A row, with the name of its deciding database. */
+export interface FoundRow extends DecisionRow {
+  readonly decider: string
+}
+
+/** The newest rows of the deciding databases that answer. */
+export interface FoundRows {
+  readonly rows: readonly FoundRow[]
+  readonly unread: readonly Unread[]
+}
+
 /** What the databases say about one transaction. */
 export interface StoredTransaction {
-  readonly verdict: Verdict
-  readonly row: DecisionRow | undefined
+  readonly verdict: OperatorVerdict
+  readonly commitRow: FoundRow | undefined
   readonly prepared: DeploymentAnswer
 }
 
@@ -25,33 +38,35 @@ const ROWS_LISTED_MAX = 50
 /** A commit row is counted in the period in which its transaction began, so the latest periods are counted again. */
 const RECOUNTED_MS = 60_000
 
-/** Reads transactions from a deciding database and the other databases of its application. */
+/** Reads transactions from the deciding databases and the other databases of their application. */
 export class DecidingObserver {
-  /** The deciding database's name. */
+  /** The names of the deciding databases. */
   readonly name: string
   readonly inDoubt: SharedRead<DeploymentAnswer & { readonly atMs: number }>
-  readonly recent: SharedRead<readonly DecisionRow[]>
-  readonly aborted: SharedRead<readonly DecisionRow[]>
+  readonly recent: SharedRead<FoundRows>
+  readonly aborted: SharedRead<FoundRows>
   readonly commits: SharedRead<readonly Sample[]>
   readonly #deployment: Deployment
-  readonly #rows: DecisionRows
+  /** By deciding database. */
+  readonly #rows: ReadonlyMap<string, DecisionRows>
   readonly #clock: Clock
   readonly #commits = new Map<number, number>()
   #countedMs = 0
   #oldest: readonly Sample[] = []
 
-  /** @param connection to the deciding database, unless that is MongoDB */
-  constructor(deployment: Deployment, connection: UrlDatabase | undefined, clock: Clock) {
-    const { deciding, store, table } = deployment
-    const rows = new DecisionRows(deciding.kind === 'mongodb' ? deciding : sqlDecisionReader(connection!), store, table)
-    this.name = deciding.name
+  /** @param connectionTo a deciding database, unless that is MongoDB */
+  constructor(deployment: Deployment, connectionTo: (name: string) => UrlDatabase | undefined, clock: Clock) {
+    const { deciders, table } = deployment
+    const rowsOf = ({ name, database, store }: Decider) =>
+      new DecisionRows(decisionReaderOf(database, connectionTo(name)), store, table)
+    this.name = listSome(deciders.all.map(({ name }) => name))
     // A survey is slow while a database hangs, and then an operator needs it most.
     this.inDoubt = new SharedRead(clock, () => this.#survey(), 500, 3_000)
-    this.recent = new SharedRead(clock, () => rows.newest(false, ROWS_LISTED_MAX))
-    this.aborted = new SharedRead(clock, () => rows.newest(true, ROWS_LISTED_MAX))
+    this.recent = new SharedRead(clock, () => this.#newest(false))
+    this.aborted = new SharedRead(clock, () => this.#newest(true))
     this.commits = new SharedRead(clock, () => this.#countCommits(), PERIOD_MS / 2)
     this.#deployment = deployment
-    this.#rows = rows
+    this.#rows = new Map(deciders.all.map((each) => [each.name, rowsOf(each)]))
     this.#clock = clock
   }
 
@@ -61,11 +76,13 @@ export class DecidingObserver {
   }
 
   async transaction(txid: Txid): Promise<StoredTransaction | Error> {
-    const { decisions } = this.#deployment
+    const deployment = this.#deployment
     try {
       // The branches first: a branch that has ended since then has its row.
-      const prepared = await this.#deployment.list(BRANCHES_MAX, txid)
-      return { prepared, verdict: await decisions.peek(txid), row: await decisions.read(txid) }
+      const prepared = await deployment.list(BRANCHES_MAX, txid)
+      const { verdict } = await deployment.outcome('peek', txid, parseGid(prepared.branches[0]?.gid ?? '')?.cluster)
+      const found = verdict === 'committed' ? await deployment.deciders.findCommit(txid) : undefined
+      return { prepared, verdict, commitRow: found && { ...found.row, decider: found.decider.name } }
     } catch (thrown) {
       return toError(thrown)
     }
@@ -73,6 +90,20 @@ export class DecidingObserver {
 
   close(): Promise<void> {
     return this.#deployment.close()
+  }
+
+  async #newest(onlyAborted: boolean): Promise<FoundRows> {
+    const unread: Unread[] = []
+    const reads = [...this.#rows].map(async ([name, rows]) => {
+      const found = await rows
+        .newest(onlyAborted, ROWS_LISTED_MAX)
+        .catch((thrown) => void unread.push({ name, error: toError(thrown).message }))
+      return found?.map((row) => ({ ...row, decider: name })) ?? []
+    })
+    const rows = (await Promise.all(reads)).flat().sort((a, b) => (a.txid < b.txid ? 1 : -1))
+    if (unread.length === this.#rows.size) throw new Error(unread[0]!.error)
+    // An operator's abort row may be in several databases.
+    return { rows: rows.filter(({ txid }, at) => txid !== rows[at - 1]?.txid).slice(0, ROWS_LISTED_MAX), unread }
   }
 
   async #survey(): Promise<DeploymentAnswer & { readonly atMs: number }> {
@@ -87,7 +118,10 @@ export class DecidingObserver {
   /** Commits a second, from the oldest commit row of the last hour on. */
   async #countCommits(): Promise<readonly Sample[]> {
     const nowMs = Math.floor(this.#clock.wallMs())
-    const counts = await this.#rows.commitsByPeriod(Math.max(nowMs - HISTORY_MS, this.#countedMs - RECOUNTED_MS))
+    const fromMs = Math.max(nowMs - HISTORY_MS, this.#countedMs - RECOUNTED_MS)
+    const counts = new Map<number, number>()
+    for (const own of await Promise.all([...this.#rows.values()].map((rows) => rows.commitsByPeriod(fromMs))))
+      for (const [startMs, count] of own) counts.set(startMs, count + (counts.get(startMs) ?? 0))
     this.#countedMs = nowMs
     for (const [startMs, count] of counts) this.#commits.set(startMs, count)
     for (const startMs of this.#commits.keys()) if (startMs < nowMs - HISTORY_MS) this.#commits.delete(startMs)
