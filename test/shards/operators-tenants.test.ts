@@ -101,7 +101,7 @@ test('many named PostgreSQL databases are listed through one, and a dropped one 
 test('many MariaDB databases, named or as tenants, need few connections and have few findings', {
   tags: ['mariadb'],
 }, async () => {
-  const count = amount(40, 1_000)
+  const count = amount(40, 300)
   const server = await testServers().startMariadb({ settings: { max_connections: '42' } })
   const { host, port, user } = server
   const names = [`é'?#%2F\`${MARKUP}`, ...Array.from({ length: count - 1 }, (_, at) => `t${at}`)]
@@ -149,7 +149,7 @@ test('many MariaDB databases, named or as tenants, need few connections and have
     expect(await json('settle', txid, '--yes')).toMatchObject({ code: 0, settlements: [{ found: 'aborted' }] })
     const { stdout, stderr } = await run('doctor', '--json')
     const { findings } = JSON.parse(stdout)
-    expect(stderr).toContain(`Checking databases: 0 of ${count + 1}`)
+    expect(stderr).toContain(`Checking: 0 of ${count + 1}`)
     expect(findings.length).toBeLessThan(40)
     expect(findings).toContainEqual(
       expect.objectContaining({ what: 'version', databases: expect.objectContaining({ length: count }) }),

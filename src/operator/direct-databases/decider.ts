@@ -11,7 +11,7 @@ export interface Usage {
   readonly aliases: readonly string[]
   /** Whether the application that claimed last has a list of deciding databases. */
   readonly isInList: boolean
-  /** It has claims of a list, but none under the given name. So the name or the URL is wrong, or it is an unused copy of a shard. */
+  /** Its newest claim of a list is under another name. So the name or the URL is wrong, or it is an unused copy of a shard. */
   readonly isMisnamed: boolean
   readonly hasTenants: boolean
 }
@@ -63,7 +63,7 @@ export class Decider {
       // With a single `decideIn`, a claim begins with that database.
       aliases: [...new Set(claims.flatMap(({ others }, at) => (clusters[at] === DECIDING_CLUSTER ? others[0]! : [])))],
       isInList: (clusters.at(-1) ?? DECIDING_CLUSTER) !== DECIDING_CLUSTER,
-      isMisnamed: clusters.some((each) => each !== DECIDING_CLUSTER) && !clusters.includes(this.named.cluster),
+      isMisnamed: (clusters.findLast((each) => each !== DECIDING_CLUSTER) ?? this.named.cluster) !== this.named.cluster,
       hasTenants: rows.some(({ others }) => placesIn(others).some(({ tenant }) => tenant !== undefined)),
     }
   }

@@ -17,7 +17,7 @@ export async function checkDatabases(
   usages: Usages,
 ): Promise<readonly Finding[]> {
   const isList = [...usages.values()].some((usage) => usages.size > 1 || (!(usage instanceof Error) && usage.isInList))
-  const advance = deployment.progress('Checking databases', databases.length)
+  const advance = deployment.progress('Checking', databases.length)
   const check = async (database: Database) => ({
     database,
     findings: await checkDatabase(database, deployment, isList).finally(advance),

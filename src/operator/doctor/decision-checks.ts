@@ -67,7 +67,7 @@ async function checkTables(
   if (usage.isMisnamed)
     findings.warning(
       'deciderMisnamed',
-      `Applications with several deciding databases have used these tables, but never under the name "${decider.name}". So its transactions were not checked.`,
+      `Applications with a list of deciding databases last used these tables under another name than "${decider.name}". So their transactions were not checked.`,
       'Give it with the application’s name: --decide-in NAME=URL. A new copy of another shard has this finding until it is used.',
     )
   findings.ok('tables', 'The decision tables exist, and this user may read and write them.')

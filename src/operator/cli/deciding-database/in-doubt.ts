@@ -15,7 +15,7 @@ const MEANING: Readonly<Record<DeploymentBranch['verdict'], string>> = {
   aborted: `It has an abort row, so the branch will be rolled back. ${BY_ANY_PROCESS}`,
   forgotten: `It is old and has no commit row, so the branch will be rolled back. ${BY_ANY_PROCESS}`,
   undecided: `It has no row yet. Unless its application is still committing it, the branch will be rolled back. ${BY_ANY_PROCESS}`,
-  foreign: `It was not begun against these tables. Check --decide-in and --table: it may belong to another application. If the tables were restored or recreated, it waits for an operator. ${BY_HAND}`,
+  foreign: `It was not begun against these tables, or is older than their rows. Check --decide-in and --table: it may belong to another application. If the tables were restored or recreated, it waits for an operator. ${BY_HAND}`,
   otherHistory: `The deciding database has failed over or was restored since it began, and may have lost its commit row. It waits for an operator. ${BY_HAND}`,
   deciderNotGiven: `Its gid names a deciding database that was not given, and only that one knows its outcome. Unless it belongs to another application, add --decide-in NAME=URL, with the application's name for that database.`,
   unavailable: 'The decision tables could not be read. The branch keeps its locks until they can.',

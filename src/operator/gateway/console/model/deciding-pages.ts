@@ -162,7 +162,7 @@ const VERDICTS: Readonly<Record<DeploymentBranch['verdict'], readonly [BranchCar
   undecided: ['noRow', `Unless its application is still committing it, it will be rolled back. ${SOON}`],
   foreign: [
     'foreign',
-    'Nothing. It may belong to another application, or the decision tables were restored or recreated.',
+    'Nothing. It may belong to another application, or a database was restored, or the decision tables were recreated.',
   ],
   otherHistory: [
     'lost',
