@@ -1,6 +1,6 @@
 /** Lists and settles branches directly in the databases, without a coordinator: orphans, and those of deciding databases. */
 
-export type { Decider, Usage } from './decider.ts'
+export type { Decider } from './decider.ts'
 export type { OperatorVerdict, Usages } from './deciders.ts'
 export { DecisionRows, decisionReaderOf, PERIOD_MS } from './decision-rows.ts'
 export { type AllDatabases, Deployment, type DeploymentAnswer, type DeploymentOptions } from './deployment.ts'
