@@ -34,11 +34,14 @@ class Database {
   readonly ended: Txid[] = []
   listings = 0
   witnessDeletions = 0
+  /** The most calls that waited for their round trip at the same time. */
+  callsMax = 0
   roundTripMs = 0
   error: Error | undefined
   silentAt: 'list' | 'end' | undefined
   /** Whether the sessions of its branches are still connected. */
   isBusy = false
+  #calls = 0
   readonly #clock: VirtualClock
 
   readonly inDoubt = {
@@ -75,7 +78,9 @@ class Database {
 
   async #call(step: 'list' | 'end'): Promise<void> {
     if (this.error !== undefined) throw this.error
+    this.callsMax = Math.max(this.callsMax, ++this.#calls)
     if (this.roundTripMs > 0) await sleep(this.#clock, this.roundTripMs)
+    this.#calls -= 1
     if (this.silentAt !== step) return
     await sleep(this.#clock, CALL_MS_MAX)
     throw new ResourceUnavailableError(this.name, 'no answer')
@@ -114,8 +119,8 @@ export class RecoveryWorld {
   #living: Txid | undefined
   #sequence = 0
 
-  /** @param count the number of databases, with the deciding one */
-  constructor(kind: ResourceKind, count = 2) {
+  /** @param count the number of databases, with the deciding ones */
+  constructor(kind: ResourceKind, count = 2, deciding = 1) {
     const clock = this.#clock
     const names = ['flights', 'hotels', 'cars', ...Array.from({ length: count }, (_, index) => `tenant-${index}`)]
     const all = names.map((name) => new Database(name, kind, clock))
@@ -135,7 +140,14 @@ export class RecoveryWorld {
     this.recovery = new Recovery({
       settings,
       deciders: {
-        all: [{ database: all[0], store, cluster: DECIDING_CLUSTER, decisions: { cluster: DECIDING_CLUSTER } }],
+        all: all
+          .slice(0, deciding)
+          .map((database) => ({
+            database,
+            store,
+            cluster: DECIDING_CLUSTER,
+            decisions: { cluster: DECIDING_CLUSTER },
+          })),
         names: 'flights',
         inquirerOf: () => ({ name: 'flights', inquire: (txid: Txid) => this.#inquire(txid) }),
       },

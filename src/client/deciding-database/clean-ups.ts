@@ -1,4 +1,4 @@
-import type { Clock, ClusterId } from '../../base/index.ts'
+import { type Clock, type ClusterId, waitAtMost } from '../../base/index.ts'
 import type { AnyResource } from '../../databases/sql/index.ts'
 import { Cleaner, type Unverified } from './cleaner.ts'
 import { DamageSearch } from './damage-search.ts'
@@ -6,6 +6,7 @@ import type { Decider } from './decider.ts'
 import type { DecidingSettings } from './options.ts'
 import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems.ts'
 import { SCANS } from './scan-schedule.ts'
+import { SILENT_MS } from './server-scanner.ts'
 import type { Servers } from './servers.ts'
 
 const CLEAN_UP_MS = 60_000
@@ -125,6 +126,8 @@ export class CleanUps {
       witnesses = servers.inBatches(databases, (batch) =>
         Promise.all(batch.map((each) => this.#deleteWitnessRows(each, beforeMs))),
       )
+      // One after the other, so that they share a connection to each server.
+      if (settings.isList) await waitAtMost(clock, SILENT_MS, witnesses)
       await cleaner.cleanUp(beforeMs)
       this.#failure = undefined
       this.#unverified = cleaner.unverified

@@ -195,3 +195,12 @@ describe('problems', () => {
     expect([status.value?.problems, status.value?.oldestInDoubtMs, world.warnings.length]).toEqual([[], 0, 1])
   })
 })
+
+test('the cleanups of several deciding databases take turns, so that they need one connection to each server', async () => {
+  const world = new RecoveryWorld('postgres', 4, 4)
+  world.hotels.roundTripMs = 10
+  world.recovery.transactionBegan()
+  await world.run(30_000)
+  // The other one is the scan's.
+  expect([world.hotels.witnessDeletions, world.hotels.callsMax]).toEqual([4, 2])
+})

@@ -275,6 +275,17 @@ export class Recovery {
     // A process that only loads the application, such as a build, must not create the tables.
     if (this.#transactions === 0) return
     const returns = this.#allScanners.reduce((count, scanner) => count + scanner.returns, 0)
-    for (const cleanUps of this.#cleanUps) cleanUps.runIfDue(returns, () => this.#onChange())
+    void this.#cleanUpInTurns(returns)
+  }
+
+  /** Each clean-up visits every server. Together they would need a connection to it for each deciding database. */
+  async #cleanUpInTurns(returns: number): Promise<void> {
+    let running: Promise<void> | undefined
+    for (const cleanUps of this.#cleanUps) {
+      if (running !== undefined) await waitAtMost(this.#parts.clock, SILENT_MS, running)
+      if (this.#isClosed) return
+      cleanUps.runIfDue(returns, () => this.#onChange())
+      running = cleanUps.running
+    }
   }
 }
