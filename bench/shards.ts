@@ -14,7 +14,7 @@ const ARRIVALS = { perSecond: 50, runningMax: 4 }
 const KEEP_MS = 3_000
 /** By default an outage lasts longer than the default `timeoutMs`. */
 const DOWN_TIMES = 7
-const COUNTED_TRANSFERS = 1_000
+const COUNTED_PER_SECOND = 200
 const DEADLOCKS_PER_SECOND = 2
 
 /** Each run tries other cases. */
@@ -82,6 +82,7 @@ export async function benchShardCosts(run: Run): Promise<Report> {
   for (const names of [
     ['a', 'b'],
     ['a', 'c'],
+    ['c', 'a'],
   ] as const) {
     const [from, to] = [deployment.serverOf(names[0]), deployment.serverOf(names[1])]
     const { rates, roundTrips } = await compareWithSingle(deployment, from, to, run.seconds)
@@ -94,10 +95,11 @@ export async function benchShardCosts(run: Run): Promise<Report> {
 
   progress('shard-costs: counting statements on eight servers')
   const eight = await Deployment.start(run, Array<Kind>(8).fill('postgres'))
+  const transfers = Math.ceil(run.seconds * COUNTED_PER_SECOND)
   const statements = {
-    '2, `decideIn: a`': await statementsPerTransfer(eight, 2, COUNTED_TRANSFERS, 'a'),
-    '2, all decide': await statementsPerTransfer(eight, 2, COUNTED_TRANSFERS),
-    '8, all decide': await statementsPerTransfer(eight, 8, COUNTED_TRANSFERS),
+    '2, `decideIn: a`': await statementsPerTransfer(eight, 2, transfers, 'a'),
+    '2, all decide': await statementsPerTransfer(eight, 2, transfers),
+    '8, all decide': await statementsPerTransfer(eight, 8, transfers),
   }
   const counts = Object.entries(statements).map(([title, { fewest, mean }]) => [
     title,

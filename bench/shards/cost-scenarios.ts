@@ -46,15 +46,13 @@ export async function compareWithSingle(deployment: Deployment, from: Server, to
     return withPort(url, relay.port)
   }
   const distant = await startBoth(await delayed(from), await delayed(to))
-  const [single, list] = await Promise.all(
-    distant.map(async (load) => {
-      // The first ones open sessions and learn about the servers.
-      await load.latencies(...names, 1.5)
-      return median(await load.latencies(...names, 3)).value / ROUND_TRIP_MS
-    }),
-  )
+  const [single, list] = await inTurns(distant, 1, async (load) => {
+    // The first ones open sessions and learn about the servers.
+    await load.latencies(...names, 1.5)
+    return median(await load.latencies(...names, 2)).value / ROUND_TRIP_MS
+  })
   await Promise.all(distant.map((load) => load.stop()))
-  return { rates, roundTrips: { single: single!, list: list! } }
+  return { rates, roundTrips: { single: single[0]!, list: list[0]! } }
 }
 
 /**
