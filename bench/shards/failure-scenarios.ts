@@ -5,6 +5,7 @@ import { spread, sum } from '../lib/statistics.ts'
 import { audit } from './audit.ts'
 import { type Deployment, type Replica, tally, uses } from './deployment.ts'
 import type { Arrivals, ReplicaOptions } from './replica-load.ts'
+import type { Server } from './server.ts'
 import { type Account, type Transfer, UNKNOWN } from './transfers.ts'
 
 export interface OutageSize {
@@ -137,8 +138,13 @@ export async function killAtRandom(deployment: Deployment, { kills, replicas: pl
 async function deletedRows({ journal, servers }: Deployment): Promise<number> {
   const committed = journal.committed.length
   const count = 'select count(*) as n from concordat_decision'
-  const results = await Promise.all(servers.map((server) => server.queryIn(server.name, count)))
-  return committed - sum(results.map(([rows]) => Number(rows![0]!.n)))
+  const rowsIn = (server: Server): Promise<number> =>
+    server.queryIn(server.name, count).then(
+      ([rows]) => Number(rows![0]!.n),
+      // The table is created on its first use.
+      (error) => (['42P01', 'ER_NO_SUCH_TABLE'].includes(error.code) ? 0 : Promise.reject(error)),
+    )
+  return committed - sum(await Promise.all(servers.map(rowsIn)))
 }
 
 /** Two replicas each lock an account, and then need the other's. */

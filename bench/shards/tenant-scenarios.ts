@@ -9,6 +9,8 @@ import type { Scope } from './server.ts'
 import { countAll } from './statements.ts'
 
 const SAMPLE_MS = 10
+/** So that no caller gives up while it waits for room, however slow the machine is. */
+const QUEUE_MS = 600_000
 
 /** The most connections that one of these users has to one server, sampled while `work` runs. */
 async function connectionsDuring({ servers }: Deployment, users: readonly string[], work: Promise<unknown>, to: Scope) {
@@ -90,7 +92,11 @@ export interface ChurnSize {
 export async function churn(deployment: Deployment, { passes, connectionsMax, callers }: ChurnSize) {
   const { tenants, journal } = deployment
   const user = await createUser(deployment, 'churn')
-  const replica = await deployment.startReplica({ user, tenants: { connectionsMax, idleMs: 1_000 } })
+  const replica = await deployment.startReplica({
+    user,
+    tenants: { connectionsMax, idleMs: 1_000 },
+    timeoutMs: QUEUE_MS,
+  })
   const found = []
   while (found.length < passes) {
     progress(`pass ${found.length + 1} of ${passes} through ${tenants.length} tenants`)
