@@ -15,7 +15,7 @@ const CREATE = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SELECT pg_adviso
 const LEVEL = `isolation: '${GLOBALLY_SERIALIZABLE}'`
 const POOLER = `${LEVEL} needs a session that is not shared through a pooler. Give postgres() a small pool that bypasses the pooler, as the option settle.`
 
-/** A helper in use is replaced ten times a second, and recovery retires an abandoned one within seconds. */
+/** A helper in use is replaced several times a second, and recovery retires an abandoned one within seconds. */
 const FORGOTTEN_MS = 60_000
 
 /** Creates the tables if they are missing. @returns the beginning of the helpers' gids, or why the database can't give the level */

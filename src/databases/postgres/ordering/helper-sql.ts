@@ -1,5 +1,3 @@
-import { IS_OURS } from '../decisions.ts'
-
 // PostgreSQL aborts a transaction only for two consecutive read-write conflicts, H → T → U, where U prepares before H and T have ended
 // (src/backend/storage/lmgr/predicate.c). A **helper** H is a prepared transaction that has read CONFLICT_TABLE, and every branch T inserts
 // a row there. So one real conflict T → U is enough: U can't prepare while T is prepared, and T can't if U was first. The technique is
@@ -65,13 +63,13 @@ export function prepareHelper(gid: string): string {
 
 /**
  * Pins the newest helper, checks that it still exists, and only then conflicts with it. A null fails the statement, and so the PREPARE or
- * COMMIT behind it. Its parameter is that of `IS_OURS`.
+ * COMMIT behind it.
  */
 export function conflictWithHelper(prefix: string): string {
   return `INSERT INTO ${CONFLICT_TABLE} SELECT
     (SELECT true FROM (SELECT gid FROM pg_prepared_xact() WHERE starts_with(gid, '${prefix}') ORDER BY prepared DESC OFFSET 0) AS helpers
       WHERE CASE WHEN pg_try_advisory_xact_lock_shared(${pinKey('gid')}) THEN ${IS_LIVE} END LIMIT 1),
-    nullif(current_setting('transaction_isolation') = 'serializable', false) WHERE ${IS_OURS}`
+    nullif(current_setting('transaction_isolation') = 'serializable', false)`
 }
 
 /** Not at SERIALIZABLE, where it would conflict with the helpers. */

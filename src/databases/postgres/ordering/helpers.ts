@@ -13,6 +13,7 @@ import {
   sessionAllocator,
   withSession,
 } from '../../sql/index.ts'
+import { IS_OURS } from '../decisions.ts'
 import type { DriverSession, OwnStatement, Run } from '../driver.ts'
 import { isRefusal, sqlStateOf } from '../errors.ts'
 import { setUpHelpers } from './helper-setup.ts'
@@ -22,13 +23,13 @@ import { listHelpers, retire, retireOlder } from './retirement.ts'
 /** Ages of a helper. They serve liveness only: the server checks that a branch has a helper. */
 const AGE_MS = {
   /** While it exists, the server keeps the read locks and the old rows of all later transactions. */
-  replaced: 100,
+  replaced: 200,
   /** So that one process is first, and the others find its helper. */
   jitter: 50,
   /** From here on a branch waits for the replacement. */
-  trusted: 250,
+  trusted: 350,
   /** No process counts on it any more. */
-  stale: 600,
+  stale: 700,
 } as const
 
 const IDLE_MS = 1_000
@@ -40,7 +41,7 @@ type Session = DriverSession<unknown>
 /** Keeps a recent helper in one database while this process uses the level there; see helper-sql.ts. */
 export class Helpers implements CommitOrdering {
   readonly #access: Access<Session>
-  #setUp: { readonly prefix: string; readonly conflict: string } | undefined
+  #setUp: { readonly prefix: string; readonly conflict: OwnStatement } | undefined
   /** When the newest helper that this process has seen was prepared, and when to replace it. */
   #preparedMs = NEVER
   #dueMs = NEVER
@@ -68,7 +69,8 @@ export class Helpers implements CommitOrdering {
 
   /** The statement for a branch that was admitted. @param marker see `IS_OURS` */
   conflict(marker: string): OwnStatement {
-    return { text: this.#setUp!.conflict, values: [marker] }
+    const { conflict } = this.#setUp!
+    return marker === '' ? conflict : { text: `${conflict.text} WHERE ${IS_OURS}`, values: [marker] }
   }
 
   /** A branch has found no helper. */
@@ -125,7 +127,7 @@ export class Helpers implements CommitOrdering {
     if (this.#setUp === undefined) {
       const found = await this.#inSession(setUpHelpers)
       if ('obstacle' in found) throw new ResourceMisconfiguredError(resource, found.obstacle)
-      this.#setUp = { prefix: found.prefix, conflict: conflictWithHelper(found.prefix) }
+      this.#setUp = { prefix: found.prefix, conflict: { text: conflictWithHelper(found.prefix) } }
     }
     const { prefix } = this.#setUp
     this.#watchIdle()
