@@ -10,7 +10,7 @@ import { type Kind, PRODUCTS } from './shards/server.ts'
 import { killBothReleases, leaveToPreviousRelease, weakenedBuild } from './shards/upgrade-scenarios.ts'
 
 const MIXED: readonly Kind[] = ['postgres', 'postgres', 'mariadb', 'mariadb']
-const ARRIVALS = { perSecond: 50, runningMax: 4 }
+const ARRIVALS = { perSecond: 25, runningMax: 4 }
 const KEEP_MS = 3_000
 /** By default an outage lasts longer than the default `timeoutMs`. */
 const DOWN_TIMES = 7

@@ -130,7 +130,14 @@ export function open(options: ReplicaOptions) {
 
     /** Kills the server of `from`, which decides, while a branch in `to` is prepared. That branch is then in doubt. */
     killDecider: (pid: number, from: string, to: string): Promise<void> =>
-      crashIn(from, to, 'decide', () => killAndWait(pid)),
+      new Promise((resolve, reject) => {
+        // The transfer goes on asking for its outcome.
+        const one: Promise<unknown> = crashIn(from, to, 'decide', () => resolve(killAndWait(pid))).then(
+          () => running.delete(one),
+          reject,
+        )
+        running.add(one)
+      }),
 
     /** Begins a transfer, and resolves when it has locked `from`. */
     hold: (from: Account, to: Account): Promise<void> =>
