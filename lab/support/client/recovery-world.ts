@@ -140,14 +140,12 @@ export class RecoveryWorld {
     this.recovery = new Recovery({
       settings,
       deciders: {
-        all: all
-          .slice(0, deciding)
-          .map((database) => ({
-            database,
-            store,
-            cluster: DECIDING_CLUSTER,
-            decisions: { cluster: DECIDING_CLUSTER },
-          })),
+        all: all.slice(0, deciding).map((database) => ({
+          database,
+          store,
+          cluster: DECIDING_CLUSTER,
+          decisions: { cluster: DECIDING_CLUSTER },
+        })),
         names: 'flights',
         inquirerOf: () => ({ name: 'flights', inquire: (txid: Txid) => this.#inquire(txid) }),
       },
