@@ -1,6 +1,16 @@
 import type { Client, Row, Untyped } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
+/** If a lazy relation fails to load, TypeORM leaves a derived promise unhandled, which ends the process even without Concordat. */
+class Handled extends Promise<Untyped> {
+  // biome-ignore lint/suspicious/noThenProperty: it is a promise
+  override then(resolved?: Untyped, rejected?: Untyped): Promise<Untyped> {
+    const derived = super.then(resolved, rejected)
+    Promise.prototype.then.call(derived, undefined, () => {})
+    return derived
+  }
+}
+
 /** TypeORM with query builders, batches, lazy relations, subscribers, and entities that precede or outlive an attempt. */
 export async function joinTypeOrm({ stack, name, createPool, load }: Joining): Promise<Joined> {
   const { DataSource, EntitySchema }: Untyped = await import('typeorm')
@@ -22,6 +32,8 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
   }
   const options = { type: stack.server, driver: { Pool, createPool: Pool }, entities: [Booking, linked] }
   const source = await new DataSource(options).initialize()
+  const loadRelation = source.relationLoader.load.bind(source.relationLoader)
+  source.relationLoader.load = (...args: unknown[]) => Handled.resolve(loadRelation(...args))
   source.subscribers.push(impatientSubscriber(currentTransaction), {
     // Generates an id, as a sequence would.
     beforeInsert({ entity }: Untyped) {
