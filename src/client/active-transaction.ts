@@ -282,7 +282,9 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   }
 
   protected databases(haveWritten: boolean): readonly AnyResource<unknown>[] {
-    return databasesIn(this.branches).flatMap((each) => (each.mayHaveWritten === haveWritten ? each.resource : []))
+    // A statement that has not been answered yet may be a write.
+    const mayWrite = (branch: DatabaseBranch): boolean => branch.mayHaveWritten || branch.isOpening || branch.isBusy
+    return databasesIn(this.branches).flatMap((each) => (mayWrite(each) === haveWritten ? each.resource : []))
   }
 
   #savepoints(): readonly Savepoint[] {

@@ -83,7 +83,11 @@ describe('a list of deciding databases', { tags: ['slow'] }, () => {
       for (const statement of concordat.decisionSchema(shard.resource).split(';\n').filter(Boolean))
         await shard.query(statement)
     const txids = [await book(concordat, 1, [a, b]), await book(concordat, 2, [b, a])]
-    expect(await Promise.all([a, b].map(decisionsIn))).toEqual([[txids[0]], [txids[1]]])
+    // PostgreSQL decides with fewer round trips, so it is also chosen while its statement is still running.
+    const atOnce = await concordat.transaction({ attempts: 5 }, ({ txid }) =>
+      Promise.all([a.book(3), b.book(3)]).then(() => txid),
+    )
+    expect(await Promise.all([a, b].map(decisionsIn))).toEqual([[txids[0], atOnce], [txids[1]]])
   })
 
   test('an undecided branch is rolled back, and only then is its outcome known', async () => {
