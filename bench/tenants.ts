@@ -9,7 +9,7 @@ const KINDS = ['postgres', 'mariadb'] as const
 const FEW_TENANTS = 10
 /** By default two minutes, because one of the replicas cleans up about once a minute. */
 const WATCH_TIMES = 24
-const CHURN = { passes: 5, connectionsMax: 20, callers: 16 }
+const CHURN = { passes: 3, connectionsMax: 20, callers: 16 }
 
 const mib = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
 
