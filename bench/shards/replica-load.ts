@@ -13,7 +13,7 @@ export interface ReplicaOptions extends ApplicationOptions {
 /** All branches are prepared before `decide`. The decision to commit is durable before `commit`. */
 export type Step = 'decide' | 'commit'
 
-/** A transfer arrives every so often, whether or not the earlier ones have ended, up to `runningMax`. */
+/** Transfers arrive at a fixed rate, whether or not the earlier ones have ended, up to `runningMax`. */
 export interface Arrivals {
   readonly perSecond: number
   readonly runningMax: number

@@ -33,7 +33,7 @@ export const THREADS = 4
 /** Few keys are in use at a time, so that transactions conflict. They change with the time, so that lists stay short. */
 const WINDOW = 40
 const KEYS_PER_SECOND = 150
-/** So many keys have a row from the start, except for every `PHANTOM`th. Its readers depend on a predicate. */
+/** The number of keys that have a row from the start, except for every `PHANTOM`th. Its readers depend on a predicate. */
 export const KEYS = 10_000
 export const PHANTOM = 63
 

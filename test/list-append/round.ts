@@ -14,9 +14,9 @@ export interface RoundOptions extends Pick<Order, 'isolation' | 'seed'> {
   readonly databases: readonly Database[]
   /** Empty. */
   readonly directory: string
-  /** The round ends when about so many transactions have committed. */
+  /** The round ends when about this number of transactions has committed. */
   readonly transactions: number
-  /** After every so many commits an application or a server is killed, in turns. */
+  /** The number of commits between two kills, which alternate between an application and a server. */
   readonly killEvery: number
 }
 

@@ -68,8 +68,8 @@ async function forgottenHelpers(run: Run): Promise<readonly Observation[]> {
   const oldest = (await listHelpers(run)).at(-1)
   if (oldest === undefined || oldest.ageMs < FORGOTTEN_MS) return []
   const message = `The helper transaction ${oldest.gid} has held back vacuum for ${Math.round(oldest.ageMs / 1_000)} s.`
-  const cure = oldest.isOurs
+  const remedy = oldest.isOurs
     ? 'End the branches that concordat in-doubt lists. Then recovery retires it.'
     : 'Grant its owner (see pg_prepared_xacts) to the user that runs recovery.'
-  return [warning('helperForgotten', message, cure)]
+  return [warning('helperForgotten', message, remedy)]
 }
