@@ -89,7 +89,7 @@ test('a bundler is told to leave the optional peers alone, because an applicatio
 })
 
 test.each([
-  { flags: [], frame: /bin\/parts\/client-\w+\.js:\d+/ },
+  { flags: [], frame: /bin\/parts\/client-[\w-]+\.js:\d+/ },
   { flags: ['--enable-source-maps'], frame: /src\/client\/options\.ts:\d+/ },
 ])('a stack trace names the part of the package that threw: $flags', async ({ flags, frame }) => {
   const program = `import { Concordat } from 'concordat'
