@@ -30,7 +30,7 @@ SLACK_MS = 10_000
 # No transaction takes longer than a day, whatever a ticket says: every client that reaches this port can write one.
 TIMEOUT_MS_MAX = 86_400_000
 # Coordinators remember what has ended for an hour, by default. Nothing of it is needed here after a day.
-REMEMBER_MS = 86_400_000
+KEEP_MS = 86_400_000
 
 TICKET = re.compile(r"^(cdt_([A-Za-z0-9-]{1,12})_([0-9a-f-]{36})_(\d{1,2}));([A-Za-z0-9._-]{1,64});(\d{1,15})$")
 SIGNATURE = re.compile(r"^t=(\d{1,12}),v1=([0-9a-f]{64})$")
@@ -293,7 +293,7 @@ def main():
         sys.exit("give SECRET or TOKEN: every client that reaches the port could decide branches")
     db = connect()
     db.executescript(SCHEMA)
-    db.execute("delete from branches where state in ('committed', 'aborted') and changed_ms < ?", (now_ms() - REMEMBER_MS,))
+    db.execute("delete from branches where state in ('committed', 'aborted') and changed_ms < ?", (now_ms() - KEEP_MS,))
     for account in os.environ.get("ACCOUNTS", "").split():
         db.execute("insert or ignore into accounts values (?, ?)", account.split("="))
     db.close()

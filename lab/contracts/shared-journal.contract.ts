@@ -331,7 +331,7 @@ export function sharedJournalContract<Pool, Sql>(database: SharedWorld<Pool, Sql
   )
 
   test('old ends are forgotten a round after the watermark passed them; late calls stay out, repeats are acknowledged', async () => {
-    const world = worldOf(8, { rememberMs: 3_600_000 })
+    const world = worldOf(8, { keepMs: 3_600_000 })
     const clock = new PushedClock()
     const mail = await ContractInstance.start<Sql>(world, { clock })
     // Its own rounds come later.

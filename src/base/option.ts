@@ -36,6 +36,24 @@ export function object<Declared extends Checks>(
   }
 }
 
+/** As `object`, but also accepts `alias`, the deprecated name of the option `name`. The two must not have different values. */
+export function objectWithAlias<Declared extends Checks>(
+  { name, alias }: { readonly name: keyof Declared & string; readonly alias: string },
+  declared: Declared,
+): (value: unknown) => Checked<Declared> {
+  const checkCurrent = object(declared)
+  const checkBoth = object<Checks>({ ...declared, [alias]: optional(declared[name]!) })
+  return (value) => {
+    // The message about an unknown option lists only current names.
+    if (!(alias in Object(value))) return checkCurrent(value)
+    const { [alias]: aliased, ...checked } = checkBoth(value)
+    if (aliased === undefined) return checked as Checked<Declared>
+    if ((value as Record<string, unknown>)[name] !== undefined && checked[name] !== aliased)
+      throw new InvalidOptionsError(alias, `left out, because ${name} replaces it and has another value`, aliased)
+    return { ...checked, [name]: aliased } as Checked<Declared>
+  }
+}
+
 /** @throws InvalidOptionsError unless `value` is an object whose keys are all in `names` */
 function checkKeys(value: unknown, names: readonly string[], key?: string): void {
   if (typeof value !== 'object' || value === null) throw new InvalidOptionsError(key ?? 'options', 'an object', value)

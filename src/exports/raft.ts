@@ -1,7 +1,6 @@
 /** `concordat/raft`: a replicated log for state machines of your own. */
 export { ConcordatError, InvalidOptionsError, type Logger } from '../base/index.ts'
 export {
-  type CallOptions,
   type InspectedLog,
   LogDivergedError,
   type LogMember,
@@ -15,7 +14,15 @@ export {
   type RecoveredLog,
   type RecoverOptions,
   ReplicatedLog,
+  type RequestOptions,
   type StateMachine,
   StateMachineError,
   type Verification,
+} from '../consensus/replicated-log/index.ts'
+
+// Deprecated: earlier names. They stay because programs may import them.
+
+export type {
+  /** @deprecated use `RequestOptions` */
+  RequestOptions as CallOptions,
 } from '../consensus/replicated-log/index.ts'

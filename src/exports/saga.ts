@@ -1,14 +1,9 @@
 /** `concordat/saga`: long-running work that survives crashes and can be compensated. */
 export {
   type CallContext,
-  type CallOptions,
   type CodeChanges,
   type CompensationContext,
-  type CrashCheck,
-  type CrashedSaga,
   type EventOptions,
-  type EveryCrashOptions,
-  everyCrash,
   type OverrideAuthor,
   Refused,
   type Reservation,
@@ -32,10 +27,26 @@ export {
   SagaTablesError,
   SagaValueError,
   type SagaView,
+  type StepCallOptions,
   type StepLimits,
   type StepOptions,
   type StoppingSaga,
   type Stored,
   type StrandedSagas,
   sagas,
+} from '../workflows/saga/index.ts'
+
+// Deprecated: earlier names. They stay because programs may import them.
+
+export {
+  /** @deprecated import it from `concordat/testing` */
+  type CrashCheck,
+  /** @deprecated import it from `concordat/testing` */
+  type CrashedSaga,
+  /** @deprecated import it from `concordat/testing` */
+  type EveryCrashOptions,
+  /** @deprecated import it from `concordat/testing` */
+  everyCrash,
+  /** @deprecated use `StepCallOptions` */
+  type StepCallOptions as CallOptions,
 } from '../workflows/saga/index.ts'

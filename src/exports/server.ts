@@ -3,8 +3,7 @@
 import type { ServerConfig } from '../coordinator/config/index.ts'
 import type { ServiceAnswer } from '../operator/doctor/index.ts'
 
-export type { Logger as ServerLogger } from '../base/index.ts'
-export { ConfigError } from '../base/index.ts'
+export { ConfigError, type Logger } from '../base/index.ts'
 export type { NodeStatus } from '../coordinator/admin-api/index.ts'
 export {
   loadConfig,
@@ -15,6 +14,10 @@ export { CoordinatorServer } from '../coordinator/server/index.ts'
 
 // Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
 
+export type {
+  /** @deprecated use `Logger` */
+  Logger as ServerLogger,
+} from '../base/index.ts'
 export type {
   /** @deprecated internal to the `concordat` command */
   LateDecisions,

@@ -86,6 +86,11 @@ describe('the doc comments of the public API', { tags: ['slow'] }, () => {
     ).toEqual([])
   })
 
+  test('describe one thing under each name, whatever the import path', () => {
+    const names = api.map(({ name }) => name)
+    expect(names.filter((name, at) => names.indexOf(name) !== at)).toEqual([])
+  })
+
   test('have examples that compile', () => {
     const examples = api.flatMap(({ name, declarations }) =>
       declarations!.flatMap(examplesIn).map((code, at) => [`${name}-${at + 1}.ts`, code]),

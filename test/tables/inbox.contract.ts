@@ -57,7 +57,7 @@ export function testInbox(servers: TableServers, driver: Driver): void {
     test('deletes expired ids in the background', { tags: tagsOf(driver, driver === 'pg') }, async () => {
       const { pool, addOld } = await open()
       await addOld('old')
-      const billing = inbox(servers.concordat, { database: pool.database, name: 'billing', retentionMs: 3_600_000 })
+      const billing = inbox(servers.concordat, { database: pool.database, name: 'billing', keepMs: 3_600_000 })
       onTestFinished(() => billing.close())
       await billing.once('recent', () => {})
       await expect.poll(() => pool.query('SELECT id FROM concordat_inbox')).toEqual([{ id: 'recent' }])

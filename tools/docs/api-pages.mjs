@@ -60,6 +60,9 @@ export async function writeApiPages() {
 
 /** Removes what applications should not use, and moves the errors to the end of each page. */
 function tidy(project) {
+  for (const member of project.getReflectionsByKind(ReflectionKind.SomeMember)) {
+    if (member.isDeprecated()) project.removeReflection(member)
+  }
   for (const module of project.children) {
     const deprecated = deprecatedIn(module.name)
     for (const child of [...module.children]) {
@@ -79,7 +82,7 @@ function hideSeams(project) {
   }
 }
 
-/** Names that earlier releases exported by accident. The tag stands on the export, because the declaration itself is still in use. */
+/** Earlier names, and those that were exported by accident. The tag stands on the export, because the declaration itself is still in use. */
 function deprecatedIn(name) {
   const marked = readFileSync(sourceOf(name), 'utf8').matchAll(/@deprecated.*\*\/\s*(?:type )?(?:\w+ as )?(\w+)/g)
   return [...marked].map(([, exported]) => exported)

@@ -78,7 +78,7 @@ export class KeyHomes {
     const deleteBatch = (): Promise<boolean> => this.#deleteBatch(home)
     const retention = new Retention({
       what: 'expired keys',
-      retentionMs: this.keepMs,
+      keepMs: this.keepMs,
       deleteBatch,
       clock,
       random,

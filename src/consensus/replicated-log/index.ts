@@ -11,6 +11,6 @@ export {
 export type { LogMember, LogStatus } from './log-status.ts'
 export type { LogOptions } from './options.ts'
 export type { InspectedLog, RecoveredLog, RecoverOptions } from './recover.ts'
-export { type CallOptions, ReplicatedLog } from './replicated-log.ts'
+export { ReplicatedLog, type RequestOptions } from './replicated-log.ts'
 export type { StateMachine } from './state-machine.ts'
 export type { Verification } from './verifier.ts'

@@ -27,7 +27,7 @@ const RETRY_MS = 20
 const machinesInUse = new WeakSet<object>()
 
 /** Options of one call. */
-export interface CallOptions {
+export interface RequestOptions {
   /** How long to wait. Default: the log's `timeoutMs`; for a change of the members a minute. */
   readonly timeoutMs?: number
 }
@@ -136,7 +136,7 @@ export class ReplicatedLog<Command, Result> {
    * @throws LogUnavailableError: it was not applied, and never will be. LogOutcomeUnknownError: it may have been, or
    * may still be, once. LogValueError, LogStoppedError: nothing was done.
    */
-  async propose(command: Command, options: CallOptions = {}): Promise<Result> {
+  async propose(command: Command, options: RequestOptions = {}): Promise<Result> {
     const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
     this.#check()
     if (this.#node.machine.isApplying)
@@ -151,7 +151,7 @@ export class ReplicatedLog<Command, Result> {
    *
    * @throws LogUnavailableError, LogStoppedError
    */
-  async readBarrier(options: CallOptions = {}): Promise<void> {
+  async readBarrier(options: RequestOptions = {}): Promise<void> {
     const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
     const deadlineMs = systemClock.monotonicMs() + timeoutMs
     await this.#call(async () => {
@@ -166,7 +166,7 @@ export class ReplicatedLog<Command, Result> {
    * @throws LogDivergedError: they differ. StateMachineError: the state cannot be stored. LogUnavailableError,
    * LogStoppedError
    */
-  async verify(options: CallOptions = {}): Promise<Verification> {
+  async verify(options: RequestOptions = {}): Promise<Verification> {
     const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
     this.#check()
     return this.#call(() => this.#node.stateChecks.verify(timeoutMs), this.verify)
@@ -178,7 +178,7 @@ export class ReplicatedLog<Command, Result> {
    *
    * @throws LogMembersError, InvalidOptionsError
    */
-  async addMember(node: number, address: string, options: CallOptions = {}): Promise<void> {
+  async addMember(node: number, address: string, options: RequestOptions = {}): Promise<void> {
     const member = memberOf('node', node, address)
     const timeoutMs = checkTimeout(options.timeoutMs, CHANGE_MS)
     this.#check()
@@ -190,7 +190,7 @@ export class ReplicatedLog<Command, Result> {
    *
    * @throws LogMembersError, InvalidOptionsError
    */
-  async removeMember(node: number, options: CallOptions = {}): Promise<void> {
+  async removeMember(node: number, options: RequestOptions = {}): Promise<void> {
     const nodeId = checkNode(node, 'node')
     const timeoutMs = checkTimeout(options.timeoutMs, CHANGE_MS)
     this.#check()
@@ -203,7 +203,7 @@ export class ReplicatedLog<Command, Result> {
    *
    * @throws LogMembersError: the leader remains
    */
-  async transferLeadership(to?: number, options: CallOptions = {}): Promise<void> {
+  async transferLeadership(to?: number, options: RequestOptions = {}): Promise<void> {
     const nodeId: NodeId | undefined = to === undefined ? undefined : checkNode(to, 'to')
     const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)
     this.#check()

@@ -14,7 +14,7 @@ test('the mark does not follow a database whose clock is a day ahead', async () 
   }
   const owner = { name: 'mail', clock: systemClock, logger: console }
   const dialect = { now: 'now()', names: { table: 'j', meta: 'm' } }
-  const parts = { database: { run }, dialect, owner, localMs: 1_000, rememberMs: HOUR_MS }
+  const parts = { database: { run }, dialect, owner, localMs: 1_000, keepMs: HOUR_MS }
   const pruner = new JournalPruner(parts as unknown as JournalPrunerParts)
   await pruner.round()
   expect(forgottenMs).toBeGreaterThan(0)

@@ -8,7 +8,7 @@ export interface JournalPrunerParts {
   readonly dialect: Dialect
   readonly owner: JournalOwner
   readonly localMs: number
-  readonly rememberMs: number
+  readonly keepMs: number
 }
 
 /** Limit of rows per DELETE, because large deletes hold locks for long. */
@@ -44,7 +44,7 @@ export class JournalPruner {
     try {
       if (await this.correct()) return
       const { watermarkMs, databaseMs } = await this.#read()
-      const beforeMs = this.#nowMs(databaseMs, watermarkMs) - this.#parts.rememberMs
+      const beforeMs = this.#nowMs(databaseMs, watermarkMs) - this.#parts.keepMs
       for (const state of ['readOnly', 'committed', 'aborted', 'unknown'])
         await this.#delete(state, beforeMs, watermarkMs)
       await this.#raise(beforeMs)
@@ -60,8 +60,8 @@ export class JournalPruner {
 
   /** Combines the clocks of the database and this machine, and trusts neither if it jumps ahead. */
   #nowMs(databaseMs: number, watermarkMs: number): number {
-    const { owner, rememberMs } = this.#parts
-    this.#time ??= new TrustedTime(owner.clock, watermarkMs > 0 ? watermarkMs + rememberMs : undefined)
+    const { owner, keepMs } = this.#parts
+    this.#time ??= new TrustedTime(owner.clock, watermarkMs > 0 ? watermarkMs + keepMs : undefined)
     this.#time.observe(databaseMs)
     return this.#time.nowMs() ?? databaseMs
   }

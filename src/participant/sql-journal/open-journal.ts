@@ -33,6 +33,8 @@ export interface SqlJournalOptions {
   /**
    * How long to remember ended branches, in ms, at least one hour. Longer transactions are refused. Default one day.
    */
+  readonly keepMs?: number
+  /** @deprecated use `keepMs` */
   readonly rememberMs?: number
 }
 
@@ -102,16 +104,16 @@ export function mysqlJournal<Pool extends MysqlPool>(
   return serviceJournal(mysqlDialect, mysqlLocalDriver(pool), checked)
 }
 
-const checkOptions = option.object({
+const checkOptions = option.objectWithAlias({ name: 'keepMs', alias: 'rememberMs' }, {
   ...tableOptions(JOURNAL_TABLE),
   localMs: option.withDefault(option.milliseconds(1_000, MS_MAX), LOCAL_MS),
-  rememberMs: option.withDefault(option.milliseconds(HOUR_MS, MS_MAX), DAY_MS),
-} satisfies option.ChecksOf<SqlJournalOptions>)
+  keepMs: option.withDefault(option.milliseconds(HOUR_MS, MS_MAX), DAY_MS),
+} satisfies option.ChecksOf<Omit<SqlJournalOptions, 'rememberMs'>>)
 
 function serviceJournal<Sql>(
   dialectOf: (table: string, names?: TableNames) => Dialect,
   driver: LocalDriver<Sql>,
-  { table, create, localMs, rememberMs }: Required<SqlJournalOptions>,
+  { table, create, localMs, keepMs }: ReturnType<typeof checkOptions>,
 ): ServiceJournal<Sql> {
   const dialect = dialectOf(table)
   const open = async (owner: JournalOwner): Promise<Journal<Sql>> => {
@@ -122,7 +124,7 @@ function serviceJournal<Sql>(
     if (create && !(await tablesExist(dialect, run))) await run(...dialect.create)
     await check(dialect, owner, run)
     const names = await qualifiedNames(driver.kind, dialect.names, run)
-    return SqlJournal.open({ database, dialect: dialectOf(table, names), owner, localMs, rememberMs })
+    return SqlJournal.open({ database, dialect: dialectOf(table, names), owner, localMs, keepMs })
   }
   return { kind: driver.kind, schema: textOf(dialect), open }
 }

@@ -133,7 +133,7 @@ describe('a journal in PostgreSQL', () => {
     for (const [key, value] of [
       ['table', 'a; b'],
       ['localMs', 1],
-      ['rememberMs', 60_000],
+      ['keepMs', 60_000],
       ['tabel', 'x'],
     ] as const) {
       expect(() => postgresJournal(pool, { [key]: value }), key).toThrow(expect.objectContaining({ key }))

@@ -24,7 +24,7 @@ export interface SqlJournalParts<Sql> {
   /** Time limit of a local transaction. */
   readonly localMs: number
   /** How long to remember ended branches. */
-  readonly rememberMs: number
+  readonly keepMs: number
 }
 
 /** How long a caller with failed work waits until the branch is marked abort-only. */

@@ -24,18 +24,20 @@ export interface InboxOptions {
    * Deletes ids in the background once they are older than this. A message that arrives again after that is processed
    * again. Default: ids are kept.
    */
+  readonly keepMs?: number
+  /** @deprecated use `keepMs` */
   readonly retentionMs?: number
   /** Receives failures of the background clean-up. Default: warnings on stderr. */
   readonly logger?: Logger
 }
 
-const checkOptions = option.object({
+const checkOptions = option.objectWithAlias({ name: 'keepMs', alias: 'retentionMs' }, {
   database: databaseOption,
   name: option.passedOn(),
   ...tableOptions('concordat_inbox'),
-  retentionMs: retentionOption,
+  keepMs: retentionOption,
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
-} satisfies option.ChecksOf<InboxOptions>)
+} satisfies option.ChecksOf<Omit<InboxOptions, 'retentionMs'>>)
 const ATTEMPTS = 5
 
 /**
@@ -66,17 +68,17 @@ export class Inbox {
 
   /** @param Table replaced in tests */
   constructor(concordat: Concordat, options: InboxOptions, Table = InboxTable) {
-    const { database, create, table, retentionMs, logger } = checkOptions(options)
+    const { database, create, table, keepMs, logger } = checkOptions(options)
     checkText('the name of an inbox', options.name, 100)
     this.#concordat = concordat
     this.#table = new Table(concordat, database, table)
     this.#table.allowCreate(create)
     this.#name = options.name
     this.#create = create
-    if (retentionMs === undefined) return
+    if (keepMs === undefined) return
     const what = `the expired ids of the inbox "${this.#name}"`
-    const deleteBatch = this.#expiring(retentionMs)
-    this.#retention = new Retention({ what, retentionMs, deleteBatch, clock: systemClock, logger })
+    const deleteBatch = this.#expiring(keepMs)
+    this.#retention = new Retention({ what, keepMs, deleteBatch, clock: systemClock, logger })
   }
 
   /** Statements that create the tables, for a migration. */
@@ -123,7 +125,7 @@ export class Inbox {
     return sweep.deleted
   }
 
-  /** Stops the clean-up of `retentionMs`. Call it before you close the pool. */
+  /** Stops the clean-up of `keepMs`. Call it before you close the pool. */
   async close(): Promise<void> {
     await this.#retention?.stop()
   }
@@ -139,12 +141,12 @@ export class Inbox {
     }
   }
 
-  #expiring(retentionMs: number): () => Promise<boolean> {
+  #expiring(keepMs: number): () => Promise<boolean> {
     let sweep: InboxSweep | undefined
     return async () => {
       if (sweep === undefined || sweep.isDone) {
         const nowMs = await this.#table.runPlain((send) => this.#table.nowMs(send))
-        sweep = new InboxSweep(this.#table, this.#name, nowMs - retentionMs)
+        sweep = new InboxSweep(this.#table, this.#name, nowMs - keepMs)
       }
       await sweep.step()
       return !sweep.isDone

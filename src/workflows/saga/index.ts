@@ -27,7 +27,6 @@ export type { OverrideAuthor, StepOverride } from './operator-tools/step-overrid
 export { type StoredSaga, StoredSagas } from './operator-tools/stored-sagas.ts'
 export type {
   CallContext,
-  CallOptions,
   CodeChanges,
   CompensationContext,
   EventOptions,
@@ -35,6 +34,7 @@ export type {
   Saga,
   SagaFunction,
   SagaOptions,
+  StepCallOptions,
   StepLimits,
   StepOptions,
 } from './saga.ts'

@@ -28,7 +28,7 @@ export interface CompensationContext extends CallContext {
   readonly compensationKey: string
 }
 
-export interface CallOptions<T> extends StepLimits {
+export interface StepCallOptions<T> extends StepLimits {
   /**
    * Undoes the call when the saga compensates. If `result` is undefined, the call may or may not have taken effect. May
    * run more than once.
@@ -114,7 +114,11 @@ export interface Saga {
    *
    * @throws Refused if the call fails permanently
    */
-  call<T>(name: string, work: (context: CallContext) => Promise<T> | T, options?: CallOptions<T>): Promise<Stored<T>>
+  call<T>(
+    name: string,
+    work: (context: CallContext) => Promise<T> | T,
+    options?: StepCallOptions<T>,
+  ): Promise<Stored<T>>
 
   /**
    * Reserves something now. The reservation is confirmed when the saga has returned, or cancelled when it compensates.

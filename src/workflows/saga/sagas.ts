@@ -53,18 +53,20 @@ export interface SagasOptions {
    * Deletes each saga this long after it ends, in the background. Reusing its id then begins a new saga. Default: sagas
    * are kept.
    */
+  readonly keepMs?: number
+  /** @deprecated use `keepMs` */
   readonly retentionMs?: number
   /** Receives failures that are retried. Default: warnings on stderr. */
   readonly logger?: Logger
 }
 
-const checkOptions = option.object({
+const checkOptions = option.objectWithAlias({ name: 'keepMs', alias: 'retentionMs' }, {
   journal: databaseOption,
   ...tableOptions(DEFAULT_SAGA_TABLE),
   concurrency: option.withDefault(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number from 1'), 50),
-  retentionMs: retentionOption,
+  keepMs: retentionOption,
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
-} satisfies option.ChecksOf<SagasOptions>)
+} satisfies option.ChecksOf<Omit<SagasOptions, 'retentionMs'>>)
 const CLOSE_MS = 10_000
 
 /**
@@ -119,7 +121,7 @@ export class Sagas {
 
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
     const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
-    const { journal, table, concurrency, retentionMs, logger } = checkOptions(options)
+    const { journal, table, concurrency, keepMs, logger } = checkOptions(options)
     this.#classNames = new ClassNameCheck(concordat.isStrict, logger)
     this.#classNames.checkBundle()
     checkMode()?.made.push(this)
@@ -130,7 +132,7 @@ export class Sagas {
     this.logger = logger
     this.#journal = seams.journal ?? new SagaJournal(concordat, journal, table)
     this.#journal.allowCreate(options.create === true)
-    if (retentionMs !== undefined) this.#retention = sagaRetention(this.#journal.cleanUp, retentionMs, clock, logger)
+    if (keepMs !== undefined) this.#retention = sagaRetention(this.#journal.cleanUp, keepMs, clock, logger)
     this.#runner = new SagaRunner({
       concordat,
       journal: this.#journal,
@@ -271,7 +273,7 @@ export class Sagas {
   /** @internal Simulates another process of the same application: the same code, with its own runner. */
   another(seams: SagaSeams): Sagas {
     const own = { clock: this.clock, random: this.random, journal: this.#journal }
-    const { retentionMs: _, ...options } = this.#options
+    const { keepMs: _, ...options } = checkOptions(this.#options)
     const other = new Sagas(this.#concordat, options, { ...own, ...seams })
     for (const [name, code] of this.#codes) other.#codes.set(name, code)
     return other

@@ -17,9 +17,9 @@ export const retentionOption: option.Check<number | undefined> = option.optional
 export interface RetentionParts {
   /** What is deleted, for the warning: `ended sagas`. */
   readonly what: string
-  readonly retentionMs: number
+  readonly keepMs: number
   /**
-   * Deletes one small batch of the rows that are older than `retentionMs` by the database's clock.
+   * Deletes one small batch of the rows that are older than `keepMs` by the database's clock.
    *
    * @returns whether more may be left
    */
@@ -68,7 +68,7 @@ export class Retention {
   }
 
   async #deleteBatch(): Promise<void> {
-    const { what, retentionMs, deleteBatch, logger } = this.#parts
+    const { what, keepMs, deleteBatch, logger } = this.#parts
     let hasMore = false
     try {
       hasMore = await deleteBatch()
@@ -79,7 +79,7 @@ export class Retention {
       this.#isFailing = true
     }
     // A pass may scan the whole table, so the interval grows with the retention period.
-    const intervalMs = Math.max(INTERVAL_MS_MIN, retentionMs / 10)
+    const intervalMs = Math.max(INTERVAL_MS_MIN, keepMs / 10)
     this.#schedule(hasMore ? BATCH_PAUSE_MS : Math.min(intervalMs, this.#isFailing ? RETRY_MS_MAX : INTERVAL_MS_MAX))
   }
 }

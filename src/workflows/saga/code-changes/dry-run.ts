@@ -8,7 +8,7 @@ import { fromStoredJson, type Stored, wellFormed } from '../json-values.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone, Receipts } from '../replay/receipts.ts'
 import { ResultOrder } from '../replay/result-order.ts'
 import { asEvent, eventDataOf, eventOrderName, stepResultOf, storedEvent } from '../replay/stored-results.ts'
-import type { CallOptions, Saga, SagaCode, StepOptions } from '../saga.ts'
+import type { Saga, SagaCode, StepCallOptions, StepOptions } from '../saga.ts'
 import { never, Signal } from '../signal.ts'
 
 const ignored = (): (() => void) => () => {}
@@ -117,7 +117,7 @@ class DryRun implements Saga {
     return this.#replayStep(name, compensate !== undefined)
   }
 
-  call<T>(name: string, _work: unknown, { compensate }: CallOptions<T> = {}): Promise<Stored<T>> {
+  call<T>(name: string, _work: unknown, { compensate }: StepCallOptions<T> = {}): Promise<Stored<T>> {
     return this.#replayStep(name, compensate !== undefined)
   }
 

@@ -12,11 +12,11 @@ import { storeRefusal } from '../replay/stored-error.ts'
 import { asEvent, eventDataOf, eventOrderName, stepResultOf, storedEvent } from '../replay/stored-results.ts'
 import type {
   CallContext,
-  CallOptions,
   EventOptions,
   Reservation,
   Saga,
   SagaCode,
+  StepCallOptions,
   StepLimits,
   StepOptions,
 } from '../saga.ts'
@@ -133,7 +133,7 @@ export class FunctionRun implements Saga {
   call<T>(
     name: string,
     work: (context: CallContext) => Promise<T> | T,
-    options: CallOptions<T> = {},
+    options: StepCallOptions<T> = {},
   ): Promise<Stored<T>> {
     return this.#request(() => {
       checkWork(work, options)

@@ -88,18 +88,18 @@ export class CleanUp {
 /** Rolls a batch back, so that its halves can be tried. */
 class PartlyGone extends Error {}
 
-/** Deletes sagas in the background, `retentionMs` after their end. */
-export function sagaRetention(cleanUp: CleanUp, retentionMs: number, clock: Clock, logger: Logger): Retention {
+/** Deletes sagas in the background, `keepMs` after their end. */
+export function sagaRetention(cleanUp: CleanUp, keepMs: number, clock: Clock, logger: Logger): Retention {
   let pass: AsyncGenerator<number> | undefined
   let nextPassMs = 0
   const deleteBatch = async (): Promise<boolean> => {
     if (pass === undefined) {
       if (clock.monotonicMs() < nextPassMs) return false
-      nextPassMs = clock.monotonicMs() + Math.min(PASS_MS_MAX, retentionMs / 10)
-      pass = cleanUp.batches((await cleanUp.nowMs()) - retentionMs)
+      nextPassMs = clock.monotonicMs() + Math.min(PASS_MS_MAX, keepMs / 10)
+      pass = cleanUp.batches((await cleanUp.nowMs()) - keepMs)
     }
     if ((await pass.next()).done === true) pass = undefined
     return pass !== undefined
   }
-  return new Retention({ what: 'ended sagas', retentionMs, deleteBatch, clock, logger })
+  return new Retention({ what: 'ended sagas', keepMs, deleteBatch, clock, logger })
 }

@@ -189,8 +189,8 @@ eachDriver()('sagas in ordinary application code over $driver', ({ open }) => {
     expect(await late).toMatchObject([1, 2].map(() => ({ reason: { code: 'TXN_ENDED' } })))
   })
 
-  test('retentionMs deletes ended sagas and events without a saga, and keeps open ones', async () => {
-    const options = { journal: application.ledger.resource, create: true, logger: quiet, table: 'kept', retentionMs: 1 }
+  test('keepMs deletes ended sagas and events without a saga, and keeps open ones', async () => {
+    const options = { journal: application.ledger.resource, create: true, logger: quiet, table: 'kept', keepMs: 1 }
     const trips = new Sagas(application.concordat, options)
     onTestFinished(() => trips.close())
     const saga = trips.define('kept', (each, waits: boolean) =>
