@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import mysql2 from 'mysql2/promise'
 import { expect, test } from 'vitest'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testFolder, testPool, testServers } from '../support/fixtures.support.ts'
@@ -10,6 +11,8 @@ const GUIDES = join(root, 'docs/guides')
 /** A code block whose first line is a comment with its file name. */
 const NAMED_BLOCK = /^```[jt]s\n(\/\/ ([\w/.-]+\.m?[jt]s)\n[\s\S]*?)^```/gm
 
+const guide = (page: string): string => readFileSync(join(GUIDES, page), 'utf8')
+
 /** A project with the files that the guides tell their readers to save. */
 function projectOfGuides(): string {
   const folder = testFolder()
@@ -19,7 +22,7 @@ function projectOfGuides(): string {
   for (const name of ['pg', 'mysql2', 'drizzle-orm', 'tsx'])
     symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name))
   for (const page of readdirSync(GUIDES)) {
-    for (const [, code = '', name = ''] of readFileSync(join(GUIDES, page), 'utf8').matchAll(NAMED_BLOCK)) {
+    for (const [, code = '', name = ''] of guide(page).matchAll(NAMED_BLOCK)) {
       mkdirSync(dirname(join(folder, name)), { recursive: true })
       writeFileSync(join(folder, name), code, { flag: 'wx' })
     }
@@ -43,18 +46,26 @@ test('the transaction examples of the guides book in both databases or in neithe
   const [flights, hotels] = await Promise.all([servers.startPostgres(), servers.startMariadb()])
   const env = { FLIGHTS_URL: flights.url(), HOTELS_URL: hotels.url() }
   const run = (...args: string[]): Promise<string> => TestProcess.node(args, { cwd, env }).outputAt(0)
+  const [, seats, rooms] = /^(create table seats .*)\n(create table rooms .*)$/m.exec(guide('setup.md'))!
+  await testPool({ connectionString: env.FLIGHTS_URL }).query(`${await run('print-schema.mjs')}\n${seats}`)
+  const admin = await mysql2.createConnection(env.HOTELS_URL)
+  await admin.query(rooms!).finally(() => admin.end())
+
   expect(await run('book.mjs', 'Ann', '7', '101')).toBe('booked\n')
   expect(await run('book.mjs', 'Bob', '8', '101')).toMatch(/^Duplicate entry/)
   expect(await run('book-with-drizzle.mjs')).toBe('booked\n')
-  expect(await run('embedded.mjs')).toBe('booked\n')
 
-  await testPool({ connectionString: env.FLIGHTS_URL }).query(await run('print-schema.mjs'))
   const replica = await startServer(['server.mjs'], cwd, env)
   expect(await replica.post({ guest: 'Bob', seat: 8, room: 101 })).toBe(409)
   expect(await replica.post({ guest: 'Bob', seat: 8, room: 102 })).toBe(201)
   const withKey = (seat: number) => replica.post({ guest: 'Cy', seat, room: 103 }, { 'idempotency-key': 'a' })
   expect([await withKey(20), await withKey(20), await withKey(21)]).toEqual([201, 201, 422])
   expect(await replica.process.kill('SIGTERM')).toBe(0)
+
+  const [setUp, creation] = [join(cwd, 'db.mjs'), /^export const concordat = .*/m]
+  writeFileSync(setUp, readFileSync(setUp, 'utf8').replace(creation, creation.exec(guide('embedded.md'))![0]))
+  expect(await run('book.mjs', 'Dan', '12', '112')).toBe('booked\n')
+  expect(readdirSync(cwd)).toContain('decisions')
 })
 
 test('the order service of the guides resumes a killed saga and compensates a refused one', {
