@@ -1,3 +1,6 @@
+// A follower is killed and misses 15 seconds of load from 64 callers, enough that it needs a snapshot. It then restarts and catches up while the
+// load continues.
+
 import { startLoadedFleet } from './decisions.ts'
 import { count, ms, progress, type Report, report, table, times } from './lib/report.ts'
 import type { Run } from './lib/run.ts'

@@ -1,3 +1,6 @@
+// Loads each page from a new console, over a generated saga journal in PostgreSQL with default settings. Each figure is the median of three
+// loads, and includes rendering on the server. The index is the optional one of docs/operating/console.md.
+
 import { join } from 'node:path'
 import pg from 'pg'
 import { ServerProcess, until } from '../src/demo/local-fleet/index.ts'

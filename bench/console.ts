@@ -1,3 +1,9 @@
+// The workload of decisions.ts alternates every 0.5 seconds between a fleet without HTTP gateways and a fleet with them.
+//
+// An open page polls every two seconds. To measure that, the second fleet gets one poll of the overview in every fourth slice. The decisions
+// that such a slice lacks, compared with the slices before and after it, are the cost of a poll. The table relates their mean to the decisions
+// of two seconds. The figures in parentheses are 95% confidence intervals, over the rounds or over the polls.
+
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { freeAddresses } from '../lab/support/fleet/processes.ts'

@@ -1,3 +1,17 @@
+// Starts from hand-written two-phase commit with a log file, and adds one feature of Concordat in each row. All rows make the transfer of
+// peers.ts with `pg`, in the same two databases. `one-database-costs` does the same for one UPDATE in one database. P1 and so on name the
+// promise in docs/internals/design.md that a feature keeps. The groups of rows in costs/rows.ts run this code:
+//
+// - Up to the batches: hand-written code that also sends Concordat's statements, with PREPARE and in one round trip, as the adapter does.
+// - From the adapter to BEGIN: Concordat's PostgreSQL adapter, called by a hand-written commit protocol.
+// - Async context and deadline: the same, with these two parts of `transaction()` around it.
+// - From `transaction()` on: Concordat's client. It writes its decisions to a log file, until the rows of the three modes replace that file.
+// - The last row: `byHandRow` of peers.ts. Its difference is the whole gap between a deciding database and hand-written code without recovery.
+//
+// Each round gives one difference between two rows. The table shows the median of those differences, so they do not add up exactly. If an
+// interval includes zero, the feature costs less than the run could resolve. The timer that looks for long-running transactions can't be
+// switched off, so it counts towards `transaction()` and not towards the reports.
+
 import { BASES, type Group, type ONE_DATABASE_ROWS, type ROWS, type Row } from './costs/rows.ts'
 import type * as costsLoad from './costs-load.ts'
 import { openAccounts } from './lib/accounts.ts'

@@ -1,3 +1,6 @@
+// With 32 callers, deadlock detection is switched on and off in alternating slices. In the second workload, additional transactions stay blocked
+// on locks without forming a cycle. The figures in parentheses are 95% confidence intervals.
+
 import type postgresJs from 'postgres'
 import type * as deadlocksLoad from './deadlocks-load.ts'
 import { HELD_ROW, ROWS_PER_CALLER } from './deadlocks-load.ts'

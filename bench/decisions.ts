@@ -1,3 +1,7 @@
+// Measures a fleet without databases: `decisions` has three coordinators, and `five` has five. Each caller requests the commit of two prepared
+// branches, waits for the decision and acknowledges it. An etcd cluster of the same size on the same disk receives writes of the same size from
+// the same number of callers. The comparison needs `etcd` and `go`.
+
 import type { Coordinators } from '../src/demo/local-fleet/index.ts'
 import type * as decisionsLoad from './decisions-load.ts'
 import { RECORD_BYTES } from './decisions-load.ts'
@@ -13,6 +17,16 @@ const CALLERS = [1, 16, 64, 256]
 const WARM_UP_SECONDS = 1
 /** Each figure is that of the median slice. */
 const SLICES = 5
+const HEAD = [
+  'callers',
+  'decisions per second',
+  'p50',
+  'p99',
+  'etcd writes per second',
+  'etcd p50',
+  'etcd p99',
+  'throughput vs. etcd',
+]
 
 /** Coordinators, and the process that asks them for decisions. */
 export interface LoadedFleet {
@@ -49,11 +63,15 @@ export async function benchDecisions(run: Run, members = 3): Promise<Report> {
   }
   disk.push(await measureDisk(run.directory, run.seconds / 2))
 
-  const head = ['callers', 'decisions per second', 'p50', 'p99', 'etcd writes per second', 'etcd p50', 'etcd p99']
   const rows = lines.map(({ ours, etcd }) => [String(ours.callers), ...cells(ours), ...etcdCells(ours, etcd)])
   const notes = etcd.skipped !== undefined ? [`etcd: ${etcd.skipped}.`] : []
   const figures = { recordBytes: RECORD_BYTES, disk, lines, etcdSkipped: etcd.skipped }
-  return report(figures, table([...head, 'throughput vs. etcd'], rows), [diskNote(...disk), ...notes])
+  const summary = table(withoutEtcdLatency(HEAD), rows.map(withoutEtcdLatency))
+  return { ...report(figures, table(HEAD, rows), [diskNote(...disk), ...notes]), summary }
+}
+
+function withoutEtcdLatency(row: readonly string[]): readonly string[] {
+  return row.filter((_, column) => !HEAD[column]!.startsWith('etcd p'))
 }
 
 function medianOf(slices: readonly (Rate | undefined)[]): Rate | undefined {

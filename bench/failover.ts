@@ -23,12 +23,14 @@ export async function benchFailover(run: Run): Promise<Report> {
   }
   const { count: kills, ...figures } = spread(outages)
   const { p50Ms, p90Ms, p99Ms, maxMs } = figures
-  const cell = (value: number): string => `${ms(value)} (${(value / ELECTION_TIMEOUT_MS).toFixed(2)})`
-  return report(
+  const tableOf = (cell: (value: number) => string): string =>
+    table(['kills', 'p50', 'p90', 'p99', 'max'], [[String(kills), ...[p50Ms, p90Ms, p99Ms, maxMs].map(cell)]])
+  const full = report(
     { electionTimeoutMs: ELECTION_TIMEOUT_MS, ...figures, outages },
-    table(['kills', 'p50', 'p90', 'p99', 'max'], [[String(kills), ...[p50Ms, p90Ms, p99Ms, maxMs].map(cell)]]),
+    tableOf((value) => `${ms(value)} (${(value / ELECTION_TIMEOUT_MS).toFixed(2)})`),
     [`The figures in parentheses are multiples of the election timeout (${ELECTION_TIMEOUT_MS} ms).`],
   )
+  return { ...full, summary: tableOf(ms) }
 }
 
 /** Kills the leader under load, and starts it again. Returns how long nothing was decided, in ms. */

@@ -1,3 +1,6 @@
+// A new process that has already imported `pg` imports Concordat and makes one transfer between two PostgreSQL servers, one of which is the
+// deciding database. The time includes opening the connections, without TLS or passwords.
+
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'

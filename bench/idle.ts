@@ -1,3 +1,5 @@
+// The CPU time of a fleet that receives no requests is measured a minute after it has started.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { cpuMsOf } from './lib/cpu.ts'
 import { progress, type Report, report } from './lib/report.ts'

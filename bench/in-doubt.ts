@@ -1,3 +1,6 @@
+// The leader is killed while 64 callers make transfers between two PostgreSQL servers. The table shows how long the branches that were prepared
+// at that moment keep their locks.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import type postgresJs from 'postgres'
 import type { Coordinators } from '../src/demo/local-fleet/index.ts'

@@ -1,3 +1,6 @@
+// Money moves between two key-value stores, each in its own process, with one `add` in each. The disk baseline is a sequence of 4 KiB writes
+// with O_DSYNC to a preallocated file. No durable operation can be faster.
+
 import { freeAddresses, startAll } from '../lab/support/fleet/processes.ts'
 import { storeProcess } from '../src/demo/local-fleet/index.ts'
 import type * as keyValueLoad from './key-value-load.ts'

@@ -1,3 +1,8 @@
+// The workload of decisions.ts runs on a fleet with the built-in log, and on a fleet that keeps its log in three etcd members on the same disk.
+//
+// The failover times only compare the two logs with each other. They are measured right after the throughput, while both fleets and etcd share
+// the machine. failover.ts measures a new fleet that has the machine to itself.
+
 import { join } from 'node:path'
 import { findEtcd, LocalEtcd } from '../src/demo/local-databases/index.ts'
 import { startLoadedFleet } from './decisions.ts'

@@ -15,7 +15,7 @@ import { benchIdle } from './idle.ts'
 import { benchInDoubt } from './in-doubt.ts'
 import { benchKeyValue } from './key-value.ts'
 import { describeMachine, watchStealTime } from './lib/machine.ts'
-import { writeSection } from './lib/page.ts'
+import { recordedArguments, writeSection } from './lib/page.ts'
 import type { Report } from './lib/report.ts'
 import { CannotRunError, inRun, type Run } from './lib/run.ts'
 import { benchLogs } from './logs.ts'
@@ -113,89 +113,88 @@ Without a name, all benchmarks run except those that install other systems: ${ON
   --only <a,b>         contenders in ${TAKEN_BY.only.join(', ')}: ${NAMES.join(', ')}
   --node <path>        a second Node.js program for Concordat's applications, in ${TAKEN_BY.node.join(', ')}
   --json               print the figures as one line of JSON instead of tables
-  --write              write the tables into docs/reference/benchmarks.md
+  --write              also write the short form into docs/reference/benchmarks.md, if the benchmark has a section there
+  --page               measure and write all sections of that page, or the named ones, with the options that it records
   --profile <dir>      write CPU profiles of the measured processes to this directory
 
 Data is stored in the system's temporary directory; set TMPDIR to measure another disk.`
 
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: {
-    seconds: { type: 'string', default: '5' },
-    transactions: { type: 'string', default: '1000000' },
-    kills: { type: 'string', default: String(KILLS) },
-    'warm-up': { type: 'string' },
-    callers: { type: 'string' },
-    tenants: { type: 'string' },
-    replicas: { type: 'string' },
-    only: { type: 'string' },
-    node: { type: 'string' },
-    json: { type: 'boolean', default: false },
-    write: { type: 'boolean', default: false },
-    profile: { type: 'string' },
-    help: { type: 'boolean', default: false },
-  },
-})
+const OPTIONS = {
+  seconds: { type: 'string' },
+  transactions: { type: 'string' },
+  kills: { type: 'string' },
+  'warm-up': { type: 'string' },
+  callers: { type: 'string' },
+  tenants: { type: 'string' },
+  replicas: { type: 'string' },
+  only: { type: 'string' },
+  node: { type: 'string' },
+  json: { type: 'boolean' },
+  write: { type: 'boolean' },
+  page: { type: 'boolean' },
+  profile: { type: 'string' },
+  help: { type: 'boolean' },
+} as const
 
-const names = positionals.length === 0 ? Object.keys(BENCHES).filter((name) => !ONLY_NAMED.includes(name)) : positionals
-const [seconds, transactions, kills] = [values.seconds, values.transactions, values.kills].map(Number) as [
-  number,
-  number,
-  number,
-]
-const warmUp = Number(values['warm-up'] ?? WARM_UP)
-const callers = Number(values.callers ?? CALLERS)
-const tenants = Number(values.tenants ?? TENANTS)
-const replicas = Number(values.replicas ?? REPLICAS)
-const unknown = names.find((name) => BENCHES[name] === undefined)
-const isUsable =
-  unknown === undefined &&
-  seconds > 0 &&
-  [transactions, kills, warmUp, callers, tenants, replicas].every(isCount) &&
-  callers <= CALLERS
+type Request = ReturnType<typeof parse>
 
-if (values.help || !isUsable) {
-  console.error(unknown === undefined ? USAGE : `there is no benchmark "${unknown}"\n\n${USAGE}`)
-  process.exit(values.help ? 0 : 2)
-}
-
-for (const [option, takers] of Object.entries(TAKEN_BY)) {
-  if (!(option in values) || names.some((name) => takers.includes(name))) continue
-  console.error(`--${option} applies only to these benchmarks: ${takers.join(', ')}`)
-  process.exit(2)
-}
-
-const date = new Date().toISOString().slice(0, 10)
-const profile = values.profile === undefined ? undefined : resolve(values.profile)
-const options = {
-  seconds,
-  transactions,
-  kills,
-  warmUp,
-  callers,
-  tenants,
-  replicas,
-  profile,
-  only: values.only?.split(','),
-  node: values.node,
-}
+const asked = parse(process.argv.slice(2))
 const all: Record<string, object> = {}
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130))
 
-for (const name of names) {
+for (const request of asked.values.page ? requestsOfPage(asked) : [asked]) {
+  for (const name of request.names) await measure(name, request)
+}
+if (asked.values.json) console.log(JSON.stringify(all))
+
+function parse(args: readonly string[]) {
+  const { values, positionals } = parseArgs({ args: [...args], allowPositionals: true, options: OPTIONS })
+  if (values.help) exit(USAGE, 0)
+  const names = positionals.length > 0 ? positionals : Object.keys(BENCHES).filter((name) => !ONLY_NAMED.includes(name))
+  const unknown = names.find((name) => BENCHES[name] === undefined)
+  if (unknown !== undefined) exit(`there is no benchmark "${unknown}"\n\n${USAGE}`)
+  const counts = {
+    transactions: Number(values.transactions ?? 1_000_000),
+    kills: Number(values.kills ?? KILLS),
+    warmUp: Number(values['warm-up'] ?? WARM_UP),
+    callers: Number(values.callers ?? CALLERS),
+    tenants: Number(values.tenants ?? TENANTS),
+    replicas: Number(values.replicas ?? REPLICAS),
+  }
+  const seconds = Number(values.seconds ?? 5)
+  if (!(seconds > 0 && Object.values(counts).every(isCount) && counts.callers <= CALLERS)) exit(USAGE)
+  for (const [option, takers] of Object.entries(TAKEN_BY)) {
+    if (option in values && !names.some((name) => takers.includes(name)))
+      exit(`--${option} applies only to these benchmarks: ${takers.join(', ')}`)
+  }
+  const profile = values.profile === undefined ? undefined : resolve(values.profile)
+  const options = { ...counts, seconds, profile, only: values.only?.split(','), node: values.node }
+  return { values, positionals, names, options }
+}
+
+function requestsOfPage({ values, positionals }: Request): readonly Request[] {
+  if (Object.keys(values).length > 1) exit('--page takes no other option, because the page records them')
+  const recorded = recordedArguments()
+  const missing = positionals.find((name) => !recorded.some(([first]) => first === name))
+  if (missing !== undefined) exit(`the page has no section for "${missing}"; run it without --page`)
+  const chosen = recorded.filter(([name]) => positionals.length === 0 || positionals.includes(name!))
+  return chosen.map((args) => parse([...args, '--write']))
+}
+
+async function measure(name: string, request: Request): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'concordat-bench-'))
   // Also on Ctrl-C.
   const clean = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
   process.once('exit', clean)
-  const [machineBefore, stealTime] = [describeMachine(directory), watchStealTime()]
+  const [{ full, brief }, stealTime] = [describeMachine(directory), watchStealTime()]
   try {
-    const { text, figures } = await inRun({ ...options, directory }, BENCHES[name]!)
-    const [machine, command] = [machineBefore + stealTime(), commandOf(name)]
-    const section = `Machine: ${machine}. Date: ${date}. Command: \`${command}\`.\n\n${text}`
-    all[name] = { machine, command, date, ...figures }
-    if (!values.json) console.log(`\n## ${name}\n\n${section}`)
-    if (values.write) writeSection(name, section)
+    const { text, summary = text, figures } = await inRun({ ...request.options, directory }, BENCHES[name]!)
+    const [stolen, command, date] = [stealTime(), commandOf(name, request), new Date().toISOString().slice(0, 10)]
+    all[name] = { machine: full + stolen, command, date, ...figures }
+    if (!request.values.json)
+      console.log(`\n## ${name}\n\nMachine: ${full}${stolen}. Date: ${date}. Command: \`${command}\`.\n\n${text}`)
+    if (request.values.write) writeSection(name, command, `${brief}${stolen}, ${date}`, summary)
   } catch (error) {
     if (!(error instanceof CannotRunError)) throw error
     console.error(`bench: ${error.message}`)
@@ -205,10 +204,9 @@ for (const name of names) {
     clean()
   }
 }
-if (values.json) console.log(JSON.stringify(all))
 
 /** The command that repeats one benchmark. The path of the second Node.js would mean nothing on another machine. */
-function commandOf(name: string): string {
+function commandOf(name: string, { values, options: { seconds, kills } }: Request): string {
   const words = [`npm run bench -- ${name} --seconds ${seconds}`]
   if (kills !== KILLS) words.push(`--kills ${kills}`)
   for (const option of ['warm-up', 'callers', 'tenants', 'replicas', 'only', 'node'] as const) {
@@ -220,4 +218,9 @@ function commandOf(name: string): string {
 
 function isCount(value: number): boolean {
   return Number.isInteger(value) && value > 0
+}
+
+function exit(message: string, code = 2): never {
+  console.error(message)
+  process.exit(code)
 }

@@ -1,3 +1,6 @@
+// Reports each coordinator's resident memory and disk usage after --transactions decisions. The log on disk consists of the entries after the
+// latest snapshot, a tail of entries before it, and preallocated files.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { startLoadedFleet } from './decisions.ts'
 import { RECORD_BYTES } from './decisions-load.ts'

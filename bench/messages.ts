@@ -1,3 +1,6 @@
+// The first table shows the throughput of the outbox. The second shows how soon another process takes over the sagas and messages of a process
+// that was killed.
+
 import { openAccounts } from './lib/accounts.ts'
 import { type Load, startLoad } from './lib/load.ts'
 import { count, ms, progress, type Report, report, table } from './lib/report.ts'

@@ -1,3 +1,7 @@
+// The workload of decisions.ts alternates every 0.1 seconds between a fleet with metrics and a fleet without. Each round starts two new fleets
+// and scrapes one coordinator, which corresponds to a scrape interval of 15 seconds. CPU time is that of the coordinators, per decision. The
+// figures in parentheses are 95% confidence intervals over the rounds.
+
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { freeAddresses } from '../lab/support/fleet/processes.ts'

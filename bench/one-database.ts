@@ -1,7 +1,21 @@
+// Both sides use `pg`, each in its own process, and Concordat is configured with a deciding database. In the second workload, the baseline calls
+// `send` of pg-boss on the connection of its transaction. Neither side runs a consumer. The sides take turns as in peers.ts, and each pair of
+// slices gives one ratio.
+
 import { installedPackages } from '../scripts/lib/packages.mjs'
 import { openAccounts } from './lib/accounts.ts'
 import { startLoad } from './lib/load.ts'
-import { callersText, count, interval, progress, type Report, report, table } from './lib/report.ts'
+import {
+  callersText,
+  callersTitle,
+  count,
+  interval,
+  progress,
+  type Report,
+  rateWithRatio,
+  report,
+  table,
+} from './lib/report.ts'
 import type { Run } from './lib/run.ts'
 import { inTurns, perSecondOf, slicesIn, warmUp } from './lib/samples.ts'
 import { connect, startPostgres } from './lib/servers.ts'
@@ -85,5 +99,16 @@ function reportOf(lines: readonly Line[]): Report {
         interval(ratio),
       ]),
   )
-  return report({ lines }, table(head, rows))
+  return { ...report({ lines }, table(head, rows)), summary: summaryOf(lines) }
+}
+
+function summaryOf(lines: readonly Line[]): string {
+  const rows = Object.entries(TITLES).map(([workload, titles]) => [
+    titles.join(', against '),
+    ...lines
+      .filter((line) => line.workload === workload)
+      .toReversed()
+      .map(({ perSecond, ratio }) => rateWithRatio(perSecond.concordat, ratio, 3)),
+  ])
+  return table(['transactions per second', ...CALLERS.toReversed().map(callersTitle)], rows)
 }

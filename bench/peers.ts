@@ -1,3 +1,20 @@
+// Compares Concordat with Narayana and Atomikos, and with three hand-written baselines. It needs Java 17 and Maven. Each contender has its own
+// application in bench/peers, and its own database with 32 connections on each of two servers. All make the same transfer: one UPDATE in the
+// first database, then one in the second, then the commit. The names for --only are:
+//
+// - plain: a plain COMMIT in both databases at the same time. This is not atomic, and shows the upper limit.
+// - byHandRow: the second database prepares while the first inserts a decision row. Then the first commits, and then the second.
+// - byHand: both databases prepare, the decision is written to a local file, and both commit. Like byHandRow, it has no recovery.
+// - deciding, embedded, fleet: Concordat in its three modes.
+// - narayana, atomikos: XA with default settings, except that Narayana uses the Artemis journal instead of one file per transaction.
+//
+// The contenders take turns on the same servers, in at least 15 slices of at most 0.4 seconds. Each figure is the median of its slices, and each
+// ratio the median of the ratios within one round. The intervals cover the variation within a run, and not that between runs. The CPU time of
+// the databases includes the recovery queries of the contenders that are waiting for their turn.
+//
+// With MariaDB, the drivers are mysql2 and Connector/J, and both insert the parameter on the client side. --node adds rows in which Concordat's
+// applications run on a second Node.js. They have their own databases and their own fleet, whose coordinators run on the first Node.js.
+
 import { withCpu } from './lib/cpu.ts'
 import { callersText, progress, type Report } from './lib/report.ts'
 import type { Run } from './lib/run.ts'

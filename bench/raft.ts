@@ -1,3 +1,7 @@
+// Three processes run a replicated log. Each caller proposes a command with a 256-byte value and waits until it is applied. The callers run
+// first in the leader's process, and then in the process of a follower, which forwards the commands to the leader. Three etcd members on the
+// same disk are measured for comparison.
+
 import { join } from 'node:path'
 import { freeAddresses } from '../lab/support/fleet/processes.ts'
 import { diskNote, measureDisk } from './lib/disk.ts'

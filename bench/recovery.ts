@@ -95,5 +95,14 @@ function reportOf(cases: readonly Case[]): Report {
   const total = (key: 'committed' | 'presumedAborted') => cases.reduce((sum, each) => sum + each[key], 0)
   const aborts = `The busy survivors committed ${total('committed')} transactions, and recovery aborted ${total('presumedAborted')} of theirs.`
   const head = ['prepared in', 'the survivor', 'kills', 'median', 'p99', 'max']
-  return report({ cases }, `${table(head, rows)}\n\n${aborts}`)
+  return { ...report({ cases }, table(head, rows), aborts), summary: `${summaryTable(cases)}\n\n${aborts}` }
+}
+
+function summaryTable(cases: readonly Case[]): string {
+  const products = [...new Set(cases.map(({ preparing }) => `prepared in ${preparing}`))]
+  const rows = Object.entries(SURVIVORS).map(([survivor, title]) => [
+    title,
+    ...cases.filter((each) => each.survivor === survivor).map(({ p50Ms, maxMs }) => `${ms(p50Ms)} (max ${ms(maxMs)})`),
+  ])
+  return table(['the survivor', ...products], rows)
 }

@@ -1,3 +1,5 @@
+// A single coordinator starts from a data directory with --transactions decisions, once without snapshots and once with them.
+
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import type * as base from '../src/base/index.ts'

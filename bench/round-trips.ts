@@ -1,3 +1,9 @@
+// Counts the sequential round trips of a transfer that updates both databases concurrently and uses a fleet. A proxy adds a fixed, large delay
+// to the application's connections, and the median latency is divided by that delay. The fractional part is processing time.
+//
+// With postgres.js, BEGIN takes a round trip of its own, because the first statement would commit by itself if a BEGIN sent with it failed.
+// Traffic between the coordinators is not delayed, so the round trip that replicates the decision is not counted.
+
 import { parseAddress } from '../src/base/index.ts'
 import { openAccounts } from './lib/accounts.ts'
 import { DelayedServer } from './lib/delay.ts'

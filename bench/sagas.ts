@@ -1,3 +1,10 @@
+// Compares Concordat's sagas with DBOS, Restate and Temporal, which are installed outside the project's dependencies. All systems take turns on
+// the same two PostgreSQL servers.
+//
+// DBOS keeps its state in one of those servers. Restate and Temporal have their own servers, so their steps record an idempotency key in the
+// transaction that does the work. Temporal runs as its development server, which does not represent a production deployment. Concordat uses
+// postgres.js, which prepares its statements; with `pg`, the server plans each statement again.
+
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { installedPackages } from '../scripts/lib/packages.mjs'

@@ -1,3 +1,7 @@
+// Money moves from a PostgreSQL server to a service over HTTP. The service either returns its vote with the response to the application's
+// request, or receives a separate prepare call. The hand-written baseline runs the same two phases without coordinators. CPU times are per
+// transfer.
+
 import { randomBytes } from 'node:crypto'
 import type postgresJs from 'postgres'
 import { freePorts } from '../src/demo/local-databases/index.ts'

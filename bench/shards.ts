@@ -1,3 +1,19 @@
+// Benchmarks of a list of deciding databases. A transfer is one UPDATE in each of two shards.
+//
+// `shard-costs`: a list takes turns with a single deciding database. Round trips are counted as in round-trips.ts. The statements are those of
+// transfers between random PostgreSQL shards: the fewest that one needed, and the mean including claims and recovery. Both updates are sent at
+// once, and with a list the first one's shard decides.
+//
+// In the others, replicas make random transfers between two PostgreSQL and two MariaDB shards. Afterwards an audit checks that money is
+// conserved, that each transfer is in both shards or in neither, and that no result of `transaction()` or `outcome()` contradicts the data.
+//
+// - `shard-outage`: 200 transfers arrive per second, with default timeouts and pool sizes, and one server is killed while it decides. The table
+//   shows the transfers between the other three.
+// - `shard-kills`: three replicas and the servers are killed and restarted, half of them in the middle of a commit, while cleanups run.
+// - `shard-upgrade`: the same with two replicas of the previous release, which have `decideIn: a`, beside two with a list. As a control, the
+//   audit must fail for a weakened build whose branches do not name their deciding database.
+// - `shard-deadlocks`: two replicas each lock an account and then update the other's. The time runs until both transactions have ended.
+
 import { RELEASE_NEEDS } from '../scripts/lib/releases.mjs'
 import { count, interval, ms, progress, type Report, report, table } from './lib/report.ts'
 import { inRun, type Run } from './lib/run.ts'

@@ -1,3 +1,5 @@
+// The simulator runs three nodes with their applications, databases and injected faults on one core.
+
 import { planOf } from '../lab/sim/faults/plan.ts'
 import { simulate } from '../lab/sim/run/simulation.ts'
 import { count, progress, type Report, report, table, times } from './lib/report.ts'

@@ -1,3 +1,13 @@
+// The tenants are divided between a PostgreSQL and a MariaDB server, each with one deciding database. mysql2's pool of the deciding database has
+// `maxIdle: 1`.
+//
+// `tenants`: the servers do not flush to disk. Each replica makes one transfer between two tenants, and is watched once it has closed them. Then
+// one replica makes a transfer in every tenant, three times. The servers count the connections, and the heap is measured after a garbage
+// collection.
+//
+// `tenant-recovery`: a busy replica begins to use two new tenants, and is killed while it commits a transfer between them. The time runs until
+// another busy replica, which has never opened them, has ended its branches.
+
 import { count, ms, progress, type Report, report, table } from './lib/report.ts'
 import { CannotRunError, type Run } from './lib/run.ts'
 import { spread } from './lib/statistics.ts'
@@ -55,7 +65,9 @@ export async function benchTenants(run: Run): Promise<Report> {
     ]),
   )
   const note = `${CHURN.callers} callers, \`connectionsMax: ${CHURN.connectionsMax}\`. Results: ${countsText(results)}.`
-  return report({ idle, passes, results }, idleTable, churnTable, [note])
+  const rates = passes.map(({ perSecond }) => count(perSecond)).join(', ')
+  const summary = `${idleTable}\n\nTransfers per second that each open two tenants, in successive passes through all tenants: ${rates}.`
+  return { ...report({ idle, passes, results }, idleTable, churnTable, [note]), summary }
 }
 
 /** How long the locks of a killed replica are held in tenants that the survivor has never opened. */

@@ -1,3 +1,10 @@
+// One application moves money between two PostgreSQL servers, with one UPDATE in each. The decision is stored in a fleet or in a deciding
+// database.
+//
+// The baseline is hand-written two-phase commit: PREPARE TRANSACTION on both servers, one durable write to a local file as the decision, and
+// COMMIT PREPARED on both. It has no recovery: it does not survive the loss of its disk, and it leaves branches prepared if the application
+// crashes. Both sides take turns in slices.
+
 import type postgresJs from 'postgres'
 import { openAccounts } from './lib/accounts.ts'
 import { COMPILE_SECONDS, startLoad } from './lib/load.ts'

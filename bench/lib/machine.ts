@@ -27,12 +27,17 @@ function cpuTicks(): readonly number[] {
     .map(Number)
 }
 
-/** The machine in one line, with what others did on it meanwhile. */
-export function describeMachine(directory: string): string {
+/** The machine in one line, with its load average. `brief` is for the manual. */
+export function describeMachine(directory: string): { readonly full: string; readonly brief: string } {
   const all = cpus()
+  const processors = `${all.length} × ${all[0]?.model.trim() ?? 'unknown CPU'}`
   const memory = `${Math.round(totalmem() / 2 ** 30)} GiB`
+  const node = `Node ${process.versions.node}`
   const load = loadavg()[0]?.toFixed(1)
-  const disk =
-    statfsSync(directory).type === TMPFS ? 'data in tmpfs, so NOT durable; set TMPDIR to a real disk' : 'data on disk'
-  return `${all.length} × ${all[0]?.model.trim() ?? 'unknown CPU'}, ${memory}, ${process.platform} ${process.arch}, Node ${process.versions.node}, ${disk}, load average before the run ${load}`
+  const isDurable = statfsSync(directory).type !== TMPFS
+  const disk = isDurable ? 'data on disk' : 'data in tmpfs, so NOT durable; set TMPDIR to a real disk'
+  return {
+    full: `${processors}, ${memory}, ${process.platform} ${process.arch}, ${node}, ${disk}, load average before the run ${load}`,
+    brief: `${processors}, ${node}, load ${load}${isDurable ? '' : `, ${disk}`}`,
+  }
 }

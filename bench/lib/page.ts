@@ -1,15 +1,24 @@
+// The generated tables of docs/reference/benchmarks.md. Each stands between two marks, and begins with the command that measured it.
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from './built.ts'
 
 const PAGE = join(root, 'docs/reference/benchmarks.md')
 
-/** Replaces the generated section `name` of docs/reference/benchmarks.md. @throws Error when the page lacks its marks */
-export function writeSection(name: string, text: string): void {
+/** Replaces the section of a benchmark, if the page has one. */
+export function writeSection(name: string, command: string, conditions: string, summary: string): void {
   const page = readFileSync(PAGE, 'utf8')
   const [open, close] = [`<!-- bench:${name} -->`, `<!-- /bench:${name} -->`]
   const from = page.indexOf(open)
-  const to = page.indexOf(close)
-  if (from < 0 || to < from) throw new Error(`${PAGE} lacks ${open} … ${close}`)
-  writeFileSync(PAGE, `${page.slice(0, from + open.length)}\n${text}\n${page.slice(to)}`)
+  if (from < 0) return
+  const to = page.indexOf(close, from)
+  if (to < 0) throw new Error(`${PAGE} lacks ${close}`)
+  writeFileSync(PAGE, `${page.slice(0, from)}${open}\n\`${command}\` (${conditions})\n\n${summary}\n${page.slice(to)}`)
+}
+
+/** The arguments with which each section was measured. `--node` is left out, because the page has none of its rows. */
+export function recordedArguments(): readonly (readonly string[])[] {
+  const sections = readFileSync(PAGE, 'utf8').matchAll(/^<!-- bench:\S+ -->\n`npm run bench -- ([^`]+)`/gm)
+  return [...sections].map(([, words = '']) => words.replace(' --node PATH', '').split(' '))
 }

@@ -3,8 +3,10 @@ import type { Median } from './statistics.ts'
 
 /** What one benchmark found. */
 export interface Report {
-  /** Markdown: it is printed, and goes into docs/reference/benchmarks.md. */
+  /** Markdown for the terminal. */
   readonly text: string
+  /** The shorter form for docs/reference/benchmarks.md. Default: `text`. */
+  readonly summary?: string
   /** The same for machines. */
   readonly figures: object
 }
@@ -52,6 +54,17 @@ export function cells({ perSecond, p50Ms, p99Ms }: Rate): readonly string[] {
 /** A ratio with its interval. */
 export function interval({ value, low, high }: Median): string {
   return `${value.toFixed(3)} (${low.toFixed(3)} to ${high.toFixed(3)})`
+}
+
+/** A rate, followed by its ratio to a baseline and the interval of that ratio. */
+export function rateWithRatio(perSecond: number, { value, low, high }: Median, digits = 2): string {
+  const range = low === high ? '' : `, ${low.toFixed(digits)}–${high.toFixed(digits)}`
+  return `${count(perSecond)} (${value.toFixed(digits)}×${range})`
+}
+
+/** The title of a column. */
+export function callersTitle(callers: number): string {
+  return callers === 1 ? '1 caller' : `${callers} callers`
 }
 
 export function callersText(callers: number): string {

@@ -1,6 +1,6 @@
-import { count, ms, type Report, report, table, times } from '../lib/report.ts'
+import { callersTitle, ms, type Report, rateWithRatio, report, table } from '../lib/report.ts'
 import { medianRatio } from '../lib/statistics.ts'
-import { type Name, PEERS } from './contenders.ts'
+import { type Name, PEERS, TITLES } from './contenders.ts'
 
 /** How fast one contender is with a number of callers. */
 export interface Speed {
@@ -30,19 +30,21 @@ export function reportPeers(speeds: readonly Speed[]): Report {
   const sorted = speeds.toSorted((a, b) => a.callers - b.callers)
   const titles = [...new Set(sorted.map(({ title }) => title))]
   const rows = titles.map((title) => sorted.filter((speed) => speed.title === title) as unknown as Row)
-  const columns = rows[0]!.map(({ callers }) => (callers === 1 ? '1 caller' : `${callers} callers`))
+  const columns = rows[0]!.map(({ callers }) => callersTitle(callers))
   const peers = rows.filter(([{ name }]) => PEERS.includes(name))
   const references = peers.length > 0 ? peers : rows.slice(0, 1)
   const reference = references.length > 1 ? 'the faster of Narayana and Atomikos' : `"${references[0]![0].title}"`
-  return report(
-    { speeds },
+  const speedTable = (shown: readonly Row[]): string =>
     table(
       ['transfers per second', ...columns],
-      rows.map((row) => speedCells(row, references)),
-    ),
-    [`The figures in parentheses are the ratio to ${reference}, and its 95% confidence interval.`],
-    table(['CPU time per transfer', ...columns], rows.flatMap(cpuRows)),
-  )
+      shown.map((row) => speedCells(row, references)),
+    )
+  const note = [`The figures in parentheses are the ratio to ${reference}, and its 95% confidence interval.`]
+  const cpuTable = table(['CPU time per transfer', ...columns], rows.flatMap(cpuRows))
+  // The page leaves out the rows of a second Node.js, and explains the usual ratios itself.
+  const short = speedTable(rows.filter(([{ name, title }]) => title === TITLES[name]))
+  const summary = references.length > 1 ? short : report({}, short, note).text
+  return { ...report({ speeds }, speedTable(rows), note, cpuTable), summary }
 }
 
 function speedCells(row: Row, references: readonly Row[]): readonly string[] {
@@ -50,9 +52,7 @@ function speedCells(row: Row, references: readonly Row[]): readonly string[] {
     const fastest = references
       .map((reference) => reference[column]!)
       .reduce((a, b) => (a.perSecond >= b.perSecond ? a : b))
-    const { value, low, high } = medianRatio(rates, fastest.rates)
-    const range = rates === fastest.rates ? '' : `, ${low.toFixed(2)} to ${high.toFixed(2)}`
-    return `${count(perSecond)} (${times(value)}${range})`
+    return rateWithRatio(perSecond, medianRatio(rates, fastest.rates))
   })
   return [row[0].title, ...cells]
 }
