@@ -12,7 +12,7 @@ import {
 } from '../base/index.ts'
 import type { AnyResource } from '../databases/sql/index.ts'
 import { detached, stopIntercepting } from '../databases/sql/index.ts'
-import type { CoordinatorClient, OutcomeSource } from '../protocol/index.ts'
+import type { CoordinatorClient, OutcomeSource, RecoverySource, ResolveReport } from '../protocol/index.ts'
 import { tcpNetwork } from '../protocol/wire/index.ts'
 import { refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
@@ -27,7 +27,6 @@ import { RemoteCoordinators } from './connection/remote-coordinators.ts'
 import { DECIDING_CLUSTER } from './deciding-database/clusters.ts'
 import { CLAIM_LEAD_MS, DecisionClient } from './deciding-database/decision-client.ts'
 import { checkDeciding, type DecidingDatabaseOptions } from './deciding-database/options.ts'
-import type { ResolveReport } from './deciding-database/recovery.ts'
 import { WaitMonitor } from './deciding-database/waits/wait-monitor.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
@@ -53,15 +52,6 @@ import { TxidSource } from './txid-source.ts'
 
 /** How long `ping` waits. Supervisors ask every few seconds. */
 const PING_MS = 2_000
-
-const NOTHING_RESOLVED: ResolveReport = {
-  committed: 0,
-  rolledBack: 0,
-  inDoubt: [],
-  unavailable: [],
-  deleted: 0,
-  problems: [],
-}
 
 /** The seams that the simulator and tests replace. */
 export interface ConcordatSeams {
@@ -312,19 +302,24 @@ export class Concordat {
   }
 
   /**
-   * With a deciding database: ends the branches that dead processes left prepared, and deletes old decisions. With the option `keys`:
-   * deletes expired keys. Running processes do this by themselves. Call it from a scheduled job if the application scales to zero, or is
-   * frozen between requests.
+   * Ends the branches that dead processes left prepared, and reports those that remain. It also deletes old rows of a deciding database,
+   * and expired keys. Running processes and coordinators do all this by themselves. Call it from a scheduled job if the application scales
+   * to zero or is frozen between requests, and wherever you need the report.
    *
-   * @throws UnsupportedTransactionError without `decideIn` and `keys`; ConcordatClosedError; DecisionTablesError, ResourceUnavailableError
+   * With coordinators, their leader scans its `resources` and HTTP services at once, and the report covers all applications of the cluster.
+   * In other databases, services and stores, it sees only decided branches that were not acknowledged.
+   *
+   * @throws DecisionTablesError, ResourceUnavailableError with a deciding database
+   * @throws CoordinatorUnavailableError when no leader answers within a minute; RequestRefusedError
+   * @throws UnsupportedTransactionError when the leader is older than release 0.5.0; ConcordatClosedError
    * @example
    * const { inDoubt } = await concordat.resolve()
    */
   async resolve(): Promise<ResolveReport> {
     if (this.#closing !== undefined) throw new ConcordatClosedError()
-    const deciding = this.#settings.keys === undefined ? this.#decidingFor('resolve()') : this.#deciding
+    const recovery = this.#recoveryFor('resolve()')
     const resolve = async (): Promise<ResolveReport> => {
-      const report = (await deciding?.recovery.resolve()) ?? NOTHING_RESOLVED
+      const report = await recovery.resolve()
       const keys = await this.#keyHomes.deleteExpired(this.#coordinators.databases ?? [])
       return { ...report, deleted: report.deleted + keys }
     }
@@ -333,14 +328,14 @@ export class Concordat {
 
   /**
    * For a migration: the statements that create the tables of each deciding database, including the table of keys if that is their home.
-   * With coordinators: those for `keys.home`.
+   * Coordinators need no tables, so with them it has the statements for `keys.home`, or else is empty.
    *
-   * @throws UnsupportedTransactionError with neither
+   * @throws UnsupportedTransactionError if `decideIn` lists several kinds of databases; call `decisionSchema` then
    */
   get schema(): string {
     const home = this.#keyHomes.usual
-    if (this.#deciding === undefined && home !== undefined) return this.keySchema(home)
-    const { deciders } = this.#decidingFor('schema')
+    if (this.#deciding === undefined) return home === undefined ? '' : this.keySchema(home)
+    const { deciders } = this.#deciding
     const [schema, other] = new Set(deciders.all.map(({ store }) => store.schema))
     if (other !== undefined)
       throw new UnsupportedTransactionError(
@@ -351,7 +346,7 @@ export class Concordat {
 
   /** For a migration: the statements that create the decision tables in one database of `decideIn`. @throws InvalidOptionsError */
   decisionSchema(database: AnyResource<unknown>): string {
-    const decider = this.#decidingFor('decisionSchema()').deciders.all.find((each) => each.database === database)
+    const decider = this.#deciding?.deciders.all.find((each) => each.database === database)
     if (decider === undefined) throw new InvalidOptionsError('database', 'a database of decideIn', database?.name)
     return decider.store.schema
   }
@@ -362,13 +357,17 @@ export class Concordat {
   }
 
   /**
-   * With a deciding database: the age of the oldest branch that recovery could not end, or 0. While it can't look for branches in some
-   * database, at least the time since which it can't. Export it as a metric. A fleet has its own.
+   * The age of the oldest branch that recovery could not end, or 0. While it can't look for branches in some database, at least the time
+   * since which it can't. Export it as a metric.
    *
-   * @throws UnsupportedTransactionError
+   * With coordinators it is their leader's figure, and NaN until that is known. An embedded one knows it after its first scan. A fleet is
+   * asked every five seconds from the first read on, and by `resolve()`. After 15 seconds without an answer, it is at least the time
+   * since the last one.
+   *
+   * @throws UnsupportedTransactionError while the leader is older than release 0.5.0; RequestRefusedError while it denies access
    */
   get oldestInDoubtMs(): number {
-    return this.#decidingFor('oldestInDoubtMs').recovery.oldestInDoubtMs
+    return this.#recoveryFor('oldestInDoubtMs').oldestInDoubtMs
   }
 
   /**
@@ -413,11 +412,10 @@ export class Concordat {
     return this.#clusterId ?? this.#askClusterId(DEFAULTS.outcomeTimeoutMs)
   }
 
-  #decidingFor(member: string): DecisionClient {
-    if (this.#deciding !== undefined) return this.#deciding
-    throw new UnsupportedTransactionError(
-      `${member} needs the option decideIn; coordinators recover transactions by themselves`,
-    )
+  #recoveryFor(member: string): RecoverySource {
+    const { recovery } = this.#coordinators
+    if (recovery !== undefined) return recovery
+    throw new UnsupportedTransactionError(`${member} needs a coordinator client that has the member recovery`)
   }
 
   async #askClusterId(timeoutMs: number, signal?: AbortSignal): Promise<ClusterId> {

@@ -4,23 +4,27 @@ import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type ClusterId,
+  deferred,
   InvalidOptionsError,
   option,
   parseClusterId,
   parseNodeId,
   systemClock,
   toError,
+  waitAtMost,
 } from '../base/index.ts'
 import { Replica } from '../consensus/replica/index.ts'
 import { Coordinator, localClient, remoteDatabase } from '../coordinator/commit/index.ts'
 import { DeadlockDetector } from '../coordinator/deadlock/index.ts'
 import { Resolver, type TenantServer, tenantDatabases } from '../coordinator/resolver/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
-import type { CoordinatorClient } from '../protocol/index.ts'
+import type { CoordinatorClient, RecoverySource } from '../protocol/index.ts'
 import { databaseOf, tenantsName } from '../protocol/index.ts'
 import { nodeDisk } from '../wal/index.ts'
 import { UnconfiguredDatabases } from './connection/unconfigured-databases.ts'
 import { tenantsIn } from './deciding-database/options.ts'
+import { DEFAULTS } from './defaults.ts'
+import { CoordinatorUnavailableError } from './errors.ts'
 import { COMMON_OPTIONS, type CommonOptions, checkClusterId } from './options.ts'
 import { Tenants } from './tenants/tenants.ts'
 
@@ -76,7 +80,9 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
     seed: randomSeed(),
   })
   const deadlocks = new DeadlockDetector({ resources, clock: systemClock, logger })
+  let closedMs: number | undefined
   const close = async (): Promise<void> => {
+    closedMs ??= systemClock.monotonicMs()
     deadlocks.close()
     await resolver.close()
     await coordinator.close()
@@ -86,6 +92,8 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
     // This ends the calls that wait for an answer.
     close().catch((thrown) => logger.error({ err: toError(thrown) }, 'the embedded coordinator did not close'))
   }
+  const leading = deferred()
+  coordinator.observe({ leading: () => leading.resolve() })
   await coordinator.start()
   resolver.start()
   const coordinators = localClient(coordinator, systemClock, deadlocks)
@@ -100,7 +108,20 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
     return coordinators.commit(request)
   }
   const servers = tenantServers.map(({ server }) => tenantsName(server))
-  return { ...coordinators, databases, tenantServers: async () => servers, commit, close }
+  const recovery: RecoverySource = {
+    get oldestInDoubtMs() {
+      return closedMs === undefined
+        ? resolver.recovery.oldestInDoubtMs
+        : Math.ceil(systemClock.monotonicMs() - closedMs)
+    },
+    async resolve() {
+      if (closedMs === undefined) await waitAtMost(systemClock, DEFAULTS.outcomeTimeoutMs, leading.promise)
+      return resolver.recovery.resolve().catch((cause: unknown) => {
+        throw new CoordinatorUnavailableError('the embedded coordinator does not run; see its log', { cause })
+      })
+    },
+  }
+  return { ...coordinators, databases, tenantServers: async () => servers, recovery, commit, close }
 }
 
 /** The servers of a `Tenants` count as resources. @throws InvalidOptionsError */

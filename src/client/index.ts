@@ -1,5 +1,6 @@
 /** One transaction over many databases: what applications import as `concordat`. */
 
+export type { RecoveryProblem, ResolveReport, UnresolvedBranch } from '../protocol/index.ts'
 export { afterCommit, afterRollback, currentTransaction, refuseAfterFailure } from './ambient.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { AnswerHeaders } from './calls/answer-headers.ts'
@@ -21,12 +22,10 @@ export type { ParticipantOrder } from './connection/coordinator-connections.ts'
 export { connectParticipant } from './connection/participant-connection.ts'
 export { RemoteCoordinators } from './connection/remote-coordinators.ts'
 export { RunningReporter } from './connection/running-reporter.ts'
-export type { UnresolvedBranch } from './deciding-database/branch-resolver.ts'
 export { DECIDING_CLUSTER, isDecidingCluster, namedClusterOf } from './deciding-database/clusters.ts'
 export { Decisions, holderOfClaim, type Verdict } from './deciding-database/decisions.ts'
 export { DEFAULT_DECISION_TABLE, type DecidingDatabaseOptions } from './deciding-database/options.ts'
-export type { RecoveryProblem } from './deciding-database/problems.ts'
-export { RECOVERY_CHANNEL, type RecoveryStatus, type ResolveReport } from './deciding-database/recovery.ts'
+export { RECOVERY_CHANNEL, type RecoveryStatus } from './deciding-database/recovery.ts'
 export { clusterIn, placesIn } from './deciding-database/row-names.ts'
 export {
   type ComparedDatabase,

@@ -41,6 +41,7 @@ export type {
   Term,
 } from './raft-messages.ts'
 export { EntryKind, NO_INDEX, NO_TERM } from './raft-messages.ts'
+export type { RecoveryProblem, RecoverySource, ResolveReport, UnresolvedBranch } from './recovery-report.ts'
 export { guardedRefusal, refusal } from './refusals.ts'
 export type {
   AbortRequest,

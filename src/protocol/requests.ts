@@ -1,5 +1,6 @@
 import type { BranchId, ClusterId, NodeId, TraceContext, Txid } from '../base/index.ts'
 import type { WaitingTransaction, WaitListener } from './lock-waits.ts'
+import type { RecoverySource } from './recovery-report.ts'
 import type { BranchRecord, Claim, Knowledge, OverrideTarget } from './transaction.ts'
 
 /** Asks for a decision. Same fields as the `commit` message on the wire. */
@@ -132,6 +133,8 @@ export interface CoordinatorClient {
   claim?(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply>
   /** The `tenantsName` of each server on which the leader recovers tenants. Without this method there is none. */
   tenantServers?(timeoutMs: number): Promise<readonly string[] | Refusal>
+  /** Without it, `Concordat.resolve()` and `Concordat.oldestInDoubtMs` are refused. */
+  readonly recovery?: RecoverySource
   /** Describes, for an error message, why no leader answers. */
   describe?(): string
   /** One-way. Repeated automatically after a change of the leader. */

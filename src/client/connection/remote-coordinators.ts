@@ -12,6 +12,7 @@ import type {
   WaitingTransaction,
   WaitListener,
 } from '../../protocol/index.ts'
+import { refusal } from '../../protocol/index.ts'
 import type { Connection } from '../../protocol/wire/index.ts'
 import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 import { AckQueue } from './ack-queue.ts'
@@ -20,6 +21,7 @@ import {
   type CoordinatorConnectionsOptions,
   type CoordinatorEvents,
 } from './coordinator-connections.ts'
+import { FleetRecovery } from './fleet-recovery.ts'
 import { RequestTable } from './request-table.ts'
 
 /** How often the client retries waiting ACKs and, while a caller waits, dials missing coordinators. */
@@ -30,6 +32,7 @@ const RETRY_MS = 500
  * with the same txid until an answer comes or its time is over. It connects at first use.
  */
 export class RemoteCoordinators implements CoordinatorClient {
+  readonly recovery: FleetRecovery
   readonly #options: CoordinatorConnectionsOptions
   readonly #fleet: CoordinatorConnections
   readonly #requests: RequestTable
@@ -51,6 +54,7 @@ export class RemoteCoordinators implements CoordinatorClient {
     this.#options = options
     this.#clusterId = options.clusterId
     this.#acks = new AckQueue(clock)
+    this.recovery = new FleetRecovery((method, timeoutMs) => this.#askLeader(method, timeoutMs), clock)
     this.#fleet = new CoordinatorConnections(options, {
       onCluster: (clusterId) => this.#clusterFound(clusterId),
       onLeader: (connection) => {
@@ -123,7 +127,6 @@ export class RemoteCoordinators implements CoordinatorClient {
 
   tenantServers(timeoutMs: number): Promise<readonly string[] | Refusal> {
     if (this.#isClosed) return Promise.reject(new ConcordatClosedError())
-    this.#start()
     this.#tenantServers ??= this.#askTenantServers(timeoutMs)
     return this.#tenantServers
   }
@@ -172,6 +175,7 @@ export class RemoteCoordinators implements CoordinatorClient {
     if (this.#isClosed) return
     this.#isClosed = true
     if (this.#retryTimer !== undefined) this.#options.clock.cancel(this.#retryTimer)
+    this.recovery.close()
     this.#requests.close()
     this.#acks.flush()
     for (const waiter of this.#waiters) waiter(undefined, new ConcordatClosedError())
@@ -185,17 +189,20 @@ export class RemoteCoordinators implements CoordinatorClient {
   }
 
   async #askTenantServers(timeoutMs: number): Promise<readonly string[] | Refusal> {
-    const request = {
-      kind: 'admin',
-      requestId: this.#requests.nextId(),
-      method: 'tenants.servers',
-      json: '{}',
-    } as const
-    const answer = await this.#requests.submit(request, timeoutMs)
-    if (answer.kind === 'adminResult') return JSON.parse(answer.json) as readonly string[]
+    const answer = await this.#askLeader('tenants.servers', timeoutMs)
+    if (typeof answer === 'string') return JSON.parse(answer) as readonly string[]
     this.#tenantServers = undefined
     // An earlier release does not know the request, or denies it. The request changes nothing, so no outcome is pending.
     return answer.retryable ? { ...answer, code: 'NOT_LEADER' } : []
+  }
+
+  /** Sends an admin request without parameters. @returns the answer as JSON */
+  async #askLeader(method: string, timeoutMs: number): Promise<string | Refusal> {
+    if (this.#isClosed) return refusal('SHUTTING_DOWN', undefined, 'this client was closed')
+    this.#start()
+    const requestId = this.#requests.nextId()
+    const answer = await this.#requests.submit({ kind: 'admin', requestId, method, json: '{}' }, timeoutMs)
+    return answer.kind === 'adminResult' ? answer.json : answer
   }
 
   #retry(): void {
@@ -230,9 +237,9 @@ export class RemoteCoordinators implements CoordinatorClient {
 
   /** Later requests wait for the next attempt to connect, which may succeed. */
   #denied({ message }: Error): void {
-    const refusal = { kind: 'refused', code: 'ACCESS_DENIED', message, retryable: false, leader: undefined } as const
-    this.#requests.refuseAll(refusal)
-    for (const waiter of this.#waiters) waiter(undefined, new RequestRefusedError(refusal))
+    const denial = refusal('ACCESS_DENIED', undefined, message)
+    this.#requests.refuseAll(denial)
+    for (const waiter of this.#waiters) waiter(undefined, new RequestRefusedError(denial))
   }
 
   #unavailable(timeoutMs: number): CoordinatorUnavailableError {

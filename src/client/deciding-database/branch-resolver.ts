@@ -1,5 +1,5 @@
-import type { BranchId, Clock, ClusterId, Gid, Logger, Txid } from '../../base/index.ts'
-import { untilOrphanMs } from '../../protocol/index.ts'
+import type { Clock, ClusterId, Gid, Logger } from '../../base/index.ts'
+import { type UnresolvedBranch, untilOrphanMs } from '../../protocol/index.ts'
 import type { Verdict } from './decisions.ts'
 import type { Sighting } from './grace-period.ts'
 import type { InquiryQueue } from './inquiry-queue.ts'
@@ -16,22 +16,6 @@ export interface BranchResolverParts {
   readonly logger: Logger
   /** Called when the obstacles or the branches in doubt may have changed. */
   readonly onChange: () => void
-}
-
-/** A prepared branch that recovery could not end. */
-export interface UnresolvedBranch {
-  readonly resource: string
-  readonly txid: Txid
-  readonly branch: BranchId
-  /** How long it has been prepared. In MySQL and MariaDB: since this process first saw it. */
-  readonly ageMs: number
-  /**
-   * - `running`: its application is still committing it, or has stalled.
-   * - `unavailable`: a database did not answer, or refused.
-   * - `foreign`: it belongs to other decision tables, or is older than their rows. If no application has them, an operator must end it.
-   * - `otherHistory`: the deciding database has failed over or was restored since. An operator must end it.
-   */
-  readonly reason: 'running' | 'unavailable' | 'foreign' | 'otherHistory'
 }
 
 /** Why an attempt left a branch prepared. */

@@ -1,35 +1,5 @@
-import { type Clock, type Logger, type Txid, toError, warn } from '../../base/index.ts'
-
-/** Something that prevents recovery from finishing its work. */
-export interface RecoveryProblem {
-  /**
-   * - `listing`: the database's prepared branches can't be listed.
-   * - `inquiry`: the decision tables can't be read or written.
-   * - `finishing`: a decided branch can't be committed or rolled back.
-   * - `undecidable`: a branch is `foreign` or `otherHistory`, so an operator must end it.
-   * - `stalled`: the application of a branch has been committing it for more than a minute.
-   * - `unknownDatabase`: old commit rows name a database that is not in `resources`.
-   * - `cleanUp`: old rows can't be deleted.
-   * - `damaged`: the database has lost its part of committed transactions.
-   */
-  readonly kind:
-    | 'listing'
-    | 'inquiry'
-    | 'finishing'
-    | 'undecidable'
-    | 'stalled'
-    | 'unknownDatabase'
-    | 'cleanUp'
-    | 'damaged'
-  /** The name of the database. */
-  readonly resource: string
-  /** Only with `undecidable` and `stalled`. */
-  readonly txid?: Txid
-  /** Only with `damaged`. */
-  readonly txids?: readonly Txid[]
-  /** The cause, and what to do. */
-  readonly message: string
-}
+import { type Clock, type Logger, toError, warn } from '../../base/index.ts'
+import type { RecoveryProblem } from '../../protocol/index.ts'
 
 export interface Obstacle extends RecoveryProblem {
   /** False while it may still go away by itself. */

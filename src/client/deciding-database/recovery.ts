@@ -1,15 +1,15 @@
 import { channel } from 'node:diagnostics_channel'
 import { type Clock, type ClusterId, type Logger, type Timer, toError, waitAtMost } from '../../base/index.ts'
 import { type AnyResource, detached, PoolWatch } from '../../databases/sql/index.ts'
+import type { RecoveryProblem, RecoverySource, ResolveReport, UnresolvedBranch } from '../../protocol/index.ts'
 import type { Tenant } from '../tenants/tenant.ts'
 import type { TenantObserver } from '../tenants/tenants.ts'
-import type { UnresolvedBranch } from './branch-resolver.ts'
 import { CleanUps } from './clean-ups.ts'
 import { DECIDING_CLUSTER } from './clusters.ts'
 import type { Deciders } from './deciders.ts'
 import { InquiryQueue } from './inquiry-queue.ts'
 import type { DecidingSettings } from './options.ts'
-import { type Obstacle, ObstacleLog, problemsOf, type RecoveryProblem } from './problems.ts'
+import { type Obstacle, ObstacleLog, problemsOf } from './problems.ts'
 import { busyPauseMs, busyTransactions, isWaiting, SCANS, waitingPauseMs } from './scan-schedule.ts'
 import { ServerScanner, SILENT_MS } from './server-scanner.ts'
 import type { Server, Servers } from './servers.ts'
@@ -26,21 +26,6 @@ export interface RecoveryStatus {
   readonly problems: readonly RecoveryProblem[]
 }
 
-/** The result of `Concordat.resolve()`. */
-export interface ResolveReport {
-  /** The number of branches that it committed. */
-  readonly committed: number
-  readonly rolledBack: number
-  /** The branches that are still prepared. Leaves out those that were prepared during the call. */
-  readonly inDoubt: readonly UnresolvedBranch[]
-  /** The names of the databases whose branches could not be listed. */
-  readonly unavailable: readonly string[]
-  /** The number of old decisions and expired keys that it deleted. */
-  readonly deleted: number
-  /** What prevented it from finishing its work. */
-  readonly problems: readonly RecoveryProblem[]
-}
-
 export interface RecoveryParts {
   readonly settings: DecidingSettings
   readonly deciders: Pick<Deciders, 'all' | 'names' | 'inquirerOf'>
@@ -51,7 +36,7 @@ export interface RecoveryParts {
 }
 
 /** Decides when a process looks for abandoned branches, and when it deletes old rows. No timer of it keeps the process alive. */
-export class Recovery {
+export class Recovery implements RecoverySource {
   readonly #parts: RecoveryParts
   /** None if the application has a single database, which prepares nothing. */
   readonly #scanners = new Map<Server, ServerScanner>()

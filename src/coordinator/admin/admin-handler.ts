@@ -1,7 +1,7 @@
 import * as z from 'zod'
 import { type NodeId, parseJson, parseTxid, toError, truncate } from '../../base/index.ts'
 import type { FleetLog } from '../../consensus/decision-log/index.ts'
-import type { Reply, TransactionView } from '../../protocol/index.ts'
+import type { RecoverySource, Reply, TransactionView } from '../../protocol/index.ts'
 import { parseEndpoint } from '../../protocol/wire/index.ts'
 import type { Authorizer, Caller } from '../access/index.ts'
 import type { AdminAnswer, AnswerTo, NodeStatus } from '../admin-api/index.ts'
@@ -30,6 +30,7 @@ interface AdminHandlerParts extends InDoubtSurveyParts, Omit<SettleParts, 'inDou
   /** Undefined if no console is configured. */
   readonly activity?: Pick<ActivityRecorder, 'history'> | undefined
   readonly reachability: Pick<Reachability, 'reportUnreachable'>
+  readonly recovery: RecoverySource
   /** See `CoordinatorClient.tenantServers`. */
   readonly tenantServers?: readonly string[]
 }
@@ -74,6 +75,15 @@ export class AdminHandler {
         return {}
       },
       'tenants.servers': () => parts.tenantServers ?? [],
+      'recovery.oldest': () => {
+        assertLeading(parts.coordinator)
+        // NaN becomes null.
+        return { ageMs: parts.recovery.oldestInDoubtMs }
+      },
+      'recovery.resolve': () => {
+        assertLeading(parts.coordinator)
+        return parts.recovery.resolve()
+      },
       outcome: (request) => this.#outcome(request),
       list: (request) => this.#list(request),
       'in-doubt': (request) => inDoubt.survey(request),

@@ -61,6 +61,8 @@ const REQUESTS: {
 
   outcome: ['redirects', { txid }],
   'in-doubt': ['redirects', {}],
+  'recovery.oldest': ['redirects', {}],
+  'recovery.resolve': ['redirects', {}],
   'members.list': ['redirects', {}],
   'members.add': ['redirects', { node: 9, address: '127.0.0.1:9' }],
   'members.promote': ['redirects', { node: 9 }],

@@ -16,6 +16,7 @@ import { type PreparedBranch, ResourceUnavailableError } from '../../databases/s
 import { databaseOf } from '../../protocol/index.ts'
 import type { OverdueBranch, RemoteParticipant } from '../commit/index.ts'
 import { BranchSettler, type ResolverCoordinator } from './branch-settler.ts'
+import { LastListing } from './last-listing.ts'
 import { LostBranches } from './lost-branches.ts'
 import type { Orphans } from './orphans.ts'
 import type { ResolverOptions } from './resolver-options.ts'
@@ -42,6 +43,7 @@ const TRANSIENT_MS_MAX = 30_000
  * one that is down delays no other.
  */
 export class InDoubtScanner {
+  readonly listing: LastListing
   readonly #parts: InDoubtScannerParts
   readonly #settler: BranchSettler
   readonly #lost: LostBranches | undefined
@@ -64,9 +66,12 @@ export class InDoubtScanner {
   #dueMs = Number.POSITIVE_INFINITY
   /** The times of requested scans, besides the periodic ones. */
   readonly #wanted = new Set<number>()
+  /** The callers of `scanAgain` whose scan has not begun. */
+  readonly #waiters: (() => void)[] = []
 
   constructor(parts: InDoubtScannerParts) {
     this.#parts = parts
+    this.listing = new LastListing(parts.clock, parts.options)
     const bounded = <T>(call: Promise<T>): Promise<T> => this.#bounded(call)
     const rows = parts.remote.ended?.witnesses
     this.#settler = new BranchSettler({ ...parts, bounded })
@@ -83,6 +88,7 @@ export class InDoubtScanner {
     this.#startedMs = this.#parts.clock.monotonicMs()
     this.#failures = 0
     this.#inDoubtCount = undefined
+    this.listing.reset()
     this.#settler.reset()
     this.#lost?.reset()
     this.alert()
@@ -93,6 +99,7 @@ export class InDoubtScanner {
     this.#running = false
     this.#wanted.clear()
     this.#disarm()
+    for (const resolve of this.#waiters.splice(0)) resolve()
   }
 
   /**
@@ -104,6 +111,13 @@ export class InDoubtScanner {
     const nowMs = this.#parts.clock.monotonicMs()
     this.#want(nowMs)
     this.#want(nowMs + this.#parts.options.graceMs + QUANTUM_MS)
+  }
+
+  /** Resolves when a scan that begins after this call has ended, or when scanning has stopped. */
+  async scanAgain(): Promise<void> {
+    if (!this.#running) return
+    this.#want(this.#parts.clock.monotonicMs())
+    return new Promise((resolve) => this.#waiters.push(resolve))
   }
 
   status(): ResolverResourceStatus {
@@ -145,6 +159,7 @@ export class InDoubtScanner {
     if (this.#scanning) return
     this.#scanning = true
     const startedMs = this.#parts.clock.monotonicMs()
+    const waiters = this.#waiters.splice(0)
     let more = false
     try {
       more = await this.#scan(startedMs)
@@ -154,7 +169,8 @@ export class InDoubtScanner {
     }
     this.#scanning = false
     this.#lastScanMs = startedMs
-    if (this.#running) this.#arm(this.#nextScanMs(startedMs, more))
+    if (this.#running) this.#arm(this.#nextScanMs(startedMs, more || this.#waiters.length > 0))
+    for (const resolve of waiters) resolve()
   }
 
   #nextScanMs(startedMs: number, more: boolean): number {
@@ -175,11 +191,13 @@ export class InDoubtScanner {
     const { remote, clusterId, options } = this.#parts
     const all = await this.#bounded(remote.inDoubt(clusterId)).catch((thrown: unknown) => {
       this.#inDoubtCount = undefined
+      this.listing.failed()
       throw thrown
     })
     const listed = all.filter(({ cluster }) => cluster === clusterId)
     const ages = this.#agesOf(all)
     this.#updateStatus(listed, ages)
+    this.listing.succeeded(all, ages)
     this.#noteOrphans(all, ages)
     const due = listed.filter(({ gid }) => ages.get(gid)! >= options.graceMs)
     const gids = new Set(listed.map(({ gid }) => `${gid}`))
@@ -220,6 +238,7 @@ export class InDoubtScanner {
     const mayPresume = foundMs - this.#startedMs >= this.#parts.options.graceMs
     if (!(await this.#settler.settlePrepared(branch, mayPresume))) return
     if (this.#inDoubtCount !== undefined) this.#inDoubtCount--
+    this.listing.ended(branch.gid)
     this.#durations.add(ageMs + this.#parts.clock.monotonicMs() - foundMs)
   }
 

@@ -106,9 +106,13 @@ export class Orphans {
     this.#warnSoon()
   }
 
+  all(): readonly Orphan[] {
+    return this.#undecidable().filter(({ isOld }) => isOld)
+  }
+
   counts(): readonly OrphanCount[] {
     const counts = new Map<string, number>()
-    for (const { resource } of this.#all()) counts.set(resource, (counts.get(resource) ?? 0) + 1)
+    for (const { resource } of this.all()) counts.set(resource, (counts.get(resource) ?? 0) + 1)
     return [...counts].map(([name, count]) => ({ name, count }))
   }
 
@@ -137,10 +141,6 @@ export class Orphans {
     return untilOrphanMs({ txid, preparedMs, nowMs: this.#parts.clock.wallMs(), startedMs: this.startedMs })
   }
 
-  #all(): readonly Orphan[] {
-    return this.#undecidable().filter(({ isOld }) => isOld)
-  }
-
   #undecidable(): readonly Orphan[] {
     const { clock, clusterId: cluster } = this.#parts
     const all = [...this.#scanned.values()].flat()
@@ -155,7 +155,7 @@ export class Orphans {
   }
 
   #warnSoon(): void {
-    if (this.#timer !== undefined || (this.#asked.size === 0 && this.#all().length === 0)) return
+    if (this.#timer !== undefined || (this.#asked.size === 0 && this.all().length === 0)) return
     this.#timer = this.#parts.clock.after(GATHER_MS, () => {
       this.#timer = undefined
       void this.#warn()
@@ -165,7 +165,7 @@ export class Orphans {
   async #warn(): Promise<void> {
     const { clock, logger } = this.#parts
     const nowMs = clock.monotonicMs()
-    const all = this.#all()
+    const all = this.all()
     const keyOf = ({ txid, resource, branch }: Orphan): string => `${txid}/${resource}/${branch}`
     const isDue = (each: Orphan): boolean => nowMs - (this.#warnedMs.get(keyOf(each)) ?? -REMINDER_MS) >= REMINDER_MS
     const due = new Set(all.filter(isDue).map(({ txid }) => txid))

@@ -445,3 +445,63 @@ test('P7: a branch whose database set its clock back is settled all the same', a
   await bench.clock.advance(7_000)
   expect(flights.done).toEqual([`abort ${gid}`])
 })
+
+test('resolve() scans at once, waits out the grace time of a young branch, and counts what was ended', async () => {
+  const { bench, resolver, flights, hotels } = await world({ scanMs: 3_600_000 })
+  await bench.clock.advance(5_000)
+  const [committed, held] = [newTxid(), newTxid()]
+  bench.commit(committed)
+  flights.prepare(committed, 0)
+  hotels.prepare(committed, 1)
+  flights.prepare(newTxid(), 0, 'unknown')
+  hotels.busy.add(hotels.prepare(held, 0))
+  const report = resolver.recovery.resolve()
+  await bench.clock.advance(500)
+  hotels.prepare(newTxid(), 0, 0)
+  await bench.clock.advance(1_000)
+  expect(await report).toMatchObject({
+    committed: 2,
+    rolledBack: 1,
+    inDoubt: [{ resource: 'hotels', txid: held, reason: 'running' }],
+    problems: [],
+  })
+  expect(resolver.recovery.oldestInDoubtMs).toBeGreaterThan(60_000)
+})
+
+test('resolve() reports branches that may not be ended, and decided ones where the resolver can not look', async () => {
+  const { bench, resolver, flights } = await world()
+  const txid = newTxid()
+  bench.commit(txid, [branch(0, 'flights'), branch(1, 'cars')])
+  flights.denied.add(flights.prepare(txid, 0))
+  const report = resolver.recovery.resolve()
+  await bench.clock.advance(3_000)
+  expect(await report).toMatchObject({
+    inDoubt: ['flights', 'cars'].map((resource) => ({ resource, txid, reason: 'unavailable' })),
+    unavailable: [],
+    problems: [
+      { kind: 'finishing', resource: 'flights' },
+      { kind: 'unknownDatabase', resource: 'cars' },
+    ],
+  })
+  flights.denied.clear()
+  await bench.clock.advance(7_000)
+  expect(resolver.recovery.oldestInDoubtMs).toBe(10_000)
+})
+
+test('the age of the oldest branch is 0 only after every database was listed', async () => {
+  const { bench, resolver, hotels } = await world()
+  const after = (ms: number) => bench.clock.advance(ms).then(() => resolver.recovery.oldestInDoubtMs)
+  hotels.hangs = true
+  expect([await after(9_000), await after(51_000)]).toEqual([Number.NaN, 60_000])
+  hotels.hangs = false
+  expect(await after(20_000)).toBe(0)
+  bench.log.follow()
+  expect(await after(0)).toBeNaN()
+})
+
+test('a coordinator that is deposed during resolve() gives no report', async () => {
+  const { bench, resolver } = await world()
+  const refused = expect(resolver.recovery.resolve()).rejects.toMatchObject({ code: 'NOT_LEADER' })
+  bench.log.follow()
+  await refused
+})

@@ -1,10 +1,11 @@
 import type { SeamPoints } from '../../base/index.ts'
 import { type Clock, type ClusterId, type Logger, Prng, silentLogger, type Txid, withPoints } from '../../base/index.ts'
-import { databaseOf } from '../../protocol/index.ts'
+import { databaseOf, type RecoverySource } from '../../protocol/index.ts'
 import type { RemoteParticipant } from '../commit/index.ts'
 import type { ResolverCoordinator } from './branch-settler.ts'
 import { InDoubtScanner } from './in-doubt-scanner.ts'
 import { Orphans } from './orphans.ts'
+import { RecoveryReporter } from './recovery-reporter.ts'
 import { RESOLVER_DEFAULTS, type ResolverOptions } from './resolver-options.ts'
 import type { ResolverStatus } from './resolver-status.ts'
 
@@ -38,6 +39,8 @@ const SCANNED_MAX = 10_000
  * (P7). The application may be dead, or cut off from its database. The resolver works only while its coordinator leads.
  */
 export class Resolver {
+  /** For applications. */
+  readonly recovery: RecoverySource
   readonly #parts: ResolverParts
   readonly #options: ResolverOptions
   readonly #scanners: readonly InDoubtScanner[]
@@ -54,6 +57,12 @@ export class Resolver {
     this.#scanners = parts.participants.map(
       (remote) => new InDoubtScanner({ ...shared, remote: withPoints(remote, RESOLVER_POINTS) }),
     )
+    this.recovery = new RecoveryReporter({
+      ...shared,
+      graceMs: this.#options.graceMs,
+      scanners: this.#scanners,
+      unconfigured: () => this.#unconfigured(),
+    })
   }
 
   /** Starts. The resolver works whenever its coordinator leads. */

@@ -211,6 +211,7 @@ export class CoordinatorServer {
       resources: databases,
       tenantServers: tenantServers.map(({ server }) => tenantsName(server)),
       resolver: this.#resolver,
+      recovery: this.#resolver.recovery,
       sources: () => [...this.#configured.sources, ...connectedParticipants(this.#participants)],
       backups: this.#backups,
       probeSupport: () => this.#probeSupport(),

@@ -43,6 +43,9 @@ export const REQUEST_SCHEMAS = {
   'leader.missed': z.object({ node }),
   /** Sent by an application before it prepares a branch in a tenant. */
   'tenants.servers': nothing,
+  /** For `Concordat.oldestInDoubtMs` and `Concordat.resolve()`. */
+  'recovery.oldest': nothing,
+  'recovery.resolve': nothing,
   outcome: z.object({ txid: z.string(), cluster, settle: z.boolean().default(false) }),
   list: z.object({ state: state.default('open'), limit }),
   'in-doubt': z.strictObject({ own, limit, waitMs }),
