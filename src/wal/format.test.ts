@@ -15,7 +15,7 @@ import {
 const storeId = '000102030405060708090a0b0c0d0e0f'
 const salt = storeSalt(storeId)
 
-test('a record has the bytes that docs/internals/disk.md draws', () => {
+test('a record has the bytes that format.ts draws', () => {
   const bytes = Buffer.alloc(13)
   encodeFramedRecord(bytes, 0, 4121, salt, 7, Buffer.from('vote'))
   expect(bytes.subarray(0, 5).toString('hex')).toBe('0000000407')

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib'
 import { assert, type Brand, ByteReader, ByteWriter, type ClusterId, CodecError, type NodeId } from '../base/index.ts'
 
 /**
- * The format of the log. All numbers are big-endian. docs/internals/disk.md describes it with examples.
+ * The format of the log. All numbers are big-endian.
  *
  * A segment is a file of a fixed size, filled with zeros before its first use:
  *
@@ -31,10 +31,13 @@ import { assert, type Brand, ByteReader, ByteWriter, type ClusterId, CodecError,
  * bytes from another store, segment or position never validate as a record here. Nor does a payload that imitates a
  * record, because its author does not know the store's id.
  *
- * Recovery rule: `syncedUpTo` says that every byte before that position was on disk when the mark was written. Bad
- * bytes after the last mark, with nothing valid after them, are a torn last write: that batch was never acknowledged,
- * so recovery truncates it. Bad bytes before a mark, or followed by valid data, are damage, and recovery truncates
- * nothing.
+ * This is a record of type 7 with the payload `vote`, where `cc` stands for the checksum:
+ *
+ *     00 00 00 04   07   cc cc cc cc   76 6f 74 65
+ *
+ * Recovery rule: `syncedUpTo` says that every byte before that position was on disk when the mark was written. A last
+ * batch in which zeros show an incomplete write is torn: it was never acknowledged, so recovery truncates it. Other bad
+ * bytes are damage, and recovery truncates nothing. segment-scanner.ts lists the cases.
  */
 export const SEGMENT_HEADER_BYTES = 128
 /** The limit of a segment's size, because a reader holds one segment in memory. */

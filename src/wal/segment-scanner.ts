@@ -44,7 +44,19 @@ export interface Scan {
 
 /**
  * Reads the segments once, in order, emits their records, and determines whether the end is
- * torn or damaged.
+ * torn or damaged. The first position that does not hold a complete batch is one of these:
+ *
+ * | found | meaning |
+ * |---|---|
+ * | only zeros, and no later batch | the end of the log |
+ * | a bad last batch with a sector of zeros at or after the bad bytes, and before any valid record | torn: disks write sectors in any order |
+ * | a bad last batch that has only zeros from some point on | torn |
+ * | a bad last batch whose mark or end shows that it has no records | truncated too, because nothing is lost |
+ * | any other bad last batch | damage |
+ * | anything bad before a valid batch, in the same or a later segment | damage: the later mark proves that it was on disk |
+ * | a segment whose first mark covers more than the earlier segments contain | damage |
+ *
+ * An append of many records can span several batches, so a crash can leave only its first part. It was not reported as durable.
  */
 export class SegmentScanner {
   readonly #store: LogDirectory

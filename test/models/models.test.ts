@@ -60,10 +60,14 @@ test.each([
   const checks = CHECKS.filter((check) => check.model === model)
   const quick = checks.filter(({ kind, isQuick }) => kind === 'variant' && isQuick).map(({ name }) => name)
   expect(quick.toSorted()).toEqual([...modelOptions(model).variant.keys()].toSorted())
-  const page = readFileSync(join(root, 'docs/internals/models.md'), 'utf8')
-  const section = page.split('\n## ').find((part) => part.startsWith(heading)) ?? ''
-  const names = checks.filter(({ kind }) => kind !== 'reachable').map(({ name }) => name)
-  expect(names.filter((name) => !section.includes(`\`${name}\``))).toEqual([])
+  const missingIn = (path: string, kinds: readonly string[]): readonly string[] => {
+    const sections = readFileSync(join(root, path), 'utf8').split('\n## ')
+    const section = sections.find((part) => part.startsWith(heading)) ?? ''
+    const names = checks.filter(({ kind }) => kinds.includes(kind)).map(({ name }) => name)
+    return names.filter((name) => !section.includes(`\`${name}\``))
+  }
+  expect(missingIn('docs/internals/models.md', ['limit'])).toEqual([])
+  expect(missingIn('lab/models/rules.md', ['design', 'variant'])).toEqual([])
 })
 
 test('the design is checked in the scenario of every variant, so only the variant can cause its violation', () => {

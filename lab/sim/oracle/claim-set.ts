@@ -7,7 +7,7 @@ export interface Span {
 
 /**
  * A set of claims. Unlike the ledger it neither merges nor drops them, and it reads txids by itself
- * (docs/internals/wire.md), so it shares no mistake with the code that it checks.
+ * (drawn in src/base/issuer.ts), so it shares no mistake with the code that it checks.
  */
 export class ClaimSet {
   readonly #byIssuer = new Map<number, Span[]>()

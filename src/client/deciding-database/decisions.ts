@@ -20,7 +20,7 @@ const KNOWN_COMMITS_MAX = 10_000
 /**
  * The rules by which rows of the deciding database become outcomes (docs/internals/deciding-database.md).
  *
- * 1. P2: a txid has one row, because it is the primary key. Applications write commit rows; only `inquire` writes abort rows.
+ * 1. P2: a txid has one row, because it is the primary key. Applications write commit rows; `inquire` and `fence` write abort rows.
  * 2. P5: `aborted` is answered only when an abort row is durable. It refuses the commit row of a process that had stalled.
  * 3. P9: a missing row means an abort only if the txid was claimed in these tables, in their present history.
  * 4. An abort row is **proven** if it was written under rule 3, or by the transaction's own process. It then holds in every history.

@@ -5,7 +5,7 @@ import { type ConfigurationData, decodeConfiguration, encodeConfiguration } from
 
 /**
  * The format of a snapshot file. The same bytes are sent to followers, so they contain nothing specific to one node.
- * All numbers are big-endian; u53 is a whole number in eight bytes. docs/internals/disk.md describes it too.
+ * All numbers are big-endian; u53 is a whole number in eight bytes.
  *
  *     +--------+-------+-------+-----+--------+
  *     | header | chunk | chunk | ... | footer |

@@ -15,7 +15,13 @@ import {
 import { type Disk, type Position, type StoredRecord, Wal, type WalOptions, type WalRecord } from '../../wal/index.ts'
 import { type BranchState, isOver, type JournalEntry } from './journal.ts'
 
-/** A record's type is its position in this list, from 1. Never reorder it: it is on disk (docs/internals/disk.md). */
+/**
+ * A record's type is the new state of a branch, by its position in this list, from 1. Never reorder it: it is on disk.
+ *
+ *     payload  | txid 16 | branch u8 |
+ *
+ * Recovery rule: the last record of each branch applies. journal.ts says what each state means. A damaged journal does not open.
+ */
 const STATES: readonly BranchState[] = ['joined', 'prepared', 'refused', 'readOnly', 'committed', 'aborted', 'unknown']
 const payloadField = record<Omit<JournalEntry, 'state'>>((read) => ({
   txid: read(txidField),

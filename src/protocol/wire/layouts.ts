@@ -107,7 +107,7 @@ const lastNames = last(names)
 const ids = (read: Reading) => ({ from: read(nodeIdField), to: read(nodeIdField), term: read(term) })
 const snapshotIds = (read: Reading) => ({ ...ids(read), snapshot: read(position), snapshotId: read(u53) })
 
-/** The body of each frame, as docs/internals/wire.md documents it. */
+/** The body of each frame, as frame.ts draws it. */
 export const LAYOUTS: { readonly [Kind in Message['kind']]: Field<Extract<Message, { readonly kind: Kind }>> } = {
   hello,
   welcome,

@@ -5,7 +5,7 @@ import { decodeFrame, encodeFrame } from './codec.ts'
 import { FrameKind } from './frame.ts'
 import type { Message } from './messages.ts'
 
-// The bytes themselves, as docs/internals/wire.md draws them: other programs speak them, so they never change within a major.
+// The bytes themselves, as frame.ts draws them: other programs speak them, so they never change within a major.
 
 const txid = '01890a5d-ac96-774b-bcce-b302099a8057'
 const TXID = '01890a5dac96774bbcceb302099a8057'
@@ -211,7 +211,7 @@ test.each(examples.map(([message, hex]) => [(message as Message).kind, message a
 
 test('each kind has an example here, and its number in the documentation', () => {
   expect(new Set(examples.map(([message]) => (message as Message).kind))).toEqual(new Set(Object.keys(FrameKind)))
-  const page = readFileSync(new URL('../../../docs/internals/wire.md', import.meta.url), 'utf8')
-  const rows = [...page.matchAll(/^\|[^|]*\| 0x([0-9a-f]{2}) \| (\w+) \|/gm)]
+  const source = readFileSync(new URL('./frame.ts', import.meta.url), 'utf8')
+  const rows = [...source.matchAll(/^ \* +0x([0-9a-f]{2}) (\w+) /gm)]
   expect(Object.fromEntries(rows.map(([, number, kind]) => [kind, Number.parseInt(number!, 16)]))).toEqual(FrameKind)
 })

@@ -29,7 +29,18 @@ import { findProcess, ownProcessName, parseProcessName, pidScope } from './proce
  * slow process cannot take a number that was already used.
  *
  * A pid means nothing in another container or on another host. So a process creates a holder file before its link, and
- * contenders use that file to decide whether the link is stale. A link without one comes from an earlier release.
+ * contenders use that file to decide whether the link is stale. A link without one comes from a release before
+ * 0.4, which compares only pids. A contender applies the first row that matches:
+ *
+ * | it finds | result |
+ * |---|---|
+ * | a released link | takes the lock |
+ * | a process with the link's pid and start time; a held flock; a listening socket or pipe | WAL_LOCKED |
+ * | that pid with an unknown start time, unless the pipe is closed or the file is from another pid namespace | WAL_LOCKED |
+ * | a holder file from its own pid namespace and boot, or none | takes the lock |
+ * | a free flock or a closed socket, on a local file system | takes the lock |
+ * | a heartbeat in time (lease.ts) | WAL_LOCKED |
+ * | no heartbeat | takes the lock, and waits for the grace period |
  */
 const LOCK_NAME = /^lock\.(\d{1,15})$/
 const PENDING_NAME = /^lock\.\d+\.released$/

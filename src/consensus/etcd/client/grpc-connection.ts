@@ -1,3 +1,7 @@
+// gRPC directly on node:http2, which takes little more than a five-byte prefix on each message. @grpc/grpc-js 1.14 cannot cancel a connection
+// attempt, so a process would stay alive for two minutes while a member's machine is down. etcd's JSON gateway needs a second connection inside
+// etcd and a third more bytes, does not identify users by certificate, and can be disabled.
+
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,

@@ -15,7 +15,7 @@ const SLICE_KEYS = 500
 
 /**
  * Stores data in LMDB, a copy-on-write B+ tree in one memory-mapped file. It needs no recovery and can be larger than
- * memory. Why LMDB: docs/internals/design.md.
+ * memory. Why LMDB: docs/internals/disk.md.
  *
  *     a value in LMDB    | value | crc32 u32 |
  *

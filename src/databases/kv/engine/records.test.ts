@@ -44,9 +44,9 @@ test.each(RECORDS)('a record of kind $kind reads back as it was written', (recor
   expect(decodeKvRecord(type, payload)).toEqual(record)
 })
 
-test('the example in docs/internals/disk.md is what is written', () => {
+test('the example in records.ts is what is written', () => {
   const { type, payload } = encodeKvRecord({ kind: 'refused', txid: TXID, reason: 'unique' })
-  const page = readFileSync(new URL('../../../../docs/internals/disk.md', import.meta.url), 'utf8')
+  const source = readFileSync(new URL('./records.ts', import.meta.url), 'utf8')
   const hex = (bytes: Buffer): string =>
     bytes
       .toString('hex')
@@ -54,7 +54,7 @@ test('the example in docs/internals/disk.md is what is written', () => {
       .trimEnd()
   const length = Buffer.from([0, 0, 0, payload.length])
   const [txid, why] = [payload.subarray(0, 16), payload.subarray(16)]
-  expect(page).toContain(`${hex(length)}   0${type}   cc cc cc cc   ${hex(txid)}   ${hex(why)}`)
+  expect(source).toContain(`${hex(length)}   0${type}   cc cc cc cc   ${hex(txid)}   ${hex(why)}`)
 })
 
 test('a record that was cut short, or has bytes left over, or an unknown type, is malformed', () => {

@@ -36,6 +36,11 @@ import { KvLogMalformedError } from './errors.ts'
  *
  * The form of a lock's span: 0 one key, 1 a range, 2 a range without end.
  *
+ * This record of the log is a refusal by a unique constraint, where `cc` stands for the checksum:
+ *
+ *     00 00 00 11   06   cc cc cc cc   01 97 74 20 dc 00 77 07 87 07 07 07 07 07 07 07   04
+ *     length 17     type crc32         txid                                              unique
+ *
  * A checkpoint writes a head, followed by all branches that are in doubt at that moment, as inDoubt. Then it writes
  * everything that was committed before to the store, with the position of this head as its mark. Then the log before
  * the head can be removed.

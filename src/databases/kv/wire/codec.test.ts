@@ -96,7 +96,7 @@ test('a count that is not true fails before it takes memory', () => {
   expect(() => decodeAnswer(Buffer.from('04ffffffff', 'hex'))).toThrow(CodecError)
 })
 
-// Other programs use these bytes, as in docs/internals/wire.md. They never change within a major version.
+// Other programs use these bytes, as codec.ts draws them. They never change within a major version.
 test.each<[KvRequest | KvAnswer, string]>([
   [{ kind: 'begin', ticket: 't' }, '01 0001 74'],
   [

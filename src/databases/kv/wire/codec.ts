@@ -56,7 +56,7 @@ const entries = list(
 const outcome = enumField(['committed', 'aborted', 'unknown'] as const, 'outcome')
 
 /**
- * The payloads of kvCall and kvAnswer (docs/internals/wire.md). Numbers are big-endian, a string is a u16 length and
+ * The payloads of kvCall and kvAnswer. Numbers are big-endian, a string is a u16 length and
  * UTF-8, a value is a u32 length and its bytes as they are stored, and a `?` is preceded by a flag.
  *
  *     request  | kind u8 | fields |
@@ -76,6 +76,12 @@ const outcome = enumField(['committed', 'aborted', 'unknown'] as const, 'outcome
  *       2 value    value?                 6 text     u32 length, UTF-8
  *       3 flag     u8                     7 refused  code text, message text, retryable u8
  *       4 page     count u32, then each | key text | value |, next text?
+ *
+ * A branch belongs to the connection that began it, and its statements run in order. Answers can arrive in any order. After a refusal, a branch
+ * can only abort. A malformed request closes the connection, so that a branch cannot silently lose a statement.
+ *
+ * `alone` runs one statement as a transaction, and `commit` ends a transaction that has no other branches. If the answer is lost, `settle` returns
+ * the outcome: a transaction that has not committed by then never will. `explain` asks why a branch voted to abort.
  */
 const statement = variants<KvStatement>('statement', {
   get: [1, (read) => ({ kind: 'get', key: read(text) })],
