@@ -1,4 +1,3 @@
-import { LongTimer } from './long-timers.ts'
 import { shareInterval } from './shared-intervals.ts'
 
 /** A pending timer; pass it to `Clock.cancel`. */
@@ -50,16 +49,9 @@ export const systemClock: Clock = {
       periodMs < RARE_MS ? shareInterval(periodMs, task) : setInterval(task, Math.min(periodMs, DELAY_MS_MAX)).unref(),
   }),
   cancel: ({ timer }) => {
-    if (timer instanceof LongTimer) timer.cancel()
-    else if (typeof timer === 'function') timer()
+    if (typeof timer === 'function') timer()
     else clearTimeout(timer as NodeJS.Timeout)
   },
-}
-
-/** As `clock.after`, but cheaper for a timeout that is nearly always cancelled. `task` may run outside of the caller's async context. */
-export function startTimeout(clock: Clock, delayMs: number, task: () => void): Timer {
-  if (clock !== systemClock || !LongTimer.suits(delayMs)) return clock.after(delayMs, task)
-  return { timer: new LongTimer(Math.min(delayMs, DELAY_MS_MAX), task) }
 }
 
 /** Resolves after `delayMs` of `clock`'s time. */
@@ -72,7 +64,7 @@ export function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>): Promi
   return new Promise((resolve, reject) => {
     settleBefore(
       clock,
-      startTimeout(clock, ms, () => resolve(undefined)),
+      clock.after(ms, () => resolve(undefined)),
       work,
       resolve,
       reject,
@@ -85,7 +77,7 @@ export function withinTime<T>(clock: Clock, ms: number, work: Promise<T>, late =
   return new Promise((resolve, reject) => {
     settleBefore(
       clock,
-      startTimeout(clock, ms, () => reject(late(ms))),
+      clock.after(ms, () => reject(late(ms))),
       work,
       resolve,
       reject,
@@ -102,7 +94,7 @@ export function settleWithin<T>(
   rejected: (error: unknown) => void,
 ): void {
   let isLate = false
-  const timer = startTimeout(clock, ms, () => {
+  const timer = clock.after(ms, () => {
     isLate = true
     rejected(noAnswer(ms))
   })

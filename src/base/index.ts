@@ -9,7 +9,6 @@ export {
   type Clock,
   settleWithin,
   sleep,
-  startTimeout,
   systemClock,
   type Timer,
   waitAtMost,

@@ -1,13 +1,4 @@
-import {
-  assert,
-  type BranchId,
-  type Clock,
-  type ClusterId,
-  startTimeout,
-  type Timer,
-  type Txid,
-  whenAll,
-} from '../base/index.ts'
+import { assert, type BranchId, type Clock, type ClusterId, type Timer, type Txid, whenAll } from '../base/index.ts'
 import { type AnyResource, Cancellation } from '../databases/sql/index.ts'
 import { refusedAbort } from './commit/abort-errors.ts'
 import type { Decider } from './deciding-database/decider.ts'
@@ -65,7 +56,7 @@ export abstract class TransactionLifecycle {
     this.#decider = parts.deciders?.only
     this.#issuer = parts.issuer
     this.dueMs = parts.clock.monotonicMs() + parts.timeoutMs
-    this.#deadline = startTimeout(parts.clock, parts.timeoutMs, () => this.expire())
+    this.#deadline = parts.clock.after(parts.timeoutMs, () => this.expire())
     parts.signal?.addEventListener('abort', this.#cancelled, { once: true })
     if (parts.signal?.aborted === true) this.#cancelled()
   }

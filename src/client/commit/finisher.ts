@@ -1,13 +1,4 @@
-import {
-  type Clock,
-  type ClusterId,
-  hit,
-  type Logger,
-  startTimeout,
-  type Txid,
-  waitAtMost,
-  warn,
-} from '../../base/index.ts'
+import { type Clock, type ClusterId, hit, type Logger, type Txid, waitAtMost, warn } from '../../base/index.ts'
 import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
@@ -95,7 +86,7 @@ export class Finisher {
         this.#acknowledge(txid, ended)
         resolve()
       }
-      const timer = startTimeout(this.#clock, DEFAULTS.finishWaitMs, stopWaiting)
+      const timer = this.#clock.after(DEFAULTS.finishWaitMs, stopWaiting)
       const isStaged = decision === 'commit' && needsStages(open)
       const attempts = isStaged ? [this.#inStages(txid, open, end, retries)] : open.map(end)
       const tried = (): void => {

@@ -1,4 +1,4 @@
-import { ChurnMap, type Clock, hit, startTimeout, type Timer } from '../../base/index.ts'
+import { ChurnMap, type Clock, hit, type Timer } from '../../base/index.ts'
 import type { ClaimReply, Refusal, RefusalCode, Reply } from '../../protocol/index.ts'
 import { CLAIMS_MINOR, type ClientMessage, type Connection, type ServerMessage } from '../../protocol/wire/index.ts'
 import { backoffMs } from '../defaults.ts'
@@ -89,7 +89,7 @@ export class RequestTable {
     return new Promise((resolve) => {
       const { clock } = this.#parts
       const request: Request = {
-        deadline: startTimeout(clock, timeoutMs, () => this.#expire(request)),
+        deadline: clock.after(timeoutMs, () => this.#expire(request)),
         votesDueMs: clock.monotonicMs() + (message.kind === 'commit' ? message.timeoutMs : timeoutMs),
         resolve,
         message,

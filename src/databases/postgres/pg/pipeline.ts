@@ -1,4 +1,4 @@
-import { startTimeout, systemClock, type Timer } from '../../../base/index.ts'
+import { systemClock, type Timer } from '../../../base/index.ts'
 import { mayUseInternals, POSTGRES_SYNTAX, splitStatements, versionOf, writeBatch } from '../../sql/index.ts'
 import { mainIndex, type OwnStatement, type Pipeline, type PostgresResult, type Row } from '../driver.ts'
 import { noteSurvived, sqlStateOf } from '../errors.ts'
@@ -163,7 +163,7 @@ export class PgPipeline implements Pipeline {
   #startQueryTimeout(reject: Batch['reject']): Timer | undefined {
     const timeoutMs = Number(this.#client.connectionParameters?.query_timeout)
     if (!(timeoutMs > 0)) return undefined
-    return startTimeout(systemClock, timeoutMs, () => {
+    return systemClock.after(timeoutMs, () => {
       reject(new Error('Query read timeout'))
       this.#stream.destroy()
     })
