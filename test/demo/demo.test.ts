@@ -209,10 +209,10 @@ function isOpenToAll(path: string): boolean {
   }
 }
 
-test('the demo’s console has the stuck saga that the README names, and a retry finishes it', {
+test('the demo’s console has the stuck saga that the README names, a retry finishes it, and the auditor sees only right totals', {
   tags: ['slow'],
 }, async () => {
-  const show = new Show(['--decide-in', 'database'])
+  const show = new Show(['--decide-in', 'database', '--auditor'])
   await show.said(/open the console: /)
   const { origin, hash } = new URL(/open the console: (\S+)/.exec(show.stderr)![1]!)
   const headers = {
@@ -228,5 +228,7 @@ test('the demo’s console has the stuck saga that the README names, and a retry
   await expect.poll(() => page('transactions')).toContain('"participants":["flights","hotels"]')
   show.child.kill('SIGINT')
   expect(await show.end()).toBe(0)
+  // An application begins its first audit with its first booking, and finishes it before it stops. A wrong total fails the run.
+  expect(show.stdout).toMatch(/\b[1-9][\d,]* audits? saw the same total/)
   await show.expectNothingLeft()
 })
