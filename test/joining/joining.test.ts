@@ -1,12 +1,14 @@
 // @module-tag slow
 import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
+import pg from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { has } from '../../lab/support/base/tags.ts'
 import { type BranchId, makeTxid, parseClusterId } from '../../src/base/index.ts'
-import { Concordat, service, type Transaction } from '../../src/client/index.ts'
+import { Concordat, service, Tenants, type Transaction } from '../../src/client/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
 import { participant } from '../../src/participant/service/index.ts'
 import { formatCallTicket, parseCallReport, REPORT_HEADER } from '../../src/protocol/index.ts'
@@ -449,3 +451,27 @@ test('P6: a coordinator’s crash between the calls and the commit changes nothi
 function newTxid() {
   return makeTxid(Date.now(), crypto.getRandomValues(new Uint8Array(10)))
 }
+
+test.each(['acme', 'stock'])(
+  'a joined call that writes to the tenant %s fails, and nothing commits',
+  async (tenant) => {
+    const open = (name: string) => postgres(new pg.Pool({ connectionString: places.stockUrl, max: 1 }), { name })
+    const tenants = new Tenants({ open, connectionsMax: 2 })
+    onTestFinished(() => tenants.close())
+    // The coordinators would take the branch of a tenant `stock` for one in this resource.
+    const joins = await joiningOf(fleet, { resources: [places.stock] })
+    const write = () => tenants.use(tenant, (database) => database.query("insert into entries values ('tenant')"))
+    const errors: unknown[] = []
+    const calling = concordat.transaction((tx) =>
+      tx.call(async ({ ticket, report }) => {
+        const result = await joins.run(ticket, write)
+        report(result.report)
+        if (!result.ok) errors.push(result.error)
+      }),
+    )
+    await expect(calling).rejects.toMatchObject({ code: 'TXN_ABORTED' })
+    expect(String(errors)).toContain(`"${tenant}" is a tenant`)
+    await places.quiet()
+    expect(await places.entries()).toEqual([])
+  },
+)

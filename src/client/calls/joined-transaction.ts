@@ -290,7 +290,9 @@ export class JoinedTransaction {
     if (unawaited !== undefined) return notAwaited(unawaited)
     for (const branch of branches.filter(hasSession)) {
       const { kind, participant } = branch.record
-      if (kind === 'local' && (isInTenant(branch) || this.#parts.resource(participant) === undefined)) {
+      if (isInTenant(branch))
+        return new Error(`${JSON.stringify(participant)} is a tenant, and a joined call can't use tenants`)
+      if (kind === 'local' && this.#parts.resource(participant) === undefined) {
         return new Error(`"${participant}" is not among the resources that were given to joining()`)
       }
       const objection = branch.objection()
