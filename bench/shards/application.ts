@@ -1,4 +1,4 @@
-// The setup of a replica. It runs on several builds, so it loads the package from a folder, and uses only the public API.
+// The setup of a replica. It runs on several builds, so it loads the package from a folder, and imports only its entry points.
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import type * as client from '../../src/exports/concordat.ts'
@@ -53,13 +53,15 @@ export function openApplication(options: ApplicationOptions) {
     return database
   }
   const tenants = options.tenants && new Tenants({ ...options.tenants, servers: [...shards.values()], open })
-  const concordat = new Concordat({
+  const settings: client.DecidingDatabaseOptions = {
     decideIn: typeof decideIn === 'string' ? shards.get(decideIn)! : decideIn.map((name) => shards.get(name)!),
     resources: [...shards.values(), ...(tenants === undefined ? [] : [tenants])],
     create: true,
     ...(keepMs !== undefined && { keepMs }),
     ...(timeoutMs !== undefined && { timeoutMs }),
-  })
+  }
+  // Some scenarios have a short `keepMs`, so that the clean-up races with their transactions.
+  const concordat = new Concordat(settings, undefined, { mayOutliveKeepMs: true })
   return {
     concordat,
     opened,

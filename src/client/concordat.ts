@@ -26,7 +26,7 @@ import { UnknownOutcomes } from './commit/unknown-outcomes.ts'
 import { RemoteCoordinators } from './connection/remote-coordinators.ts'
 import { DECIDING_CLUSTER } from './deciding-database/clusters.ts'
 import { CLAIM_LEAD_MS, DecisionClient } from './deciding-database/decision-client.ts'
-import { checkDeciding, type DecidingDatabaseOptions } from './deciding-database/options.ts'
+import { checkBelowKeepMs, checkDeciding, type DecidingDatabaseOptions } from './deciding-database/options.ts'
 import { WaitMonitor } from './deciding-database/waits/wait-monitor.ts'
 import { DEFAULTS } from './defaults.ts'
 import type { EmbeddedOptions } from './embedded.ts'
@@ -59,6 +59,8 @@ export interface ConcordatSeams {
   /** Returns a number from 0 to below 1, for jitter. */
   readonly random?: () => number
   readonly randomFill?: (bytes: Uint8Array) => void
+  /** Lets the clean-up overtake a running transaction, as a wrong clock or a stalled process can. */
+  readonly mayOutliveKeepMs?: boolean
 }
 
 /**
@@ -87,6 +89,8 @@ export class Concordat {
   /** An embedded coordinator also names its databases. */
   readonly #coordinators: OutcomeSource & { readonly databases?: readonly AnyResource<unknown>[] }
   readonly #deciding: DecisionClient | undefined
+  /** Every `timeoutMs` must be below it. */
+  readonly #timeoutLimitMs: number
   readonly #background: Background
   readonly #outcomes: Outcomes
   readonly #transactions: TransactionRunner
@@ -105,8 +109,9 @@ export class Concordat {
   /** @internal See `Concordat.over`. */
   constructor(options: CommonOptions, coordinators: CoordinatorClient | undefined, seams?: ConcordatSeams)
   constructor(options: ConcordatOptions | CommonOptions, given?: CoordinatorClient, seams: ConcordatSeams = {}) {
-    const { clock = systemClock, random = Math.random, randomFill } = seams
-    const { settings, coordinators, clusterId } = foundationOf(options, given, clock, random)
+    const { clock = systemClock, random = Math.random, randomFill, mayOutliveKeepMs = false } = seams
+    const foundation = foundationOf(options, given, { clock, random, mayOutliveKeepMs })
+    const { settings, coordinators, clusterId, timeoutLimitMs = Number.POSITIVE_INFINITY } = foundation
     const deciding = coordinators instanceof DecisionClient ? coordinators : undefined
     const claims = deciding && {
       leadMs: deciding.needsClaims ? CLAIM_LEAD_MS : undefined,
@@ -135,6 +140,7 @@ export class Concordat {
       isClosed: () => this.#closing !== undefined,
     })
     this.#deciding = deciding
+    this.#timeoutLimitMs = timeoutLimitMs
     this.#outcomes = outcomes
     this.#settings = settings
     this.#clock = clock
@@ -256,6 +262,7 @@ export class Concordat {
       throw new InvalidOptionsError('options', 'the first argument, before the callback', second)
     refuseNested()
     const settings = checkTransaction(options, this.#settings)
+    checkBelowKeepMs(settings.timeoutMs, this.#timeoutLimitMs)
     const key = checkCallKey(options)
     this.#deciding?.recovery.transactionBegan()
     return key === undefined
@@ -444,19 +451,21 @@ interface Foundation {
   readonly settings: Settings
   readonly coordinators: CoordinatorClient | DecisionClient
   readonly clusterId: ClusterId | undefined
+  readonly timeoutLimitMs?: number
 }
 
 function foundationOf(
   options: CommonOptions,
   given: CoordinatorClient | undefined,
-  clock: Clock,
-  random: () => number,
+  { clock, random, mayOutliveKeepMs }: Required<Omit<ConcordatSeams, 'randomFill'>>,
 ): Foundation {
   if (given !== undefined) return { settings: checkCommon(options), coordinators: given, clusterId: undefined }
   if ((options as Partial<DecidingDatabaseOptions> | undefined)?.decideIn === undefined) return overFleet(options)
   const { settings, deciding } = checkDeciding(options as DecidingDatabaseOptions)
+  const timeoutLimitMs = deciding.isList && !mayOutliveKeepMs ? deciding.keepMs : Number.POSITIVE_INFINITY
+  checkBelowKeepMs(settings.timeoutMs, timeoutLimitMs)
   const coordinators = new DecisionClient({ settings: deciding, clock, random, logger: settings.logger })
-  return { settings, coordinators, clusterId: DECIDING_CLUSTER }
+  return { settings, coordinators, clusterId: DECIDING_CLUSTER, timeoutLimitMs }
 }
 
 function overFleet(options: CommonOptions): Foundation {

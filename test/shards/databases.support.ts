@@ -54,8 +54,10 @@ function shardAt(driver: Driver, url: string, name: string): Shard {
   return { ...connect(driver, url, name), url, again: (to = url, as = name) => shardAt(driver, to, as) }
 }
 
+/** Its transactions have the usual timeout, even if `keepMs` is short so that the test need not wait for the clean-up. */
 export function replica(options: DecidingDatabaseOptions): Concordat {
-  const concordat = new Concordat({ create: true, strict: true, logger: silentLogger, closeTimeoutMs: 100, ...options })
+  const usual = { create: true, strict: true, logger: silentLogger, closeTimeoutMs: 100 }
+  const concordat = new Concordat({ ...usual, ...options }, undefined, { mayOutliveKeepMs: true })
   onTestFinished(() => concordat.close())
   return concordat
 }

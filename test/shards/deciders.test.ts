@@ -1,4 +1,4 @@
-import { afterAll, describe, expect, test } from 'vitest'
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
 import { Concordat, DECIDING_CLUSTER, namedClusterOf } from '../../src/client/index.ts'
 import { connect, type Database, type Driver, isPostgres } from '../deciding-database/deployment.support.ts'
@@ -184,6 +184,22 @@ test('a list must have SQL databases with different names', () => {
   const [a, twin] = [1, 2].map(() => connect('pg', 'postgres://127.0.0.1:1/none', 'a').resource)
   for (const decideIn of [[], [a!, twin!], [a!, 'b'], [{ ...a, begin() {}, decisionStore() {}, kind: 'mongodb' }]])
     expect(() => new Concordat({ decideIn } as never)).toThrow(/option decideIn/)
+})
+
+test('a list refuses a timeout that is not below keepMs, which a single deciding database accepts', async () => {
+  const { resource } = connect('pg', 'postgres://127.0.0.1:1/none', 'a')
+  const refusal = {
+    code: 'INVALID_OPTIONS',
+    key: 'timeoutMs',
+    message: expect.stringContaining('below keepMs (30000)'),
+  }
+  expect(() => new Concordat({ decideIn: [resource], keepMs: 30_000 })).toThrow(expect.objectContaining(refusal))
+
+  const list = new Concordat({ decideIn: [resource], keepMs: 30_000, timeoutMs: 29_999 })
+  const single = new Concordat({ decideIn: resource, keepMs: 30_000 })
+  onTestFinished(() => Promise.all([list.close(), single.close()]).then(() => {}))
+  expect(await failure(list.transaction({ timeoutMs: 30_000 }, () => expect.unreachable()))).toMatchObject(refusal)
+  expect([await list.transaction(() => 1), await single.transaction({ timeoutMs: 60_000 }, () => 2)]).toEqual([1, 2])
 })
 
 function keyOf(name: string): number {

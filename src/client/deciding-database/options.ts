@@ -22,7 +22,10 @@ export interface DecidingDatabaseOptions extends CommonOptions {
   readonly create?: boolean
   /** The name of the decision table, with or without a schema. Two more begin with it. Default `concordat_decision`. */
   readonly table?: string
-  /** How long `outcome()` can tell that a transaction was committed, from 1,000 ms. Default 3,600,000, an hour. */
+  /**
+   * How long `outcome()` can tell that a transaction was committed, from 1,000 ms. Default 3,600,000, an hour. With a list in `decideIn`,
+   * every `timeoutMs` must be below it, including that of a saga's step.
+   */
   readonly keepMs?: number
   /**
    * Promises that a failover of `decideIn` never loses a commit. Then recovery continues after one. Otherwise the transactions that
@@ -87,6 +90,17 @@ export function checkDeciding(options: DecidingDatabaseOptions): {
     throw new InvalidOptionsError('resources', 'databases with different names', names)
   const shape = { isList: Array.isArray(options.decideIn), needsClaims: resources.length > 1 || tenants !== undefined }
   return { settings, deciding: { ...shape, deciding, resources, tenants, create, table, keepMs, synchronousFailover } }
+}
+
+/**
+ * With a list, recovery presumes no abort for a transaction that is older than the deleted decisions (rule 5 in decisions.ts).
+ *
+ * @throws InvalidOptionsError
+ */
+export function checkBelowKeepMs(timeoutMs: number, keepMs: number): void {
+  if (timeoutMs < keepMs) return
+  const expected = `below keepMs (${keepMs}) with a list in decideIn, because an older transaction needs an operator if its process dies`
+  throw new InvalidOptionsError('timeoutMs', expected, timeoutMs)
 }
 
 function checkList(given: readonly unknown[], key: string): readonly AnyResource<unknown>[] {
