@@ -40,7 +40,7 @@ export class ServiceBranch {
   }
 
   /**
-   * The branch as a string, for calls without HTTP. The service passes it to `join`. Take a new ticket for each call, because a ticket
+   * The branch as a string, for calls without HTTP. The service passes it to `work`. Take a new ticket for each call, because a ticket
    * contains the time that is left.
    */
   ticket(): string {

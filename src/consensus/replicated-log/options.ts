@@ -20,8 +20,8 @@ export interface LogOptions<Command, Result, State> {
   readonly node: number
   /**
    * All nodes with their addresses, the same on each: `{ 1: 'host:port', 2: … }`. Three survive the loss of one, five
-   * that of two. This option applies only until the directory has a log; after that, use `addMember` and
-   * `removeMember`.
+   * that of two. Once the directory has a log, only `addMember` and `removeMember` change who is a member. If nodes
+   * move, start each with the new addresses, and the leader updates the log.
    */
   readonly members: Readonly<Record<number, string>>
   /** The directory of this node's log, on persistent storage. Created if it is missing. Never copy it. */

@@ -5,6 +5,16 @@
  * into the command. Commands are JSON values or a `Uint8Array`. A state is a `Uint8Array`, or is made of plain objects,
  * arrays, `Map`, `Set`, `Date` and primitives.
  *
+ * Every node applies a decoded copy of a command, which lacks `undefined` properties and has 0 for -0. Other values that
+ * JSON would change are refused, such as a `Map`, a `Date` or `NaN`, and so are more than 2,000 levels of nesting.
+ *
+ * A state is restored exactly, with shared references, cycles and the order of keys. It cannot contain instances of
+ * other classes, functions, symbols, getters, or bytes inside an object. `open` refuses such a state. If a command
+ * produces one, the nodes log an error and take no snapshots, so the log grows until it is fixed.
+ *
+ * The initial state must be the same on all nodes. A new directory records it, and later starts restore the newest
+ * snapshot or that record. So code that adds a field to the state must also add it in `restore`.
+ *
  * @example
  * let count = 0
  * const machine = {

@@ -85,7 +85,7 @@ export function postgresJournal<Pool extends PostgresPool>(
 
 /**
  * A journal in the service's MariaDB or MySQL database (InnoDB). It writes in the same local transaction as the
- * service's work.
+ * service's work. With a binary log, `binlog_format` must be `ROW` or `MIXED`.
  *
  * @param pool a mysql2 pool, with promises or callbacks; close it after the participant
  * @throws InvalidOptionsError, DriverMissingError

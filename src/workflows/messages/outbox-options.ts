@@ -11,7 +11,9 @@ export interface OutboxOptions {
   readonly publish?: Publish
   /**
    * The application that owns the outbox. Set it if applications share a database: each name has its own tables,
-   * `concordat_<name>_outbox`. Up to 30 lowercase letters, digits, `_` and `-`. Required with `strict`.
+   * `concordat_<name>_outbox`. Up to 30 lowercase letters, digits, `_` and `-`. Required with `strict`. The first
+   * named outbox that starts on a set of tables owns them. To name an outbox that is in use, keep its tables:
+   * `{ name: 'shop', table: 'concordat_outbox' }`.
    */
   readonly name?: string
   /**

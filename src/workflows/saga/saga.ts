@@ -3,9 +3,15 @@ import type { Stored } from './json-values.ts'
 
 /** Limits of a step. By default it is retried until it succeeds or fails permanently. */
 export interface StepLimits {
-  /** After this many attempts the step counts as refused. Attempts interrupted by a crash count too. */
+  /**
+   * After this many attempts the step counts as refused. Attempts interrupted by a crash count too, but not those of a
+   * step that fail because the journal or the coordinators are down.
+   */
   readonly attempts?: number
-  /** The timeout of one attempt, in ms. Default 30,000. */
+  /**
+   * The timeout of one attempt, in ms. Default 30,000. It also applies to the compensation of a call. That of a step,
+   * and a confirmation, always have 30,000.
+   */
   readonly timeoutMs?: number
 }
 
@@ -16,7 +22,10 @@ export interface StepOptions<T> extends StepLimits {
 
 /** The argument passed to the work of `call`. */
 export interface CallContext {
-  /** The same for each attempt, and valid in an HTTP header. Send it as the idempotency key. */
+  /**
+   * The same for each attempt, and valid in an HTTP header. Send it as the idempotency key. It has the form
+   * `name/id/step`; if that is not printable ASCII of at most 255 characters, it is shortened and ends in a hash.
+   */
   readonly key: string
   /** Aborted when the attempt times out. */
   readonly signal: AbortSignal
@@ -32,6 +41,9 @@ export interface StepCallOptions<T> extends StepLimits {
   /**
    * Undoes the call when the saga compensates. If `result` is undefined, the call may or may not have taken effect. May
    * run more than once.
+   *
+   * A call that is refused in its first attempt is not compensated. After any other refusal, the compensation runs
+   * before the function receives the refusal. If it fails then, it is repeated at the end of the saga.
    */
   readonly compensate?: (result: Stored<T> | undefined, context: CompensationContext) => unknown
 }
@@ -58,8 +70,8 @@ export interface CodeChanges {
   /** Steps that the code no longer has. They are neither compensated nor confirmed. */
   readonly removed?: readonly string[]
   /**
-   * New steps or events that precede finished steps. Needed only if the path to the finished steps depends on the
-   * result of a new one.
+   * New steps, events or sleeps that a dry run cannot tell from renamed ones: a new event or sleep that precedes a
+   * finished step or a wait that has begun, and a new step on whose result the path to a finished step depends.
    */
   readonly added?: readonly string[]
 }
@@ -74,7 +86,10 @@ export interface SagaOptions extends CodeChanges {
   readonly version?: number
   /**
    * Error classes to restore in the `cause` of a refusal, so that `instanceof` works. Subclasses of `Refused` need not
-   * be listed.
+   * be listed, but only listed classes keep their methods.
+   *
+   * The journal stores an error's name, its message up to 4,096 characters, up to 32 fields of plain data of at most
+   * 4 KiB each, and up to four causes. It omits `config`, `request`, `options` and `headers`, which may hold credentials.
    */
   readonly errors?: readonly ErrorClass[]
   /**

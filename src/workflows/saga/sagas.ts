@@ -46,7 +46,7 @@ export interface SagasOptions {
   readonly table?: string
   /**
    * How many sagas this process works on at a time. Those that wait, or pause between attempts, don't count. Default
-   * 50.
+   * 50. Retries use at most half of these slots, and sagas of the names that keep failing at most four fifths.
    */
   readonly concurrency?: number
   /**
@@ -221,7 +221,8 @@ export class Sagas {
   }
 
   /**
-   * Deletes sagas that ended before `before`. Reusing the id of a deleted saga runs its work again.
+   * Deletes sagas that ended before `before`, and older events for sagas that never began. Reusing the id of a deleted
+   * saga runs its work again.
    *
    * @returns the number of deleted sagas
    */
@@ -244,8 +245,8 @@ export class Sagas {
   }
 
   /**
-   * Waits for the running steps. Other processes then take over the sagas immediately. Call it before
-   * `concordat.close()`.
+   * Waits up to ten seconds for the running steps. Other processes then take over the sagas immediately. Call it before
+   * `concordat.close()`. Concordat installs no signal handler, so SIGTERM otherwise acts like a crash.
    */
   close(): Promise<void> {
     return awake(this.clock, async () => {

@@ -26,6 +26,14 @@ export interface JoinOptions {
    * The handle of an ORM's or a driver's own transaction in the same database: the call commits or rolls back with that
    * transaction. Default: the running `concordat.transaction()` or saga step, if there is one. With `strict`, a call
    * that has neither must be in `outside()`.
+   *
+   * - The handle may come from another pool to the same database. A pool, the ORM itself, a finished transaction or
+   *   another database is refused with `INVALID_OPTIONS`.
+   * - Do not keep a Drizzle handle: once its connection serves another transaction, the two cannot be told apart.
+   * - Calls inside the work of `once` inherit its handle. If that work throws, the rollback to its savepoint also undoes
+   *   your own concurrent statements on the handle, and a surrounding `concordat.transaction()` then aborts.
+   * - Without a handle, a call runs in an ORM's transaction that is open inside `concordat.transaction()`. With `strict`
+   *   it waits for that to end instead, and is refused after five seconds.
    */
   readonly transaction?: object | undefined
 }

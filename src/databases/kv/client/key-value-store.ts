@@ -51,7 +51,7 @@ export class KeyValueStore {
     )
   }
 
-  /** A consistent page of entries; continue at `next`. @throws KvError */
+  /** A consistent page of up to 10,000 entries or about 1 MiB; continue with `from: next`. @throws KvError */
   scan(options: Omit<ScanOptions, 'bytes'> = {}): Promise<ScanResult> {
     return this.#call(
       (branch) => branch.scan(options),

@@ -7,7 +7,10 @@ import type { Backlog } from './backlog.ts'
 import type { PublisherLease } from './publisher-lease.ts'
 import type { Retries } from './retries.ts'
 
-/** Delivers messages to a broker in the given order. Resolves when the broker has confirmed all of them. */
+/**
+ * Delivers messages to a broker in the given order. Resolves when the broker has confirmed all of them. A batch has up
+ * to 200 messages or 512 KiB. A call that hangs delays every message for a minute, so give it a timeout.
+ */
 export type Publish = (messages: readonly WaitingMessage[]) => Promise<unknown>
 
 export interface DeliveryParts {
