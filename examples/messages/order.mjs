@@ -1,5 +1,5 @@
-// Stores an order and tells others of it: node order.mjs 4711
-// Kill it while it publishes, and run it again without a number: the message leaves all the same.
+// Stores an order and announces it: node order.mjs 4711
+// Kill it while it publishes, and run it again without a number: the message is published again.
 import { setTimeout as pause } from 'node:timers/promises'
 import { Concordat } from 'concordat'
 import { outbox } from 'concordat/messages'
@@ -11,17 +11,15 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres:/
 const shop = postgres(pool, { name: 'shop' })
 await shop.query('create table if not exists orders (id int primary key)')
 
+async function publish(messages) {
+  console.log(`publishing ${messages.map(({ topic, body }) => `${topic} ${body}`).join(', ')}`)
+  await pause(2_000) // send them to your broker here, and wait for its confirmation
+  console.log('published')
+}
+
 const concordat = new Concordat({ decideIn: shop, strict: true })
-const events = outbox(concordat, {
-  database: shop,
-  name: 'shop',
-  create: true,
-  publish: async (messages) => {
-    console.log(`publishing ${messages.map(({ topic, body }) => `${topic} ${body}`).join(', ')}`)
-    await pause(2_000) // your broker is here
-    console.log('published')
-  },
-})
+const events = outbox(concordat, { database: shop, name: 'shop', create: true, publish })
+await events.start() // publishes the messages of this process and of all others
 
 if (order !== undefined) {
   await concordat.transaction(async () => {
@@ -29,7 +27,6 @@ if (order !== undefined) {
     await events.send({ topic: 'orders', key: order, value: { order } })
   })
 }
-await events.start()
 while ((await events.list()).length > 0) await pause(100)
 await events.close()
 await concordat.close()

@@ -12,8 +12,8 @@ const members = { 1: '127.0.0.1:7601', 2: '127.0.0.1:7602', 3: '127.0.0.1:7603' 
 /** Each lock has an increasing fencing token, so that a protected resource can reject an owner whose lock has expired. */
 let state = { lastToken: 0, locks: {} }
 
+// Every node applies the same commands in the same order. The time is part of the command, because the nodes' clocks differ.
 const machine = {
-  // Every node applies the same commands in the same order. The time is part of the command, because the nodes' clocks differ.
   apply({ method, name, owner, nowMs }) {
     const held = state.locks[name]
     const isTheirs = held !== undefined && held.owner !== owner && held.untilMs > nowMs

@@ -11,35 +11,36 @@ const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres:/
 const flights = postgres(pool, { name: 'flights' })
 await flights.query('create table if not exists seats (id int primary key, guest text not null)')
 
+async function takeSeat(trip) {
+  await flights.query('insert into seats values ($1, $2)', [trip.seat, trip.guest])
+  console.log(`taking seat ${trip.seat}`)
+}
+
+async function freeSeat(trip) {
+  await flights.query('delete from seats where id = $1', [trip.seat])
+  console.log(`freeing seat ${trip.seat}`)
+}
+
+async function charge(trip, key) {
+  console.log(`paying with the key ${key}`)
+  await pause(3_000) // call your payment provider here
+  if (trip.guest === 'Bob') throw new Refused('the card was declined')
+  return 'a receipt'
+}
+
 const concordat = new Concordat({ decideIn: flights, strict: true })
 const trips = sagas(concordat, { journal: flights, create: true })
 
 const bookTrip = trips.define('book-trip', async (saga, trip) => {
-  await saga.step(
-    'seat',
-    async () => {
-      await flights.query('insert into seats values ($1, $2)', [trip.seat, trip.guest])
-      console.log(`taking seat ${trip.seat}`)
-    },
-    {
-      compensate: async () => {
-        await flights.query('delete from seats where id = $1', [trip.seat])
-        console.log(`freeing seat ${trip.seat}`)
-      },
-    },
-  )
-  return saga.call('pay', async ({ key }) => {
-    console.log(`paying with the key ${key}`)
-    await pause(3_000) // the payment service takes its time
-    if (trip.guest === 'Bob') throw new Refused('the card was declined')
-    return 'a receipt'
-  })
+  await saga.step('seat', () => takeSeat(trip), { compensate: () => freeSeat(trip) })
+  return saga.call('pay', ({ key }) => charge(trip, key))
 })
 
-await trips.start()
+await trips.start() // runs sagas in this process, including those of dead processes
 try {
   // The id names this one booking. With the same id, the saga never does its work twice.
-  console.log(`booked, with ${await bookTrip.run(`${guest}-${seat}`, { guest, seat: Number(seat) })}`)
+  const receipt = await bookTrip.run(`${guest}-${seat}`, { guest, seat: Number(seat) })
+  console.log(`booked, with ${receipt}`)
 } catch (error) {
   console.log(`not booked: ${error.cause?.message ?? error.message}`)
 }

@@ -5,7 +5,7 @@ import { onTestFinished } from 'vitest'
 import type { ServiceCall } from '../../src/client/index.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
 
-// Both sides as docs/guides/services.md shows them, for one method whose messages are strings.
+// Both sides of a joined gRPC call, for one method whose messages are strings. docs/guides/services.md links to this as an example.
 
 const METHOD = '/Stock/Note'
 const encode = (text: string): Buffer => Buffer.from(text)

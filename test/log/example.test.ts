@@ -1,19 +1,9 @@
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { Prng } from '../../src/base/index.ts'
-import { root } from '../support/program.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { LockService } from './lock-service.support.ts'
 
 const NODES = [1, 2, 3]
-
-test('the manual shows the example as it is', () => {
-  const [page, example] = ['docs/guides/replicated-log.md', 'examples/raft/locks.mjs'].map((path) =>
-    readFileSync(join(root, path), 'utf8'),
-  )
-  expect(page).toContain(example)
-})
 
 test('the lock service of the manual answers on every node, and keeps its locks when all are killed', {
   tags: ['slow'],

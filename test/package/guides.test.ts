@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import mysql2 from 'mysql2/promise'
 import { expect, test } from 'vitest'
@@ -72,6 +72,7 @@ test('the order service of the guides resumes a killed saga and compensates a re
   tags: ['slow'],
 }, async () => {
   const cwd = projectOfGuides()
+  cpSync(join(root, 'examples/drizzle-saga-outbox'), cwd, { recursive: true })
   const env = { DATABASE_URL: (await testServers().startPostgres()).url() }
   const pool = testPool({ connectionString: env.DATABASE_URL })
   await pool.query(await TestProcess.node(['--import', 'tsx', 'print-schema.ts'], { cwd, env }).outputAt(0))

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { testPool, testServers } from '../support/fixtures.support.ts'
@@ -8,11 +7,6 @@ import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 const EXAMPLES = join(root, 'examples/services')
-
-test.each(['payments-postgres.mjs', 'booking.mjs'])('docs/guides/services.md shows %s as it is', (file) => {
-  const page = readFileSync(join(root, 'docs/guides/services.md'), 'utf8')
-  expect(page).toContain(readFileSync(join(EXAMPLES, file), 'utf8'))
-})
 
 function run(file: string, env: NodeJS.ProcessEnv, ...args: readonly string[]): TestProcess {
   return TestProcess.node([join(EXAMPLES, file), ...args], { env })

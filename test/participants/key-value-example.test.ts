@@ -10,11 +10,6 @@ import { until } from '../support/waiting.support.ts'
 
 const EXAMPLES = join(root, 'examples/key-value')
 
-test.each(['accounts.yaml', 'payment.mjs'])('docs/guides/key-value.md shows %s as it is', (file) => {
-  const page = readFileSync(join(root, 'docs/guides/key-value.md'), 'utf8')
-  expect(page).toContain(readFileSync(join(EXAMPLES, file), 'utf8'))
-})
-
 test('the example books a seat and takes the money together, or neither, also when the participant is killed', {
   tags: ['slow'],
 }, async () => {
@@ -27,7 +22,7 @@ test('the example books a seat and takes the money together, or neither, also wh
   const ACCOUNTS = `127.0.0.1:${port}`
   const config = join(fleet.directory, 'accounts.yaml')
   copyFileSync(join(EXAMPLES, 'accounts.yaml'), config)
-  // A port that is free here; all the rest is as the page shows it.
+  // A port that is free here; all the rest is as in the example.
   writeFileSync(config, readFileSync(config, 'utf8').replace('127.0.0.1:7500', ACCOUNTS))
   const [COORDINATOR_1 = '', COORDINATOR_2 = '', COORDINATOR_3 = ''] = fleet.addresses
   const startParticipant = async (): Promise<TestProcess> => {
