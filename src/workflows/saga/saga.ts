@@ -42,8 +42,8 @@ export interface StepCallOptions<T> extends StepLimits {
    * Undoes the call when the saga compensates. If `result` is undefined, the call may or may not have taken effect. May
    * run more than once.
    *
-   * A call that is refused in its first attempt is not compensated. After any other refusal, the compensation runs
-   * before the function receives the refusal. If it fails then, it is repeated at the end of the saga.
+   * A call whose first attempt throws a permanent error, such as `Refused`, is not compensated. After any other refusal,
+   * the compensation runs before the function receives it. If it fails then, it is repeated at the end of the saga.
    */
   readonly compensate?: (result: Stored<T> | undefined, context: CompensationContext) => unknown
 }
