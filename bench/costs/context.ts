@@ -6,7 +6,7 @@ import { built } from '../lib/built.ts'
 import { type AdapterTransfer, inOneDatabase, overAdapter } from './adapter.ts'
 import type { Shared, Transfers } from './rows.ts'
 
-const { startTimeout, systemClock } = await built<typeof base>('base')
+const { systemClock } = await built<typeof base>('base')
 const { Cancellation, LazyBeginOptions } = await built<typeof sqlModule>('databases/sql')
 
 const TIMEOUT_MS = 30_000
@@ -31,7 +31,7 @@ function withContext(transfer: AdapterTransfer): Transfer {
 function withDeadline(transfer: AdapterTransfer): Transfer {
   return (account) => {
     const cancellation = new Cancellation()
-    const timer = startTimeout(systemClock, TIMEOUT_MS, () => cancellation.abort(new Error('the deadline has passed')))
+    const timer = systemClock.after(TIMEOUT_MS, () => cancellation.abort(new Error('the deadline has passed')))
     const options = new LazyBeginOptions(cancellation, undefined)
     return storage.run({}, transfer, account, options).then(() => systemClock.cancel(timer))
   }
