@@ -475,3 +475,12 @@ test.each(['acme', 'stock'])(
     expect(await places.entries()).toEqual([])
   },
 )
+
+test('successive calls to one process reuse the branch numbers that earlier calls did not need', async () => {
+  const { url } = await noting()
+  const bodies = Array.from({ length: 9 }, (_, index) => `call ${index}`)
+  await concordat.transaction(async (tx) => {
+    for (const body of bodies) expect(await (await post(tx, url, body)).text()).toBe(body)
+  })
+  await until('all calls have committed', async () => (await places.entries()).length === bodies.length)
+})

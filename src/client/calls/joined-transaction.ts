@@ -128,6 +128,12 @@ export class JoinedTransaction {
     return this.#hooks?.isPending !== true && this.branches.every(({ phase }) => phase === 'ended')
   }
 
+  /** Whether `other` must not use this number of the call. After the report, the caller gives the unused ones to later calls. */
+  withholds(number: BranchId, other: CallTicket): boolean {
+    const isRepetition = other.call === this.ticket.call && other.numbers.join() === this.ticket.numbers.join()
+    return isRepetition || this.#phase !== 'joined' || this.#tx.branches.some(({ record }) => record.branch === number)
+  }
+
   /** Runs the handler. Its plain calls of databases are part of the transaction, as in `transaction()`. */
   call<T>(handler: () => T): T {
     return calledWithin(this.#ambient, handler)

@@ -36,10 +36,9 @@ export class JoinedCalls {
     for (const joined of this.#calls) if (joined.isSpent(nowMs)) this.#forget(joined)
   }
 
-  /** Adds a call; undefined if one with the same branch numbers exists, which means that the call was repeated. */
+  /** Adds a call; undefined if another call holds one of its branch numbers, which means that the call was repeated. */
   join(ticket: CallTicket): JoinedTransaction | undefined {
-    const keys = ticket.numbers.map((number) => keyOf(ticket.txid, number))
-    if (keys.some((key) => this.#byBranch.has(key))) return undefined
+    if (ticket.numbers.some((number) => this.find(ticket.txid, number)?.withholds(number, ticket))) return undefined
     const { slackMs } = JOINING_DEFAULTS
     const joined = new JoinedTransaction({
       ticket,
@@ -50,7 +49,7 @@ export class JoinedCalls {
       resource: (name) => this.#resources.get(name),
     })
     this.#calls.add(joined)
-    for (const key of keys) this.#byBranch.set(key, joined)
+    for (const number of ticket.numbers) this.#byBranch.set(keyOf(ticket.txid, number), joined)
     return joined
   }
 
@@ -65,7 +64,8 @@ export class JoinedCalls {
   #forget(joined: JoinedTransaction): void {
     joined.dispose()
     this.#calls.delete(joined)
-    for (const number of joined.ticket.numbers) this.#byBranch.delete(keyOf(joined.txid, number))
+    for (const number of joined.ticket.numbers)
+      if (this.find(joined.txid, number) === joined) this.#byBranch.delete(keyOf(joined.txid, number))
   }
 }
 

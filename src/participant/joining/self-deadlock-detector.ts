@@ -81,18 +81,11 @@ export class SelfDeadlockDetector {
   #sessionsBeside(call: JoinedTransaction, database: string): readonly string[] {
     const others = [...this.#parts.calls()].filter((other) => other !== call && other.txid === call.txid)
     return others
-      .filter((other) => other.phase === 'joined' || isMadeBy(call, other))
+      .filter((other) => other.phase === 'joined')
       .flatMap(({ branches }) => branches)
       .filter(({ resource, phase }) => resource.name === database && phase === 'open')
       .flatMap(({ session }) => session?.sessionId ?? [])
   }
-}
-
-/**
- * Whether `other` made this call, directly or not, and waits for its answer. Then it owns this call's branch numbers.
- */
-function isMadeBy(call: JoinedTransaction, other: JoinedTransaction): boolean {
-  return call.ticket.numbers.every((number) => other.ticket.numbers.includes(number))
 }
 
 function waitsForItself(txid: Txid, participant: string): TransactionAbortedError {
