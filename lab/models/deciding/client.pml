@@ -15,7 +15,7 @@ proctype client() {
      }
   :: d_step { deciding == committed && !saidCommitted -> saidCommitted = true; printf("client gets the answer to COMMIT\n") }
   :: d_step {
-       !gaveUp && (!commitSent || wasTerminated || ROLLBACK_WITHOUT_ANSWER) ->
+       !gaveUp && (!commitSent || wasRefused || ROLLBACK_WITHOUT_ANSWER) ->
        gaveUp = true; saidAborted = true; printf("client rolls back\n")
      }
   od
@@ -25,10 +25,11 @@ proctype client() {
 proctype session() {
   do
   :: d_step { RUNNING -> deciding = aborted; printf("tables %d: the deciding branch is rolled back\n", at) }
+  /* The server refuses the COMMIT, or reports that it has terminated the session. The rollback may have come long before. */
   :: d_step {
-       commitSent && !wasTerminated && (RUNNING || (TERMINATED_AFTER_COMMIT && deciding == committed)) ->
-       deciding = (RUNNING -> aborted : deciding); wasTerminated = true;
-       printf("tables %d terminate the session\n", at)
+       commitSent && !wasRefused && (RUNNING || deciding == aborted || (TERMINATED_AFTER_COMMIT && deciding == committed)) ->
+       deciding = (RUNNING -> aborted : deciding); wasRefused = true;
+       printf("tables %d refuse the COMMIT\n", at)
      }
   :: d_step {
        insert == sent && deciding == open && (tables[at].server == tables[expected].server || INSERT_ON_ANY_SERVER) ->

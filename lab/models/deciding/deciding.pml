@@ -38,7 +38,7 @@ proctype monitor() {
        CHECK(CHECK_NEVER_PRESUMES, never_presumes, !(commitSent && presumed && BOTH_BRANCHES(aborted)));
        CHECK(CHECK_NEVER_FORGETS, never_forgets, !(deciding == committed && saidForgotten));
        CHECK(CHECK_NEVER_SECOND_TABLES, never_second_tables, !(at == 1 && BOTH_BRANCHES(committed)));
-       CHECK(CHECK_NEVER_PROVES, never_proves, !(wasTerminated && tables[1].foundAbort && !VALID_CLAIM(1)))
+       CHECK(CHECK_NEVER_PROVES, never_proves, !(wasRefused && tables[1].foundAbort && !VALID_CLAIM(1)))
      }
   od
 }

@@ -31,7 +31,7 @@ mtype branch[2] = open;
 unsigned expected : 2;          /* the issuer's log id */
 bit isOffered;                  /* the expected tables have recorded the claim */
 bit isClaimed, isForeign, prepareSent, voted[2], commitSent, gaveUp;
-bit wasTerminated;              /* the server has reported that it ended the session inside the transaction */
+bit wasRefused;                 /* the server has refused the COMMIT, or has terminated the session inside the transaction */
 mtype insert = none;
 
 /* What any process has learned. It may act on that at any later time. */

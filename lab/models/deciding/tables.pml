@@ -78,9 +78,9 @@ proctype store(byte t) {
      }
   :: d_step { T.isLive && (T.foundAbort || (WATERMARK_OF_OTHER_TABLES && ANY_TABLES(FOUND_ABORT))) -> answerAbort(T.watermark) }
 
-  /* A client that knows of the abort records it in any tables. An operator's abort row is no proof. */
+  /* A client that knows of the abort, by itself or from an inquiry, records it in any tables. An operator's abort row is no proof. */
   :: d_step {
-       T.isLive && T.row != committed && !LOCKED(t) && (gaveUp || (OWNER_PRESUMES_ABORT && commitSent && !saidCommitted)) ->
+       T.isLive && T.row != committed && !LOCKED(t) && (saidAborted || (OWNER_PRESUMES_ABORT && commitSent && !saidCommitted)) ->
        T.row = aborted; T.isProven = true; T.mayPresume = true; printf("client records the abort in tables %d\n", t)
      }
   :: d_step { FENCE && T.isLive && T.row == none && !LOCKED(t) -> T.row = aborted; printf("operator fences in tables %d\n", t) }
