@@ -440,7 +440,7 @@ export class Concordat {
     // The background work now hands its branches over to the resolver. A database that hangs must not delay close().
     await this.#background.idle(DEFAULTS.backoffMaxMs)
     const left = this.#background.size
-    if (left > 0) logger.warn({ left }, 'closed with unfinished branches; the coordinators finish them')
+    if (left > 0) logger.warn({ left }, 'closed with unfinished branches; recovery finishes them')
     await this.#coordinators
       .close()
       .catch((thrown) => logger.warn({ err: toError(thrown) }, 'the connections to the coordinators did not close'))

@@ -177,7 +177,7 @@ function outcomeIn(reply: Reply, txid: Txid, timeoutMs: number): TransactionOutc
   const cause = reply.cause ?? new RequestRefusedError(reply)
   if (!reply.retryable) throw cause
   throw new CoordinatorUnavailableError(
-    `no coordinator knew the outcome of ${txid} within ${timeoutMs} ms (${reply.message}); ask again`,
+    `the outcome of ${txid} could not be determined within ${timeoutMs} ms (${reply.message}); ask again`,
     { cause },
   )
 }

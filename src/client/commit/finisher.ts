@@ -252,7 +252,7 @@ export class Finisher {
     }
     this.#logger.warn(
       { ...what, found: finished.found },
-      'the database no longer lists a prepared branch and has no evidence of its outcome; the coordinators’ resolver takes over',
+      'the database no longer lists a prepared branch and has no evidence of its outcome; recovery takes over',
     )
     return 'giveUp'
   }

@@ -140,7 +140,7 @@ function printRisk({ last, committed, members, nodeId, logDamage, doubtful }: Di
     ...(logDamage !== undefined || doubtful
       ? ['  - This node lost part of its own log: the decisions in it are lost too.']
       : []),
-    '  - Earlier transactions that are missing in this log stay in doubt until you lift the guard (concordat guard).',
+    '  - Earlier transactions that are missing in this log stay in doubt until you settle them (see concordat guard).',
     '  - Every other node id is retired. Those nodes must never run again: together they could still decide transactions.',
   ]
   for (const line of ['', ...lines.map(red), '']) printStderr(line)
