@@ -8,13 +8,18 @@ const PAGE = join(root, 'docs/reference/benchmarks.md')
 
 /** Replaces the section of a benchmark, if the page has one. */
 export function writeSection(name: string, command: string, conditions: string, summary: string): void {
-  const page = readFileSync(PAGE, 'utf8')
+  replaceSection(PAGE, name, `\`${command}\` (${conditions})\n\n${summary}`)
+}
+
+/** Replaces the text between the marks of a generated section, if the file has them. */
+export function replaceSection(file: string, name: string, text: string): void {
+  const page = readFileSync(file, 'utf8')
   const [open, close] = [`<!-- bench:${name} -->`, `<!-- /bench:${name} -->`]
   const from = page.indexOf(open)
   if (from < 0) return
   const to = page.indexOf(close, from)
-  if (to < 0) throw new Error(`${PAGE} lacks ${close}`)
-  writeFileSync(PAGE, `${page.slice(0, from)}${open}\n\`${command}\` (${conditions})\n\n${summary}\n${page.slice(to)}`)
+  if (to < 0) throw new Error(`${file} lacks ${close}`)
+  writeFileSync(file, `${page.slice(0, from)}${open}\n${text}\n${page.slice(to)}`)
 }
 
 /** The arguments with which each section was measured. `--node` is left out, because the page has none of its rows. */
