@@ -1,4 +1,4 @@
-module concordat.example/etcd-load
+module concordat/bench/etcd-load
 
 go 1.23.0
 

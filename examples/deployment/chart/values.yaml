@@ -1,4 +1,4 @@
-# helm install concordat examples/deployment/chart --set image=registry.example.com/concordat:0.4.0
+# helm install concordat examples/deployment/chart --set image=YOUR_REGISTRY/concordat:0.5.0
 # First make the two secrets, as the first lines of ../kubernetes.yaml say.
 # After a change of `databases` or `operators`: `kubectl rollout restart statefulset concordat`.
 

@@ -1,4 +1,4 @@
-module example.com/concordat/transfer
+module concordat/examples/http-transactions/transfer
 
 go 1.22
 
