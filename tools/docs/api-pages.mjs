@@ -17,7 +17,8 @@ const sourceOf = (name) => join(root, `src/exports/${name}.ts`)
 export async function writeApiPages() {
   const application = await Application.bootstrapWithPlugins({
     plugin: ['typedoc-plugin-markdown'],
-    entryPoints: MODULES.map(({ name }) => sourceOf(name)),
+    // TypeDoc describes a name in the first module that exports it, and `saga` has deprecated copies of the names in `testing`.
+    entryPoints: [...new Set(['testing', ...MODULES.map(({ name }) => name)])].map(sourceOf),
     tsconfig: join(root, 'tsconfig.build.json'),
     out: FOLDER,
     readme: 'none',
@@ -66,7 +67,7 @@ function tidy(project) {
   for (const module of project.children) {
     const deprecated = deprecatedIn(module.name)
     for (const child of [...module.children]) {
-      if (deprecated.includes(child.name)) project.removeReflection(child)
+      if (deprecated.includes(child.name) || child.isDeprecated()) project.removeReflection(child)
       else if (child.kindOf(ReflectionKind.Class) && child.name.endsWith('Error')) {
         child.comment ??= new Comment()
         child.comment.blockTags.push(new CommentTag('@group', [{ kind: 'text', text: 'Errors' }]))
