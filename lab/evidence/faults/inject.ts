@@ -24,8 +24,6 @@ type Effect = Pick<InjectedFault, 'what'> & Partial<Pick<InjectedFault, 'hasHit'
 
 /** If the statement does not come within this time, the fault starts without it. */
 const AIM_MS_MAX = 5_000
-/** The byte before a statement is its length, and may be a letter. */
-const STATEMENTS = { COMMIT: /COMMIT\b/, PREPARE: /XA PREPARE/ }
 
 /** Waits for the fault's moment, starts the fault, and ends it. */
 export async function inject(fault: PlannedFault, system: System): Promise<InjectedFault> {
@@ -54,8 +52,7 @@ export async function inject(fault: PlannedFault, system: System): Promise<Injec
     const timer = setTimeout(start, statement === undefined ? 0 : AIM_MS_MAX)
     if (statement === undefined) return
     system.network.arm({
-      matches: (from, server, request) =>
-        from === sender && server === to && STATEMENTS[statement].test(request.toString('latin1')),
+      matches: (from, server, step) => from === sender && server === to && step === statement,
       fire: () => start(`${statement} to ${to}`),
     })
   })

@@ -1,4 +1,5 @@
 import { Prng } from '../../../src/base/index.ts'
+import type { CommitStep } from '../system/commit-reader.ts'
 
 export const FAULTS = {
   kill: 'kill -9 application',
@@ -16,7 +17,7 @@ export type FaultKind = keyof typeof FAULTS
 
 /** A statement of an application that starts a fault. The commit is a small part of the time, and random moments would mostly miss it. */
 export interface Moment {
-  readonly statement: 'COMMIT' | 'PREPARE' | undefined
+  readonly statement: CommitStep | undefined
   readonly to: 'PostgreSQL' | 'MariaDB'
 }
 

@@ -4,10 +4,10 @@ import { expect, onTestFinished, test } from 'vitest'
 import { Network } from './network.ts'
 
 test.for([
-  ['both', 'deliver', '', 'COMMIT', 'COMMIT'],
+  ['both', 'deliver', '', 'XA COMMIT', 'XA COMMIT'],
   ['both', 'reset', '', '', ''],
-  ['replies', 'deliver', 'COMMIT', 'COMMIT', 'COMMIT'],
-  ['replies', 'reset', 'COMMIT', 'COMMIT', ''],
+  ['replies', 'deliver', 'XA COMMIT', 'XA COMMIT', 'XA COMMIT'],
+  ['replies', 'reset', 'XA COMMIT', 'XA COMMIT', ''],
 ] as const)(
   'a partition of %s that ends with %s holds the request that started it',
   async ([holds, end, during, after, reply]) => {
@@ -15,7 +15,7 @@ test.for([
     const echo = createServer((socket) => {
       socket.on('error', () => {})
       socket.on('data', (bytes) => {
-        if (bytes.includes('COMMIT')) received += bytes
+        if (bytes.includes('XA COMMIT')) received += bytes
         socket.end(bytes)
       })
     })
@@ -32,8 +32,8 @@ test.for([
     const replies = victim.toArray()
     await new Promise<void>((resolve) => {
       const fire = (): void => resolve(network.cut({ separates: (from) => from === 'victim', holds }))
-      network.arm({ matches: (_from, _to, request) => request.includes('COMMIT'), fire })
-      victim.write('COMMIT')
+      network.arm({ matches: (_from, _to, step) => step === 'COMMIT', fire })
+      victim.write('XA COMMIT')
     })
     await expect.poll(() => received).toBe(during)
     // Another client is not affected. Its round trip also lets the proxy read the victim's reply.

@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
+import { CommitReader, type CommitStep } from './commit-reader.ts'
 
 export interface Partition {
   /** Whether it affects a connection that `from` has opened. */
@@ -17,7 +18,7 @@ interface Connection {
 }
 
 interface Trigger {
-  matches(from: string, to: string, request: Buffer): boolean
+  matches(from: string, to: string, step: CommitStep): boolean
   fire(): void
 }
 
@@ -80,9 +81,10 @@ export class Network {
         connection.from = from(first)
       })
     }
+    const reader = new CommitReader(to === 'PostgreSQL')
     client.on('data', (request: Buffer) => {
-      const trigger = this.#trigger
-      if (trigger?.matches(connection.from, to, request) !== true) return
+      const [trigger, step] = [this.#trigger, reader.read(request)]
+      if (step === undefined || trigger?.matches(connection.from, to, step) !== true) return
       this.#trigger = undefined
       trigger.fire()
     })
