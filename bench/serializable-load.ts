@@ -18,12 +18,14 @@ const { Concordat } = await built<typeof client>('client')
 const { postgres } = await built<typeof postgresModule>('databases/postgres')
 
 const ATTEMPTS = 20
+/** For recovery, for the helper, and the one that a pool spares. With fewer, a caller would wait for a session at one level only. */
+const RESERVED_SESSIONS = 3
 const QUIET = { debug() {}, info() {}, warn() {}, error() {} }
 
 /** The load process of `serializable`: transfers between random accounts of two databases, of which the first decides. */
 export function open({ urls, callers }: { readonly urls: readonly string[]; readonly callers: number }) {
-  const from = postgres(openPool(urls[0]!, callers + 2), { name: 'left' })
-  const to = postgres(openPool(urls[1]!, callers + 2), { name: 'right' })
+  const from = postgres(openPool(urls[0]!, callers + RESERVED_SESSIONS), { name: 'left' })
+  const to = postgres(openPool(urls[1]!, callers + RESERVED_SESSIONS), { name: 'right' })
   const concordat = new Concordat({ decideIn: from, resources: [from, to], create: true, logger: QUIET })
   const work = async (accounts: number): Promise<void> => {
     const pick = (): number => Math.floor(Math.random() * accounts)

@@ -10,7 +10,7 @@ const LEVELS = ['globally serializable', 'serializable'] as const
 const CALLERS = 8
 /** The accounts of each database, and the few of them that are used for high contention. */
 const ACCOUNTS = { low: 10_000, high: 20 }
-const SLICES = 5
+const SLICES = 10
 const REPORTS = 100
 const TRANSFERS_PER_SECOND = 200
 
@@ -20,7 +20,7 @@ export async function benchSerializable(run: Run): Promise<Report> {
   for (const url of urls) {
     await openAccounts(url, ACCOUNTS.low / ACCOUNTS_PER_CALLER)
     // In a full page an update also writes to the index, where it conflicts with every reader of that index page.
-    await connect(run, url)`alter table accounts set (fillfactor = 90)`
+    await connect(run, url)`alter table accounts set (fillfactor = 80)`
     await connect(run, url)`vacuum full analyze accounts`
   }
   const load = await startLoad<typeof serializableLoad>(run, 'serializable-load.ts', { urls, callers: CALLERS })

@@ -18,20 +18,22 @@ import type { DriverSession, OwnStatement, Run } from '../driver.ts'
 import { isRefusal, sqlStateOf } from '../errors.ts'
 import { setUpHelpers } from './helper-setup.ts'
 import { conflictWithHelper, DELETE_ROWS, IS_GATE_CLOSED, prepareHelper } from './helper-sql.ts'
-import { listHelpers, retire, retireOlder } from './retirement.ts'
+import { type Helper, listHelpers, retire, retireOlder } from './retirement.ts'
 
 /** Ages of a helper. They serve liveness only: the server checks that a branch has a helper. */
 const AGE_MS = {
   /** While it exists, the server keeps the read locks and the old rows of all later transactions. */
   replaced: 200,
   /** So that one process is first, and the others find its helper. */
-  jitter: 50,
+  jitter: 20,
   /** From here on a branch waits for the replacement. */
   trusted: 350,
   /** No process counts on it any more. */
   stale: 700,
 } as const
 
+/** How long a replaced helper stays. Branches that found it as the newest one are about to pin it, or to commit. */
+const OVERLAP_MS = 20
 const IDLE_MS = 1_000
 const DELETE_EVERY_MS = 1_000
 const NEVER = Number.NEGATIVE_INFINITY
@@ -49,6 +51,7 @@ export class Helpers implements CommitOrdering {
   #deletedMs = NEVER
   /** Resolves with false while the database is fenced. */
   #renewal: Promise<boolean> | undefined
+  #retirement: Promise<void> | undefined
   #gate: Promise<boolean> | undefined
   /** Defined while a helper of this process may exist. It keeps the process alive. */
   #idleWatch: { timer: Timer; readonly release: (() => void) | undefined } | undefined
@@ -92,6 +95,7 @@ export class Helpers implements CommitOrdering {
 
   async release(): Promise<void> {
     await this.#renewal?.catch(() => {})
+    await this.#retirement
     if (this.#idleWatch !== undefined) {
       const { clock } = this.#access
       // Other processes may count on the helper until it is stale.
@@ -136,14 +140,21 @@ export class Helpers implements CommitOrdering {
       const newest = helpers.find(({ gid, isLive }) => isLive && gid.startsWith(prefix))
       const listedMs = clock.monotonicMs()
       if (newest !== undefined && newest.ageMs < AGE_MS.replaced) return this.#noteHelper(listedMs - newest.ageMs)
-      // The newest one stays for another period, because running branches are about to pin it.
       await retire(
         session,
         helpers.filter((helper) => helper !== newest),
       )
       if (listedMs - this.#deletedMs >= DELETE_EVERY_MS) await this.#deleteRows(session.run)
-      return (await tryPrepare(session.run, prefix)) && this.#noteHelper(clock.monotonicMs())
+      if (!(await tryPrepare(session.run, prefix))) return false
+      if (newest !== undefined) this.#retirement = this.#retireReplaced(newest)
+      return this.#noteHelper(clock.monotonicMs())
     })
+  }
+
+  /** If it is still pinned then, the next renewal retires it. */
+  async #retireReplaced(helper: Helper): Promise<void> {
+    await sleep(this.#access.clock, OVERLAP_MS)
+    await this.#inSession((session) => retire(session, [helper])).catch(() => {})
   }
 
   #noteHelper(preparedMs: number): true {
