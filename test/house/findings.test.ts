@@ -9,6 +9,7 @@ const SOURCES = [
   'src/databases/sql/pooled-session.ts',
   'src/databases/sql/inspection.ts',
   'src/databases/postgres/doctor-checks.ts',
+  'src/databases/postgres/ordering/helper-setup.ts',
   'src/databases/mysql/doctor-checks.ts',
   'src/databases/mongodb/doctor-checks.ts',
   ...readdirSync(join(root, 'src/operator/doctor'))
