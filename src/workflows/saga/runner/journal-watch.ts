@@ -6,6 +6,8 @@ import type { RunnerBase } from './runner-parts.ts'
 /** A slow search is repeated after this many times its duration, but before `FailureLog` would log its findings anew. */
 const REST_FACTOR = 10
 const REST_MS_MAX = 30_000
+/** If two announcements and a search succeed within this time, no outage was long enough to make running code seem gone. */
+const STEADY_MS = 1.5 * ANNOUNCE_MS
 
 /** Announces a runner's code, and reports what its polls can't notice: hidden rows, and sagas that no process can run. */
 export class JournalWatch {
@@ -15,6 +17,8 @@ export class JournalWatch {
   #announcing: Promise<void> | undefined
   #searching: Promise<void> | undefined
   #restsUntilMs = 0
+  /** Counted from the start of the last periodic announcement; 0 if that failed. */
+  #steadyUntilMs = 0
   #suspected = new Set<string>()
 
   constructor(parts: RunnerBase, codes: () => readonly Runnable[]) {
@@ -32,10 +36,16 @@ export class JournalWatch {
   }
 
   start(onFailure: (error: unknown) => void): void {
-    this.#timer = this.#parts.clock.every(ANNOUNCE_MS, () => {
+    const { clock } = this.#parts
+    this.#timer = clock.every(ANNOUNCE_MS, () => {
+      const startMs = clock.monotonicMs()
       this.#announcing ??= this.announce()
-        .then(() => this.#searchIfDue(onFailure))
+        .then(() => {
+          this.#searchIfDue(onFailure)
+          this.#steadyUntilMs = startMs + STEADY_MS
+        })
         .catch((error: unknown) => {
+          this.#steadyUntilMs = 0
           this.#suspected.clear()
           onFailure(error)
         })
@@ -57,7 +67,7 @@ export class JournalWatch {
     const { clock } = this.#parts
     const startMs = clock.monotonicMs()
     if (startMs < this.#restsUntilMs) return
-    this.#searching ??= this.#search()
+    this.#searching ??= this.#search(this.#steadyUntilMs)
       .catch(onFailure)
       .finally(() => {
         this.#searching = undefined
@@ -65,9 +75,12 @@ export class JournalWatch {
       })
   }
 
-  /** Reports what two searches in a row have found: after an outage, other runners need time to announce their code. */
-  async #search(): Promise<void> {
-    const { journal, failures } = this.#parts
+  /**
+   * After an outage, other runners need time to announce their code. So a search that ends after `steadyUntilMs` reports
+   * only what the previous one has found too.
+   */
+  async #search(steadyUntilMs: number): Promise<void> {
+    const { journal, failures, clock } = this.#parts
     const suspected = this.#suspected
     this.#suspected = new Set()
     for (const stranded of await journal.runPlain((send) => journal.codes.stranded(send))) {
@@ -75,7 +88,8 @@ export class JournalWatch {
       const { summary, advice } = explainStranded(stranded)
       const key = `${version} ${name}`
       this.#suspected.add(key)
-      if (suspected.has(key)) failures.error(key, `${summary} ${advice}`, { saga: name, version, count })
+      if (clock.monotonicMs() < steadyUntilMs || suspected.has(key))
+        failures.error(key, `${summary} ${advice}`, { saga: name, version, count })
     }
   }
 }
