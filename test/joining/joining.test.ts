@@ -9,7 +9,7 @@ import { has } from '../../lab/support/base/tags.ts'
 import { type BranchId, makeTxid, parseClusterId } from '../../src/base/index.ts'
 import { Concordat, service, Tenants, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
-import type { Joining } from '../../src/participant/joining/index.ts'
+import type { Joining, JoinResult } from '../../src/participant/joining/index.ts'
 import { participant } from '../../src/participant/service/index.ts'
 import { formatCallTicket, parseCallReport, REPORT_HEADER } from '../../src/protocol/index.ts'
 import { pause, until } from '../support/waiting.support.ts'
@@ -483,4 +483,67 @@ test('successive calls to one process reuse the branch numbers that earlier call
     for (const body of bodies) expect(await (await post(tx, url, body)).text()).toBe(body)
   })
   await until('all calls have committed', async () => (await places.entries()).length === bodies.length)
+})
+
+describe('successive calls to replicas behind one address', () => {
+  /** From the ninth call on, each gets numbers that an earlier one left unused. */
+  const bodies = Array.from({ length: 18 }, (_, index) => `call ${index}`)
+  const replicas = (count: number): Promise<Joining[]> =>
+    Promise.all(Array.from({ length: count }, () => joiningOf(fleet, { resources: [places.stock] })))
+  const call = (tx: Transaction, send: (ticket: string) => Promise<JoinResult<unknown>>): Promise<void> =>
+    tx.call(async ({ ticket, report }) => {
+      const result = await send(ticket)
+      report(result.report)
+      if (!result.ok) throw result.error
+    })
+  const expectCommitted = async (expected: readonly string[]): Promise<void> => {
+    await places.quiet()
+    expect(await places.entries()).toEqual(expected.toSorted())
+  }
+
+  test('all commit if the replicas take turns', async () => {
+    const all = await replicas(3)
+    await concordat.transaction(async (tx) => {
+      for (const [at, body] of bodies.entries())
+        await call(tx, (ticket) => all[at % all.length]!.run(ticket, (joined) => note(joined, body)))
+    })
+    await expectCommitted(bodies)
+  })
+
+  test('all commit if a balancer repeats each failed call at another replica', async () => {
+    const all = await replicas(2)
+    await concordat.transaction(async (tx) => {
+      for (const [at, body] of bodies.entries()) {
+        await call(tx, async (ticket) => {
+          const failed = await all[at % 2]!.run(ticket, () => Promise.reject(new Error('overloaded')))
+          expect(failed.error).toMatchObject({ message: 'overloaded' })
+          return all[(at + 1) % 2]!.run(ticket, (joined) => note(joined, body))
+        })
+      }
+    })
+    await expectCommitted(bodies)
+  })
+
+  test('a replica refuses the repetition of a call that has opened a branch there', async () => {
+    const [only] = await replicas(1)
+    await concordat.transaction((tx) =>
+      call(tx, async (ticket) => {
+        const first = await only!.run(ticket, (joined) => note(joined, 'first'))
+        const second = await only!.run(ticket, (joined) => note(joined, 'second'))
+        expect(second.error).toMatchObject({ code: 'JOIN_REPEATED' })
+        return first
+      }),
+    )
+    await expectCommitted(['first'])
+  })
+
+  test('a service that needs no branch accepts the equal tickets that the replicas send it', async () => {
+    const [last, ...middle] = await replicas(3)
+    const passOn = (joined: Transaction | undefined) => call(joined!, (ticket) => last!.run(ticket, () => {}))
+    await concordat.transaction(async (tx) => {
+      await note(tx, 'caller')
+      for (const at of bodies.keys()) await call(tx, (ticket) => middle[at % middle.length]!.run(ticket, passOn))
+    })
+    await expectCommitted(['caller'])
+  })
 })

@@ -128,10 +128,13 @@ export class JoinedTransaction {
     return this.#hooks?.isPending !== true && this.branches.every(({ phase }) => phase === 'ended')
   }
 
-  /** Whether `other` must not use this number of the call. After the report, the caller gives the unused ones to later calls. */
-  withholds(number: BranchId, other: CallTicket): boolean {
-    const isRepetition = other.call === this.ticket.call && other.numbers.join() === this.ticket.numbers.join()
-    return isRepetition || this.#phase !== 'joined' || this.#tx.branches.some(({ record }) => record.branch === number)
+  /**
+   * Whether no other call may use this number of the ticket. The caller gives the unused ones to later calls, even if this
+   * call has failed: a balancer may have repeated it at another replica. An equal ticket does not prove a repetition,
+   * because each joined call counts its own calls from 0.
+   */
+  withholds(number: BranchId): boolean {
+    return this.#phase === 'working' || this.#tx.branches.some(({ record }) => record.branch === number)
   }
 
   /** Runs the handler. Its plain calls of databases are part of the transaction, as in `transaction()`. */

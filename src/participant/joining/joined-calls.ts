@@ -38,7 +38,7 @@ export class JoinedCalls {
 
   /** Adds a call; undefined if another call holds one of its branch numbers, which means that the call was repeated. */
   join(ticket: CallTicket): JoinedTransaction | undefined {
-    if (ticket.numbers.some((number) => this.find(ticket.txid, number)?.withholds(number, ticket))) return undefined
+    if (ticket.numbers.some((number) => this.find(ticket.txid, number)?.withholds(number))) return undefined
     const { slackMs } = JOINING_DEFAULTS
     const joined = new JoinedTransaction({
       ticket,
