@@ -1,6 +1,15 @@
 import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { type BranchId, makeGid, makeTxid, parseBranchId, parseClusterId } from '../../src/base/index.ts'
+import {
+  type BranchId,
+  makeGid,
+  makeTxid,
+  parseBranchId,
+  parseClusterId,
+  sleep,
+  systemClock,
+} from '../../src/base/index.ts'
+import { DETACH_MS } from '../../src/databases/mysql/xa.ts'
 import {
   BranchAbortedError,
   BranchEndedError,
@@ -263,6 +272,8 @@ export function resourceContract<Session>(
       const { identity, branch, key } = await beginWriting()
       const vote = await branch.prepare()
       await branch.handOver()
+      // MariaDB may ignore a command that arrives while the session closes.
+      if (!world.detaches) await sleep(systemClock, DETACH_MS)
       await expect.poll(() => world.resolver.commit(identity)).toEqual({ kind: 'done' })
       expect(await world.count(key)).toBe(1)
       expect(await world.resolver.commit(identity)).toEqual({ kind: 'unknownGid' })
@@ -276,6 +287,8 @@ export function resourceContract<Session>(
       const token = vote.kind === 'commit' ? vote.evidence : undefined
       expect(await world.resolver.evidence(identity, token)).toBe('none')
       await branch.handOver()
+      // MariaDB may ignore a command that arrives while the session closes.
+      if (!world.detaches) await sleep(systemClock, DETACH_MS)
       await expect.poll(() => world.resolver.abort(identity)).toEqual({ kind: 'done' })
       expect(await world.count(key)).toBe(0)
       expect(await world.resolver.evidence(identity, token)).toBe(world.hasEvidence ? 'aborted' : 'none')

@@ -136,6 +136,7 @@ export class CleanUps {
       if (store.isLockTimeout?.(thrown) !== true) throw thrown
     } finally {
       await witnesses
+      for (const [name, thrown] of cleaner.unconfirmed) this.#failedIn(name, thrown)
     }
     return cleaner.deleted
   }

@@ -18,7 +18,7 @@ export interface CleanerParts {
   /** Those that this process makes in `store`. */
   readonly decisions: Pick<Decisions, 'cluster' | 'peek'>
   readonly store: DecisionStore
-  readonly servers: Pick<Servers, 'of'>
+  readonly servers: Pick<Servers, 'of' | 'inBatches'>
   readonly clock: Clock
   readonly random: () => number
   /** The databases that are worth waiting for. */
@@ -41,12 +41,15 @@ type Listings = ReadonlyMap<string, readonly PreparedBranch[]>
 /**
  * One deletion of the rows that no branch needs any more. Several cleaners may run at the same time, and safety depends on no clock.
  *
- * A commit row became visible after all its branches were prepared. So a branch that a LATER listing lacks has ended. Abort rows stay:
- * each one fences a process that may have stalled between PREPARE and its insert, for any length of time.
+ * A commit row became visible after all its branches were prepared. So a branch that a LATER listing lacks has ended, unless
+ * its server hides it. Abort rows stay: each one fences a process that may have stalled between PREPARE and its insert,
+ * for any length of time.
  */
 export class Cleaner {
   /** The number of deleted commit rows. */
   deleted = 0
+  /** By database, why it has not confirmed that unlisted branches have ended. Their rows are kept. */
+  readonly unconfirmed = new Map<string, unknown>()
   readonly #parts: CleanerParts
   readonly #unverified = new Map<string, Unverified>()
   /** The databases that are not asked again. */
@@ -75,6 +78,7 @@ export class Cleaner {
       const rows = await store.transact((tables) => tables.commitRows(after, beforeMs, BATCH_ROWS))
       const listings = await this.#list(rows)
       const ended = rows.filter(({ txid, others }) => listsNone(listings, others, (branch) => branch.txid === txid))
+      await this.#dropUnconfirmed(ended)
       const isCut = this.#parts.settings.isList && (await this.#cutAtBranches(ended, listings))
       const newest = ended.at(-1)
       if (newest !== undefined) {
@@ -90,6 +94,34 @@ export class Cleaner {
       if (isCut || rows.length < BATCH_ROWS) break
       after = rows.at(-1)?.txid
     }
+  }
+
+  /** Removes the rows from `ended` whose branches may be hidden. See `PreparedBranches.confirmEnded`. */
+  async #dropUnconfirmed(ended: DecisionRow[]): Promise<void> {
+    const { settings, servers, isClosed } = this.#parts
+    const databases = settings.resources.filter(({ inDoubt }) => inDoubt.confirmEnded !== undefined)
+    if (databases.length === 0) return
+    const places = ended.flatMap((row) => placesIn(row.others).map((place) => ({ ...place, row })))
+    const kept = new Set<DecisionRow>()
+    const confirm = async ({ name, inDoubt }: AnyResource<unknown>): Promise<void> => {
+      const here = places.filter(({ resource }) => resource === name)
+      try {
+        for (const database of new Set(here.map(({ tenant }) => tenant))) {
+          if (isClosed()) throw new Error('the client has been closed')
+          const rows = here.flatMap(({ tenant, row }) => (tenant === database ? row : []))
+          await inDoubt.confirmEnded!(
+            rows.map(({ txid, others }) => ({ cluster: clusterIn(others), txid })),
+            { database },
+          )
+        }
+      } catch (thrown) {
+        this.unconfirmed.set(name, thrown)
+        for (const { row } of here) kept.add(row)
+      }
+    }
+    const named = databases.filter(({ name }) => places.some(({ resource }) => resource === name))
+    await servers.inBatches(named, (batch) => Promise.all(batch.map(confirm)))
+    ended.push(...ended.splice(0).filter((row) => !kept.has(row)))
   }
 
   /**

@@ -43,7 +43,7 @@ export interface Comparison {
 
 export interface ComparedDatabase {
   readonly name: string
-  readonly inDoubt: Pick<PreparedBranches, 'listOnPrimary'> & {
+  readonly inDoubt: Pick<PreparedBranches, 'confirmEnded' | 'listOnPrimary'> & {
     readonly witnesses?: Omit<WitnessRows, 'missing'> | undefined
   }
 }
@@ -141,6 +141,7 @@ class Comparer {
     for (const { txid } of prepared) suspects.delete(txid)
     await this.#readWitnesses(span, ({ txid }) => suspects.delete(txid))
     if (suspects.size === 0) return
+    await inDoubt.confirmEnded?.([...suspects.keys()].map((txid) => ({ cluster: this.#parts.cluster, txid })))
     const recordedMs = await witnesses.horizonMs(this.#parts.cluster)
     if ((await witnesses.serverRun()) !== run) throw new Error('it has restarted or failed over during the comparison')
     const { committed, watermarkMs } = await this.#parts.store.transact((tables) =>

@@ -45,7 +45,7 @@ export interface RemoteParticipant {
    * What a database can prove about branches that have ended. A service has no use for it, because it acknowledges its
    * branches.
    */
-  readonly ended?: Pick<PreparedBranches, 'evidence' | 'forgetEvidence' | 'witnesses' | 'witnessed'>
+  readonly ended?: Pick<PreparedBranches, 'confirmEnded' | 'evidence' | 'forgetEvidence' | 'witnesses' | 'witnessed'>
   /** Verifies the proof of this participant's vote that an application sent. Undefined if it issues no proofs. */
   isVote?(gid: Gid, proof: string): boolean
 }

@@ -81,6 +81,13 @@ export class BranchSettler {
     // it, and the next scan finds out how. `endedOtherwise`: the decision's delivery gets the same answer, and records
     // it.
     if (result.kind !== 'done') return false
+    if (remote.ended?.confirmEnded !== undefined) {
+      // Only the record says where the branch wrote its witness row.
+      const record = this.#parts.coordinator
+        .transaction(branch.txid)
+        ?.branches.find((each) => each.branch === branch.branch)
+      await bounded(remote.ended.confirmEnded([branch], { token: record?.evidence }))
+    }
     this.#parts.coordinator.recovered(branch.txid, branch.branch, resource, decision)
     if (isCovered) this.#parts.coordinator.ack(branch.txid, [branch.branch])
     return true
@@ -96,6 +103,9 @@ export class BranchSettler {
     const { branch } = record
     assert(remote.ended !== undefined, 'only a database ends branches without an ACK')
     const evidence = await bounded(remote.ended.evidence({ cluster: clusterId, txid, branch }, record.evidence))
+    // Without a token, `evidence` does not know that the branch was prepared.
+    if (evidence === 'none' && decision === 'commit' && record.evidence === undefined && remote.ended.confirmEnded)
+      await bounded(remote.ended.confirmEnded([{ cluster: clusterId, txid, branch }]))
     const key = keyOf(txid, record)
     if (this.#isConclusive(evidence, decision, key)) {
       this.#misses.delete(key)

@@ -4,9 +4,10 @@ import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
-import { type BranchId, makeTxid, type NodeId, silentLogger, systemClock, type Txid } from '../../base/index.ts'
+import { type BranchId, makeTxid, type NodeId, silentLogger, sleep, systemClock, type Txid } from '../../base/index.ts'
 import { Replica } from '../../consensus/replica/index.ts'
 import { mysql, mysqlInDoubtFromUrl } from '../../databases/mysql/index.ts'
+import { DETACH_MS } from '../../databases/mysql/xa.ts'
 import { postgres, postgresInDoubtFromUrl } from '../../databases/postgres/index.ts'
 import type { BranchSession, PreparedBranches, Resource } from '../../databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
@@ -94,6 +95,7 @@ async function mariadbDatabase(servers: LocalServers): Promise<Database> {
     },
     async rollBackByHand(_branch, txid) {
       await eventually('the operator can roll back', async () => {
+        await sleep(systemClock, DETACH_MS)
         await admin.query(`XA ROLLBACK 'cdt_${CLUSTER}_${txid}','0',1`).catch(() => {})
         const [rows] = await admin.query('XA RECOVER')
         return !JSON.stringify((rows as { data: Buffer }[]).map(({ data }) => `${data}`)).includes(txid)

@@ -1,4 +1,4 @@
-import { type Gid, toError } from '../../base/index.ts'
+import { type Gid, sleep, toError } from '../../base/index.ts'
 import type {
   Access,
   BlockerSearch,
@@ -33,7 +33,7 @@ import type { MysqlPooledSession } from './driver.ts'
 import { isRecoverable } from './errors.ts'
 import { type KeyServer, reserveKey, resultStatement, runTogether } from './keys.ts'
 import type { WitnessRow } from './witness.ts'
-import { endPrepared, isListed, xaRecover, xidLiteral } from './xa.ts'
+import { DETACH_MS, endPrepared, findHidden, isListed, xaRecover, xidLiteral } from './xa.ts'
 
 export const MYSQL_STATEMENTS: StatementRules = {
   // The server refuses most of them by itself (1399). ROLLBACK TO SAVEPOINT is fine.
@@ -57,13 +57,13 @@ interface Own<Client> extends KeyServer {
   /** Called when the witness row could not be written. */
   readonly onNoWitness: () => void
   readonly access: Access<MysqlPooledSession<Client>>
+  readonly held: MysqlPooledSession<Client>
   readonly locks: BranchLocks
   /** Set if the server would not keep a prepared branch. */
   readonly whyNotPrepare: string | undefined
 }
 
 interface Parts<Client> extends Own<Client> {
-  readonly held: MysqlPooledSession<Client>
   readonly blockers: BlockerSearch
   readonly slots?: PreparedSlotGate | undefined
   /**
@@ -172,7 +172,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   finish(session: MysqlPooledSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
-    return endPrepared(session.run, verb, this.#own.identity, this.#own.access.resource)
+    const { held, identity, access } = this.#own
+    return session === held ? endPrepared(session.run, verb, identity, access.resource) : this.#finishIn(session, verb)
   }
 
   async rollBack(held: MysqlPooledSession<unknown>): Promise<void> {
@@ -193,6 +194,17 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
       onNoWitness()
       return toError(error)
     }
+  }
+
+  /** Phase two in another session, while the server may still be closing the preparing one. */
+  async #finishIn({ run }: MysqlPooledSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
+    const { identity, access, witness, isMariadb } = this.#own
+    if (isMariadb) await sleep(access.clock, DETACH_MS)
+    const result = await endPrepared(run, verb, identity, access.resource)
+    if (result.kind !== 'done' || witness === undefined) return result
+    const hidden = await findHidden(run, access.resource, witness.table, [identity])
+    if (hidden !== undefined) throw hidden
+    return result
   }
 
   #voteCommit(): PrepareResult {

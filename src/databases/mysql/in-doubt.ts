@@ -1,10 +1,13 @@
-import { type ClusterId, type Gid, makeGid } from '../../base/index.ts'
+import { type ClusterId, type Gid, makeGid, sleep } from '../../base/index.ts'
 import type {
   BranchIdentity,
+  BranchPlace,
   Evidence,
+  PhaseTwoVerb,
   PreparedBranch,
   PreparedBranches,
   SettleResult,
+  UnlistedBranch,
   WitnessRows,
 } from '../sql/index.ts'
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
@@ -12,7 +15,7 @@ import type { MysqlPooledSession } from './driver.ts'
 import { isReplica } from './setup-check.ts'
 import type { Run } from './shapes.ts'
 import type { Witness } from './witness.ts'
-import { endPrepared, isListed, ownBranches, xaRecover } from './xa.ts'
+import { DETACH_MS, endPrepared, findHidden, isListed, ownBranches, xaRecover } from './xa.ts'
 
 /** PreparedBranches over XA RECOVER and the witness table. */
 export class MysqlInDoubt implements PreparedBranches {
@@ -21,6 +24,8 @@ export class MysqlInDoubt implements PreparedBranches {
   readonly #witness: Witness | undefined
   readonly #close: () => Promise<void>
   readonly #callMs: number
+  /** The branches whose sessions were still connected at the last attempt. The next one is often caused by their closing. */
+  readonly #attached = new Set<Gid>()
 
   /** @param callMs timeout, after which a session counts as lost */
   constructor(
@@ -37,7 +42,11 @@ export class MysqlInDoubt implements PreparedBranches {
   }
 
   list(cluster?: ClusterId): Promise<readonly PreparedBranch[]> {
-    return this.#run(async (run) => ownBranches(await xaRecover(run), cluster))
+    return this.#run(async (run) => {
+      const rows = await xaRecover(run)
+      for (const gid of this.#attached) if (!isListed(rows, gid)) this.#attached.delete(gid)
+      return ownBranches(rows, cluster)
+    })
   }
 
   listOnPrimary(cluster: ClusterId | undefined): Promise<readonly PreparedBranch[] | undefined> {
@@ -45,11 +54,17 @@ export class MysqlInDoubt implements PreparedBranches {
   }
 
   commit(identity: BranchIdentity): Promise<SettleResult> {
-    return this.#run((run) => endPrepared(run, 'COMMIT', identity, this.#access.resource))
+    return this.#end('COMMIT', identity)
   }
 
   abort(identity: BranchIdentity): Promise<SettleResult> {
-    return this.#run((run) => endPrepared(run, 'ROLLBACK', identity, this.#access.resource))
+    return this.#end('ROLLBACK', identity)
+  }
+
+  async confirmEnded(branches: readonly UnlistedBranch[], place: BranchPlace = {}): Promise<void> {
+    const table = this.#witness?.tableOf(place)
+    const hidden = table && (await this.#run((run) => findHidden(run, this.#access.resource, table, branches)))
+    if (hidden !== undefined) throw hidden
   }
 
   /**
@@ -61,13 +76,16 @@ export class MysqlInDoubt implements PreparedBranches {
     const witness = this.#witness
     if (witness === undefined) return 'none'
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    const read = async (run: Run): Promise<Evidence> => {
-      const isPrepared = token !== undefined && isListed(await xaRecover(run), gid)
-      const wasCommitted = await witness.provesCommit(run, gid, identity, token)
-      if (wasCommitted === true) return 'committed'
-      return wasCommitted === false && !isPrepared ? 'aborted' : 'none'
-    }
-    return withCrashPoints('evidence', identity.txid, this.#access.resource, () => this.#run(read))
+    const read = async (run: Run) => ({
+      isPrepared: token !== undefined && isListed(await xaRecover(run), gid),
+      wasCommitted: await witness.provesCommit(run, gid, identity, token),
+    })
+    const { isPrepared, wasCommitted } = await withCrashPoints('evidence', identity.txid, this.#access.resource, () =>
+      this.#run(read),
+    )
+    if (wasCommitted === true) return 'committed'
+    if (token !== undefined && !isPrepared) await this.confirmEnded([identity], { token })
+    return wasCommitted === false && !isPrepared ? 'aborted' : 'none'
   }
 
   async witnessed(gids: readonly Gid[]): Promise<readonly Gid[]> {
@@ -84,6 +102,16 @@ export class MysqlInDoubt implements PreparedBranches {
 
   close(): Promise<void> {
     return this.#close()
+  }
+
+  async #end(verb: PhaseTwoVerb, identity: BranchIdentity): Promise<SettleResult> {
+    const { resource, clock } = this.#access
+    const gid = makeGid(identity.cluster, identity.txid, identity.branch)
+    if (this.#attached.has(gid)) await sleep(clock, DETACH_MS)
+    const result = await this.#run((run) => endPrepared(run, verb, identity, resource))
+    if (result.kind === 'busy') this.#attached.add(gid)
+    if (result.kind === 'done') await this.confirmEnded([identity])
+    return result
   }
 
   #run<T>(work: (run: Run) => Promise<T>): Promise<T> {

@@ -20,14 +20,14 @@ const COMMITS: readonly WitnessEntry['commit'][] = ['either', 'prepared', 'alone
 export class WitnessTable {
   /** With or without its database, as it was given. */
   readonly name: string
-  readonly #quoted: string
+  readonly quoted: string
 
   /** @param name `table` or `database.table` */
   constructor(name: string) {
     this.name = name
     const dot = name.lastIndexOf('.')
     const parts = dot < 0 ? [name] : [name.slice(0, dot), name.slice(dot + 1)]
-    this.#quoted = parts.map((part) => `\`${part.replaceAll('`', '``')}\``).join('.')
+    this.quoted = parts.map((part) => `\`${part.replaceAll('`', '``')}\``).join('.')
   }
 
   /** The table of the option `witness`. @throws ResourceMisconfiguredError unless the name is a plain identifier */
@@ -49,7 +49,7 @@ export class WitnessTable {
     await run(`SET @concordat_wait = @@SESSION.lock_wait_timeout, SESSION lock_wait_timeout = ${CREATE_S_MAX}`)
     try {
       await run(
-        `CREATE TABLE IF NOT EXISTS ${this.#quoted} (gid VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL PRIMARY KEY, made_ms BIGINT NOT NULL, KEY made (made_ms)) ENGINE=InnoDB`,
+        `CREATE TABLE IF NOT EXISTS ${this.quoted} (gid VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL PRIMARY KEY, made_ms BIGINT NOT NULL, KEY made (made_ms)) ENGINE=InnoDB`,
       )
     } finally {
       await run('SET SESSION lock_wait_timeout = @concordat_wait')
@@ -59,7 +59,7 @@ export class WitnessTable {
   /** @throws what the server refuses */
   async exists(run: Run): Promise<boolean> {
     try {
-      await run(`SELECT gid, made_ms FROM ${this.#quoted} LIMIT 0`)
+      await run(`SELECT gid, made_ms FROM ${this.quoted} LIMIT 0`)
       return true
     } catch (refusal) {
       if (errnoOf(refusal) === Errno.noSuchTable) return false
@@ -69,27 +69,27 @@ export class WitnessTable {
 
   /** EXPLAIN needs the same privileges as the statement. @throws what the server refuses */
   async tryInsert(run: Run): Promise<void> {
-    await run(`EXPLAIN INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('', 0)`)
+    await run(`EXPLAIN INSERT INTO ${this.quoted} (gid, made_ms) VALUES ('', 0)`)
   }
 
   /** Checks that coordinators can use the table. Changes nothing. @throws what the server refuses */
   async tryAll(run: Run): Promise<void> {
     await this.tryInsert(run)
-    await run(`EXPLAIN UPDATE ${this.#quoted} SET made_ms = 0 WHERE gid = ''`)
-    await run(`EXPLAIN DELETE FROM ${this.#quoted} WHERE gid = ''`)
+    await run(`EXPLAIN UPDATE ${this.quoted} SET made_ms = 0 WHERE gid = ''`)
+    await run(`EXPLAIN DELETE FROM ${this.quoted} WHERE gid = ''`)
   }
 
   /** Writes the branch's row, inside the branch. */
   async write(run: Run, gid: Gid, { txid }: BranchIdentity, commit: WitnessEntry['commit']): Promise<void> {
     const madeMs = txidTimeMs(txid) + COMMITS.indexOf(commit)
-    await run(`INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('${gid}', ${madeMs})`)
+    await run(`INSERT INTO ${this.quoted} (gid, made_ms) VALUES ('${gid}', ${madeMs})`)
   }
 
   /** Whether the branch has a row. Undefined if it has none, but the row may have been deleted as old. */
   async provesCommit(run: Run, gid: Gid, { cluster, txid }: BranchIdentity): Promise<boolean | undefined> {
     // One statement, so that the row can't be deleted between reading it and reading the horizon.
     const rows = await run(
-      `SELECT gid, made_ms FROM ${this.#quoted} WHERE gid IN ('${gid}', '${horizonOf(cluster)}') LIMIT 2`,
+      `SELECT gid, made_ms FROM ${this.quoted} WHERE gid IN ('${gid}', '${horizonOf(cluster)}') LIMIT 2`,
     )
     if (rows.some((row) => row.gid === gid)) return true
     return txidTimeMs(txid) < Number(rows[0]?.made_ms ?? 0) ? undefined : false
@@ -117,14 +117,14 @@ export class WitnessTable {
   /** Those of `gids` that have a row. */
   async present(run: Run, gids: readonly Gid[]): Promise<readonly Gid[]> {
     const names = gids.map((gid) => `'${gid}'`).join(', ')
-    return (await run(`SELECT gid FROM ${this.#quoted} WHERE gid IN (${names}) ${NO_LIMIT}`)).map(
+    return (await run(`SELECT gid FROM ${this.quoted} WHERE gid IN (${names}) ${NO_LIMIT}`)).map(
       ({ gid }) => String(gid) as Gid,
     )
   }
 
   async page(run: Run, range: WitnessRange): Promise<readonly WitnessEntry[]> {
     if (!(await this.exists(run))) return []
-    const rows = await run(`SELECT gid, made_ms FROM ${this.#quoted} ${witnessRowsIn(range)}`)
+    const rows = await run(`SELECT gid, made_ms FROM ${this.quoted} ${witnessRowsIn(range)}`)
     return rows.flatMap(({ gid, made_ms }) => {
       const identity = parseGid(String(gid))
       if (identity === undefined) return []
@@ -135,19 +135,19 @@ export class WitnessTable {
 
   /** Rows of txids that were made before this time may have been deleted. */
   async horizonMs(run: Run, cluster: ClusterId): Promise<number> {
-    const [horizon] = await run(`SELECT made_ms FROM ${this.#quoted} WHERE gid = '${horizonOf(cluster)}' LIMIT 1`)
+    const [horizon] = await run(`SELECT made_ms FROM ${this.quoted} WHERE gid = '${horizonOf(cluster)}' LIMIT 1`)
     return Number(horizon?.made_ms ?? 0)
   }
 
   /** The run of the server in which `RestartFence` last opened. */
   async clearedRun(run: Run): Promise<number> {
-    return -Number((await run(`SELECT made_ms FROM ${this.#quoted} WHERE gid = 'cleared' LIMIT 1`))[0]?.made_ms)
+    return -Number((await run(`SELECT made_ms FROM ${this.quoted} WHERE gid = 'cleared' LIMIT 1`))[0]?.made_ms)
   }
 
   /** @param id is stored as a negative number, which is no time */
   async recordClearedRun(run: Run, id: number): Promise<void> {
     await run(
-      `INSERT INTO ${this.#quoted} (gid, made_ms) VALUES ('cleared', ${-id}) ON DUPLICATE KEY UPDATE made_ms = ${-id}`,
+      `INSERT INTO ${this.quoted} (gid, made_ms) VALUES ('cleared', ${-id}) ON DUPLICATE KEY UPDATE made_ms = ${-id}`,
     )
   }
 
@@ -156,7 +156,7 @@ export class WitnessTable {
    * locked.
    */
   async awaitEnd(run: Run, gid: Gid): Promise<boolean> {
-    return (await run(`SELECT gid FROM ${this.#quoted} WHERE gid = '${gid}' LOCK IN SHARE MODE`)).length > 0
+    return (await run(`SELECT gid FROM ${this.quoted} WHERE gid = '${gid}' LOCK IN SHARE MODE`)).length > 0
   }
 
   /** Deletes the rows of `cluster` made before `beforeMs`, a batch at a time, and records that in the horizon row. */
@@ -164,7 +164,7 @@ export class WitnessTable {
     const prefix = `${GID_PREFIX}${cluster}_`
     for (;;) {
       const rows = await run(
-        `SELECT gid, made_ms, CHARSET(gid) AS gid_charset, COLLATION(gid) AS gid_collation FROM ${this.#quoted} WHERE made_ms < ${beforeMs} AND LEFT(gid, ${prefix.length}) = '${prefix}' ORDER BY made_ms LIMIT ${FORGET_ROWS_MAX}`,
+        `SELECT gid, made_ms, CHARSET(gid) AS gid_charset, COLLATION(gid) AS gid_collation FROM ${this.quoted} WHERE made_ms < ${beforeMs} AND LEFT(gid, ${prefix.length}) = '${prefix}' ORDER BY made_ms LIMIT ${FORGET_ROWS_MAX}`,
       )
       const newest = rows.at(-1)
       if (newest === undefined) return
@@ -182,7 +182,7 @@ export class WitnessTable {
    * of any prepared branch, which the resolver can't end meanwhile.
    */
   async #delete(run: Run, rows: Awaited<ReturnType<Run>>): Promise<void> {
-    const table = this.#quoted
+    const table = this.quoted
     const old = rows.map(({ gid }) => `SELECT '${String(gid)}' AS old_gid`).join(' UNION ALL ')
     // The key is used only for a value in its own collation.
     const key = `CONVERT(old_gid USING ${String(rows[0]?.gid_charset)}) COLLATE '${String(rows[0]?.gid_collation)}'`
@@ -194,8 +194,8 @@ export class WitnessTable {
   async #raiseHorizon(run: Run, cluster: ClusterId, beforeMs: number): Promise<void> {
     const name = horizonOf(cluster)
     // Several sweeps may work on one table at the same time.
-    await run(`INSERT IGNORE INTO ${this.#quoted} (gid, made_ms) VALUES ('${name}', ${beforeMs})`)
-    await run(`UPDATE ${this.#quoted} SET made_ms = ${beforeMs} WHERE gid = '${name}' AND made_ms < ${beforeMs}`)
+    await run(`INSERT IGNORE INTO ${this.quoted} (gid, made_ms) VALUES ('${name}', ${beforeMs})`)
+    await run(`UPDATE ${this.quoted} SET made_ms = ${beforeMs} WHERE gid = '${name}' AND made_ms < ${beforeMs}`)
   }
 }
 

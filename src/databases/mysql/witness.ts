@@ -1,6 +1,6 @@
 import type { Clock, ClusterId, Gid } from '../../base/index.ts'
 import { withoutWitnessMark, withWitnessMark } from '../../protocol/index.ts'
-import type { BranchIdentity, SetupProblem, WitnessRows } from '../sql/index.ts'
+import type { BranchIdentity, BranchPlace, SetupProblem, WitnessRows } from '../sql/index.ts'
 import { isInaccessible, isReadOnly, isRefusal } from './errors.ts'
 import { NO_LIMIT } from './own-statements.ts'
 import type { Run } from './shapes.ts'
@@ -94,15 +94,22 @@ export class Witness {
     identity: BranchIdentity,
     token: string | undefined,
   ): Promise<boolean | undefined> {
-    const named = TOKEN.exec(withoutWitnessMark(token) ?? token ?? '')?.[1]
+    const named = tableIn(token)
     try {
-      const found = await (named === undefined ? this.table : new WitnessTable(named)).provesCommit(run, gid, identity)
+      const found = await (named ?? this.table).provesCommit(run, gid, identity)
       const hasWritten = named !== undefined || (this.isRequired && token === OLD_TOKEN)
       return found === true || hasWritten ? found : undefined
     } catch (refusal) {
       if (this.isRequired || !isInaccessible(refusal)) throw refusal
       return undefined
     }
+  }
+
+  /** The table of a branch. Without a token it is this database's table, or the one of the same name in `database`. */
+  tableOf({ token, database }: BranchPlace): WitnessTable {
+    const { name } = this.table
+    const isElsewhere = database !== undefined && !name.includes('.')
+    return tableIn(token) ?? (isElsewhere ? new WitnessTable(`${database}.${name}`) : this.table)
   }
 
   /** The rows for a comparison with the decisions. @param call runs work in a session */
@@ -160,6 +167,11 @@ export class Witness {
   #explain(refusal: unknown): string {
     return `the table ${this.table.name} can't be used (${(refusal as Error).message}). ${WITHOUT_ROWS} Grant SELECT, INSERT, UPDATE, DELETE and CREATE on it to this user, or set witness: false.`
   }
+}
+
+function tableIn(token: string | undefined): WitnessTable | undefined {
+  const name = TOKEN.exec(withoutWitnessMark(token) ?? token ?? '')?.[1]
+  return name === undefined ? undefined : new WitnessTable(name)
 }
 
 /** Both values refer to the start of the statement, so their difference is exact, and the same in every session. */

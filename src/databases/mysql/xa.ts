@@ -1,8 +1,10 @@
-import { type ClusterId, type Gid, makeGid, parseGid } from '../../base/index.ts'
-import type { BranchIdentity, PhaseTwoVerb, PreparedBranch, SettleResult } from '../sql/index.ts'
-import { phaseTwoStep, withCrashPoints } from '../sql/index.ts'
-import { Errno, errnoOf } from './errors.ts'
+import { type ClusterId, GID_PREFIX, type Gid, makeGid, parseGid, toError } from '../../base/index.ts'
+import type { BranchIdentity, PhaseTwoVerb, PreparedBranch, SettleResult, UnlistedBranch } from '../sql/index.ts'
+import { phaseTwoStep, ResourceMisconfiguredError, withCrashPoints } from '../sql/index.ts'
+import { Errno, errnoOf, isInaccessible } from './errors.ts'
+import { NO_LIMIT } from './own-statements.ts'
 import type { Run } from './shapes.ts'
+import type { WitnessTable } from './witness-table.ts'
 
 /** Concordat's XA format id. Branches of other transaction managers have other formats or prefixes. */
 const FORMAT_ID = 1
@@ -86,4 +88,53 @@ export function gidOf({ formatID, gtrid_length: length, data }: RecoverRow): str
   if (Number(formatID) !== FORMAT_ID) return undefined
   const text = typeof data === 'string' ? data : data.toString('latin1')
   return `${text.slice(0, Number(length))}_${text.slice(Number(length))}`
+}
+
+// A closing session of MariaDB gives up its prepared branch in two steps: in the server (`trans_xa_detach`), and then in InnoDB
+// (`trx_disconnect_prepared`). An XA COMMIT or XA ROLLBACK from another session that arrives in between deletes the xid and reports
+// success, because the server ignores InnoDB's XAER_NOTA. The branch is then hidden: it stays prepared, with its locks, but XA RECOVER
+// lists it only after a restart. Its witness row reveals it, because that is still there and uncommitted.
+
+/** How long a session that may be closing gets for both steps. They follow each other at once, unless its thread is descheduled. */
+export const DETACH_MS = 100
+
+/** ER_WRONG_DB_NAME, ER_INVALID_CHARACTER_STRING: a tenant may have a name that no database can have. */
+const INVALID_NAME: ReadonlySet<number | undefined> = new Set([1102, 1300])
+
+/** @returns an error for the operator if one of `branches` is hidden. A table that this user can't read reveals none */
+export async function findHidden(
+  run: Run,
+  resource: string,
+  table: WitnessTable,
+  branches: readonly UnlistedBranch[],
+): Promise<Error | undefined> {
+  // The query cache would ignore the isolation level.
+  const select = (some: readonly UnlistedBranch[]): string =>
+    `SELECT /*M! SQL_NO_CACHE */ gid FROM ${table.quoted} WHERE ${some.map(conditionOf).join(' OR ')} ${NO_LIMIT}`
+  // Committed rows first. In the opposite order, one that is deleted in between would seem uncommitted.
+  const rows = await run(select(branches)).catch((refusal) => {
+    if (!isInaccessible(refusal) && !INVALID_NAME.has(errnoOf(refusal))) throw refusal
+  })
+  if (rows === undefined) return undefined
+  const committed = new Set(rows.map(({ gid }) => gid))
+  const open = branches.filter(
+    ({ cluster, txid, branch }) => branch === undefined || !committed.has(makeGid(cluster, txid, branch)),
+  )
+  if (open.length === 0) return undefined
+  await run('SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED')
+  const all = await run(select(open)).catch((cause) => {
+    // Not a refusal, so that the session is closed: its next transaction might still get this level.
+    throw new Error(toError(cause).message, { cause })
+  })
+  const hidden = all.map(({ gid }) => gid).filter((gid) => !committed.has(gid))
+  if (hidden.length === 0) return undefined
+  return new ResourceMisconfiguredError(
+    resource,
+    `XA RECOVER no longer lists ${hidden.join(', ')}, which is still prepared in InnoDB and keeps its locks. Restart the database server, and recovery will end the branch as decided. Do not repair its data.`,
+  )
+}
+
+function conditionOf({ cluster, txid, branch }: UnlistedBranch): string {
+  const prefix = `${GID_PREFIX}${cluster}_${txid}_`
+  return branch === undefined ? `gid BETWEEN '${prefix}0' AND '${prefix}z'` : `gid = '${prefix}${branch}'`
 }

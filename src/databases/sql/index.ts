@@ -138,11 +138,13 @@ export {
 } from './pooled-session.ts'
 export type {
   BranchIdentity,
+  BranchPlace,
   Evidence,
   ListOptions,
   PreparedBranch,
   PreparedBranches,
   SettleResult,
+  UnlistedBranch,
   WitnessEntry,
   WitnessRange,
   WitnessRows,

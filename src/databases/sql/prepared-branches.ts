@@ -9,6 +9,16 @@ export interface BranchIdentity {
   readonly branch: BranchId
 }
 
+/** A branch that was prepared, and is no longer listed. Without `branch`, every branch of a transaction of which none is listed. */
+export type UnlistedBranch = Omit<BranchIdentity, 'branch'> & { readonly branch?: BranchId }
+
+/** Where on its server a branch has worked, as far as that is known. */
+export interface BranchPlace {
+  /** What `prepare` returned as evidence. */
+  readonly token?: string | undefined
+  readonly database?: string | undefined
+}
+
 /** The result of COMMIT or ROLLBACK of a prepared branch. */
 export type SettleResult =
   | { readonly kind: 'done' }
@@ -61,6 +71,12 @@ export interface PreparedBranches {
   find?(identity: BranchIdentity): Promise<{ readonly evidence: string | undefined } | undefined>
   commit(identity: BranchIdentity): Promise<SettleResult>
   abort(identity: BranchIdentity): Promise<SettleResult>
+  /**
+   * Call it before a decision is given up. Absent if every prepared branch is listed.
+   *
+   * @throws ResourceMisconfiguredError if one of them is hidden: still prepared, and listed again only after a restart
+   */
+  confirmEnded?(branches: readonly UnlistedBranch[], place?: BranchPlace): Promise<void>
   /** @param token what `prepare` returned as evidence, if it is known */
   evidence(identity: BranchIdentity, token: string | undefined): Promise<Evidence>
   /** Those of `gids` that have a witness row, which proves that they committed. Without this method, none has. */

@@ -124,6 +124,7 @@ function onDemand(database: Database): ComparedDatabase {
     name: database.name,
     inDoubt: {
       listOnPrimary: (cluster) => ask((inDoubt) => inDoubt.listOnPrimary!(cluster)),
+      confirmEnded: (branches) => ask(async (inDoubt) => inDoubt.confirmEnded?.(branches)),
       witnesses: {
         serverRun: () => ask(({ witnesses }) => witnesses!.serverRun()),
         page: (range) => ask(({ witnesses }) => witnesses!.page(range)),
