@@ -36,7 +36,7 @@ export function wrongTicket(
 
 export function branchOver({ txid, branch }: Pick<BranchKey, 'txid' | 'branch'>): BranchOverError {
   return new BranchOverError(
-    `branch ${branch} of transaction ${txid} accepts no more calls, because the transaction is ending or branchOver. Answer the caller with an error`,
+    `branch ${branch} of transaction ${txid} accepts no more calls, because the transaction is ending or over. Answer the caller with an error`,
   )
 }
 
