@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { checkHistory, ednLines, verdictText } from '../../lab/history/index.ts'
+import { meetNeeds, programOf } from '../../scripts/lib/needs.mjs'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { type Database, type Product, startDatabase } from '../isolation/database.support.ts'
 import { MODES } from './plan.ts'
@@ -63,6 +64,13 @@ if (values.out === undefined || values.help || !isUsable) {
   console.log(USAGE)
   process.exit(values.help ? 0 : 2)
 }
+
+const needs = seconds.filter((each) => each !== 'PostgreSQL').map((each) => each.toLowerCase())
+if (meetNeeds(needs).length > 0) {
+  console.error('A server is missing. Install it, or choose others with --second.')
+  process.exit(2)
+}
+if (needs.includes('mysql')) process.env.CONCORDAT_MYSQLD = programOf('mysql')
 
 const { out, adya, control } = values
 const name = control ? 'control' : 'level'
