@@ -1,11 +1,30 @@
 import { toError } from '../base/index.ts'
-import { ambientTransaction, warnOnce, within } from '../databases/sql/index.ts'
+import { ambientTransaction, refuseUnsafe, warnOnce, within } from '../databases/sql/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { requiredTransaction } from './ambient.ts'
 import { TransactionAbortedError, UnsupportedTransactionError } from './errors.ts'
 import { NestedScopes } from './nested-scopes.ts'
 import { mayRunAgain } from './retryable.ts'
 import type { Transaction } from './transaction.ts'
+
+/**
+ * Runs the method that has begun the current transaction.
+ * P10: NestJS subscribes to an Observable after the commit, and each of its statements would then commit by itself.
+ *
+ * @param name of the method, for messages
+ * @throws UnsafeCallError under `strict` if the result is an Observable, and what `work` throws
+ */
+export function runEager<T>(name: string, work: () => T | PromiseLike<T>): Promise<T> {
+  const tx = ambientTransaction()!
+  return within(tx, work).then((result) => {
+    const { subscribe, pipe } = (result ?? {}) as Record<string, unknown>
+    if (typeof subscribe !== 'function' || typeof pipe !== 'function') return result
+    const message = `${name} returns an Observable, whose work runs outside of the transaction. Return lastValueFrom() of it.`
+    if (tx.isStrict === true) throw refuseUnsafe(tx, message)
+    warnOnce(message)
+    return result
+  })
+}
 
 /**
  * Runs `work` in the caller's transaction. If it fails, only its own work is rolled back.

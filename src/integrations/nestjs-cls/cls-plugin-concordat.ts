@@ -11,6 +11,7 @@ import {
   Concordat,
   currentTransaction,
   refuseAfterFailure,
+  runEager,
   runJoined,
   runNested,
   type TransactionOptions,
@@ -31,6 +32,8 @@ export interface ClsPluginConcordatOptions extends Pick<ModuleMetadata, 'imports
 }
 
 type Work<R> = (...args: unknown[]) => Promise<R>
+
+const nameOf = (work: Work<unknown>): string => `${work.name.replace(/^bound /, '') || 'a callback'}()`
 
 const JOINING: readonly unknown[] = [Propagation.Required, Propagation.Supports, Propagation.Mandatory]
 
@@ -58,9 +61,7 @@ class ConcordatTransactionHost extends TransactionHost<ConcordatAdapter<unknown>
       return Promise.reject(new InvalidOptionsError('key', expected, options.key))
     }
     const run = (): Promise<R> => super.withTransaction(propagation, options, work)
-    return JOINING.includes(propagation)
-      ? runJoined(`${work.name.replace(/^bound /, '') || 'a callback'}()`, run)
-      : run()
+    return JOINING.includes(propagation) ? runJoined(nameOf(work), run) : run()
   }
 }
 
@@ -88,7 +89,7 @@ export class ClsPluginConcordat extends ClsPluginTransactional {
       // A wrapped pool finds the transaction by itself, so the client is always the same.
       optionsFactory: (concordat, [client]) => ({
         wrapWithTransaction: (given, work) =>
-          outside(() => concordat.transaction({ ...defaultTxOptions, ...given }, () => work())),
+          outside(() => concordat.transaction({ ...defaultTxOptions, ...given }, () => runEager(nameOf(work), work))),
         wrapWithNestedTransaction: (_given, work) => runNested(work),
         getFallbackInstance: () => client,
       }),

@@ -1,8 +1,11 @@
 import { Test } from '@nestjs/testing'
+import { Transactional } from '@nestjs-cls/transactional'
+import { ClsModule } from 'nestjs-cls'
 import { defer, of } from 'rxjs'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
 import { Concordat } from '../../client/index.ts'
+import { ClsPluginConcordat } from '../nestjs-cls/index.ts'
 import { ConcordatModule } from './concordat-module.ts'
 import { GlobalTransaction } from './global-transaction.ts'
 
@@ -29,26 +32,49 @@ test('an unknown propagation is refused, and so is a key for a method that never
     expect(() => GlobalTransaction({ propagation, key: String })).toThrow('one that begins a transaction')
 })
 
-class Lazy {
-  declare book: () => Promise<unknown>
-}
-const lazy = { value: () => defer(() => of('booked')) }
-GlobalTransaction()(Lazy.prototype, 'book', lazy)
-Object.defineProperty(Lazy.prototype, 'book', lazy)
+const observable = () => defer(() => of('booked'))
 
-test('P10: a method that returns an Observable is refused under strict, and otherwise causes a warning', async () => {
-  const book = async (strict: boolean): Promise<unknown> => {
-    const imports = [ConcordatModule.forRoot({ concordat: Concordat.over(new ScriptedCoordinators(), { strict }) })]
-    const module = await Test.createTestingModule({ imports, providers: [Lazy] }).compile()
-    onTestFinished(() => module.close())
-    return module.get(Lazy).book()
+class Lazy {
+  book(): unknown {
+    return observable()
   }
-  await expect(book(true)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  await book(false)
-  expect(warn.mock.calls.join()).toContain('Lazy.book() returns an Observable')
-})
+  async bookAsync(): Promise<unknown> {
+    return observable()
+  }
+  bookCls(): unknown {
+    return observable()
+  }
+  async bookClsAsync(): Promise<unknown> {
+    return observable()
+  }
+}
+const METHODS = ['book', 'bookAsync', 'bookCls', 'bookClsAsync'] as const
+for (const name of METHODS) {
+  const descriptor = { value: Lazy.prototype[name] }
+  const decorate = name.includes('Cls') ? Transactional() : GlobalTransaction()
+  decorate(Lazy.prototype, name, descriptor)
+  Object.defineProperty(Lazy.prototype, name, descriptor)
+}
+
+test.each(METHODS)(
+  'P10: %s() returns an Observable, which strict refuses, and otherwise causes a warning',
+  async (name) => {
+    const book = async (strict: boolean): Promise<unknown> => {
+      const imports = [
+        ConcordatModule.forRoot({ concordat: Concordat.over(new ScriptedCoordinators(), { strict }) }),
+        ClsModule.forRoot({ plugins: [new ClsPluginConcordat()] }),
+      ]
+      const module = await Test.createTestingModule({ imports, providers: [Lazy] }).compile()
+      onTestFinished(() => module.close())
+      return module.get(Lazy)[name]()
+    }
+    await expect(book(true)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    await book(false)
+    expect(warn.mock.calls.join()).toContain(`${name.includes('Cls') ? '' : 'Lazy.'}${name}() returns an Observable`)
+  },
+)
 
 test('an object that NestJS did not create says why it cannot begin a transaction', async () => {
   await expect(new Lazy().book()).rejects.toThrow('NestJS has not injected')

@@ -1,7 +1,7 @@
 import { Inject } from '@nestjs/common'
 import { InvalidOptionsError, option } from '../../base/index.ts'
-import { Concordat, type TransactionOptions } from '../../client/index.ts'
-import { ambientTransaction, refuseUnsafe, UnsafeCallError, warnOnce } from '../../databases/sql/index.ts'
+import { Concordat, runEager, type TransactionOptions } from '../../client/index.ts'
+import { UnsafeCallError } from '../../databases/sql/index.ts'
 import { checkPropagation, type Propagation, propagate } from './propagation.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: the parameters are those of the application's method
@@ -78,7 +78,7 @@ export function GlobalTransaction({
           ? fixed
           : { ...fixed, key: key.apply(this, args), fingerprint: fingerprint?.apply(this, args) }
       const begin = (): Promise<unknown> =>
-        this[CONCORDAT]?.transaction(options, () => checkEager(name, work())) ??
+        this[CONCORDAT]?.transaction(options, () => runEager(name, work)) ??
         Promise.reject(new UnsafeCallError(`${name} cannot begin a transaction, ${NOT_INJECTED}`))
       return propagate(propagation, { name, work, begin, hasKey: (options.key ?? undefined) !== undefined })
     }
@@ -86,17 +86,6 @@ export function GlobalTransaction({
     // Guards, interceptors and Swagger read the name of a handler.
     descriptor.value = Object.defineProperty(inTransaction, 'name', { value: method.name })
   }
-}
-
-/** P10: NestJS subscribes to an Observable after the commit, and each of its statements would then commit by itself. */
-function checkEager(name: string, result: unknown): unknown {
-  const { subscribe, pipe } = (result ?? {}) as Record<string, unknown>
-  if (typeof subscribe !== 'function' || typeof pipe !== 'function') return result
-  const message = `${name} returns an Observable, whose work runs outside of the transaction. Return lastValueFrom() of it.`
-  const tx = ambientTransaction()!
-  if (tx.isStrict === true) throw refuseUnsafe(tx, message)
-  warnOnce(message)
-  return result
 }
 
 /** Other decorators store metadata on the function itself, for example the route of a controller's method. */
