@@ -64,3 +64,16 @@ test('a refusal that repeating can not change comes at once', async () => {
   const coordinators = localClient(bench.coordinator, bench.clock)
   expect(await coordinators.commit({ ...request(), branches: [] })).toMatchObject({ code: 'TXN_VOTES_INCOMPLETE' })
 })
+
+test('a running transaction is presumed aborted only after its application has asked to settle it', async () => {
+  const bench = await TestCoordinator.leading()
+  const coordinators = localClient(bench.coordinator, bench.clock)
+  const txid = newTxid()
+  const ask = (settles: boolean) => coordinators.inquire({ clusterId: CLUSTER, txid, settle: settles }, 5_000)
+  coordinators.running?.([txid])
+  await ask(false)
+  const resolver = bench.inquire(txid)
+  await settle()
+  expect(resolver.word).toBe('preparing')
+  expect(await ask(true)).toMatchObject({ outcome: { kind: 'aborted' } })
+})

@@ -29,7 +29,7 @@ export function localClient(
     abort: (request, timeoutMs) =>
       repeat<Reply>(coordinator, clock, timeoutMs, (reply) => coordinator.abort(request, reply)),
     inquire: (request, timeoutMs) => {
-      coordinator.running.ended(source, request.txid)
+      if (request.settle) coordinator.running.ended(source, request.txid)
       return repeat<Reply>(coordinator, clock, timeoutMs, (reply) => coordinator.inquireProgress(request, reply))
     },
     claim: (request, timeoutMs) =>

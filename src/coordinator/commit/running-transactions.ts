@@ -21,7 +21,8 @@ export class RunningTransactions {
   }
 
   /**
-   * The application asks for the outcome of `txid`, so it no longer runs it, although its next report may come later.
+   * The application asks to settle `txid`, so it no longer runs it, although its next report may come later. An inquiry
+   * that only reads does not show this: a gateway sends those for its open transactions too.
    */
   ended(application: object, txid: Txid): void {
     this.#byApplication.get(application)?.delete(txid)

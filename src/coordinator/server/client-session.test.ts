@@ -1,17 +1,15 @@
 import { expect, test } from 'vitest'
 import { TXIDS } from '../../../lab/support/base/txids.ts'
+import { CLUSTER, newTxid, settle, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 import { parseBranchId, parseClusterId } from '../../base/index.ts'
 import type { Connection, Message } from '../../protocol/wire/index.ts'
 import type { ReplyTo } from '../commit/index.ts'
 import { ClientSession, type SessionServices } from './client-session.ts'
 
 /** A session that knows the database "flights", and what it sends. */
-function connect(): { receive: (message: Message) => void; sent: Message[] } {
+function connect(coordinator: object): { receive: (message: Message) => void; sent: Message[] } {
   const sent: Message[] = []
   const connection = { send: (message: Message) => sent.push(message) > 0 } as unknown as Connection
-  const coordinator = {
-    commit: (_: unknown, reply: ReplyTo) => reply({ kind: 'outcome', outcome: { kind: 'committed' } }),
-  }
   const limits = { openMax: 9, branchesMax: 9, bytesMax: 9_999 }
   const access = { callerAt: () => ({}), denialOf: () => undefined }
   const participants = { hasVoted: () => false }
@@ -21,7 +19,9 @@ function connect(): { receive: (message: Message) => void; sent: Message[] } {
 }
 
 test('a commit over a database that the configuration does not name is answered with a word about it, once', () => {
-  const { receive, sent } = connect()
+  const { receive, sent } = connect({
+    commit: (_: unknown, reply: ReplyTo) => reply({ kind: 'outcome', outcome: { kind: 'committed' } }),
+  })
   const commit = (...participants: readonly string[]): void => {
     const branches = participants.map((participant, at) => {
       return { branch: parseBranchId(at), kind: 'local', participant, vote: 'commit', evidence: undefined } as const
@@ -35,3 +35,20 @@ test('a commit over a database that the configuration does not name is answered 
   expect(sent.map(({ kind }) => kind)).toEqual(['outcome', 'unconfigured', 'outcome', 'outcome'])
   expect(sent[1]).toEqual({ kind: 'unconfigured', databases: ['hotel'], configured: ['flights'] })
 })
+
+test.each([
+  [false, 'preparing'],
+  [true, 'aborted presumed'],
+])(
+  'after its application inquires with settle: %s, the resolver finds a running transaction %s',
+  async (settles, word) => {
+    const bench = await TestCoordinator.leading()
+    const { receive } = connect(bench.coordinator)
+    const txid = newTxid()
+    receive({ kind: 'running', txids: [txid] })
+    receive({ kind: 'inquire', requestId: 1, clusterId: CLUSTER, txid, settle: settles })
+    const answer = bench.inquire(txid)
+    await settle()
+    expect(answer.word).toBe(word)
+  },
+)

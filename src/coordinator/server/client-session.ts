@@ -79,7 +79,7 @@ export class ClientSession extends ServerSession implements WaitSource {
       case 'abort':
         return coordinator.abort(message, (reply) => this.reply(message, reply))
       case 'inquire':
-        coordinator.running.ended(this, message.txid)
+        if (message.settle) coordinator.running.ended(this, message.txid)
         return coordinator.inquireProgress(message, (reply) => this.reply(message, reply))
       case 'ack':
         return this.#ack(message)
