@@ -2,6 +2,7 @@ import { sleep } from '../../../src/base/index.ts'
 import { dryRun } from '../../../src/workflows/saga/code-changes/dry-run.ts'
 import { Refused, type Saga, Sagas } from '../../../src/workflows/saga/index.ts'
 import { eventOf, type SagaHistory, sagaOf, stepOf } from '../../../src/workflows/saga/journal/saga-rows.ts'
+import { WAKE } from '../../../src/workflows/saga/journal/tables.ts'
 import type { Row } from '../databases/index.ts'
 import { type CodeApplication, CodeWorld } from './code-world.ts'
 import { keyOf } from './journal.ts'
@@ -165,6 +166,9 @@ function historyOf(id: string, { saga, step, event }: Interruption['rows']): Sag
   return {
     row: sagaOf([NAME, id, state, input, result, problem, 1, null, 0, 0]),
     steps: step.map((row) => stepOf([row.step, row.place, row.state, row.hasUndo, row.result])),
-    events: event.map((row) => eventOf([row.event, row.state, row.data, row.dueMs ?? null])),
+    // The journal leaves this row out of a history.
+    events: event
+      .filter((row) => row.event !== WAKE)
+      .map((row) => eventOf([row.event, row.state, row.data, row.dueMs ?? null])),
   }
 }

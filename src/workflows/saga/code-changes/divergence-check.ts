@@ -2,9 +2,9 @@ import { type Clock, sleep } from '../../../base/index.ts'
 import type { OwnedSaga } from '../execution/owned-saga.ts'
 import type { SagaHistory } from '../journal/saga-rows.ts'
 import type { ResultOrder } from '../replay/result-order.ts'
-import { nameInCode } from '../replay/stored-results.ts'
 import type { SagaCode } from '../saga.ts'
 import { dryRun } from './dry-run.ts'
+import { asksForNew, EarlierWaits } from './earlier-waits.ts'
 
 /** How long to wait for parallel branches to reach their steps: the function may await something else first. */
 const PARALLEL_MS = 1_000
@@ -59,26 +59,12 @@ export class DivergenceCheck {
     if (!(await this.#dryRun)) await this.#stopUnlessReached(`asks for the new ${kind} ${name}`, this.#steps)
   }
 
-  /**
-   * Resolves if the saga may wait for this event or sleep. A new one that replaces an earlier one would make the saga
-   * wait again, possibly forever.
-   */
+  /** Resolves if the saga may wait for this event or sleep. */
   async beforeWait(event: string, asked: ReadonlyMap<string, unknown>): Promise<void> {
-    const { events } = this.#history
-    const { renamed = {}, removed = [], added = [] } = this.#code.options
-    if (events.some((row) => row.event === event) || added.includes(nameInCode(event))) return
-    const isSleep = event.startsWith('#')
-    const isDeclared = (name: string): boolean => Object.hasOwn(renamed, name) || removed.includes(name)
-    const earlier = events.filter(
-      (row) => (row.state === 'awaited' || row.state === 'late') && row.event.startsWith('#') === isSleep,
-    )
-    const unasked = (): string[] =>
-      earlier
-        .filter((row) => !asked.has(row.event))
-        .map((row) => nameInCode(row.event))
-        .filter((name) => !isDeclared(name))
-    await this.#stopUnlessReached(`asks for the new ${isSleep ? 'sleep' : 'event'} ${nameInCode(event)}`, unasked)
-    if (!isSleep) await this.beforeNew('event', event)
+    const waits = new EarlierWaits(this.#history.events, this.#code.options, asked)
+    if (!waits.isNew(event)) return
+    await this.#stopUnlessReached(asksForNew(event), () => waits.replacedBy(event))
+    if (!event.startsWith('#')) await this.beforeNew('event', event)
   }
 
   /**
@@ -93,12 +79,10 @@ export class DivergenceCheck {
   async #passesDryRun(): Promise<boolean> {
     const { receipts, events } = this.#saga
     // Only the step names matter here. A compensation that the code no longer declares is detected when the saga
-    // compensates.
+    // compensates, and a replaced wait by `beforeWait`.
     const steps = receipts.all.filter(({ state }) => state !== 'due').map((row) => ({ ...row, hasUndo: false }))
-    return (
-      (await dryRun(this.#clock, { row: this.#history.row, steps, events: [...events.values()] }, this.#code)) ===
-      undefined
-    )
+    const history = { row: this.#history.row, steps, events: [...events.values()] }
+    return (await dryRun(this.#clock, history, this.#code, [])) === undefined
   }
 
   async #stopUnlessReached(what: string, missing: () => readonly string[]): Promise<void> {

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest'
 import { type Clock, systemClock } from '../../../base/index.ts'
 import { Refused, type Saga } from '../index.ts'
-import type { SagaRow, StepRow } from '../journal/saga-rows.ts'
+import type { EventState, SagaRow, StepRow } from '../journal/saga-rows.ts'
+import type { CodeChanges } from '../saga.ts'
 import { dryRun as dryRunCode } from './dry-run.ts'
 
 const row: SagaRow = {
@@ -108,4 +109,54 @@ test('a reservation that is still to be confirmed must be reached, also when the
   const returned = { hasReturned: true, result: '1' }
   expect(await dryRun(steps, (saga) => saga.tcc('seat', reservation), returned)).toBeUndefined()
   expect(await dryRun(steps, code('seat'), returned)).toContain('does not reach seat#confirm')
+})
+
+/** Checks code against a saga that has finished the step `seat`, and has these events and sleeps. */
+function checkWaits(
+  waits: Record<string, EventState>,
+  rest: (saga: Saga) => unknown,
+  options: CodeChanges = {},
+  over: Partial<SagaRow> = {},
+) {
+  const events = Object.entries(waits).map(([event, state]) => ({ event, state, data: '1', dueMs: undefined }))
+  const run = (saga: Saga): unknown => code('seat')(saga).then(() => rest(saga))
+  return dryRunCode(clock, { row: { ...row, ...over }, steps: [step('seat')], events }, { run, options })
+}
+const accepted = (saga: Saga): Promise<unknown> => saga.event('accepted')
+const inserted = (saga: Saga): unknown => accepted(saga).then(() => saga.event('approved'))
+
+test.each<[string, (saga: Saga) => unknown]>([
+  ['renames it', accepted],
+  ['inserts one before it', inserted],
+  [
+    'renames it beside another one',
+    (saga) => Promise.all([saga.event('paid'), code('car')(saga).then(() => accepted(saga))]),
+  ],
+  ['renames it after a new step', (saga) => saga.step('quote', () => [7]).then(([_price]) => accepted(saga))],
+])('a saga that waits for an event is reported if the code %s', async (_, rest) => {
+  expect(await checkWaits({ approved: 'awaited', paid: 'awaited' }, rest)).toContain(
+    'its code asks for the new event accepted, but no longer reaches approved',
+  )
+})
+
+test('a renamed sleep is reported, whether it is pending or over', async () => {
+  for (const state of ['awaited', 'late'] as const)
+    expect(await checkWaits({ '#sleep': state }, (saga) => saga.sleep(1, 'pause'))).toBe(
+      'its code asks for the new sleep pause, but no longer reaches sleep',
+    )
+})
+
+test('a new wait passes if it is declared, or replaces none', async () => {
+  const waits = { approved: 'awaited' } as const
+  const problems = await Promise.all([
+    checkWaits(waits, accepted, { renamed: { approved: 'accepted' } }),
+    checkWaits(waits, accepted, { removed: ['approved'] }),
+    checkWaits(waits, inserted, { added: ['accepted'] }),
+    checkWaits(waits, (saga) => Promise.all([accepted(saga), code('car')(saga).then(() => saga.event('approved'))])),
+    checkWaits(waits, (saga) => saga.sleep(1)),
+    checkWaits(waits, code('car')),
+    checkWaits({ ...waits, accepted: 'told' }, accepted),
+    checkWaits(waits, accepted, {}, { state: 'turning', problem: 'cancelled' }),
+  ])
+  expect(problems).toEqual(problems.map(() => undefined))
 })

@@ -10,6 +10,7 @@ import { ResultOrder } from '../replay/result-order.ts'
 import { asEvent, eventDataOf, eventOrderName, stepResultOf, storedEvent } from '../replay/stored-results.ts'
 import type { Saga, SagaCode, StepCallOptions, StepOptions } from '../saga.ts'
 import { never, Signal } from '../signal.ts'
+import { asksForNew, EarlierWaits } from './earlier-waits.ts'
 
 const ignored = (): (() => void) => () => {}
 
@@ -33,17 +34,24 @@ const ANYTHING: unknown = new Proxy(() => {}, {
 
 /**
  * Checks whether code matches a saga's history, by running its function without executing any step. Finished steps
- * return the results in their receipts. An unfinished step ends the run, unless finished steps remain to be reached: it
- * may have been inserted before them, so it returns a placeholder. An unfinished event or sleep always ends the run.
+ * return the results in their receipts. An unfinished step ends the run, unless finished steps or earlier waits remain
+ * to be reached: it may have been inserted before them, so it returns a placeholder. An unfinished event or sleep
+ * returns one only if it is declared as added.
  *
+ * @param waits the events and sleeps that a new one must not replace
  * @returns why the saga would become stuck with this code; undefined if it can continue
  */
-export async function dryRun(clock: Clock, history: SagaHistory, code: SagaCode): Promise<string | undefined> {
-  const first = new DryRun(clock, history, code, ANYTHING)
+export async function dryRun(
+  clock: Clock,
+  history: SagaHistory,
+  code: SagaCode,
+  waits = history.events,
+): Promise<string | undefined> {
+  const first = new DryRun(clock, history, code, waits, ANYTHING)
   const problem = await first.run()
   // The path to the finished steps may require a falsy result, so try again with `undefined`.
-  if (problem === undefined || !first.hasGuessed) return problem
-  return (await new DryRun(clock, history, code, undefined).run()) === undefined ? undefined : problem
+  if (problem === undefined || !first.mayHaveGuessedWrong) return problem
+  return (await new DryRun(clock, history, code, waits, undefined).run()) === undefined ? undefined : problem
 }
 
 class DryRun implements Saga {
@@ -57,6 +65,9 @@ class DryRun implements Saga {
   readonly #order: ResultOrder
   readonly #events: ReadonlyMap<string, EventRow>
   readonly #answers = new Map<string, Promise<EventRow>>()
+  /** The stored names of the events and sleeps that the function has requested. */
+  readonly #asked = new Set<string>()
+  readonly #waits: EarlierWaits
   /** Why no new step may begin, if the saga is compensating or its function has returned. */
   readonly #refusal: string | undefined
   /** The compensations and confirmations that the function has yet to declare. */
@@ -68,7 +79,13 @@ class DryRun implements Saga {
   #unfinished: string | undefined
   readonly #succeeded = new Signal()
 
-  constructor(clock: Clock, { row, steps, events }: SagaHistory, code: SagaCode, placeholder: unknown) {
+  constructor(
+    clock: Clock,
+    { row, steps, events }: SagaHistory,
+    code: SagaCode,
+    waits: readonly EventRow[],
+    placeholder: unknown,
+  ) {
     this.id = row.id
     this.begunAt = new Date(row.begunMs)
     this.#clock = clock
@@ -81,14 +98,15 @@ class DryRun implements Saga {
     this.#order = new ResultOrder(clock, events, code.options)
     const ended = row.hasReturned || row.state === 'turning' ? 'it has ended' : undefined
     this.#refusal = row.hasDiverged ? undefined : (row.problem ?? ended)
+    this.#waits = new EarlierWaits(this.#refusal === undefined ? waits : [], code.options, this.#asked)
     const open = this.#receipts.current.filter(
       (step) => isDueAfterReturn(step) || (!row.hasReturned && mustBeUndone(step)),
     )
     this.#undeclared = new Set(open.map(({ step }) => step))
   }
 
-  get hasGuessed(): boolean {
-    return this.#guesses > 0
+  get mayHaveGuessedWrong(): boolean {
+    return this.#guesses > 0 && this.#missing.length > 0
   }
 
   async run(): Promise<string | undefined> {
@@ -102,12 +120,12 @@ class DryRun implements Saga {
       )
     const end = await Promise.race([ended, this.#succeeded.fired.then(() => undefined), this.#idle()])
     // Steps that the function did not await may follow.
-    if (this.#missing.length > 0) await sleep(this.#clock, 0)
+    if (!this.#hasReachedAll) await sleep(this.#clock, 0)
     const missing = this.#missing
     // A compensating saga only needs its function to declare the compensations; how the function ends is irrelevant.
     const canCompensate = missing.length === 0 && !this.#row.hasReturned && this.#refusal !== undefined
     if (end?.startsWith('throws') === true && !canCompensate && this.#unfinished === undefined) return `its code ${end}`
-    if (missing.length === 0) return undefined
+    if (missing.length === 0) return this.#replacedWait()
     const where =
       this.#unfinished === undefined ? `it ${end ?? 'stalls'}` : `it reaches ${this.#unfinished}, which is not finished`
     return `its code does not reach ${missing.join(', ')} before ${where}`
@@ -148,6 +166,18 @@ class DryRun implements Saga {
     return [...new Set([...this.#undeclared, ...(this.#refusal === undefined ? this.#receipts.unreached : [])])]
   }
 
+  get #hasReachedAll(): boolean {
+    return this.#missing.length === 0 && this.#waits.unasked.length === 0
+  }
+
+  /** Describes the first new event or sleep that replaces an earlier one, if there is any. */
+  #replacedWait(): string | undefined {
+    if (this.#hasReachedAll) return undefined
+    const waits = this.#waits
+    const event = [...this.#asked].find((each) => waits.isNew(each) && waits.replacedBy(each).length > 0)
+    return event && `its code ${asksForNew(event)}, but no longer reaches ${waits.replacedBy(event).join(', ')}`
+  }
+
   async #replayStep<T>(name: string, hasUndo: boolean, hasConfirmation = false): Promise<Stored<T>> {
     const step = this.#receipts.begin(name)
     try {
@@ -156,7 +186,7 @@ class DryRun implements Saga {
       if (hasConfirmation) this.#undeclared.delete(confirmationOf(step))
       const row = this.#receipts.find(step)
       if (row === undefined || row.state === 'begun') return (await this.#withoutResult(step, true)) as Stored<T>
-      if (this.#unfinished !== undefined && this.#missing.length === 0) return await this.#succeed()
+      if (this.#unfinished !== undefined && this.#hasReachedAll) return await this.#succeed()
       await this.#order.inTurn(step, Promise.resolve())
       return stepResultOf(row, stepNoteIn(this.#events, step), this.#code.options) as Stored<T>
     } finally {
@@ -170,6 +200,7 @@ class DryRun implements Saga {
   #resolvedEvent(asked: string): Promise<EventRow> | undefined {
     const name = storedEvent(asked, this.#events, this.#code.options)
     this.#requests += 1
+    this.#asked.add(name)
     const event = this.#events.get(name)
     // A loop may request the same event forever.
     const isLooping = this.#requests > this.#events.size + this.#steps + 100 * GUESSES_MAX
@@ -182,9 +213,9 @@ class DryRun implements Saga {
   /** Handles a request that has no stored result. */
   async #withoutResult(name: string, mayGuess: boolean): Promise<unknown> {
     if (this.#refusal === undefined) this.#unfinished ??= name
-    // Parallel branches may still reach the missing steps.
-    if (this.#missing.length > 0) await sleep(this.#clock, 0)
-    if (this.#missing.length === 0) return this.#succeed()
+    // Parallel branches may still reach the missing steps and waits.
+    if (!this.#hasReachedAll) await sleep(this.#clock, 0)
+    if (this.#hasReachedAll) return this.#succeed()
     if (this.#guesses >= GUESSES_MAX || (this.#refusal === undefined && !mayGuess)) return never()
     this.#guesses += 1
     if (this.#refusal !== undefined) throw new Refused(this.#refusal)
