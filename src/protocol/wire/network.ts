@@ -85,7 +85,7 @@ export interface TlsOptions {
   readonly key?: string | Buffer | undefined
   /** The certificate chain of `key`. */
   readonly cert?: string | Buffer | undefined
-  /** The trusted authorities, instead of the system's authorities. */
+  /** The trusted authorities, instead of those that Node.js trusts. */
   readonly ca?: string | Buffer | undefined
   /**
    * Mutual TLS: accepts only dialers with a certificate signed by `ca`. `optional`: also accepts dialers without a

@@ -25,7 +25,7 @@ export interface HttpResponse {
 export interface HttpPlace {
   /** Without a trailing slash. */
   readonly url: string
-  /** PEM text or file: the service's certificate authority. Default: the machine's authorities. */
+  /** PEM text or file: the service's certificate authority. Default: those that Node.js trusts. */
   readonly ca: string | undefined
   /** The maximum number of idle connections to keep open. */
   readonly idleMax: number

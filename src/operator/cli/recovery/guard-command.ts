@@ -40,7 +40,8 @@ function print({ guard }: LeaderQuestions['guard']['answer']): void {
   printLines([
     bold(`Guarded: transactions begun from ${from} to ${new Date(guard.beforeMs).toISOString()}`),
     'that are missing in this log. A part of the log was lost, perhaps with their decisions, so the coordinators decide',
-    'nothing about them: prepared branches keep their locks, and applications see the outcome "unknown".',
+    'nothing about them: prepared branches keep their locks, and outcome() throws CoordinatorUnavailableError',
+    'for them, or returns "unknown" if it is given waitMs.',
     '\nWhat to do:',
     '  1. Run concordat in-doubt. It marks the affected branches with (guarded). The resolver finishes all others.',
     '  2. Settle each guarded transaction. If one of its branches committed, or its application saw "committed", commit',
