@@ -230,8 +230,14 @@ describe('tenants', { tags: ['slow'] }, () => {
     await leave(b, await claimed(a), 1)
     const concordat = replica({ decideIn: [wrap(a.url, 'a'), wrap(b.url, 'b')] })
     await expect.poll(() => concordat.resolve().then(() => b.resource.inDoubt.list())).toEqual([])
-    const tenants = new Tenants({ connectionsMax: 10, open: (name) => wrap(a.url, name) })
-    await expect(tenants.use('c', () => {})).rejects.toThrow(/option close must be/)
+  })
+
+  test('without the option close, the Sequelize instance of a tenant is closed', async () => {
+    const sequelize = new Sequelize((await servers.shard('pg', 'a', 0)).url, { logging: false })
+    const tenants = new Tenants({ connectionsMax: 10, open: (name) => postgres(sequelize, { name }) })
+    await tenants.use('a', () => sequelize.query('SELECT 1'))
+    await tenants.close()
+    await expect(sequelize.query('SELECT 1')).rejects.toThrow(/closed/)
   })
 
   test('databases of one server share a scanner, and another takes over if the first refuses connections', async () => {

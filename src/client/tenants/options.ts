@@ -8,7 +8,7 @@ export interface TenantsOptions<Database> {
    * connect. Recovery calls it too. The name may come from a user, so pass it as a setting of the pool, and not inside a URL.
    */
   readonly open: (name: string) => Database | Promise<Database>
-  /** Closes what `open` has created. Default: `database.pool.end()`. Required if an ORM has the connections. */
+  /** Closes what `open` has created. Default: `database.pool.end()`. */
   readonly close?: (database: Database) => unknown
   /**
    * For each server, the sizes of the open pools add up to at most this, which must be enough for two of them. Recovery may use one
@@ -52,11 +52,10 @@ export function checkName(name: unknown): void {
   throw new InvalidOptionsError('name', `a string of 1 to ${NAME_LENGTH_MAX} characters, without NUL`, name)
 }
 
-/** @throws InvalidOptionsError if `close` would leave the connections of an ORM open */
+/** @throws InvalidOptionsError if `close` is the default, and the database has no pool to end */
 export function checkClose(close: unknown, database: object): void {
-  const { pool } = database as { readonly pool?: { readonly isBorrowing?: boolean } }
-  if (close === endPool && (pool === undefined || pool.isBorrowing === true))
-    throw new InvalidOptionsError('close', 'a function that closes what open() has created, such as an ORM', undefined)
+  if (close === endPool && (database as { readonly pool?: unknown }).pool === undefined)
+    throw new InvalidOptionsError('close', 'a function that closes what open() has created', undefined)
 }
 
 /** mysql2's callback pool returns no promise. */

@@ -77,6 +77,7 @@ function overKnex(connection: Connection, database: Database, wrap: Wrap): Wrapp
       config: { pool: { max: client.pool.max } },
       getConnection: client.acquireConnection.bind(client),
       releaseConnection: release,
+      close: () => connection.close(),
       async destroyConnection(raw) {
         // Knex then drops it from the pool.
         Object.assign(raw, { __knex__disposed: 'closed by Concordat' })

@@ -35,6 +35,7 @@ interface ConnectionManager {
   getConnection(options?: object): Promise<Connection>
   releaseConnection(connection: Connection): void
   destroyConnection(connection: Connection): Promise<void>
+  close(): Promise<void>
 }
 
 /** The types of the private members that this file uses. */
@@ -75,7 +76,7 @@ export function overSequelize<Wrapped extends Resource<unknown> & { readonly poo
     releaseConnection: manager.releaseConnection.bind(manager),
     destroyConnection: manager.destroyConnection.bind(manager),
   }
-  const pool = poolOver(database, { ...manager, ...own })
+  const pool = poolOver(database, { ...manager, ...own, close: () => manager.close() })
   const resource = wrap(pool as never)
   const lend = (resource.pool as Record<string, Method>)[database === 'postgres' ? 'connect' : 'getConnection']!
   const overrides: typeof own = {
@@ -148,12 +149,14 @@ function assertShape(database: Database, sequelize: SequelizeShape): void {
 /** The connections of an ORM that has a pool of its own. */
 export type ConnectionSource = Pick<
   ConnectionManager,
-  'lib' | 'config' | 'getConnection' | 'releaseConnection' | 'destroyConnection'
+  'lib' | 'config' | 'getConnection' | 'releaseConnection' | 'destroyConnection' | 'close'
 >
 
-/** A driver's pool that hands out the connections of `source`. Its `end()` closes none of them. */
+/** A driver's pool that hands out the connections of `source`. Its `end()` closes `source`. */
 export function poolOver(database: Database, source: ConnectionSource): EventEmitter {
-  return Object.assign((database === 'postgres' ? pgPool : mysqlPool)(source), { isBorrowing: true })
+  const end = (callback?: Method): unknown =>
+    callback === undefined ? source.close() : void source.close().then(() => callback(), callback)
+  return Object.assign((database === 'postgres' ? pgPool : mysqlPool)(source), { end })
 }
 
 /** A pg Pool that hands out Sequelize's connections, and opens none itself. */

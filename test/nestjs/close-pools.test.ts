@@ -1,0 +1,48 @@
+import 'reflect-metadata'
+import * as onMysql from '@mikro-orm/mysql'
+import * as onPostgres from '@mikro-orm/postgresql'
+import { Sequelize } from 'sequelize'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
+import { Concordat } from '../../src/client/index.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
+import { ConcordatModule } from '../../src/exports/nestjs.ts'
+import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
+import { ormWorld, SERVERS, tagsOf } from '../integrations/orm-world.support.ts'
+import { startApplication } from './application.support.ts'
+
+const { url } = ormWorld()
+
+async function shutDown(database: unknown): Promise<void> {
+  const concordat = Concordat.over(new ScriptedCoordinators())
+  const imports = [ConcordatModule.forRoot({ concordat, participants: { database }, closePools: true })]
+  await (await startApplication({ imports })).close()
+}
+
+for (const server of SERVERS) {
+  describe(`closePools on ${server}`, tagsOf(server), () => {
+    test('closes the pool of Sequelize, which may be closed again', async () => {
+      const sequelize = new Sequelize(url(server), { logging: false })
+      onTestFinished(() => sequelize.close())
+      const database = (server === 'postgres' ? postgres : mysql)(sequelize, { name: 'orders' })
+      await sequelize.query('select 1')
+      await shutDown(database)
+      await expect(sequelize.query('select 1')).rejects.toThrow(/closed/)
+    })
+
+    test('closes the pool of MikroORM, which may be closed again', async () => {
+      const { MikroORM } = (server === 'postgres' ? onPostgres : onMysql) as typeof onPostgres
+      const orm = await MikroORM.init({
+        clientUrl: url(server),
+        entities: [],
+        discovery: { warnWhenNoEntities: false },
+      })
+      onTestFinished(() => orm.close())
+      const database = await mikroOrm(orm, { name: 'orders' })
+      await orm.em.execute('select 1')
+      await shutDown(database)
+      expect(await orm.isConnected()).toBe(false)
+    })
+  })
+}
