@@ -116,6 +116,23 @@ describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
       ['an exclusive lock of a branch that wrote', ['SELECT * FROM guests WHERE id = 1 FOR UPDATE', WRITE], TAKE_ROW],
     ])('%s is held until the other database has committed', (_name, steps, take) => expectGuard(steps, take))
 
+    if (product === 'MySQL') {
+      test.each(['UPDATE guests SET id = 1 WHERE id = 1', 'UPDATE audit SET n = 1', 'DELETE FROM guests WHERE id = 5'])(
+        'so is a lock before %j, which changes no row',
+        (write) => expectGuard([SHARE, write]),
+      )
+
+      test.each([
+        ['UPDATE guests SET id = 2 WHERE id = 9', [1, 2]],
+        ['DELETE FROM guests', []],
+      ])('so is a lock before %j, which commits without a warning', async (write, ids) => {
+        const warnings = watchWarnings()
+        await expectGuard([SHARE, write])
+        const rows = await guests.direct('SELECT id FROM guests ORDER BY id')
+        expect([rows.map(({ id }) => id), warnings()]).toEqual([ids, []])
+      })
+    }
+
     test('so is a share lock of a prepared statement', () =>
       expectGuard([
         async () => {

@@ -86,7 +86,8 @@ export class BranchLocks implements UnpreparedLocks {
   }
 
   get areLostAtPrepare(): boolean {
-    return this.#hasLock && !this.#hasWrite
+    // In MySQL, a write that changes no row keeps no lock. The counters reveal that if they were read before it.
+    return this.#hasLock && (!this.#hasWrite || (!this.#server.isMariadb && this.#before !== undefined))
   }
 
   get lost(): Error | undefined {
@@ -114,7 +115,7 @@ export class BranchLocks implements UnpreparedLocks {
 
   /** Call it when the branch is prepared after all. */
   warnIfReleased(): void {
-    if (this.#server.isMariadb ? this.#hasShareLock : this.areLostAtPrepare) this.#server.warnOfRelease()
+    if (this.#server.isMariadb ? this.#hasShareLock : this.#hasLock && !this.#hasWrite) this.#server.warnOfRelease()
   }
 
   async #counters(): Promise<string | undefined> {
