@@ -74,7 +74,7 @@ export class RecoveryUnfinishedError extends ConcordatError {
     super(
       `a recovery of ${directory} was begun and has not ended: its log may lack entries that can still be read. ` +
         'Nothing was changed. Run the command (concordat recover --force-new-cluster) again, and until it has ended ' +
-        'keep the copy that it made beside the directory.',
+        'keep the copy that it made first.',
     )
   }
 }

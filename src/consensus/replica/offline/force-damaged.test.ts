@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
-import type { MemoryDiskOptions } from '../../../../lab/fakes/memory-faults.ts'
+import { type MemoryDiskOptions, posixError } from '../../../../lab/fakes/memory-faults.ts'
 import { CRASH_OFFSET, CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'
 import { crashEverywhere } from '../../../../lab/support/replica/crash-everywhere.ts'
 import { CLUSTER } from '../../../../lab/support/replica/replica-group.ts'
 import { parseNodeId, systemClock } from '../../../base/index.ts'
 import { type Entry, EntryKind, type LogIndex, type SnapshotPosition, type Term } from '../../../protocol/index.ts'
-import { setAsideDamagedLog } from '../../../wal/index.ts'
+import { type Disk, diskWith, setAsideDamagedLog } from '../../../wal/index.ts'
 import { encodeMemberContext } from '../../decision-log/member-context.ts'
 import { type ConfigurationData, type HardState, simpleConfiguration, type WriteId } from '../../raft/index.ts'
 import { RaftStorage } from '../storage/raft-storage.ts'
@@ -111,7 +111,7 @@ function rot(disk: MemoryDisk, term: number, index: number): void {
   throw new Error('this entry is nowhere')
 }
 
-function force(disk: MemoryDisk): Promise<Forced> {
+function force(disk: Disk): Promise<Forced> {
   return forceNewCluster({
     disk,
     directory: DIRECTORY,
@@ -248,6 +248,26 @@ test('during an unfinished recovery, inspect reads the copy, and fails without i
   await expect(inspectDirectory(disk, DIRECTORY)).rejects.toMatchObject({ code: 'RECOVERY_REFUSED' })
   await expect(force(disk)).rejects.toThrow('log.before-recovery-1')
 })
+
+test.each(['EACCES', 'EROFS', 'ENOENT'])(
+  'if the parent refuses the copy with %s, a recovery keeps it in the directory, and continues from it',
+  async (code) => {
+    const onVolume = (disk: Disk): Disk =>
+      diskWith(disk, {
+        makeDirectory: (path) =>
+          `${path}/`.startsWith(`${DIRECTORY}/`) ? disk.makeDirectory(path) : Promise.reject(posixError(code, path)),
+      })
+    const fate: MemoryDiskOptions['fate'] = ({ kind, path }) =>
+      kind === 'remove' && path.endsWith('recovery.unfinished') ? 'crash' : 'done'
+    const dying = (await damagedDisk(true)).crash(() => 1, { fate })
+    await expect(force(onVolume(dying))).rejects.toThrow('crash')
+    const disk = dying.crash(() => 0, {})
+    const copy = `${DIRECTORY}/copy.before-recovery-1`
+    expect(await force(onVolume(disk))).toMatchObject({ copy, before: { begunFrom: copy } })
+    expect(await contents(disk)).toEqual([...texts(1, 21, 30), ...texts(2, 31, 69), GUARD])
+    expect((await force(onVolume(disk))).copy).toBe(`${DIRECTORY}/copy.before-recovery-2`)
+  },
+)
 
 test('a recovery finds the readable entries of a log that was being set aside when the node crashed', async () => {
   const begin = await damagedDisk(false)

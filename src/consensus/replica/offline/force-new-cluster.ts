@@ -12,7 +12,7 @@ import { RecoveryRefusedError } from './errors.ts'
 import { aloneConfiguration, forcedWrite, usedNodeIds } from './forced-entries.ts'
 import { type DirectoryReport, type Inspection, inspect } from './inspect.ts'
 import { lockedDisk } from './read-only-disk.ts'
-import { beginRecovery, begunFrom, copyBeside, endRecovery } from './recovery-copy.ts'
+import { beginRecovery, begunFrom, copyForRecovery, endRecovery } from './recovery-copy.ts'
 
 export interface ForceOptions {
   readonly disk: Disk
@@ -43,7 +43,7 @@ export interface Forced {
  * All readable entries of its log become committed, whatever the lost majority did. A decision that only the lost nodes
  * had is gone. All other ids are retired, so that none of the lost nodes can take part again.
  *
- * 1. The directory is copied to a directory beside it. If the log is intact, the recovery only appends to it.
+ * 1. The directory is copied. If the log is intact, the recovery only appends to it.
  * 2. A damaged log is replaced. First a durable marker file makes the copy authoritative (recovery-copy.ts).
  * 3. The damaged log is set aside, and a new one is created with the lost-log mark.
  * 4. The readable entries of the copy are written into the fresh log, followed by the entry that makes this node the
@@ -63,7 +63,7 @@ export async function forceNewCluster(options: ForceOptions): Promise<Forced> {
     const inspection = await inspect(disk, begun ?? directory, clock, later)
     const before = { ...inspection.report, begunFrom: begun }
     const configuration = configurationFor(before, options)
-    const copy = begun ?? (await copyBeside(disk, directory, 'before-recovery'))
+    const copy = begun ?? (await copyForRecovery(disk, directory))
     const replaces = begun !== undefined || before.logDamage !== undefined
     // Written again even if it exists: an earlier run's marker may not be durable yet.
     if (replaces) await beginRecovery(disk, directory, copy)

@@ -21,9 +21,16 @@ const NAME_BYTES_MAX = 4096
 /** The files of a node's state. Locks and logs that were set aside earlier are left out. */
 const STATE_FILES = /\.(wal|aside|snap)$/
 
-/** Durably records that from now on only `copy`, beside the directory, contains all readable entries. */
+/** The parent of a mounted volume may refuse a new directory. Node's recursive `mkdir` can report that as ENOENT. */
+const NOT_WRITABLE: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOENT'])
+
+/** Precedes the recorded name of a copy that is inside the directory, and not beside it. */
+const INSIDE = './'
+
+/** Durably records that from now on only `copy` contains all readable entries. */
 export function beginRecovery(disk: Disk, directory: string, copy: string): Promise<void> {
-  return writeWhole(disk, `${directory}/${UNFINISHED}`, Buffer.from(basename(copy)))
+  const name = `${copy.startsWith(`${directory}/`) ? INSIDE : ''}${basename(copy)}`
+  return writeWhole(disk, `${directory}/${UNFINISHED}`, Buffer.from(name))
 }
 
 /** Ends the recovery: the directory can be opened again, and the copy is no longer needed. */
@@ -39,26 +46,29 @@ export function endRecovery(disk: Disk, directory: string): Promise<void> {
 export async function begunFrom(disk: Disk, directory: string): Promise<string | undefined> {
   const { files } = await listFiles(disk, directory)
   if (!files.includes(UNFINISHED)) return undefined
-  const name = (await readWhole(disk, `${directory}/${UNFINISHED}`)).toString('utf8', 0, NAME_BYTES_MAX)
-  const parent = dirname(directory)
+  const recorded = (await readWhole(disk, `${directory}/${UNFINISHED}`)).toString('utf8', 0, NAME_BYTES_MAX)
+  const name = basename(recorded)
+  const parent = recorded.startsWith(INSIDE) ? directory : dirname(directory)
   if ((await disk.list(parent)).includes(name)) return `${parent === '/' ? '' : parent}/${name}`
   throw new RecoveryRefusedError(
-    `A recovery of ${directory} was begun and has not ended, and the copy that it made first (${name}, beside it) is gone. Put that copy back, use another node's directory, or restore a backup.`,
+    `A recovery of ${directory} was begun and has not ended, and the copy that it made first (${name} in ${parent}) is gone. Put that copy back, use another node's directory, or restore a backup.`,
   )
 }
 
 /**
- * Durably copies a data directory to one beside it, before something changes it. If setting a damaged log aside was
- * interrupted, the copy has the moved files at their original paths.
+ * Durably copies a data directory to one beside it, or inside it if its parent is not writable. If setting a damaged
+ * log aside was interrupted, the copy has the moved files at their original paths.
  *
  * @returns the path of the copy
  */
-export async function copyBeside(disk: Disk, directory: string, suffix: string): Promise<string> {
-  const target = await freeName(disk, directory, suffix)
+export async function copyForRecovery(disk: Disk, directory: string): Promise<string> {
+  const target = await makeTarget(disk, directory).catch((error: NodeJS.ErrnoException) => {
+    if (!NOT_WRITABLE.has(error.code)) throw error
+    return makeTarget(disk, `${directory}/copy`)
+  })
   for (const folder of ['', '/snapshots']) {
     const places = await stateFilesIn(disk, `${directory}${folder}`)
-    if (folder !== '' && places.size === 0) continue
-    await disk.makeDirectory(`${target}${folder}`)
+    if (folder !== '' && places.size > 0) await disk.makeDirectory(`${target}${folder}`)
     for (const [name, from] of places) await copyFile(disk, from, `${target}${folder}/${name}`)
   }
   return target
@@ -71,11 +81,15 @@ async function stateFilesIn(disk: Disk, folder: string): Promise<ReadonlyMap<str
   return new Map([...places, ...(await segmentPaths(disk, folder))])
 }
 
-async function freeName(disk: Disk, directory: string, suffix: string): Promise<string> {
-  const taken = new Set(await disk.list(dirname(directory)))
-  let number = 1
-  while (taken.has(`${basename(directory)}.${suffix}-${number}`)) number++
-  return `${directory}.${suffix}-${number}`
+/** Creates the directory `<stem>.before-recovery-<n>`, with the first free number. */
+async function makeTarget(disk: Disk, stem: string): Promise<string> {
+  const taken = new Set(await disk.list(dirname(stem)))
+  for (let number = 1; ; number++) {
+    const target = `${stem}.before-recovery-${number}`
+    if (taken.has(basename(target))) continue
+    await disk.makeDirectory(target)
+    return target
+  }
 }
 
 async function copyFile(disk: Disk, from: string, to: string): Promise<void> {
