@@ -21,11 +21,13 @@ const DENIED = { code: 'REQUEST_REFUSED', refusal: 'ACCESS_DENIED', retryable: f
 
 /** Nothing listens at the second address. */
 const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+const refusals: string[] = []
 let server: CoordinatorServer
 beforeAll(async () => {
   const members = [{ id: 1, address: addresses[0] }]
   const config = configSchema.parse({ cluster: 'trips', node: 1, data: '/data', members, access: rulesWith('right') })
-  server = await CoordinatorServer.start(config, silentLogger, { disk: new MemoryDisk() })
+  const observers = [{ refused: (code: string) => void refusals.push(code) }]
+  server = await CoordinatorServer.start(config, silentLogger, { disk: new MemoryDisk(), observers })
 })
 afterAll(() => server.stop())
 
@@ -43,6 +45,7 @@ test.each([{}, { clusterId: 'trips' }])('a client (%j) with a wrong token is ref
   await expect(client.outcome(newTxid(), { timeoutMs })).rejects.toThrow(/token that is not in access\.tokens/)
   await expect(client.uncommitted(newTxid(), []), 'the outbox must not guess').rejects.toMatchObject(DENIED)
   expect(warnings).toEqual([expect.stringContaining('ACCESS_DENIED')])
+  expect(refusals.splice(0), 'for the metrics').toContain('ACCESS_DENIED')
 })
 
 test('a connected client is refused once its token is revoked, and works again once it is restored', async () => {

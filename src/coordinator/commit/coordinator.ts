@@ -166,8 +166,13 @@ export class Coordinator {
     this.inquire(request, (answer) => {
       if (request.settle || answer.kind !== 'outcome' || answer.outcome.kind !== 'committed') return reply(answer)
       const uncommitted = this.awaited(request.txid)?.map(({ participant }) => participant)
-      reply(uncommitted === undefined ? refusal('NOT_LEADER', this.#leader) : { ...answer, uncommitted })
+      this.#answer(reply, uncommitted === undefined ? refusal('NOT_LEADER', this.#leader) : { ...answer, uncommitted })
     })
+  }
+
+  /** Notifies the observers of a refusal. The server calls it for requests that it refuses before they get here. */
+  noteRefusal(code: Refusal['code']): void {
+    for (const observer of this.#observers) observer.refused?.(code)
   }
 
   /**
@@ -575,7 +580,7 @@ export class Coordinator {
 
   /** Catches errors of a caller's callback, so that other callers get their answers and the state machine continues. */
   #answer<Answer extends Reply | ClaimReply>(reply: (answer: Answer) => void, answer: Answer): void {
-    if (answer.kind === 'refused') for (const observer of this.#observers) observer.refused?.(answer.code)
+    if (answer.kind === 'refused') this.noteRefusal(answer.code)
     try {
       reply(answer)
     } catch (error) {

@@ -7,13 +7,21 @@ import type { ReplyTo } from '../commit/index.ts'
 import { ClientSession, type SessionServices } from './client-session.ts'
 
 /** A session that knows the database "flights", and what it sends. */
-function connect(coordinator: object): { receive: (message: Message) => void; sent: Message[] } {
+function connect(coordinator: object, more: object = {}): { receive: (message: Message) => void; sent: Message[] } {
   const sent: Message[] = []
   const connection = { send: (message: Message) => sent.push(message) > 0 } as unknown as Connection
   const limits = { openMax: 9, branchesMax: 9, bytesMax: 9_999 }
   const access = { callerAt: () => ({}), denialOf: () => undefined }
   const participants = { hasVoted: () => false }
-  const services = { access, coordinator, limits, participants, databases: ['flights'] } as unknown as SessionServices
+  const services = {
+    access,
+    coordinator,
+    limits,
+    participants,
+    databases: ['flights'],
+    hint: () => undefined,
+    ...more,
+  } as unknown as SessionServices
   new ClientSession(connection, services)
   return { receive: (message) => connection.onMessage?.(message), sent }
 }
@@ -52,3 +60,13 @@ test.each([
     expect(answer.word).toBe(word)
   },
 )
+
+test.each([
+  ['CLIENT_OVER_QUOTA', { limits: { openMax: 0, branchesMax: 0, bytesMax: 0 } }],
+  ['ACCESS_DENIED', { access: { callerAt: () => ({}), denialOf: () => ({ code: 'ACCESS_DENIED', message: '' }) } }],
+])('a refusal with %s is reported to the observers', (code, services) => {
+  const noted: string[] = []
+  const { receive, sent } = connect({ noteRefusal: (each: string) => noted.push(each) }, services)
+  receive({ kind: 'commit', requestId: 1, clusterId: CLUSTER, txid: newTxid(), timeoutMs: 9, branches: [] })
+  expect([sent, noted]).toMatchObject([[{ code }], [code]])
+})

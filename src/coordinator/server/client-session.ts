@@ -1,5 +1,6 @@
 import { makeGid } from '../../base/index.ts'
-import { type BranchRecord, type ClaimReply, type DeadlockVictim, databaseOf, refusal } from '../../protocol/index.ts'
+import type { BranchRecord, ClaimReply, DeadlockVictim, Refusal } from '../../protocol/index.ts'
+import { databaseOf, refusal } from '../../protocol/index.ts'
 import { type Connection, type Message, UNCONFIGURED_MAX } from '../../protocol/wire/index.ts'
 import type { Authorizer, Caller, Denial } from '../access/index.ts'
 import { type ClientLimits, ClientQuota } from '../access/index.ts'
@@ -100,9 +101,14 @@ export class ClientSession extends ServerSession implements WaitSource {
 
   #deny(message: Message, { code, message: reason }: Denial): void {
     if (message.kind === 'commit' || message.kind === 'abort' || message.kind === 'inquire')
-      this.reply(message, refusal(code, undefined, reason))
-    else if (message.kind === 'claim') this.#claimed(message, refusal(code, undefined, reason))
+      this.reply(message, this.#refusal(code, reason))
+    else if (message.kind === 'claim') this.#claimed(message, this.#refusal(code, reason))
     if (++this.#denials >= DENIALS_MAX) this.close('too many of its messages were denied')
+  }
+
+  #refusal(code: Refusal['code'], reason: string): Refusal {
+    this.#services.coordinator.noteRefusal(code)
+    return refusal(code, undefined, reason)
   }
 
   #claimed({ requestId }: Extract<Message, { kind: 'claim' }>, reply: ClaimReply): void {
@@ -127,7 +133,7 @@ export class ClientSession extends ServerSession implements WaitSource {
     const limit = this.#quota.acquire(message)
     if (limit !== undefined) {
       const reason = `this application has reached its limit of ${limit} at this coordinator, so the request was refused and nothing was changed; repeat it in a moment`
-      return this.reply(message, refusal('CLIENT_OVER_QUOTA', undefined, reason))
+      return this.reply(message, this.#refusal('CLIENT_OVER_QUOTA', reason))
     }
     this.#warnUnconfigured(message.branches)
     this.#services.coordinator.commit(message, (reply) => {

@@ -377,7 +377,10 @@ export class CoordinatorServer {
   #greet(hello: Hello, remote: RemoteParty): Welcome | Rejected {
     if (hello.role === 'kv') return noStore(hello.name)
     const denial = this.#denialOf(hello, remote)
-    if (denial !== undefined) return { kind: 'rejected', ...denial }
+    if (denial !== undefined) {
+      this.#coordinator.noteRefusal(denial.code)
+      return { kind: 'rejected', ...denial }
+    }
     if (hello.role === 'peer') {
       const rejection = this.#replica.acceptPeer(hello, remote.address)
       if (rejection !== undefined) return rejection
