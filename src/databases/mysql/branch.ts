@@ -30,9 +30,9 @@ import {
 import type { BranchLocks } from './branch-locks.ts'
 import { insertCommitRow } from './decisions.ts'
 import type { MysqlPooledSession } from './driver.ts'
-import { isRecoverable } from './errors.ts'
+import { isDenied, isRecoverable } from './errors.ts'
 import { type KeyServer, reserveKey, resultStatement, runTogether } from './keys.ts'
-import type { WitnessRow } from './witness.ts'
+import { unusableTable, type WitnessRow } from './witness.ts'
 import { DETACH_MS, endPrepared, findHidden, isListed, xaRecover, xidLiteral } from './xa.ts'
 
 export const MYSQL_STATEMENTS: StatementRules = {
@@ -184,15 +184,15 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
 
   /** @returns why the row could not be written */
   async writeWitness(held: MysqlPooledSession<unknown>, commit: WitnessEntry['commit']): Promise<Error | undefined> {
-    if (this.#hasRow) return undefined
-    const { gid, identity, witness, onNoWitness } = this.#own
+    const { gid, identity, witness, access, onNoWitness } = this.#own
+    if (this.#hasRow || witness === undefined) return undefined
     try {
-      await witness?.table.write(held.run, gid, identity, commit)
-      this.#hasRow = witness !== undefined
+      await witness.table.write(held.run, gid, identity, commit)
+      this.#hasRow = true
       return undefined
     } catch (error) {
       onNoWitness()
-      return toError(error)
+      return isDenied(error) ? unusableTable(access.resource, witness.table, error) : toError(error)
     }
   }
 

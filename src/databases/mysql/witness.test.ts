@@ -72,6 +72,19 @@ eachProduct(
       )
     })
 
+    test('a user that lacks privileges on a configured table is told what to grant', async () => {
+      const advice = expect.stringMatching(/guarded.*Grant SELECT, INSERT, UPDATE, DELETE and CREATE/)
+      const misconfigured = { code: 'RESOURCE_MISCONFIGURED', message: advice }
+      const resource = mysql(poolOf({}, 'poor'), { name: 'hotels', witness: 'guarded' })
+      await expect(resource.begin(newIdentity())).rejects.toMatchObject(misconfigured)
+      expect(await resource.check()).toMatchObject([{ severity: 'fatal', what: 'refused', message: advice }])
+      await mysql(poolOf(), { name: 'hotels', witness: 'guarded' }).check()
+      await admin.query('grant select on app.guarded to poor')
+      const branch = await resource.begin(newIdentity())
+      await branch.session.query('insert into seats values (1)')
+      expect(await branch.prepare()).toMatchObject({ kind: 'abort', cause: misconfigured })
+    })
+
     test('without an option every branch leaves a row, and the coordinators prove its end, whatever database they look from', async () => {
       const [committed, aborted] = [await prepared(poolOf()), await prepared(poolOf())]
       await committed.branch.commit()

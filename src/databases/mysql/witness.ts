@@ -1,6 +1,7 @@
 import type { Clock, ClusterId, Gid } from '../../base/index.ts'
 import { withoutWitnessMark, withWitnessMark } from '../../protocol/index.ts'
 import type { BranchIdentity, BranchPlace, SetupProblem, WitnessRows } from '../sql/index.ts'
+import { ResourceMisconfiguredError } from '../sql/index.ts'
 import { isInaccessible, isReadOnly, isRefusal } from './errors.ts'
 import { NO_LIMIT } from './own-statements.ts'
 import type { Run } from './shapes.ts'
@@ -13,6 +14,7 @@ const TOKEN = /^witness:(.{1,64}\.\w{1,64})$/
 const DEFAULT_NAME = new RegExp(`(?<=\\.)${DEFAULT_WITNESS_TABLE}$`)
 /** How long branches go without rows before the table is tried again. */
 const RETRY_MS = 60_000
+const ADVICE = 'Grant SELECT, INSERT, UPDATE, DELETE and CREATE on it to this user, or set witness: false.'
 
 /** Explains the consequence of having no witness rows. */
 export const WITHOUT_ROWS =
@@ -60,6 +62,7 @@ export class Witness {
         token: withWitnessMark(`witness:${name}`, name.replace(DEFAULT_NAME, '')),
       }
     } catch (refusal) {
+      if (this.isRequired && isInaccessible(refusal)) throw unusableTable(this.#resource, this.table, refusal)
       if (this.isRequired || !isRefusal(refusal) || isReadOnly(refusal)) throw refusal
       this.#offUntilMs = this.#clock.monotonicMs() + RETRY_MS
       this.#warn(refusal)
@@ -74,6 +77,7 @@ export class Witness {
       if (!this.isRequired) await this.table.tryAll(run)
       return []
     } catch (refusal) {
+      if (this.isRequired && isInaccessible(refusal)) throw unusableTable(this.#resource, this.table, refusal)
       if (this.isRequired || !isRefusal(refusal)) throw refusal
       return [{ severity: 'warning', what: 'witnessOff', message: this.#explain(refusal) }]
     }
@@ -165,8 +169,14 @@ export class Witness {
   }
 
   #explain(refusal: unknown): string {
-    return `the table ${this.table.name} can't be used (${(refusal as Error).message}). ${WITHOUT_ROWS} Grant SELECT, INSERT, UPDATE, DELETE and CREATE on it to this user, or set witness: false.`
+    return `the table ${this.table.name} can't be used (${(refusal as Error).message}). ${WITHOUT_ROWS} ${ADVICE}`
   }
+}
+
+/** The error for a witness table that is needed, but that this user can't use. */
+export function unusableTable(resource: string, table: WitnessTable, cause: unknown): Error {
+  const what = `the witness table ${table.name} can't be used (${(cause as Error).message}). ${ADVICE}`
+  return new ResourceMisconfiguredError(resource, what, { cause })
 }
 
 function tableIn(token: string | undefined): WitnessTable | undefined {
