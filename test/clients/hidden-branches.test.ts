@@ -11,6 +11,7 @@ import { mysql } from '../../src/databases/mysql/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { connect, Servers } from '../deciding-database/deployment.support.ts'
 import { testFolder } from '../support/fixtures.support.ts'
+import { Fleet } from '../support/fleet.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
@@ -23,17 +24,21 @@ const problemsOf = async (concordat: Concordat) => (await concordat.resolve()).p
 async function setUp() {
   const [server, preparing] = await Promise.all([servers.deciding('MariaDB'), servers.preparing()])
   const url = await servers.database('MariaDB', server)
-  const flights = connect('pg', await servers.database('pg', preparing), 'flights')
+  const flightsUrl = await servers.database('pg', preparing)
+  const flights = connect('pg', flightsUrl, 'flights')
+  const neighbourUrl = await servers.database('MariaDB', server)
   const warnings: string[] = []
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) }
   const observer = connect('MariaDB', url, 'observer')
   return {
     url,
+    flightsUrl,
+    neighbourUrl,
     flights,
     logger,
     warnings,
     /** Another database of the same server, with a witness table of its own. */
-    neighbour: connect('MariaDB', await servers.database('MariaDB', server), 'hotels').resource,
+    neighbour: connect('MariaDB', neighbourUrl, 'hotels').resource,
     booked: async () => (await observer.query('SELECT id FROM bookings')).length,
     restart: () => server.kill().then(() => server.restart()),
   }
@@ -130,6 +135,28 @@ test.each(['recovery', 'another session'] as const)(
     await expect.poll(() => problemsOf(concordat)).toEqual([])
   },
 )
+
+test('a fleet keeps waiting for a branch that is hidden by its own commit', async () => {
+  const { url, flightsUrl, neighbourUrl, flights, logger, booked, restart } = await setUp()
+  const resources = [
+    { name: 'flights', kind: 'postgres' as const, url: flightsUrl },
+    { name: 'hotels', kind: 'mysql' as const, url: neighbourUrl },
+  ]
+  const fleet = await Fleet.start({ size: 1, config: { resources } })
+  const hotels = closing(url, 'hotels', 'recovery')
+  const concordat = new Concordat({ coordinators: fleet.addresses, logger, closeTimeoutMs: 1 })
+  onTestFinished(() => concordat.close())
+  const booking = concordat.transaction(() =>
+    Promise.all([flights.book(1), hotels.query('INSERT INTO bookings (id) VALUES (1)')]),
+  )
+  await expect.poll(() => problemsOf(concordat)).toEqual([expect.stringMatching(REPORT)])
+  expect(await booked()).toBe(0)
+  expect((await fleet.leader()).transactions.decided).toBe(1)
+  await restart()
+  await expect.poll(() => concordat.resolve().then(booked)).toBe(1)
+  await booking
+  await expect.poll(() => problemsOf(concordat)).toEqual([])
+})
 
 test('another session pauses before it ends a branch whose own session may be closing', async () => {
   const { url, booked } = await setUp()
