@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { amount } from '../../../lab/support/base/extent.ts'
 import {
@@ -97,6 +98,16 @@ describe('after etcd was restored', { tags: ['etcd'] }, () => {
     await leader.append('end')
     expect(leader.recorder.applied.slice(-3)).toEqual(['j', 'guard', 'end'])
     for (const { recorder } of [early, late]) expect(recorder.applied).toEqual(['shared', 'lost', 'same'])
+  })
+
+  test('the mark that the manual tells an operator to write makes the first leader set the guard', async () => {
+    const manual = readFileSync(new URL('../../../docs/operating/etcd.md', import.meta.url), 'utf8')
+    const [, name, value] = /^etcdctl put \/concordat\/trips\/(\w+) '(.+)'$/m.exec(manual)!
+    const etcd = await startEtcd()
+    await (await lead(etcd, ['shared'])).log.close()
+    await etcd.client.transact({ success: [{ kind: 'put', key: `${keys.prefix}${name}`, value: value! }] })
+    const { recorder } = await lead(etcd, ['new'])
+    expect([recorder.applied, recorder.appliedAtLeading]).toEqual([['shared', 'guard', 'new'], 2])
   })
 
   test('a follower applies nothing from a watch that reached the restored etcd', async () => {

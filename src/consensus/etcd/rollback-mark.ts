@@ -3,7 +3,10 @@ import type { KeyValue, Operation } from './client/messages.ts'
 import type { Keys } from './keys.ts'
 import { readValue } from './values.ts'
 
-/** The value of the key `rollback`: the last rollback of the log that a coordinator noticed. */
+/**
+ * The value of the key `rollback`: the last rollback of the log that a coordinator noticed. Operators also write it by
+ * hand (docs/operating/etcd.md), so its format must stay.
+ */
 export interface RollbackMark {
   /** What that coordinator found. */
   readonly reason: string
