@@ -1,9 +1,11 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import mysql2 from 'mysql2/promise'
 import postgresJs from 'postgres'
 import type * as client from '../src/exports/concordat.ts'
+import type * as mysqlAdapter from '../src/exports/mysql.ts'
 import type * as adapter from '../src/exports/postgres.ts'
-import { credit, debit, driveAccounts, openPool } from './lib/accounts.ts'
+import { credit, debit, driveAccounts, MARIADB_CREDIT, openPool } from './lib/accounts.ts'
 import { perSecondOf } from './lib/samples.ts'
 
 /** `single` is no transfer: it has a deciding database, and only debits an account there. */
@@ -30,15 +32,24 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
     const query = ({ text, values }: ReturnType<typeof debit>) => database.sql.unsafe(text, values, { prepare: true })
     return Object.assign(database, { query })
   }
-  const [left, right] = [connect('left', urls[0]!), connect('right', urls[1]!)]
-  const resources = [left, right]
+  const connectCredited = (url: string) => {
+    if (!url.startsWith('mysql:')) {
+      const resource = connect('right', url)
+      return { resource, credit: (account: number) => resource.query(credit(account)) }
+    }
+    const { mysql } = load('concordat/mysql') as typeof mysqlAdapter
+    const resource = mysql(mysql2.createPool({ uri: url, connectionLimit: sessions }), { name: 'right' })
+    return { resource, credit: (account: number) => resource.query(MARIADB_CREDIT, [account]) }
+  }
+  const [left, right] = [connect('left', urls[0]!), connectCredited(urls[1]!)]
+  const resources = [left, right.resource]
   const concordat =
     mode === 'embedded'
       ? await Concordat.embedded({ dataDir, resources })
       : new Concordat(mode === 'fleet' ? { coordinators } : { decideIn: left, resources, create: true })
   const transfer = (account: number): Promise<void> =>
     concordat.transaction(async () => {
-      await Promise.all([left.query(debit(account)), mode !== 'single' && right.query(credit(account))])
+      await Promise.all([left.query(debit(account)), mode !== 'single' && right.credit(account)])
     })
   return {
     rate: async (callers: number, seconds: number): Promise<number> =>

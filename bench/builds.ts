@@ -5,24 +5,25 @@ import { parseArgs } from 'node:util'
 import { previousReleaseFolder, RELEASE_NEEDS } from '../scripts/lib/releases.mjs'
 import type * as buildsLoad from './builds-load.ts'
 import type { Mode } from './builds-load.ts'
-import { openAccounts } from './lib/accounts.ts'
+import { openAccountsIn } from './lib/accounts.ts'
 import { root } from './lib/built.ts'
 import { type Load, startLoad } from './lib/load.ts'
 import { count, interval, progress, table } from './lib/report.ts'
 import { inRun, LONG_WAIT_FLAGS, type Run } from './lib/run.ts'
 import { inTurns, warmUp } from './lib/samples.ts'
-import { resolving, startFleet, startTwoPostgres } from './lib/servers.ts'
+import { resolving, startFleet, startMariadb, startPostgres } from './lib/servers.ts'
 import { median, medianRatio, sum } from './lib/statistics.ts'
 
 const HELP = `Compares the transfer rates of built clones, in interleaved rounds on the same servers.
 
   npm run bench:builds -- [BUILD …] [--modes deciding,embedded,fleet] [--callers 1,8,32] [--seconds 150]
-                          [--processes 2] [--warm-up 30000]
+                          [--processes 2] [--warm-up 30000] [--mariadb]
 
 BUILD is PATH[,node=PROGRAM][,VARIABLE=VALUE …]. The path "previous" is the previous release. Default: previous and this clone.
 Ratios are medians over the rounds, relative to the first build, with 95% intervals. Two processes of one build can differ by several
 percent, so each build has --processes of them, and each makes --warm-up transactions first. --seconds is the total measuring time, so
 filters narrow the intervals. The fleet runs this clone.
+Transfers go from one PostgreSQL server to another, or with --mariadb to a MariaDB server.
 The further mode "single" measures a transaction with one statement in one database.
 The variable DRIVER=postgres selects postgres.js instead of pg.`
 
@@ -39,6 +40,7 @@ const { values, positionals } = parseArgs({
     seconds: { type: 'string', default: '150' },
     processes: { type: 'string', default: '2' },
     'warm-up': { type: 'string', default: '30000' },
+    mariadb: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
 })
@@ -116,11 +118,11 @@ const unused = {
 }
 await inRun({ ...unused, directory, seconds }, async (run) => {
   run.defer(() => rmSync(directory, { recursive: true, force: true }))
-  const servers = await startTwoPostgres(run, callersMax, {
-    max_connections: String(sessions * builds.length * processes + 50),
-  })
-  const urls = servers.map((server) => server.url())
-  await Promise.all(urls.map((url) => openAccounts(url, callersMax)))
+  const settings = { max_connections: String(sessions * builds.length * processes + 50) }
+  const postgres = () => startPostgres(run, { ...settings, max_prepared_transactions: String(4 * callersMax) })
+  const servers = await Promise.all([postgres(), values.mariadb ? startMariadb(run, settings) : postgres()])
+  await Promise.all(servers.map((server) => openAccountsIn(server, 'bank', callersMax)))
+  const urls = servers.map((server) => server.url('bank'))
   const rows: string[][] = []
   for (const mode of modes) rows.push(...(await inRun(run, (part) => compare(part, mode, urls))))
   console.log(table(['mode', 'callers', 'build', 'per second', 'ratio'], rows))

@@ -8,6 +8,8 @@ export const ACCOUNTS_PER_CALLER = 100
 export const BALANCE = 1_000_000
 export const DEBIT = 'update accounts set balance = balance - 1 where id = $1'
 export const CREDIT = 'update accounts set balance = balance + 1 where id = $1'
+/** The driver fills in the parameter, as Connector/J does by default. */
+export const MARIADB_CREDIT = CREDIT.replace('$1', '?')
 
 /** Makes the accounts of so many callers in a database. */
 export async function openAccounts(url: string, callers: number): Promise<void> {

@@ -3,7 +3,7 @@ import type pg from 'pg'
 import type * as mysqlModule from '../../src/databases/mysql/index.ts'
 import type * as postgresModule from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
-import { CREDIT, credit, openPool } from '../lib/accounts.ts'
+import { credit, MARIADB_CREDIT, openPool } from '../lib/accounts.ts'
 import { built } from '../lib/built.ts'
 
 /** The database that a transfer credits: PostgreSQL through `pg`, or MariaDB through `mysql2`. */
@@ -48,9 +48,6 @@ export function creditedPostgres(pool: pg.Pool): CreditedDatabase {
     },
   }
 }
-
-/** The driver fills in the parameter, as Connector/J does by default. */
-const MARIADB_CREDIT = CREDIT.replace('$1', '?')
 
 function openMariadb(uri: string, sessions: number): CreditedDatabase {
   const pool = mysql2.createPool({ uri, connectionLimit: sessions })
