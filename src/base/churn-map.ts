@@ -1,6 +1,18 @@
 const DELETES_MIN = 512
 
 /**
+ * Not an object literal. If a literal's first instances live long, as they do while a process opens its connections, V8 allocates all later
+ * ones in the old generation, together with their values. Those keep their transactions alive until a full collection.
+ */
+class Box<V> {
+  value: V | undefined
+
+  constructor(value: V) {
+    this.value = value
+  }
+}
+
+/**
  * A map for entries that live for milliseconds, such as open transactions.
  *
  * V8 replaces the table of a `Map` when it has filled with deleted entries, and the old table keeps its values and a
@@ -9,7 +21,7 @@ const DELETES_MIN = 512
  * Until then the old tables keep only empty boxes, and not the values with all that these refer to.
  */
 export class ChurnMap<K, V extends object> {
-  #map = new Map<K, { value: V | undefined }>()
+  #map = new Map<K, Box<V>>()
   #deletes = 0
 
   get size(): number {
@@ -25,7 +37,7 @@ export class ChurnMap<K, V extends object> {
   }
 
   set(key: K, value: V): void {
-    this.#map.set(key, { value })
+    this.#map.set(key, new Box(value))
   }
 
   delete(key: K): void {
