@@ -259,31 +259,27 @@ export class SessionAllocator {
 
   /** Rule 3: breaks a deadlock among the holders of sessions. */
   #breakDeadlock(candidates: readonly Waiter[]): void {
-    if (!this.#holders.some(isWaiting)) return
-    const next = this.#holders.every(isWaiting)
-      ? candidates.find(({ pool, owner }) => pool.freeFor(owner) > 0)
-      : undefined
+    const waiting = this.#holders.filter(isWaiting)
+    if (waiting.length === 0) return
+    const next =
+      waiting.length === this.#holders.length
+        ? candidates.find(({ pool, owner }) => pool.freeFor(owner) > 0)
+        : undefined
     if (next !== undefined) return this.#grant(next)
-    const deadlocked = this.#deadlocked()
-    const youngest = candidates.findLast(({ owner }) => deadlocked.has(owner))
+    const deadlocked = this.#deadlocked(waiting)
+    const youngest = candidates.findLast(({ owner }) => deadlocked.includes(owner))
     if (youngest === undefined) return
     const what = `all ${youngest.pool.max()} sessions of its pool are held by transactions that wait for further sessions themselves; increase the size of the pool`
     this.#refuse(youngest, new ResourceUnavailableError(youngest.resource, what))
   }
 
-  /** Holders of sessions that wait for one another, even after all other transactions have ended. */
-  #deadlocked(): Set<SessionOwner> {
-    const free = new Map([...this.#active].map((pool) => [pool, pool.free]))
-    const left = new Set(this.#holders)
-    for (let before = -1; before !== left.size; ) {
-      before = left.size
-      for (const holder of left) {
-        if (holder.waiters.some(({ pool }) => free.get(pool)! + pool.freeFor(holder) - pool.free <= 0)) continue
-        for (const pool of holder.sessions) free.set(pool, free.get(pool)! + 1)
-        left.delete(holder)
-      }
-    }
-    return left
+  /** Those of `suspects` that wait for one another, even after all other transactions have ended. */
+  #deadlocked(suspects: readonly SessionOwner[]): readonly SessionOwner[] {
+    const kept = new Map<Pool, number>()
+    for (const { sessions } of suspects) for (const pool of sessions) kept.set(pool, (kept.get(pool) ?? 0) + 1)
+    const isBlocked = ({ owner, pool }: Waiter): boolean => (kept.get(pool) ?? 0) >= pool.held + pool.freeFor(owner)
+    const blocked = suspects.filter(({ waiters }) => waiters.some(isBlocked))
+    return blocked.length === 0 || blocked.length === suspects.length ? blocked : this.#deadlocked(blocked)
   }
 
   /** Whether some transaction can still run to completion if `owner` gets one more session of `pool`. */
