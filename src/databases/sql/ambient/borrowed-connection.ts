@@ -48,11 +48,7 @@ interface Savepoint {
 type TransactionStatement = 'begin' | 'commit' | 'rollback'
 
 const WORDS = String.raw`(?:\s+(?:work|transaction))?(?:[\s;]|/\*[^*]*\*/|--[^\n\r]*(?![^\n\r]))*$`
-const VERBS: readonly (readonly [TransactionStatement, RegExp])[] = [
-  ['begin', new RegExp(`${LEADING}(?:begin|start\\s+transaction)${WORDS}`, 'i')],
-  ['commit', new RegExp(`${LEADING}(?:commit|end)${WORDS}`, 'i')],
-  ['rollback', new RegExp(`${LEADING}(?:rollback|abort)${WORDS}`, 'i')],
-]
+const VERB = new RegExp(`${LEADING}(?:(begin|start\\s+transaction)|(commit|end)|rollback|abort)${WORDS}`, 'i')
 /** With further statements in the string, the queue refuses it, which also aborts the transaction. */
 const BEGIN_WITH_OPTIONS = new RegExp(`${LEADING}(?:begin|start\\s+transaction)\\b[^;]*(?:;\\s*)?$`, 'i')
 const MAY_SET_LEVEL = /\bisolation\b/i
@@ -284,6 +280,7 @@ export function runBorrowed<Client>(
 }
 
 function verbOf(text: string | undefined): TransactionStatement | undefined {
-  if (text === undefined) return undefined
-  return VERBS.find(([, form]) => form.test(text))?.[0]
+  const match = VERB.exec(text ?? '')
+  if (match === null) return undefined
+  return match[1] !== undefined ? 'begin' : match[2] !== undefined ? 'commit' : 'rollback'
 }
