@@ -3,9 +3,15 @@ import type { OwnStatement } from '../driver.ts'
 
 // Messages of PostgreSQL's extended query protocol: a type byte, a length that includes itself, and a body.
 // https://www.postgresql.org/docs/current/protocol-message-formats.html
+// The functions here build them as strings with one character for each byte.
 
-/** More than all messages of one statement need beside its text and its values. */
-const OVERHEAD_BYTES = 160
+const NON_ASCII = /[\x80-\uffff]/
+
+/** Asks for the columns of the unnamed portal. */
+const DESCRIBE = message('D', 'P\0')
+/** Runs the unnamed portal, without a limit on rows. */
+const EXECUTE = message('E', `\0${int32(0)}`)
+const SYNC = message('S', '')
 
 const names = new Map<string, string>()
 
@@ -26,88 +32,45 @@ export function encodeStatements(
   prepared: Set<string> | undefined,
   { described, syncs }: { readonly described: OwnStatement | undefined; readonly syncs: boolean },
 ): Buffer {
-  const writer = new MessageWriter(statements.reduce((sum, statement) => sum + bytesMaxOf(statement, prepared), 0))
+  let bytes = ''
   for (const statement of statements) {
-    const { text, values, isUnnamed } = statement
+    const { text, values = [], isUnnamed } = statement
     const name = prepared === undefined || isUnnamed === true ? '' : nameOf(text)
-    if (name === '') writer.parse(name, text)
+    if (name === '') bytes += parse(name, text)
     else if (prepared?.has(text) === false) {
       // A statement of this name may still exist. To close one that does not is no error.
-      writer.begin('C').string(`S${name}`).end().parse(name, text)
+      bytes += message('C', `S${name}\0`) + parse(name, text)
       prepared.add(text)
     }
-    writer.bind(name, values)
-    if (statement === described) writer.begin('D').string('P').end()
-    writer.execute()
+    bytes += bind(name, values) + (statement === described ? DESCRIBE : '') + EXECUTE
   }
-  if (syncs) writer.begin('S').end()
-  return writer.written
+  return Buffer.from(syncs ? bytes + SYNC : bytes, 'latin1')
 }
 
-/** In UTF-8, a UTF-16 code unit takes at most three bytes. */
-function bytesMaxOf({ text, values, isUnnamed }: OwnStatement, prepared: Set<string> | undefined): number {
-  let bytes = OVERHEAD_BYTES + (isUnnamed !== true && prepared?.has(text) === true ? 0 : 3 * text.length)
-  if (values !== undefined) for (const value of values) bytes += 4 + 3 * value.length
-  return bytes
+/** The server infers the types of the parameters. */
+function parse(name: string, text: string): string {
+  return message('P', `${name}\0${utf8(text)}\0${int16(0)}`)
 }
 
-class MessageWriter {
-  readonly #bytes: Buffer
-  #at = 0
-  #lengthAt = 0
+/** Binds the unnamed portal, with values and results as text. */
+function bind(name: string, values: readonly string[]): string {
+  let body = `\0${name}\0${int16(0)}${int16(values.length)}`
+  for (const value of values.map(utf8)) body += int32(value.length) + value
+  return message('B', body + int16(0))
+}
 
-  constructor(bytesMax: number) {
-    this.#bytes = Buffer.allocUnsafe(bytesMax)
-  }
+function message(type: string, body: string): string {
+  return type + int32(4 + body.length) + body
+}
 
-  get written(): Buffer {
-    return this.#bytes.subarray(0, this.#at)
-  }
+function int16(value: number): string {
+  return String.fromCharCode((value >>> 8) & 0xff, value & 0xff)
+}
 
-  /** The server infers the types of the parameters. */
-  parse(name: string, text: string): this {
-    return this.begin('P').string(name).string(text).int16(0).end()
-  }
+function int32(value: number): string {
+  return int16(value >>> 16) + int16(value)
+}
 
-  /** Binds the unnamed portal, with values and results as text. */
-  bind(name: string, values: readonly string[] = []): this {
-    this.begin('B').string('').string(name).int16(0).int16(values.length)
-    for (const value of values) this.#value(value)
-    return this.int16(0).end()
-  }
-
-  /** Runs the unnamed portal, without a limit on rows. */
-  execute(): this {
-    return this.begin('E').string('').int16(0).int16(0).end()
-  }
-
-  begin(type: string): this {
-    this.#bytes[this.#at] = type.charCodeAt(0)
-    this.#lengthAt = this.#at + 1
-    this.#at += 5
-    return this
-  }
-
-  end(): this {
-    this.#bytes.writeInt32BE(this.#at - this.#lengthAt, this.#lengthAt)
-    return this
-  }
-
-  int16(value: number): this {
-    this.#at = this.#bytes.writeInt16BE(value, this.#at)
-    return this
-  }
-
-  /** Ends with a zero byte. */
-  string(text: string): this {
-    if (text !== '') this.#at += this.#bytes.write(text, this.#at)
-    this.#at = this.#bytes.writeUInt8(0, this.#at)
-    return this
-  }
-
-  /** Begins with its length. */
-  #value(text: string): void {
-    const length = this.#bytes.write(text, this.#at + 4)
-    this.#at = this.#bytes.writeInt32BE(length, this.#at) + length
-  }
+function utf8(text: string): string {
+  return NON_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text
 }
