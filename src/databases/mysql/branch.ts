@@ -31,7 +31,7 @@ import type { BranchLocks } from './branch-locks.ts'
 import { insertCommitRow } from './decisions.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isDenied, isRecoverable } from './errors.ts'
-import { type KeyServer, reserveKey, resultStatement, runTogether } from './keys.ts'
+import { asOneString, type KeyServer, reserveKey, resultStatement, runTogether } from './keys.ts'
 import { unusableTable, type WitnessRow } from './witness.ts'
 import { DETACH_MS, endPrepared, findHidden, isListed, xaRecover, xidLiteral } from './xa.ts'
 
@@ -120,13 +120,25 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async prepare(held: MysqlPooledSession<unknown>): Promise<PrepareResult> {
-    const { whyNotPrepare, access } = this.#own
+    const { whyNotPrepare, access, identity, isMariadb, hasServerSessionId } = this.#own
     if (whyNotPrepare !== undefined)
       return { kind: 'abort', cause: new ResourceMisconfiguredError(access.resource, whyNotPrepare) }
-    const failure = await this.writeWitness(held, 'prepared')
-    // Nothing was prepared, so the branch is not in doubt: its writes are rolled back with the session.
-    if (failure !== undefined) return { kind: 'abort', cause: failure }
-    await this.#endThen('prepare', held, `XA PREPARE ${this.#xid}`)
+    const prepare = `XA PREPARE ${this.#xid}`
+    // A proxy may take MariaDB's compound statement for the beginning of a transaction.
+    if (held.allowsMultipleStatements || (isMariadb && hasServerSessionId)) {
+      // The server stops at the first error, so a prepared branch has its witness row.
+      const statements = [this.#witnessInsertion('prepared'), this.#result, `XA END ${this.#xid}`, prepare]
+      const text = asOneString(
+        held,
+        statements.filter((each) => each !== undefined),
+      )
+      await withCrashPoints('prepare', identity.txid, access.resource, () => held.run(text))
+    } else {
+      const failure = await this.writeWitness(held, 'prepared')
+      // Nothing was prepared, so the branch is not in doubt: its writes are rolled back with the session.
+      if (failure !== undefined) return { kind: 'abort', cause: failure }
+      await this.#endThen('prepare', held, prepare)
+    }
     this.#own.locks.warnIfReleased()
     return this.#voteCommit()
   }
@@ -137,7 +149,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   explainPrepare(refusal: unknown): Error {
-    return toError(refusal)
+    return this.#hasRow ? toError(refusal) : this.#explainNoRow(refusal)
   }
 
   insertCommitRow(held: MysqlPooledSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
@@ -184,16 +196,28 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
 
   /** @returns why the row could not be written */
   async writeWitness(held: MysqlPooledSession<unknown>, commit: WitnessEntry['commit']): Promise<Error | undefined> {
-    const { gid, identity, witness, access, onNoWitness } = this.#own
-    if (this.#hasRow || witness === undefined) return undefined
+    const insertion = this.#witnessInsertion(commit)
+    if (insertion === undefined) return undefined
     try {
-      await witness.table.write(held.run, gid, identity, commit)
+      await held.run(insertion)
       this.#hasRow = true
       return undefined
     } catch (error) {
-      onNoWitness()
-      return isDenied(error) ? unusableTable(access.resource, witness.table, error) : toError(error)
+      return this.#explainNoRow(error)
     }
+  }
+
+  /** Undefined if the branch has its row, or writes none. */
+  #witnessInsertion(commit: WitnessEntry['commit']): string | undefined {
+    const { gid, identity, witness } = this.#own
+    return this.#hasRow ? undefined : witness?.table.insertion(gid, identity, commit)
+  }
+
+  #explainNoRow(error: unknown): Error {
+    const { witness, access, onNoWitness } = this.#own
+    if (witness === undefined) return toError(error)
+    onNoWitness()
+    return isDenied(error) ? unusableTable(access.resource, witness.table, error) : toError(error)
   }
 
   /** Phase two in another session, while the server may still be closing the preparing one. */

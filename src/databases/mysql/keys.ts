@@ -76,12 +76,18 @@ export async function runTogether(
   { isMariadb, hasServerSessionId }: KeyServer,
   statements: readonly string[],
 ): Promise<readonly unknown[]> {
-  if (held.allowsMultipleStatements) return (await held.run(statements.join('; '), asItIs)) as readonly unknown[]
-  if (isMariadb) return held.run(`BEGIN NOT ATOMIC ${statements.join('; ')}; END`)
+  if (held.allowsMultipleStatements || isMariadb)
+    return (await held.run(asOneString(held, statements), asItIs)) as readonly unknown[]
   const answers = statements.map((statement) => held.run(statement, asItIs))
   if (hasServerSessionId) held.sendQueued(statements)
   await Promise.allSettled(answers)
   return Promise.all(answers)
+}
+
+/** A string that stops at its first error. Only MariaDB has one that needs no `multipleStatements`. */
+export function asOneString(held: MysqlPooledSession<unknown>, statements: readonly string[]): string {
+  const text = statements.join('; ')
+  return held.allowsMultipleStatements ? text : `BEGIN NOT ATOMIC ${text}; END`
 }
 
 function valuesOf({ id, fingerprint, txid, keepMs }: KeyRow): string {

@@ -120,7 +120,7 @@ export type MysqlDatabase<Pool> = Resource<MysqlSession<Pool>> & {
 /**
  * A MariaDB (10.5.2 or newer) or MySQL (8.0.29 or newer) database as a participant. Transactions write only to InnoDB tables.
  *
- * With the pool's option `multipleStatements: true` a branch saves a round trip. The pool stays the application's.
+ * The pool's option `multipleStatements: true` saves round trips, most of all in MySQL. The pool stays the application's.
  *
  * @throws DriverMissingError when `pool` is not a mysql2 pool
  * @example
@@ -280,11 +280,9 @@ export class MysqlResource<Client> implements Resource<Client> {
       const { resource, clock } = this.#access
       const isSerializable = server.isSerializable(isolation)
       const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined })
-      const rules = {
-        ...MYSQL_STATEMENTS,
-        syntax: held.syntax,
-        observe: (text: string | undefined) => locks.observe(text),
-      }
+      const observe = (text: string | undefined): void => locks.observe(text)
+      // V8 creates new hidden classes for each literal that adds properties after a spread.
+      const rules = { syntax: held.syntax, observe, ...MYSQL_STATEMENTS }
       const queue = new StatementQueue({ gid, resource, rules, clock })
       return mysqlBranch({
         gid,

@@ -79,10 +79,9 @@ export class WitnessTable {
     await run(`EXPLAIN DELETE FROM ${this.quoted} WHERE gid = ''`)
   }
 
-  /** Writes the branch's row, inside the branch. */
-  async write(run: Run, gid: Gid, { txid }: BranchIdentity, commit: WitnessEntry['commit']): Promise<void> {
-    const madeMs = txidTimeMs(txid) + COMMITS.indexOf(commit)
-    await run(`INSERT INTO ${this.quoted} (gid, made_ms) VALUES ('${gid}', ${madeMs})`)
+  /** The statement that writes a branch's row, inside the branch. */
+  insertion(gid: Gid, { txid }: BranchIdentity, commit: WitnessEntry['commit']): string {
+    return `INSERT INTO ${this.quoted} (gid, made_ms) VALUES ('${gid}', ${txidTimeMs(txid) + COMMITS.indexOf(commit)})`
   }
 
   /** Whether the branch has a row. Undefined if it has none, but the row may have been deleted as old. */
