@@ -19,7 +19,7 @@ const COUNTS_MAX = {
  */
 const PROMOTED_BYTES_MAX = 2_000
 
-test('a transfer needs few promises, timers, writes to the databases and statements, and its garbage dies young', async () => {
+test('a transfer needs few promises, timers, writes to the databases and statements', async () => {
   const servers = new LocalServers()
   onTestFinished(() => servers.close())
   const [server, fleet] = await Promise.all([servers.startPostgres(), Fleet.start({ size: 1 })])
@@ -38,10 +38,19 @@ test('a transfer needs few promises, timers, writes to the databases and stateme
     }
     expect(counts[mode].writes).toBeGreaterThan(0)
   }
+})
 
-  const garbage = TestProcess.node(['--expose-gc', 'test/clients/garbage-application.mjs', server.url()])
-  expect(await garbage.ended, garbage.stderr).toBe(0)
-  expect(Number.parseFloat(garbage.stdout)).toBeLessThan(PROMOTED_BYTES_MAX)
+// Each further AsyncLocalStorage slows every promise of the process.
+test('the garbage of a transaction dies young, and it uses one AsyncLocalStorage', { tags: ['mariadb'] }, async () => {
+  const servers = new LocalServers()
+  onTestFinished(() => servers.close())
+  for (const server of await Promise.all([servers.startPostgres(), servers.startMariadb()])) {
+    const garbage = TestProcess.node(['--expose-gc', 'test/clients/garbage-application.mjs', server.url()])
+    expect(await garbage.ended, garbage.stderr).toBe(0)
+    const { promotedBytes, storages } = JSON.parse(garbage.stdout)
+    expect.soft(promotedBytes, server.kind).toBeLessThan(PROMOTED_BYTES_MAX)
+    expect.soft(storages, server.kind).toBe(1)
+  }
 })
 
 // V8 allocates objects in the old generation for good if most of the first hundred that a line creates survive. A process that starts

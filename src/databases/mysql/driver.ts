@@ -60,6 +60,9 @@ export interface MysqlDriver<Client> {
   acquire(): Promise<MysqlPooledSession<Client>>
 }
 
+/** These need no options, so they are sent as strings. For each copy that mysql2 makes of options, V8 creates new hidden classes. */
+const WITHOUT_ROWS = /^(?:XA (?!RECOVER)|INSERT |BEGIN NOT ATOMIC )(?!.*\bSELECT\b)/s
+
 const ROLLBACK = /^(?:XA )?ROLLBACK\b/
 
 /** How many sessions one request may close. A listener of the pool could make every new one unusable. */
@@ -284,7 +287,9 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   #send(sql: string): Promise<unknown> {
-    const query: QueryOptions = { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }
+    const query: string | QueryOptions = WITHOUT_ROWS.test(sql)
+      ? sql
+      : { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }
     return new Promise((resolve, reject) => {
       const answer = (error: unknown, result: unknown): void => {
         if (this.#unanswered === sql) this.#unanswered = undefined

@@ -63,10 +63,10 @@ export class WatchedSession {
     this.pool = pool
     const status = new SessionStatus(() => pool.engines.forget())
     this.status = status
-    for (const method of METHODS) intercept(connection, method, (args, send) => this.#follow(args[0], send))
     this.watch = ConnectionWatch.start(connection, pool.core, {
       syntax: status.syntax,
       methods: METHODS,
+      follow: (args, send) => this.#follow(args[0], send),
       // Without autocommit, a read begins a transaction too.
       isInTransaction: () => status.isInTransaction ?? (status.hasAutocommit === false || undefined),
       divert: (lendable, method, args) =>

@@ -18,6 +18,8 @@ export interface WatchedConnections<Connection> {
   isInTransaction(connection: Connection): boolean | undefined
   /** Makes the call through the queue of a branch. */
   divert(lendable: Lendable<Connection>, method: string, args: readonly unknown[]): unknown
+  /** Sees each call that reaches the driver, and makes it with `send`. */
+  follow?(args: readonly unknown[], send: () => unknown): unknown
   /** Answers the call with an error, as the driver would. */
   refuse(connection: Connection, error: Error, args: readonly unknown[]): unknown
 }
@@ -28,7 +30,7 @@ type Author = 'concordat' | 'application'
 /** Two copies of this package share a connection's watch. The number is the version of its interface. */
 const WATCH = Symbol.for('concordat.connectionWatch.1')
 
-/** Follows a call through the application's own wrapper, which may delay it. Costs nothing until it is used. */
+/** Follows a call through the application's own wrapper, which may delay it. Once it is used, it slows every promise of the process. */
 const wrappedCall = new AsyncLocalStorage<{ readonly watch: object; readonly author: Author }>()
 
 /**
@@ -56,9 +58,12 @@ export class ConnectionWatch<Connection extends object> {
     this.#driver = driver
     this.tracker = trackerOf(connection) ?? new TransactionTracker(driver.syntax)
     setTracker(connection, this.tracker)
+    const { follow } = driver
     for (const method of driver.methods) {
       const isOverridden = definitionsOf(connection, method) > 1
-      const interceptor = intercept(connection, method, (args, send) => this.#called(method, args, send))
+      const interceptor = intercept(connection, method, (args, send) =>
+        this.#called(method, args, follow ? (changed = args) => follow(changed, () => send(changed)) : send),
+      )
       if (!isOverridden) this.#interceptors[method] = interceptor
     }
   }
@@ -82,7 +87,7 @@ export class ConnectionWatch<Connection extends object> {
 
   /** Runs `send`, which calls the connection's `method` for Concordat. */
   pass<T>(author: Author, method: string, send: () => T): T {
-    if (Reflect.get(this.#connection, method) !== this.#interceptors[method])
+    if ((this.#connection as Record<string, unknown>)[method] !== this.#interceptors[method])
       return wrappedCall.run({ watch: this, author }, send)
     this.#isPassing = true
     try {

@@ -88,12 +88,10 @@ export function intercept(
   called: (args: readonly unknown[], send: (changed?: readonly unknown[]) => unknown) => unknown,
 ): Method {
   // Tracing libraries replace the method in the prototype, perhaps later.
-  const prototype = Object.getPrototypeOf(connection) as object
+  const prototype = Object.getPrototypeOf(connection) as Record<string, Method>
   const own = Object.getOwnPropertyDescriptor(connection, method)?.value as Method | undefined
   const value = function (this: unknown, ...args: unknown[]): unknown {
-    return called(args, (changed = args) =>
-      (own ?? (Reflect.get(prototype, method) as Method)).apply(this, changed as unknown[]),
-    )
+    return called(args, (changed = args) => (own ?? prototype[method]!).apply(this, changed as unknown[]))
   }
   Object.defineProperty(connection, method, { value, writable: true, configurable: true })
   return value
