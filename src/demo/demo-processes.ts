@@ -22,6 +22,8 @@ import type { WaitContext } from './wait-for.ts'
 const SEATS_PER_BOOKING = 4
 /** How long the same branches may stay in doubt after the last kill. */
 const IN_DOUBT_MS_MAX = 30_000
+/** How much longer than `seconds` a run may take if it has booked nothing. */
+const FIRST_BOOKING_MS_MAX = 120_000
 
 /** How `concordat demo` runs. */
 export interface DemoOptions {
@@ -155,7 +157,7 @@ export class DemoProcesses {
     this.#poll(250, async () => this.#draw())
     const { once, seconds, killsMax } = this.#options
     const ends = [stop.asked, this.#untilFailure()]
-    if (once && seconds !== undefined) ends.push(this.#after(seconds * 1_000))
+    if (once && seconds !== undefined) ends.push(this.#after(seconds * 1_000).then(() => this.#untilBooked()))
     if (once && killsMax !== undefined) ends.push(this.#until(() => this.#statistics.killsInAll >= killsMax))
     await Promise.race(ends)
     this.#runMs = performance.now() - this.#startedMs
@@ -259,6 +261,12 @@ export class DemoProcesses {
       totalMs: this.#totalMs,
       ending: this.#ending,
     })
+  }
+
+  /** On a busy machine, a short run can be over before any booking has committed. */
+  #untilBooked(): Promise<void> {
+    const deadlineMs = performance.now() + FIRST_BOOKING_MS_MAX
+    return this.#until(() => this.#statistics.committed > 0 || performance.now() > deadlineMs)
   }
 
   #untilFailure(): Promise<void> {

@@ -174,7 +174,7 @@ test('without a terminal the installed demo names what it lacks, with its size, 
 test('the installed demo installs its parts with --yes, and runs', async () => {
   const { code, answer } = await demo('run', ['--yes'])
   expect(answer).toMatchObject({ atomic: true, moneyConserved: true, inDoubtAfter: 0 })
-  expect(code).toBe(0)
+  expect(code, JSON.stringify(answer)).toBe(0)
 })
 
 test('offline the installed demo says so, and leaves nothing behind', async () => {
