@@ -37,7 +37,7 @@ export function addDemoCommand(program: Command): void {
   program
     .command('demo')
     .description('book trips over databases, a key-value store and two services while all of them are killed')
-    .option('--once', 'run for --seconds, then end, audit and exit')
+    .option('--once', 'run for --seconds, or up to 2 minutes longer until a trip is booked, then audit and exit')
     .option('--json', 'print the result as one line of JSON (the last line of stdout)')
     .option('--yes', 'install drivers and a database server for the demo, if they are missing, without a question')
     .option('--databases-only', 'only start two temporary PostgreSQL servers and print their URLs; Ctrl-C deletes them')
