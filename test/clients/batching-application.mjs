@@ -1,11 +1,12 @@
 // `batching-application.mjs POSTGRES-URL MARIADB-URL TIMERS` makes concurrent transfers, of which some fail, and prints what it saw as JSON.
+import { EventEmitter, once } from 'node:events'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock } from 'node:test'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 
 const [postgresUrl, mariadbUrl, timers] = process.argv.slice(2)
-const CALLERS = 8
+const CALLERS = 16
 
 const fakeTimers = () => {
   mock.timers.enable({ apis: ['setImmediate'] })
@@ -29,9 +30,11 @@ function watch(kind, stream) {
   }
 }
 
-const pgPool = new pg.Pool({ connectionString: postgresUrl }).on('error', () => {})
+const pgPool = new pg.Pool({ connectionString: postgresUrl, max: 2 * CALLERS }).on('error', () => {})
 pgPool.on('connect', ({ connection }) => watch('postgres', connection.stream))
-const mysqlPool = mysql2.createPool(mariadbUrl).on('connection', ({ stream }) => watch('mariadb', stream))
+const mysqlPool = mysql2
+  .createPool({ uri: mariadbUrl, connectionLimit: 2 * CALLERS })
+  .on('connection', ({ stream }) => watch('mariadb', stream))
 const [left, right] = [postgres(pgPool, { name: 'left' }), mysql(mysqlPool, { name: 'right' })]
 for (const database of [left, right]) {
   await database.query('drop table if exists entries')
@@ -39,7 +42,7 @@ for (const database of [left, right]) {
 }
 const concordat = new Concordat({ decideIn: left, resources: [left, right], create: true })
 
-function transfer(caller, last = () => {}) {
+function transfer(caller, last) {
   return concordat.transaction(async () => {
     await left.query('insert into entries values ($1)', [caller])
     await right.query('insert into entries values (?)', [caller])
@@ -48,21 +51,29 @@ function transfer(caller, last = () => {}) {
 }
 
 const ENDINGS = [
-  undefined,
+  () => {},
   () => Promise.reject(new Error('sold out')),
   () => left.query('select pg_terminate_backend(pg_backend_pid())'),
   () => right.query('kill connection_id()'),
 ]
+// Only the first writes are batched on every machine. So all kinds of endings come first, when every caller has its sessions.
+const meeting = new EventEmitter().setMaxListeners(CALLERS)
+function meet() {
+  const met = once(meeting, 'complete')
+  if (meeting.listenerCount('complete') === CALLERS) meeting.emit('complete')
+  return met
+}
 await Promise.all(
   Array.from({ length: CALLERS }, async (_, caller) => {
-    for (const last of [...ENDINGS, undefined]) await transfer(caller, last).catch(() => {})
+    const first = () => meet().then(ENDINGS[caller % ENDINGS.length])
+    for (const last of [first, ...ENDINGS]) await transfer(caller, last).catch(() => {})
   }),
 )
 const heldConcurrently = { ...held }
 
 // Sessions that were lost no longer count as in use.
 held.postgres = held.mariadb = 0
-await transfer(CALLERS)
+await transfer(CALLERS, ENDINGS[0])
 
 const rows = [
   (await left.query('select * from entries')).rowCount,

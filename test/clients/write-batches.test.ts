@@ -22,18 +22,18 @@ test('concurrent transactions send their statements in batches, and a single one
   expect(heldConcurrently.postgres).toBeGreaterThan(0)
   expect(heldConcurrently.mariadb).toBeGreaterThan(0)
   expect(heldAlone).toEqual({ postgres: 0, mariadb: 0 })
-  expect(rows).toEqual([17, 17])
+  expect(rows).toEqual([21, 21])
 })
 
 test('with fake timers that were installed before Concordat was loaded, nothing is held', async () => {
   expect(await run('faked before loading')).toMatchObject({
     heldConcurrently: { postgres: 0, mariadb: 0 },
-    rows: [17, 17],
+    rows: [21, 21],
   })
 })
 
 test('fake timers that are installed later do not keep a batch from being sent', async () => {
   const { heldConcurrently, rows } = await run('faked after loading')
   expect(heldConcurrently.postgres).toBeGreaterThan(0)
-  expect(rows).toEqual([17, 17])
+  expect(rows).toEqual([21, 21])
 })

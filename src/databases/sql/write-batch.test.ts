@@ -2,12 +2,17 @@ import { once } from 'node:events'
 import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { ambience, outside } from './ambient/context.ts'
-import { SESSIONS_MIN, SessionUse, SOCKETS_MAX, WINDOW_WRITES, WriteBatch, writeBatch } from './write-batch.ts'
+import { PREEMPTIONS_MIN, SESSIONS_MIN, SessionUse, WINDOW_WRITES, WriteBatch, writeBatch } from './write-batch.ts'
 
 function open(sessions = SESSIONS_MIN) {
   const time = { nowMs: 1_000 }
   const tasks: (() => void)[] = []
-  const batch = new WriteBatch({ monotonicMs: () => time.nowMs }, (task) => tasks.push(task))
+  const cpu = { preemptions: 0, perWindow: PREEMPTIONS_MIN }
+  const preemptions = () => {
+    cpu.preemptions += cpu.perWindow
+    return cpu.preemptions
+  }
+  const batch = new WriteBatch({ monotonicMs: () => time.nowMs }, (task) => tasks.push(task), preemptions)
   batch.sessions = sessions
   const sent: string[] = []
   const socket = (onWrite = () => {}) => {
@@ -38,7 +43,7 @@ function open(sessions = SESSIONS_MIN) {
     }
     return held
   }
-  return { batch, sent, socket, endTurn, countHeld }
+  return { batch, cpu, sent, socket, endTurn, countHeld }
 }
 
 test('writes wait for the end of the turn, and those of one socket keep their order', () => {
@@ -56,12 +61,22 @@ test('with few sessions nothing waits', () => {
   expect(open(SESSIONS_MIN - 1).countHeld(10, 0)).toBe(0)
 })
 
-test('a full batch is sent before the turn ends', () => {
+test('writes wait only while other processes compete for the CPU', () => {
+  const { cpu, countHeld } = open()
+  const heldWith = (perWindow: number) => {
+    cpu.perWindow = perWindow
+    countHeld(2 * WINDOW_WRITES, 0.1)
+    return countHeld(1_000, 0.1)
+  }
+  expect([PREEMPTIONS_MIN, PREEMPTIONS_MIN - 1, PREEMPTIONS_MIN].map(heldWith)).toEqual([1_000, 0, 1_000])
+})
+
+test('a write that a flush causes is sent in the next turn', () => {
   const { sent, socket, endTurn } = open()
-  for (let count = 0; count <= SOCKETS_MAX; count++) socket()('x')
-  expect(sent).toHaveLength(SOCKETS_MAX)
+  socket(() => socket()('b'))('a')
   endTurn()
-  expect(sent).toHaveLength(SOCKETS_MAX + 1)
+  endTurn()
+  expect(sent).toEqual(['a', 'b'])
 })
 
 test('while other work keeps the event loop busy no write waits, and afterwards all do again', () => {
@@ -81,12 +96,12 @@ test('one pause for garbage collection does not end the batches', () => {
   expect(countHeld(1_000, 0.1)).toBe(1_000)
 })
 
-test('a socket is not written in the context of the caller that fills the batch', async () => {
-  const { socket } = open()
+test('a socket is not written in the context of the caller that began the batch', async () => {
+  const { socket, endTurn } = open()
   const contexts: unknown[] = []
-  for (let count = 0; count < SOCKETS_MAX; count++) socket(() => contexts.push(ambience()))('x')
-  await outside(() => socket()('x'))
-  expect(contexts).toEqual(Array(SOCKETS_MAX).fill(undefined))
+  socket(() => contexts.push(ambience()))('x')
+  await outside(endTurn)
+  expect(contexts).toEqual([undefined])
 })
 
 test('a custom stream that throws fails alone, and the other sockets are sent', async () => {

@@ -3,11 +3,8 @@ import { promisify } from 'node:util'
 import { type Clock, systemClock, toError } from '../../base/index.ts'
 import { detached } from './ambient/context.ts'
 
-/** With fewer sessions in use, most turns of the event loop have a single write. */
-export const SESSIONS_MIN = 6
-
-/** A larger batch saves no more CPU time, and the databases would be idle until it is sent. */
-export const SOCKETS_MAX = 12
+/** With fewer sessions in use, a CPU is often idle while the writes are held. */
+export const SESSIONS_MIN = 24
 
 /**
  * Below this rate, batches save little. Either the process has time to spare, or other work keeps its event loop busy. Then a held write
@@ -15,8 +12,14 @@ export const SOCKETS_MAX = 12
  */
 const WRITES_PER_SECOND_MIN = 3_500
 
-/** The rate is measured over this many writes. */
+/** The rate and the preemptions are measured over this many writes. */
 export const WINDOW_WRITES = 128
+
+/**
+ * A window has about 40 preemptions if the databases compete with the process for its CPU, and about 2 otherwise. In the second case
+ * batches reduce the throughput, because the databases are idle while they wait for them.
+ */
+export const PREEMPTIONS_MIN = 16
 
 interface Socket {
   cork(): void
@@ -37,47 +40,49 @@ export class WriteBatch {
   sessions = 0
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #later: ((task: () => void) => unknown) | undefined
+  readonly #preemptions: () => number
   #held: Socket[] = []
   #windowStartMs = 0
+  #windowStartPreemptions = 0
   #windowWrites = 0
   /** Assumed until the first window has ended. */
-  #isRateHigh = true
-  #isFlushDue = false
+  #isUseful = true
 
-  /** @param later runs a task at the end of this turn of the event loop. Undefined: hold nothing */
-  constructor(clock: Pick<Clock, 'monotonicMs'>, later: ((task: () => void) => unknown) | undefined) {
+  /**
+   * @param later runs a task at the end of this turn of the event loop. Undefined: hold nothing
+   * @param preemptions counts the involuntary context switches of the process
+   */
+  constructor(
+    clock: Pick<Clock, 'monotonicMs'>,
+    later: ((task: () => void) => unknown) | undefined,
+    preemptions: () => number,
+  ) {
     this.#clock = clock
     this.#later = later
+    this.#preemptions = preemptions
   }
 
   /** Call it before a write to `socket`. Anything that can't be corked is ignored. */
   hold(socket: unknown): void {
     if (this.sessions < SESSIONS_MIN || this.#later === undefined || !isSocket(socket)) return
     this.#countWrite()
-    if (!this.#isRateHigh || this.#held.includes(socket)) return
-    if (this.#held.length === SOCKETS_MAX) this.#flush()
+    if (!this.#isUseful || this.#held.includes(socket)) return
     socket.cork()
-    this.#held.push(socket)
-    if (this.#isFlushDue) return
-    this.#isFlushDue = true
-    this.#later(this.#endTurn)
+    if (this.#held.push(socket) === 1) this.#later(this.#flush)
   }
 
   #countWrite(): void {
     this.#windowWrites += 1
     if (this.#windowWrites < WINDOW_WRITES) return
-    const nowMs = this.#clock.monotonicMs()
-    this.#isRateHigh = nowMs - this.#windowStartMs <= (1_000 * WINDOW_WRITES) / WRITES_PER_SECOND_MIN
+    const [nowMs, preemptions] = [this.#clock.monotonicMs(), this.#preemptions()]
+    const isRateHigh = nowMs - this.#windowStartMs <= (1_000 * WINDOW_WRITES) / WRITES_PER_SECOND_MIN
+    this.#isUseful = isRateHigh && preemptions - this.#windowStartPreemptions >= PREEMPTIONS_MIN
     this.#windowStartMs = nowMs
+    this.#windowStartPreemptions = preemptions
     this.#windowWrites = 0
   }
 
-  readonly #endTurn = (): void => {
-    this.#isFlushDue = false
-    if (this.#held.length > 0) this.#flush()
-  }
-
-  #flush(): void {
+  readonly #flush = (): void => {
     const held = this.#held
     this.#held = []
     // A failed write calls the application's error listeners, which must not run in the transaction of another caller.
@@ -107,7 +112,12 @@ const { setImmediate } = timers
 /** Fake timers might never run the flush. Those of Jest, Vitest and Sinon have `clock`, and those of node:test have no promisified form. */
 const isReal = promisify.custom in setImmediate && !('clock' in setImmediate)
 
-export const writeBatch = new WriteBatch(systemClock, isReal ? setImmediate : undefined)
+/** Always 0 on Windows, and in a runtime without the function. */
+function countPreemptions(): number {
+  return process.resourceUsage?.().involuntaryContextSwitches ?? 0
+}
+
+export const writeBatch = new WriteBatch(systemClock, isReal ? setImmediate : undefined, countPreemptions)
 
 /** Counts one session in `writeBatch.sessions`, from the first `begin` to the first `end`. */
 export class SessionUse {
