@@ -21,11 +21,7 @@ const { writeBatch } = await built<typeof sqlModule>('databases/sql')
 const MARKER = { text: `SELECT current_setting('concordat.branch', true) AS branch` }
 const IDENTIFY = `${MARKER.text}, pg_current_xact_id_if_assigned()::text AS xid`
 const EVIDENCE = { text: `${IDENTIFY}${WITH_CACHED_POSITION}` }
-const RESET = `CASE WHEN current_setting('role') <> 'none' THEN set_config('role', 'none', true) END AS role`
-const WITH_ROLE_RESET = [
-  { text: 'SET CONSTRAINTS ALL IMMEDIATE' },
-  { text: `${IDENTIFY}, ${RESET}${WITH_CACHED_POSITION}` },
-]
+const WITH_ROLE_RESET = [EVIDENCE, { text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = 'none'` }]
 
 type Prepare = (session: pg.PoolClient, gid: Gid) => Promise<unknown>
 

@@ -1,7 +1,7 @@
 import type { Clock, Gid } from '../../base/index.ts'
 import { type CommitRow, formatNames, type StatementRules } from '../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from './decisions.ts'
-import { FIRE_TRIGGERS, literal, type OwnStatement } from './driver.ts'
+import { literal, type OwnStatement } from './driver.ts'
 import { CHECK_CONNECTION, type ServerProfile } from './setup-check.ts'
 import { PROBE, ProbeSchedule } from './standby-wait.ts'
 import { postgresRules } from './statement-rules.ts'
@@ -54,13 +54,10 @@ export class BranchStatements {
     this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
-    const role = literal(profile.role)
-    // Most branches keep their role, and need no SET.
-    const reset = `, CASE WHEN current_setting('role') <> ${role} THEN set_config('role', ${role}, true) END AS role`
-    this.#beforePrepare = `${profile.maySetConfig ? reset : ''}${this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition}`
+    this.#beforePrepare = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
     this.#check = profile.checksConnection ? `, ${CHECK_CONNECTION} AS checks` : ''
     this.#identify = { text: `${IDENTIFY.text}${this.#beforePrepare}` }
-    this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${role}` }]
+    this.#resetRole = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = ${literal(profile.role)}` }]
   }
 
   /**
@@ -75,7 +72,7 @@ export class BranchStatements {
       assignsXid || more !== ''
         ? { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#beforePrepare}` }
         : this.#identify
-    const statements = this.profile.maySetConfig ? [FIRE_TRIGGERS, identify] : [identify, ...this.#resetRole]
+    const statements = [identify, ...this.#resetRole]
     if (this.witness !== undefined) statements.push({ text: this.witness.insertion(gid), isUnnamed: true })
     statements.push({ text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true })
     return statements

@@ -6,7 +6,7 @@ export type Row = Readonly<Record<string, unknown>>
 export interface PostgresResult {
   /** The command tag of the last statement, for example `COMMIT` or `PREPARE`. */
   readonly command: string
-  /** The rows of the first statement; see `mainIndex`. */
+  /** The rows of the first statement. */
   readonly rows: readonly Row[]
 }
 
@@ -58,14 +58,6 @@ export interface DriverSession<Client> extends ApplicationSession {
 export interface PostgresDriver<Client> {
   /** Takes a session out of the pool. */
   acquire(): Promise<DriverSession<Client>>
-}
-
-/** Fires the deferred triggers. */
-export const FIRE_TRIGGERS: OwnStatement = { text: 'SET CONSTRAINTS ALL IMMEDIATE' }
-
-/** The position of the statement whose rows are returned. A leading `FIRE_TRIGGERS` does not count. */
-export function mainIndex(sql: string): number {
-  return sql.startsWith(FIRE_TRIGGERS.text) ? 1 : 0
 }
 
 /** The name of a schema may contain `$1`. */

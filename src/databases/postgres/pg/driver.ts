@@ -21,14 +21,7 @@ import {
   warnOfAbandonedWork,
 } from '../../sql/index.ts'
 import { requestCancel } from '../cancel-request.ts'
-import {
-  type DriverSession,
-  mainIndex,
-  type PostgresDriver,
-  type PostgresResult,
-  type Row,
-  type Run,
-} from '../driver.ts'
+import type { DriverSession, PostgresDriver, PostgresResult, Row, Run } from '../driver.ts'
 import { isReadOnly, isSurvived, isTermination, noteSurvived, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { OWN_TYPES, reparsed } from '../result-values.ts'
@@ -191,7 +184,7 @@ class PgSession<Client> implements DriverSession<Client> {
         if (error) return this.#failed(error, reject)
         this.#unanswered = undefined
         try {
-          resolve(this.#resultOf(Array.isArray(result) ? result : [result], mainIndex(sql)))
+          resolve(this.#resultOf(Array.isArray(result) ? result : [result]))
         } catch (unrecognized) {
           reject(unrecognized)
         }
@@ -238,8 +231,8 @@ class PgSession<Client> implements DriverSession<Client> {
       .catch((error) => warn(silentLogger, {}, `a pool failed to take a session back: ${toError(error).message}`))
   }
 
-  #resultOf(results: readonly PgResultShape[], main: number): PostgresResult {
-    const { rows = [], fields = [] } = results[main] ?? {}
+  #resultOf(results: readonly PgResultShape[]): PostgresResult {
+    const { rows = [], fields = [] } = results[0] ?? {}
     const client = this.#client
     // pg-native ignores the option `types`.
     const own = (row: Row): Row =>

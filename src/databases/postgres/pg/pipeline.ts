@@ -1,6 +1,6 @@
 import { systemClock, type Timer } from '../../../base/index.ts'
 import { mayUseInternals, POSTGRES_SYNTAX, splitStatements, versionOf, writeBatch } from '../../sql/index.ts'
-import { mainIndex, type OwnStatement, type Pipeline, type PostgresResult, type Row } from '../driver.ts'
+import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
 import { noteSurvived, sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
 import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
@@ -41,14 +41,13 @@ interface Column {
 interface Batch {
   readonly resolve: (result: PostgresResult) => void
   readonly reject: (error: unknown) => void
-  /** The statement whose rows are returned. */
-  readonly main: OwnStatement
-  /** How many statements before it are not complete; negative once it is. */
-  ahead: number
+  /** Only its rows are returned. */
+  readonly first: OwnStatement
   /** Enforces the client's `query_timeout`. */
   readonly timer: Timer | undefined
   readonly rows: Row[]
   columns: readonly Column[]
+  /** The tag of the last complete statement. */
   command: string | undefined
   error?: Error
 }
@@ -131,13 +130,15 @@ export class PgPipeline implements Pipeline {
 
   run(statements: readonly OwnStatement[]): Promise<PostgresResult> {
     return new Promise((resolve, reject) => {
-      const ahead = mainIndex(statements[0]!.text)
-      const main = statements[ahead]!
-      const columns = columnsByText.get(main.text)
-      const bytes = encodeStatements(statements, this.#reusable, { described: columns ? undefined : main, syncs: true })
+      const first = statements[0]!
+      const columns = columnsByText.get(first.text)
+      const bytes = encodeStatements(statements, this.#reusable, {
+        described: columns ? undefined : first,
+        syncs: true,
+      })
       this.unanswered = statements.at(-1)!.text
       const timer = this.#startQueryTimeout(reject)
-      this.#batch = { resolve, reject, main, ahead, timer, rows: [], columns: columns ?? [], command: undefined }
+      this.#batch = { resolve, reject, first, timer, rows: [], columns: columns ?? [], command: undefined }
       writeBatch.hold(this.#stream)
       this.#stream.write(bytes)
     })
@@ -238,14 +239,13 @@ export class PgPipeline implements Pipeline {
       case 'noData':
       case 'rowDescription':
         batch.columns = (message as { fields?: readonly Column[] }).fields ?? []
-        if (batch.main.isUnnamed !== true) columnsByText.set(batch.main.text, batch.columns)
+        if (batch.first.isUnnamed !== true) columnsByText.set(batch.first.text, batch.columns)
         return true
       case 'dataRow':
-        if (batch.ahead === 0) batch.rows.push(rowOf(batch.columns, message))
+        if (batch.command === undefined) batch.rows.push(rowOf(batch.columns, message))
         return true
       case 'commandComplete':
         batch.command = (message as { text: string }).text
-        batch.ahead -= 1
         return true
       case 'errorMessage':
         this.#forgetPrepared(message)

@@ -8,7 +8,7 @@ import {
   type StatementQueue,
 } from '../../sql/index.ts'
 import { requestCancel } from '../cancel-request.ts'
-import { type DriverSession, mainIndex, type PostgresResult, type Run } from '../driver.ts'
+import type { DriverSession, PostgresResult, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
 import { PostgresSettings } from '../local-settings.ts'
 import { type JsListResult, namedRows } from '../result-values.ts'
@@ -171,7 +171,7 @@ export class JsSession<Client> implements DriverSession<Client> {
       const result = await (hasValues ? query.values() : query.raw())
       this.#connection.assertWatched()
       const results = isList(result) ? result : [result as JsResult]
-      const main = results[mainIndex(text)]
+      const [first] = results
       this.#id = results.at(-1)?.state?.pid?.toString()
       const parserOf = (type: number) => (text: string) => {
         const value = parsers?.[type] === undefined ? text : parsers[type](text)
@@ -179,7 +179,7 @@ export class JsSession<Client> implements DriverSession<Client> {
       }
       return {
         command: results.at(-1)?.command ?? '',
-        rows: main === undefined ? [] : namedRows(main, transform?.column?.from, hasValues ? parserOf : undefined),
+        rows: first === undefined ? [] : namedRows(first, transform?.column?.from, hasValues ? parserOf : undefined),
       }
     } catch (error) {
       if (sqlStateOf(error) === undefined) this.#lose(error as Error)
