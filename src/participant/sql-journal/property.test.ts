@@ -58,7 +58,11 @@ test('P1, P4: whatever comes in whatever order at two instances that restart, wo
   const counts = { committed: 0, aborted: 0 }
 
   const run = async (steps: readonly Step[]): Promise<void> => {
-    const start = () => ContractInstance.start(world)
+    // A cut arrives as a signal, by which time its session may be opening the journal for an instance that restarts.
+    const start = (attempt = 1): Promise<ContractInstance<pg.PoolClient>> =>
+      ContractInstance.start(world).catch((error) =>
+        error.code === 'RESOURCE_UNAVAILABLE' && attempt < 5 ? start(attempt + 1) : Promise.reject(error),
+      )
     const instances = [await start(), await start()]
     const known: readonly Known[] = [0, 1, 2].map(() => ({ txid: newTxid(), votes: [], decision: undefined }))
     const underWay: Promise<unknown>[] = []
