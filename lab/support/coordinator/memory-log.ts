@@ -163,6 +163,7 @@ export class MemoryLog implements DecisionLog {
         baseIndex: NO_INDEX,
         configuration: simpleConfiguration([NODE, OTHER_NODE]),
         changePending: false,
+        isNewLeader: false,
         doubtful: false,
         transferTarget: undefined,
         followers: [],

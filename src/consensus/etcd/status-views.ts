@@ -76,6 +76,7 @@ export function raftStatusOf(facts: FleetFacts): RaftStatus {
     baseIndex: baseIndex as LogIndex,
     configuration,
     changePending: false,
+    isNewLeader: false,
     doubtful: false,
     transferTarget: undefined,
     followers: [],

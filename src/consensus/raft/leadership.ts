@@ -29,6 +29,8 @@ export class Leadership {
   readonly reads = new Reads()
   /** The no-op was committed and handed to `apply`. */
   serving = false
+  /** No check of the quorum has taken place yet, so a follower's silence means nothing. */
+  isFirstPeriod = true
   /** The size of this term's uncommitted commands. */
   uncommittedBytes = 0
   /** The transfer in progress. */
@@ -61,6 +63,7 @@ export class Leadership {
 
   /** Begins the next period after a successful check of the quorum. */
   beginPeriod(lastIndex: LogIndex): void {
+    this.isFirstPeriod = false
     this.lastIndexAtCheckBefore = this.lastIndexAtCheck
     this.lastIndexAtCheck = lastIndex
     for (const progress of this.followers.values()) progress.beginPeriod()

@@ -238,6 +238,7 @@ function statusOf(core: Core): RaftStatus {
     lastIndex: core.log.lastIndex,
     durableIndex: core.durability.durableIndex,
     serving: leading?.serving ?? false,
+    isNewLeader: leading?.isFirstPeriod ?? false,
     uncommittedBytes: leading?.uncommittedBytes ?? 0,
     baseIndex: core.log.baseIndex,
     configuration: core.configuration,

@@ -352,6 +352,8 @@ export interface RaftStatus {
   readonly durableIndex: LogIndex
   /** True when this node is leader and its own term's no-op is committed. */
   readonly serving: boolean
+  /** True when this node has led for less than an election timeout: a live follower may not have answered yet. */
+  readonly isNewLeader: boolean
   readonly uncommittedBytes: number
   /** The log begins after this entry. */
   readonly baseIndex: LogIndex

@@ -22,7 +22,7 @@ export class LogStoppedError extends ConcordatError {
   readonly code = 'LOG_STOPPED'
 }
 
-/** The log cannot store this command. Nothing was done. */
+/** The log cannot store this command and did nothing, or has applied it and cannot copy its result. */
 export class LogValueError extends ConcordatError {
   readonly code = 'LOG_VALUE'
 }

@@ -134,7 +134,7 @@ export class ReplicatedLog<Command, Result> {
    * again where that is safe, and never applies it twice.
    *
    * @throws LogUnavailableError: it was not applied, and never will be. LogOutcomeUnknownError: it may have been, or
-   * may still be, once. LogValueError, LogStoppedError: nothing was done.
+   * may still be, once. LogStoppedError: nothing was done. LogValueError: its message says whether it was applied.
    */
   async propose(command: Command, options: RequestOptions = {}): Promise<Result> {
     const timeoutMs = checkTimeout(options.timeoutMs, this.#options.timeoutMs)

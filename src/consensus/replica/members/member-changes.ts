@@ -144,12 +144,15 @@ export class MemberChanges {
     const silent = dead.filter((voter) => !votersOf(members().configuration).includes(voter))
     if (silent.length > 0 && isMajority(voters.length - dead.length + silent.length, voters.length))
       throw new MembersRefusedError('notCaughtUp', silent)
-    if (!isMajority(voters.length - dead.length, voters.length) && voters.length > 0)
-      throw new MembersRefusedError(
-        'quorumUnsafe',
-        dead,
-        'The nodes named here do not answer, or lost a part of their log',
-      )
+    if (isMajority(voters.length - dead.length, voters.length) || voters.length === 0) return
+    const connected = dead.filter((voter) => links.isConnected(voter))
+    if (status.isNewLeader && isMajority(voters.length - dead.length + connected.length, voters.length))
+      throw new MembersRefusedError('notServing')
+    throw new MembersRefusedError(
+      'quorumUnsafe',
+      dead,
+      'The nodes named here do not answer, or lost a part of their log',
+    )
   }
 
   #detailsOf({ target, details }: MembersPlan): MembersPlan['details'] {

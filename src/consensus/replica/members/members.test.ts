@@ -212,6 +212,19 @@ test('a change that would leave too few live voters is refused unless the operat
   )
 })
 
+test('a new leader does not count voters as dead before they had the time to answer', async () => {
+  const old = await start(3)
+  await fleet.crash(old.nodeId)
+  const codes = new Set<string>()
+  const ask = ({ replica }: TestNode): Promise<boolean> =>
+    replica.changeMembers({ kind: 'add', nodeId: id(4), host: '127.0.0.1', port: 7004 }).then(
+      () => true,
+      ({ code }) => !codes.add(code),
+    )
+  while (!(await Promise.all(fleet.running.map(ask))).includes(true)) await new Promise(setImmediate)
+  expect([...codes]).not.toContain('MEMBERS_QUORUM_UNSAFE')
+})
+
 test('each request that does not fit is refused with its own code and changes nothing', async () => {
   const leader = await start(3)
   const codeOf = async (request: MembersRequest) => (await refusal(request)).code

@@ -121,6 +121,7 @@ async function printProgress(
 
 async function reasonToWait(refusal: string, node: number, flags: ChangeFlags): Promise<string> {
   if (refusal === 'MEMBERS_NO_ANSWER') return 'does not answer at its address'
+  if (refusal === 'MEMBERS_NOT_READY') return 'waiting for the new leader'
   return refusal === 'MEMBERS_NOT_CAUGHT_UP' ? await lagOf(node, flags) : 'waiting for another change to finish'
 }
 
