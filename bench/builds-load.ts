@@ -45,7 +45,8 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
   const resources = [left, right.resource]
   const concordat =
     mode === 'embedded'
-      ? await Concordat.embedded({ dataDir, resources })
+      ? // Earlier builds know only this name of `data`.
+        await Concordat.embedded({ dataDir, resources })
       : new Concordat(mode === 'fleet' ? { coordinators } : { decideIn: left, resources, create: true })
   const transfer = (account: number): Promise<void> =>
     concordat.transaction(async () => {

@@ -18,7 +18,7 @@ const SESSIONS = 40
 /** The load process of `messages`: an application with an outbox and a saga. */
 export async function open({ url, directory }: { readonly url: string; readonly directory: string }) {
   const shop = openShop(url)
-  const concordat = await Concordat.embedded({ dataDir: join(directory, `log-${process.pid}`), resources: [shop] })
+  const concordat = await Concordat.embedded({ data: join(directory, `log-${process.pid}`), resources: [shop] })
   return { ...outboxLoad(concordat, shop), ...sagaLoad(concordat, shop) }
 }
 
@@ -121,7 +121,7 @@ function outboxLoad(concordat: client.Concordat, shop: Shop) {
 }
 
 function sagaLoad(concordat: client.Concordat, shop: Shop) {
-  const work = sagas(concordat, { journal: shop, create: true, concurrency: 200 })
+  const work = sagas(concordat, { database: shop, create: true, concurrency: 200 })
   const calls = new Counter()
   const calledMs: number[] = []
   let isHeir = false

@@ -61,7 +61,7 @@ export async function open({ port, clusterId, secret, directory }: SavingsOption
   const store = new Credits(await DurableFile.create(directory))
   const savings = await httpParticipant({
     name: 'savings',
-    clusterId,
+    cluster: clusterId,
     journal: join(directory, 'savings-journal'),
     credentials: { secret },
     prepare({ gid }) {

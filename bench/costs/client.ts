@@ -51,7 +51,7 @@ export async function openRows(
       observeSteps(() => {})
       return plainCalls(reporting())
     },
-    embedded: () => Concordat.embedded({ dataDir: join(directory, 'embedded'), resources }).then(plainCalls),
+    embedded: () => Concordat.embedded({ data: join(directory, 'embedded'), resources }).then(plainCalls),
     fleet: () => plainCalls(new Concordat({ coordinators })),
     deciding: () => plainCalls(new Concordat({ decideIn: from, resources, create: true })),
     oneTransaction: () => inOneDatabase(silent()),

@@ -24,7 +24,7 @@ async function withConcordat(): Promise<Transfer> {
   const resources = [from, to.resource]
   const concordat =
     name === 'embedded'
-      ? await Concordat.embedded({ dataDir: directory, resources })
+      ? await Concordat.embedded({ data: directory, resources })
       : new Concordat(name === 'deciding' ? { decideIn: from, resources, create: true } : { coordinators })
   return (account) =>
     concordat.transaction(async () => {

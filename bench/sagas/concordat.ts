@@ -15,8 +15,8 @@ export async function openConcordat(
   const { urls, sessions, directory } = setting
   const pools = urls.map((url) => openDatabase(url, sessions))
   const [left, right] = [postgres(pools[0]!, { name: 'left' }), postgres(pools[1]!, { name: 'right' })]
-  const concordat = await Concordat.embedded({ dataDir: join(directory, 'concordat'), resources: [left, right] })
-  const all = sagas(concordat, { journal: left, create: true, concurrency: sessions })
+  const concordat = await Concordat.embedded({ data: join(directory, 'concordat'), resources: [left, right] })
+  const all = sagas(concordat, { database: left, create: true, concurrency: sessions })
 
   const call = async (): Promise<string> => 'done'
   const definitions = {

@@ -29,7 +29,7 @@ async function charge(trip, key) {
 }
 
 const concordat = new Concordat({ decideIn: flights, strict: true })
-const trips = sagas(concordat, { journal: flights, create: true })
+const trips = sagas(concordat, { database: flights, create: true })
 
 const bookTrip = trips.define('book-trip', async (saga, trip) => {
   await saga.step('seat', () => takeSeat(trip), { compensate: () => freeSeat(trip) })

@@ -10,10 +10,10 @@ const [what = 'ask', expense = 'lunch', person = 'Ann'] = process.argv.slice(2)
 const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres://postgres@localhost:5432/postgres' })
 const books = postgres(pool, { name: 'books' })
 const concordat = new Concordat({ decideIn: books, strict: true })
-const expenses = sagas(concordat, { journal: books, create: true })
+const expenses = sagas(concordat, { database: books, create: true })
 
 const pay = expenses.define('expense', async (saga) => {
-  const { by } = await saga.event('approved', { withinMs: 7 * 86_400_000 })
+  const { by } = await saga.event('approved', { timeoutMs: 7 * 86_400_000 })
   return saga.call('pay', ({ key }) => `${by} approved it, and it was paid with the key ${key}`)
 })
 

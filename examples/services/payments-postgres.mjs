@@ -42,7 +42,7 @@ async function returnMoney(sql, gid) {
 const payments = await participant({
   name: 'payments',
   coordinators: COORDINATORS,
-  clusterId: CLUSTER,
+  cluster: CLUSTER,
   journal: postgresJournal(pool, { create: true }),
   prepare: ({ gid }, sql) => holdMoney(sql, gid), // throws to vote abort
   commit: ({ gid }, sql) => book(sql, gid),

@@ -15,7 +15,7 @@ await pool.query(`
 const payments = await participant({
   name: 'payments',
   coordinators: COORDINATORS,
-  clusterId: CLUSTER,
+  cluster: CLUSTER,
   journal: JOURNAL,
   async prepare({ gid }) {
     // PostgreSQL has it on disk already, so all that is left is to see that it is there.

@@ -35,6 +35,7 @@ import { KeyHomes } from './keys/key-homes.ts'
 import { KeyedCalls } from './keys/keyed-calls.ts'
 import { checkCallKey } from './keys/options.ts'
 import {
+  COMMON_OPTIONS,
   type CommonOptions,
   type ConcordatOptions,
   checkCommon,
@@ -213,8 +214,8 @@ export class Concordat {
     // Imported here, so applications that use a fleet don't load the log, the replica and the coordinator.
     const { openEmbedded } = await import('./embedded.ts')
     const coordinators = await awake(undefined, () => openEmbedded(options))
-    const { dataDir: _dataDir, clusterId: _clusterId, resources: _resources, ...common } = options
-    return new Concordat(common, coordinators)
+    const common = Object.entries(options).filter(([name]) => name in COMMON_OPTIONS)
+    return new Concordat(Object.fromEntries(common), coordinators)
   }
 
   /**

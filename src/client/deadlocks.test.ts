@@ -77,7 +77,7 @@ beforeAll(async () => {
           inDoubt.close(),
     ),
   )
-  concordat = await Concordat.embedded({ dataDir: directory, resources, timeoutMs: 60_000, logger })
+  concordat = await Concordat.embedded({ data: directory, resources, timeoutMs: 60_000, logger })
 })
 afterAll(async () => {
   await concordat?.close()

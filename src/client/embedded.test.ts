@@ -18,7 +18,7 @@ afterAll(async () => {
 })
 
 test('embedded() commits over two databases, remembers the outcome over a restart, and keeps its own cluster id', async () => {
-  const options = { dataDir: join(folder, 'a'), resources: [trips.flights, trips.payments] }
+  const options = { data: join(folder, 'a'), resources: [trips.flights, trips.payments] }
   const run = async (): Promise<string> => {
     await using concordat = await Concordat.embedded(options)
     return concordat.transaction(async (tx) => {
@@ -28,12 +28,12 @@ test('embedded() commits over two databases, remembers the outcome over a restar
     })
   }
   const txid = await run()
-  const clusterId = readFileSync(join(options.dataDir, 'cluster-id'), 'utf8')
+  const clusterId = readFileSync(join(options.data, 'cluster-id'), 'utf8')
   expect(clusterId).toMatch(/^e[0-9a-f]{11}$/)
   expect(await trips.bookings(txid)).toEqual([1, 1])
   await using again = await Concordat.embedded(options)
   expect(await again.outcome(txid)).toBe('committed')
-  expect(readFileSync(join(options.dataDir, 'cluster-id'), 'utf8')).toBe(clusterId)
+  expect(readFileSync(join(options.data, 'cluster-id'), 'utf8')).toBe(clusterId)
   expect(await trips.prepared()).toBe(0)
 })
 
@@ -45,7 +45,7 @@ test('embedded() says at the first commit which database nothing was told of', a
     error() {},
     warn: (_: object, message: string) => void warnings.push(message),
   }
-  await using concordat = await Concordat.embedded({ dataDir: join(folder, 'c'), resources: [trips.flights], logger })
+  await using concordat = await Concordat.embedded({ data: join(folder, 'c'), resources: [trips.flights], logger })
   await concordat.transaction(async (tx) => {
     await book(await tx.enlist(trips.flights), tx.txid)
     await book(await tx.enlist(trips.payments), tx.txid)
@@ -54,14 +54,14 @@ test('embedded() says at the first commit which database nothing was told of', a
 })
 
 test('a second process can not open the same directory', async () => {
-  const dataDir = join(folder, 'b')
-  await using _first = await Concordat.embedded({ dataDir, clusterId: 'mine' })
-  expect(existsSync(join(dataDir, 'cluster-id'))).toBe(false)
-  await expect(Concordat.embedded({ dataDir, clusterId: 'mine' })).rejects.toMatchObject({ code: 'WAL_LOCKED' })
+  const data = join(folder, 'b')
+  await using _first = await Concordat.embedded({ data, cluster: 'mine' })
+  expect(existsSync(join(data, 'cluster-id'))).toBe(false)
+  await expect(Concordat.embedded({ data, cluster: 'mine' })).rejects.toMatchObject({ code: 'WAL_LOCKED' })
 })
 
 test('of several simultaneous first starts one succeeds, and the stored cluster id is that of its log', async () => {
-  const options = { dataDir: join(folder, 'raced') }
+  const options = { data: join(folder, 'raced') }
   const starts = await Promise.allSettled(Array.from({ length: 4 }, () => Concordat.embedded(options)))
   for (const start of starts) if (start.status === 'fulfilled') await start.value.close()
   const results = starts.map((start) => (start.status === 'fulfilled' ? 'started' : start.reason.code))
@@ -70,8 +70,8 @@ test('of several simultaneous first starts one succeeds, and the stored cluster 
 })
 
 test('embedded() names the wrong option', async () => {
-  await expect(Concordat.embedded({ dataDir: '' })).rejects.toMatchObject({ code: 'INVALID_OPTIONS', key: 'dataDir' })
-  await expect(Concordat.embedded({ dataDir: folder, resources: 7 as never })).rejects.toMatchObject({
+  await expect(Concordat.embedded({ data: '' })).rejects.toMatchObject({ code: 'INVALID_OPTIONS', key: 'data' })
+  await expect(Concordat.embedded({ data: folder, resources: 7 as never })).rejects.toMatchObject({
     key: 'resources',
   })
 })

@@ -30,11 +30,15 @@ import { Tenants } from './tenants/tenants.ts'
 
 /** Options of a coordinator inside this process. */
 export interface EmbeddedOptions extends CommonOptions {
-  /** The directory of the log; created if it is missing. It must outlive the process, and never be copied or shared. */
-  readonly dataDir: string
+  /** Required. The directory of the log; created if it is missing. It must outlive the process, and never be copied or shared. */
+  readonly data?: string
+  /** @deprecated use `data` */
+  readonly dataDir?: option.FormerlyRequired
   /**
-   * Part of the name of this coordinator's branches in the databases. Default: a random id that is kept in `dataDir`.
+   * Part of the name of this coordinator's branches in the databases. Default: a random id that is kept in `data`.
    */
+  readonly cluster?: string
+  /** @deprecated use `cluster` */
   readonly clusterId?: string
   /** All databases that transactions use, and at most one `Tenants`. The coordinator ends the branches that an earlier run left prepared there. */
   readonly resources?: readonly (Resource<unknown> | Tenants)[]
@@ -49,16 +53,16 @@ const LOG_FOLDER = 'log'
  * @throws InvalidOptionsError; WalLockedError when another process uses the directory; other errors of the log
  */
 export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCoordinator> {
-  const { resources: given, logger, clusterId: named } = check(options)
+  const { resources: given, logger, data, cluster } = check(options)
   const { resources, tenantServers } = databasesIn(given)
-  const clusterId = named ?? (await ownClusterId(options.dataDir))
+  const clusterId = cluster ?? (await ownClusterId(data))
   const nodeId = parseNodeId(1)
   let onFatal: (error: Error) => void = () => {}
   const replica = await Replica.open({
     nodeId,
     clusterId,
     members: [{ nodeId, host: '127.0.0.1', port: 0 }],
-    directory: join(options.dataDir, LOG_FOLDER),
+    directory: join(data, LOG_FOLDER),
     disk: nodeDisk,
     clock: systemClock,
     seed: randomSeed(),
@@ -152,20 +156,20 @@ interface EmbeddedCoordinator extends CoordinatorClient {
   readonly databases: readonly Resource<unknown>[]
 }
 
-const check = option.object({
+const check = option.objectWithAliases({ ...option.CLUSTER_ALIAS, dataDir: 'data' }, {
   ...COMMON_OPTIONS,
-  dataDir: option.directory,
-  clusterId: checkClusterId,
+  data: option.directory,
+  cluster: checkClusterId,
   resources: option.withDefault(
     option.rule<NonNullable<EmbeddedOptions['resources']>>('an array of resources', Array.isArray),
     [],
   ),
-} satisfies option.ChecksOf<EmbeddedOptions>)
+} satisfies option.ChecksOf<Omit<EmbeddedOptions, 'dataDir' | 'clusterId'>>)
 
 /** Reads the directory's cluster id, or creates one. It is durable before a branch can carry it. */
-async function ownClusterId(dataDir: string): Promise<ClusterId> {
-  mkdirSync(dataDir, { recursive: true })
-  const path = join(dataDir, CLUSTER_FILE)
+async function ownClusterId(directory: string): Promise<ClusterId> {
+  mkdirSync(directory, { recursive: true })
+  const path = join(directory, CLUSTER_FILE)
   const read = (): Promise<string | undefined> =>
     readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined
@@ -174,13 +178,13 @@ async function ownClusterId(dataDir: string): Promise<ClusterId> {
   const kept = await read()
   if (kept !== undefined) return parseClusterId(kept.trim())
   // The id is created under the log's lock, so that simultaneous first starts cannot overwrite each other's.
-  await nodeDisk.makeDirectory(join(dataDir, LOG_FOLDER))
-  const release = await nodeDisk.lock(join(dataDir, LOG_FOLDER))
+  await nodeDisk.makeDirectory(join(directory, LOG_FOLDER))
+  const release = await nodeDisk.lock(join(directory, LOG_FOLDER))
   try {
     const raced = await read()
     if (raced !== undefined) return parseClusterId(raced.trim())
     const made = parseClusterId(`e${randomBytes(6).toString('hex').slice(0, 11)}`)
-    await writeDurably(dataDir, path, made)
+    await writeDurably(directory, path, made)
     return made
   } finally {
     await release()

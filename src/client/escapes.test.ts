@@ -119,7 +119,7 @@ async function serve(leave: (branch: MemoryBranch) => void): Promise<string> {
   coordinators.clusterId = async () => fleet.clusterId
   const joins = await joining({
     coordinators: addresses,
-    clusterId: fleet.clusterId,
+    cluster: fleet.clusterId,
     resources: [flights],
     logger,
     closeTimeoutMs: 1,

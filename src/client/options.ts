@@ -64,6 +64,8 @@ export interface ConcordatOptions extends CommonOptions {
    * The fleet's cluster id. If you set it, the client refuses coordinators of another cluster, and transactions over a single database work
    * without any coordinator. Otherwise the first transaction needs a coordinator that sends the id.
    */
+  readonly cluster?: string
+  /** @deprecated use `cluster` */
   readonly clusterId?: string
 }
 
@@ -141,7 +143,7 @@ export const checkClusterId = option.optional(
   option.clusterId('1 to 12 letters, digits or hyphens, for example "trips"'),
 )
 
-const fleetOptions = option.object({
+const fleetOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
   ...COMMON_OPTIONS,
   coordinators: checkAddresses,
   tls: option.optional(
@@ -161,8 +163,8 @@ const fleetOptions = option.object({
     ),
     'client',
   ),
-  clusterId: checkClusterId,
-} satisfies option.ChecksOf<ConcordatOptions>)
+  cluster: checkClusterId,
+} satisfies option.ChecksOf<Omit<ConcordatOptions, 'clusterId'>>)
 
 const TRANSACTION_OPTIONS = {
   timeoutMs: option.optional(timeout),
@@ -199,7 +201,7 @@ export const checkCommon: (options: CommonOptions) => Settings = option.object(C
 
 /** @throws InvalidOptionsError that names the key and what was expected */
 export function checkFleet(options: ConcordatOptions): { readonly settings: Settings; readonly fleet: FleetSettings } {
-  const { coordinators: addresses, tls, token, name, clusterId, ...settings } = fleetOptions(options)
+  const { coordinators: addresses, tls, token, name, cluster: clusterId, ...settings } = fleetOptions(options)
   return { settings, fleet: { addresses, tls, token, name, clusterId } }
 }
 

@@ -72,7 +72,7 @@ export interface Companies extends Databases {
 export function openCompanies(endpoints: Endpoints, connectionsMax: number): Companies {
   return {
     ...openDatabases(endpoints, connectionsMax),
-    payments: kv({ name: 'payments', address: endpoints.payments, clusterId: CLUSTER }),
+    payments: kv({ name: 'payments', address: endpoints.payments, cluster: CLUSTER }),
     endpoints,
   }
 }

@@ -20,7 +20,7 @@ const start = () =>
   participant({
     name: 'insurance',
     coordinators: INSURANCE_COORDINATORS,
-    clusterId: CLUSTER,
+    cluster: CLUSTER,
     journal: postgresJournal(pool, { create: true }),
     // The offer is in the same database as the journal, so nothing can prevent it from becoming a policy.
     prepare() {},

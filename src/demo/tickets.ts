@@ -12,7 +12,7 @@ const pool = openPostgres(TICKETS_DATABASE, 16)
 
 const tickets = await httpParticipant({
   name: 'tickets',
-  clusterId: CLUSTER,
+  cluster: CLUSTER,
   journal: TICKETS_JOURNAL,
   credentials: { secret: TICKETS_SECRET },
   async prepare({ gid }) {

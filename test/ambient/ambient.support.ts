@@ -146,7 +146,7 @@ export class AmbientWorld {
 
   async #prepare(): Promise<void> {
     await this.createTable('notes (what varchar(80) PRIMARY KEY)')
-    this.#concordat = await Concordat.embedded({ dataDir: join(this.#folder, 'decisions'), clusterId: 'ambient' })
+    this.#concordat = await Concordat.embedded({ data: join(this.#folder, 'decisions'), cluster: 'ambient' })
   }
 
   #closing<Pool extends { end(): Promise<unknown> }>(pool: Pool): Pool {

@@ -24,7 +24,7 @@ pool.on('error', () => {})
 
 const vault = await httpParticipant({
   name: 'vault',
-  clusterId,
+  cluster: clusterId,
   journal,
   credentials: { secret },
   async prepare({ gid }) {

@@ -18,7 +18,7 @@ test('S13: a deploy is refused whose code no longer reaches what an open saga mu
   const pool = new pg.Pool({ connectionString: DATABASE })
   pool.on('error', () => {})
   const journal = postgres(pool, { name: 'flights' })
-  const concordat = await Concordat.embedded({ dataDir, resources: [journal as never] })
+  const concordat = await Concordat.embedded({ data: dataDir, resources: [journal as never] })
   const trips = sagas(concordat, { journal, create: true })
   onTestFinished(async () => {
     await trips.close()

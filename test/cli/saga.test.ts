@@ -52,7 +52,7 @@ async function start(open: (typeof databases)[number]['open']): Promise<{ readon
   const servers = new LocalServers()
   const dataDir = mkdtempSync(join(tmpdir(), 'cdt-test-'))
   const { url, journal, close } = await open(servers)
-  const concordat = await Concordat.embedded({ dataDir, resources: [journal as never] })
+  const concordat = await Concordat.embedded({ data: dataDir, resources: [journal as never] })
   const trips: Sagas = sagas(concordat, { journal, create: true })
   onTestFinished(async () => {
     await trips.close()

@@ -102,7 +102,7 @@ for (const { point, where, end } of POINTS.filter((each) =>
     const transfer = `embedded-${point}`
     const txid = await crash({ point, transfer, urls: banks.urls, dataDir })
     const resources = banks.banks.map(({ resource }) => resource)
-    const concordat = await Concordat.embedded({ dataDir, resources })
+    const concordat = await Concordat.embedded({ data: dataDir, resources })
     onTestFinished(() => concordat.close())
     await nothingPrepared()
     await expectEnd(transfer, end)

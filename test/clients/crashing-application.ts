@@ -155,7 +155,7 @@ function remote(addresses: readonly string[]): Concordat {
 const banks = openBanks(orders.urls)
 const concordat =
   orders.coordinators === undefined
-    ? await Concordat.embedded({ dataDir: orders.dataDir ?? '', resources: banks.map(({ resource }) => resource) })
+    ? await Concordat.embedded({ data: orders.dataDir ?? '', resources: banks.map(({ resource }) => resource) })
     : remote(orders.coordinators)
 for (const { resource } of banks) crashing(resource)
 

@@ -120,7 +120,7 @@ test.each(['recovery', 'another session'] as const)(
     // As in a fleet, the resolver reaches the server through another database.
     Object.assign(hotels, { inDoubt: neighbour.inDoubt })
     const resources = [flights.resource, hotels]
-    const concordat = await Concordat.embedded({ dataDir: testFolder(), resources, logger, closeTimeoutMs: 1 })
+    const concordat = await Concordat.embedded({ data: testFolder(), resources, logger, closeTimeoutMs: 1 })
     onTestFinished(() => concordat.close())
     const booking = concordat.transaction(() =>
       Promise.all([flights.book(1), hotels.query('INSERT INTO bookings (id) VALUES (1)')]),

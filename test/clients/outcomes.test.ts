@@ -35,7 +35,7 @@ async function deploy(mode: Mode) {
   const start = async (): Promise<Concordat> => {
     const started =
       mode === 'an embedded coordinator'
-        ? await Concordat.embedded({ dataDir, resources })
+        ? await Concordat.embedded({ data: dataDir, resources })
         : new Concordat(
             fleet ? { coordinators: fleet.addresses } : { decideIn: flights.resource, resources, create: true },
           )

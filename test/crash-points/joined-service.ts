@@ -21,7 +21,7 @@ export interface Booking {
 armFromEnvironment(process.env, console.error)
 const { coordinators, clusterId, banks, port } = JSON.parse(process.argv[2] ?? '') as JoinedServiceOrders
 const south = openBanks(banks).find(({ name }) => name === 'south')!
-const joins = await joining({ coordinators, clusterId, resources: [south.resource] })
+const joins = await joining({ coordinators, cluster: clusterId, resources: [south.resource] })
 
 const server = createServer(
   joins.node(async (request, response) => {

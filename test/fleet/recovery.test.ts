@@ -67,7 +67,7 @@ function closedLater(concordat: Concordat): Concordat {
 async function embedded(all: readonly Database[]): Promise<Concordat> {
   const resources = all.map(({ resource }) => resource)
   return closedLater(
-    await Concordat.embedded({ dataDir: testFolder(), clusterId: CLUSTER, resources, logger: silentLogger }),
+    await Concordat.embedded({ data: testFolder(), cluster: CLUSTER, resources, logger: silentLogger }),
   )
 }
 

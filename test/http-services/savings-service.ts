@@ -28,7 +28,7 @@ function unlessMissing(error: NodeJS.ErrnoException): void {
 
 const savings = await httpParticipant({
   name: 'savings',
-  clusterId,
+  cluster: clusterId,
   journal,
   credentials: { secret },
   prepare({ gid }) {

@@ -17,7 +17,7 @@ const resources = databases.map(({ name, url }) =>
     ? postgres(new pg.Pool({ connectionString: url }), { name })
     : mysql(mysql2.createPool(url), { name }),
 )
-const concordat = await Concordat.embedded({ dataDir, resources, timeoutMs: 600_000 })
+const concordat = await Concordat.embedded({ data: dataDir, resources, timeoutMs: 600_000 })
 await concordat.transaction({ isolation }, async () => {
   for (const [index, { statements }] of databases.entries()) {
     for (const sql of statements) await (resources[index]!.query as (sql: string) => Promise<unknown>)(sql)

@@ -173,7 +173,7 @@ export async function joiningOf(
 ): Promise<Joining> {
   const joins = await joining({
     coordinators: fleet.addresses,
-    clusterId: fleet.cluster,
+    cluster: fleet.cluster,
     closeTimeoutMs: 300,
     ...options,
   })

@@ -50,7 +50,7 @@ const resources = databases.map(({ resource }) => resource)
 const keys = { home: resources[0]!, create: true }
 const concordat =
   dataDir !== undefined
-    ? await Concordat.embedded({ dataDir, resources, keys })
+    ? await Concordat.embedded({ data: dataDir, resources, keys })
     : new Concordat(coordinators ? { coordinators, keys } : { decideIn: resources[0]!, resources, create: true })
 
 // Nothing calls `close()` or `exit()`, also not at the end of stdin.

@@ -207,7 +207,7 @@ export class Shop {
     const common = { strict: true, timeoutMs: 600_000, resources: used.map(({ resource }) => resource) }
     const keys = { home: flights.resource, create: true }
     const concordat = await (mode === 'embedded'
-      ? Concordat.embedded({ ...common, dataDir: testFolder(), keys })
+      ? Concordat.embedded({ ...common, data: testFolder(), keys })
       : new Concordat({ ...common, decideIn: flights.resource, create: true, ...options }))
     onTestFinished(() => concordat.close())
     const book: Replica['book'] = (call, id, more) =>

@@ -51,7 +51,7 @@ const logger = { debug() {}, info() {}, warn() {}, error() {} }
 const options = { isolation: order.isolation, timeoutMs: 2_000, logger }
 const concordat =
   order.mode === 'embedded'
-    ? await Concordat.embedded({ dataDir: order.dataDir, resources, ...options })
+    ? await Concordat.embedded({ data: order.dataDir, resources, ...options })
     : order.mode === 'fleet'
       ? new Concordat({ coordinators: order.coordinators, ...options })
       : new Concordat({ decideIn: resources[0]!, resources, create: true, ...options })

@@ -118,7 +118,7 @@ describeEach(brokerNames, (name) => ['slow', 'broker-clients', SERVER_OF[name]])
 
   test('an inbox does the work of each message once, however often it came', async () => {
     const invoices = postgres(pool, { name: 'invoices' })
-    const concordat = await Concordat.embedded({ dataDir: join(folder, 'billing'), resources: [invoices] })
+    const concordat = await Concordat.embedded({ data: join(folder, 'billing'), resources: [invoices] })
     const billing = inbox(concordat, { database: invoices, name: 'billing', create: true })
     await invoices.query('create table bills (customer text, number int)')
     for (const { id, body } of received) {

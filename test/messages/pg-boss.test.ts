@@ -82,7 +82,7 @@ describe('a job of pg-boss exists if and only if its transaction has committed',
     boss.on('error', () => {})
     await boss.start()
     await boss.createQueue('letters')
-    const concordat = await Concordat.embedded({ dataDir: join(folder, 'sagas'), resources: [shop] })
+    const concordat = await Concordat.embedded({ data: join(folder, 'sagas'), resources: [shop] })
     const trips = sagas(concordat, { journal: shop, create: true })
     const write = trips.define('write', (saga, { refuse }: { refuse: boolean }) =>
       saga.step('letter', async () => {

@@ -172,7 +172,7 @@ test('without a fleet, in-doubt and settle work on the databases, and take the s
 test('P9: a copy of an embedded directory does not judge what the original began later, and warns without a logger', async () => {
   const [original, copy] = [join(testFolder(), 'data'), join(testFolder(), 'data')]
   const { all: resources, book } = databases()
-  await using first = await Concordat.embedded({ dataDir: original, clusterId: 'shop', resources })
+  await using first = await Concordat.embedded({ data: original, cluster: 'shop', resources })
   const before = await book(first, 'Cy')
   // The claim that covers this transaction reaches a little into the future, and the copy owns that span too.
   await new Promise((resolve) => setTimeout(resolve, 250))
@@ -184,7 +184,7 @@ test('P9: a copy of an embedded directory does not judge what the original began
   const listener = ({ message }: Error) => warnings.push(message)
   process.on('warning', listener)
   onTestFinished(() => void process.off('warning', listener))
-  await using second = await Concordat.embedded({ dataDir: copy, clusterId: 'shop', resources })
+  await using second = await Concordat.embedded({ data: copy, cluster: 'shop', resources })
   expect([await second.outcome(before), await second.outcome(after)]).toEqual(['committed', 'unknown'])
   await until('it warns', () => warnings.some((message) => message.includes(`orphaned. ${gid} in hotels`)))
   expect(await prepared()).toEqual([gid])
@@ -212,7 +212,7 @@ test('an embedded directory can be recovered, and its coordinator then works wit
 test('P7: while no log confirms its claim, a transaction prepares nothing; one that only reads needs no claim', async () => {
   const fleet = await Fleet.prepare({ size: 1 })
   const { all } = databases()
-  const concordat = new Concordat({ coordinators: fleet.addresses, clusterId: 'test', decisionTimeoutMs: 1 })
+  const concordat = new Concordat({ coordinators: fleet.addresses, cluster: 'test', decisionTimeoutMs: 1 })
   onTestFinished(() => concordat.close())
   const run = (statement: string, timeoutMs: number) =>
     concordat.transaction({ timeoutMs }, async () => {

@@ -58,7 +58,7 @@ function unlessMissing(error: NodeJS.ErrnoException): void {
 const taking = await participant({
   name,
   coordinators,
-  clusterId,
+  cluster: clusterId,
   journal,
   async prepare({ gid }) {
     noteCall('prepare', gid)

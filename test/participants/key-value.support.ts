@@ -171,7 +171,7 @@ export class Brake {
     const made = await participant({
       name: 'brake',
       coordinators: fleet.addresses,
-      clusterId: fleet.cluster,
+      cluster: fleet.cluster,
       journal: join(fleet.directory, 'brake'),
       prepare: () => released,
       commit: () => {},

@@ -37,7 +37,7 @@ function kill(): Promise<never> {
 const purse = await participant({
   name,
   coordinators,
-  clusterId,
+  cluster: clusterId,
   journal: postgresJournal(pool, { create: true, localMs: 5_000 }),
   async prepare({ gid }, sql) {
     const [entry] = (await sql.query('SELECT amount FROM entries WHERE gid = $1', [gid])).rows

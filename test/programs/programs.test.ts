@@ -35,7 +35,7 @@ async function expectP10(cells: readonly Cell[], programsPerCell: number): Promi
 test('P10: a generated program commits all of its writes or none', () =>
   expectP10(sample(STACKS.filter(({ server, orm }) => server === 'postgres' && orm === 'no-orm')), 70))
 
-testEach(['postgres', 'mariadb', 'mysql'], slowOn)('P10 holds for every driver and ORM on %s', (server) =>
+testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for every driver and ORM on %s', (server) =>
   expectP10(sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
 )
 

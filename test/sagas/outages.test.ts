@@ -50,10 +50,10 @@ async function prepare(name: string, fleet?: Fleet, token?: string) {
   const resources = [flights.database, hotels.database]
   const concordat =
     fleet === undefined
-      ? await Concordat.embedded({ dataDir, resources, logger: quiet })
+      ? await Concordat.embedded({ data: dataDir, resources, logger: quiet })
       : new Concordat({
           coordinators: fleet.addresses,
-          clusterId: fleet.cluster,
+          cluster: fleet.cluster,
           logger: quiet,
           ...(token && { token }),
         })

@@ -120,7 +120,7 @@ test('P12: the helper of a killed process stays while its branch is prepared, an
   const writer = closedWithTest(new Concordat({ decideIn: b.resource, isolation, ...PATIENT }))
   expect(await failure(writer.transaction(() => b.query('UPDATE items SET n = 2')))).toMatchObject({ retryable: true })
 
-  closedWithTest(await Concordat.embedded({ dataDir: order.dataDir, resources: [a.resource, b.resource], ...PATIENT }))
+  closedWithTest(await Concordat.embedded({ data: order.dataDir, resources: [a.resource, b.resource], ...PATIENT }))
   await until('nothing is prepared', async () => (await helpersIn(a)).length + (await helpersIn(b)).length === 0)
   await writer.transaction({ attempts: 10 }, () => b.query('UPDATE items SET n = 2'))
 })

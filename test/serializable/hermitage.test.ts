@@ -25,7 +25,7 @@ const MODES: Readonly<Record<string, Open>> = {
   'a list of deciding databases': (databases, options) =>
     new Concordat({ decideIn: resourcesOf(databases).toReversed(), create: true, ...options }),
   'an embedded coordinator': (databases, options) =>
-    Concordat.embedded({ dataDir: testFolder(), resources: resourcesOf(databases), ...options }),
+    Concordat.embedded({ data: testFolder(), resources: resourcesOf(databases), ...options }),
   'a fleet': async (databases, options) => {
     const resources = databases.map(({ resource: { name, kind }, url }) => ({ name, kind, url }))
     const { addresses } = await Fleet.start({ size: 1, config: { resources } })

@@ -47,7 +47,7 @@ export class TableServers {
   #schemas = 0
 
   async start(): Promise<void> {
-    this.concordat = await Concordat.embedded({ dataDir: join(this.#folder, 'log'), clusterId: 'tables' })
+    this.concordat = await Concordat.embedded({ data: join(this.#folder, 'log'), cluster: 'tables' })
   }
 
   async close(): Promise<void> {

@@ -60,7 +60,7 @@ async function open<Work>(
   })
   const { resource, handler } = program(process)
   const joins = await joining(
-    { coordinators: coordinators(), clusterId, resources: [resource] },
+    { coordinators: coordinators(), cluster: clusterId, resources: [resource] },
     { clock, network, randomFill, later },
   )
   const answer = async ({ headers, work }: JoiningCall<Work>): Promise<JoiningAnswer> => {

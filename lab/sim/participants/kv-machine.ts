@@ -61,7 +61,7 @@ async function open(
     {
       name,
       coordinators: options.coordinators(),
-      clusterId,
+      cluster: clusterId,
       data: DATA,
       listen: `${host}:${PORT}`,
       rules,

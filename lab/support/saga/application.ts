@@ -37,7 +37,7 @@ export function useApplication(
     directory = mkdtempSync(join(fastFolder(), 'cdt-sagas-'))
     parts.ledger = await open(servers)
     const resources = [parts.ledger, ...(await openOthers())].map(({ resource }) => resource as never)
-    parts.concordat = await Concordat.embedded({ dataDir: directory, resources })
+    parts.concordat = await Concordat.embedded({ data: directory, resources })
   })
   afterAll(async () => {
     await parts.concordat?.close()

@@ -18,7 +18,7 @@ export interface ParticipantConnectionSeams {
  * @throws InvalidOptionsError
  */
 export function connectParticipant(
-  options: Pick<ConcordatOptions, 'coordinators' | 'tls' | 'token' | 'name' | 'clusterId' | 'logger'>,
+  options: Pick<ConcordatOptions, 'coordinators' | 'tls' | 'token' | 'name' | 'cluster' | 'logger'>,
   onOrder: CoordinatorEvents['onOrder'],
   seams: ParticipantConnectionSeams = {},
 ): RemoteCoordinators {

@@ -19,7 +19,7 @@ async function startService(name: string): Promise<string> {
   const handlers = { prepare: nothing, commit: nothing, abort: nothing }
   const service = await httpParticipant({
     name,
-    clusterId: 'trips',
+    cluster: 'trips',
     journal,
     credentials: { secret: SECRET },
     ...handlers,

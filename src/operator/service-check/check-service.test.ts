@@ -92,7 +92,7 @@ test('concordat/http keeps the rules', async () => {
   const aside = new Set<string>()
   const service = await httpParticipant({
     name: WALLET.name,
-    clusterId: WALLET.clusterId,
+    cluster: WALLET.clusterId,
     journal,
     credentials: CREDENTIALS,
     prepare: ({ gid }) => {

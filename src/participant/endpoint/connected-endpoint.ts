@@ -16,7 +16,7 @@ export interface ConnectedEndpointOptions {
   readonly tls?: ConcordatOptions['tls']
   readonly token?: string
   readonly name: string
-  readonly clusterId: string
+  readonly cluster: string
   readonly logger: Logger
 }
 
@@ -32,13 +32,13 @@ export class ConnectedEndpoint {
 
   /** Connects at `start`. @throws InvalidOptionsError, MalformedIdError */
   constructor(options: ConnectedEndpointOptions, seams: ParticipantSeams) {
-    const { name, clusterId, coordinators, tls, token, logger } = options
+    const { name, cluster, coordinators, tls, token, logger } = options
     const { clock, network } = seams
     this.coordinators = connectParticipant(
       {
         coordinators,
         name,
-        clusterId,
+        cluster,
         logger,
         ...(tls !== undefined && { tls }),
         ...(token !== undefined && { token }),
@@ -46,7 +46,7 @@ export class ConnectedEndpoint {
       (message, connection) => this.#receive(message, connection),
       { clock, network, random: () => randomFraction(seams) },
     )
-    this.#clusterId = parseClusterId(clusterId)
+    this.#clusterId = parseClusterId(cluster)
     this.#logger = logger
     this.#seams = seams
   }

@@ -29,7 +29,7 @@ function options(): HttpParticipantOptions {
   const noted = (handler: string) => (key: { readonly gid: string }) => void calls.push(`${handler} ${key.gid}`)
   return {
     name: 'mail',
-    clusterId,
+    cluster: clusterId,
     journal: join(directory, 'journal'),
     credentials: { secret },
     prepare: async (key) => {

@@ -27,10 +27,10 @@ export interface HttpParticipantOptions<Sql = undefined> extends InstanceOptions
   readonly credentials: ServiceCredentials
 }
 
-const checkOptions = option.object({
+const checkOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
   ...INSTANCE_OPTIONS,
   credentials: option.passedOn(),
-} satisfies option.ChecksOf<HttpParticipantOptions>)
+} satisfies option.ChecksOf<Omit<HttpParticipantOptions, 'clusterId'>>)
 
 /** Below the coordinators' timeout of 5 s, so that they get the answer "not yet" instead of none. */
 const WAIT_MS = 4_000
@@ -58,7 +58,7 @@ export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
     const opened = await openInstance(options, checked, true, seams)
     const handler = new ServiceRequestHandler({
       name: options.name,
-      clusterId: parseClusterId(options.clusterId),
+      clusterId: parseClusterId(checked.cluster),
       credentials,
       manager: opened.manager,
       clock: seams.clock,
@@ -131,7 +131,7 @@ export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
  *
  * const payments = await httpParticipant({
  *   name: 'payments',
- *   clusterId: 'trips',
+ *   cluster: 'trips',
  *   journal: './payments-journal',
  *   credentials: { secret: process.env.CONCORDAT_SECRET! },
  *   prepare: ({ gid }) => reserve(gid),

@@ -53,10 +53,10 @@ export class Joining {
   constructor(options: JoiningOptions, given: Partial<ParticipantSeams> = {}) {
     const seams = participantSeams(given)
     const { clock } = seams
-    const { timeoutMaxMs, openMax, closeTimeoutMs, strict, interceptRejections } = checkJoiningOptions(options)
+    const { cluster, timeoutMaxMs, openMax, closeTimeoutMs, strict, interceptRejections } = checkJoiningOptions(options)
     if (!interceptRejections) stopIntercepting()
     const { resources, logger = silentLogger } = options
-    const clusterId = parseClusterId(options.clusterId)
+    const clusterId = parseClusterId(cluster)
     this.#closeTimeoutMs = closeTimeoutMs
     this.#clock = clock
     this.#work = new JoinedWork(clock, () => randomFraction(seams), logger)
@@ -64,7 +64,7 @@ export class Joining {
     const joinedResources = new Map<string, JoinedResource>()
     for (const resource of resources) {
       const name = joinedName(instance, resource.name)
-      const endpoint = new ConnectedEndpoint({ ...options, name, logger }, seams)
+      const endpoint = new ConnectedEndpoint({ ...options, cluster, name, logger }, seams)
       this.#endpoints.set(resource.name, endpoint)
       const port = withPoints(endpoint.coordinators, JOINED_ACK_POINTS)
       const ack = port.ack.bind(port)
@@ -188,7 +188,7 @@ const CLOSE_POLL_MS = 20
  * import { joining } from 'concordat/joining'
  * import express from 'express'
  *
- * const joins = await joining({ coordinators: ['10.0.0.1:7400'], clusterId: 'trips', resources: [flights], strict: true })
+ * const joins = await joining({ coordinators: ['10.0.0.1:7400'], cluster: 'trips', resources: [flights], strict: true })
  * const app = express()
  * app.use(joins.express())
  * app.post('/seats/:id', async (request, response) => {

@@ -36,7 +36,7 @@ beforeEach(async () => {
 
 function options(): JoiningOptions {
   const coordinators = fleet.addresses.map(({ host, port }) => `${host}:${port}`)
-  return { coordinators, clusterId: fleet.clusterId, resources: [stock], strict: true, closeTimeoutMs: 50 }
+  return { coordinators, cluster: fleet.clusterId, resources: [stock], strict: true, closeTimeoutMs: 50 }
 }
 
 /** The work of every handler. */
@@ -213,7 +213,7 @@ test('options are checked', async () => {
     ['resources[1]', { resources: [stock, new MemoryResource('stock')] }],
     ['openMax', { openMax: 0 }],
     ['timeoutMaxMs', { timeoutMaxMs: 1.5 }],
-    ['clusterId', { clusterId: 7 }],
+    ['cluster', { cluster: 7 }],
     ['journal', { journal: './x' }],
   ]
   for (const [key, change] of wrong) {

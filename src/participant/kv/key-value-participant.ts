@@ -109,9 +109,9 @@ export class KeyValueParticipant {
     const seams = participantSeams(given)
     const { clock, disk, later: defer, segmentBytesMax } = seams
     const checked = checkKeyValueOptions(options)
-    const { name, logger, rules, limits, keepMs } = checked
-    const endpoint = new ConnectedEndpoint({ ...options, logger }, seams)
-    const clusterId = parseClusterId(options.clusterId)
+    const { name, cluster, logger, rules, limits, keepMs } = checked
+    const endpoint = new ConnectedEndpoint({ ...options, cluster, logger }, seams)
+    const clusterId = parseClusterId(cluster)
     const directory = resolve(options.data)
     const { promise: failed, resolve: onFailure } = deferred<Error>()
     await claimDirectory(disk, directory, name)
@@ -154,7 +154,7 @@ export class KeyValueParticipant {
     const { options, kv, branches, manager, startedMs, seams } = this.#parts
     return {
       name: options.name,
-      cluster: options.clusterId,
+      cluster: options.cluster,
       uptimeMs: Math.round(seams.clock.monotonicMs() - startedMs),
       connections: this.#listener?.connections.size ?? 0,
       open: branches.openCount,
@@ -238,7 +238,7 @@ export class KeyValueParticipant {
  * const accounts = await keyValueParticipant({
  *   name: 'accounts',
  *   coordinators: ['10.0.0.1:7400'],
- *   clusterId: 'trips',
+ *   cluster: 'trips',
  *   data: './accounts',
  *   listen: '127.0.0.1:7500',
  * })

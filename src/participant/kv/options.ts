@@ -29,8 +29,10 @@ export interface KeyValueParticipantOptions {
   readonly name: string
   /** `host:port` of some or all coordinators, as an array or a comma-separated string. The others are discovered. */
   readonly coordinators: ConcordatOptions['coordinators']
-  /** The fleet's cluster id. The data belongs to it. */
-  readonly clusterId: string
+  /** Required. The fleet's cluster id. The data belongs to it. */
+  readonly cluster?: string
+  /** @deprecated use `cluster` */
+  readonly clusterId?: option.FormerlyRequired
   /** Its own directory for log and data, on a durable disk, the same after each restart. */
   readonly data: string
   /** `host:port` for applications; without TLS on loopback only. Default: no port, only `store` in this process. */
@@ -76,10 +78,10 @@ const limits = option.object({
   callBytesMax: positive('callBytesMax'),
 } satisfies option.ChecksOf<KeyValueLimits>)
 
-const storeOptions = option.object({
+const storeOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
   name: option.participantName,
   coordinators: option.passedOn(),
-  clusterId: option.ownCluster,
+  cluster: option.ownCluster,
   data: option.directory,
   listen: option.passedOn<string | undefined>(),
   tls: option.passedOn<ConcordatOptions['tls']>(),
@@ -88,7 +90,7 @@ const storeOptions = option.object({
   limits: option.withDefault(limits, limits({})),
   keepMs: positive('keepMs'),
   logger: option.withDefault(option.passedOn<Logger>(), silentLogger),
-} satisfies option.ChecksOf<KeyValueParticipantOptions>)
+} satisfies option.ChecksOf<Omit<KeyValueParticipantOptions, 'clusterId'>>)
 
 /** The options with their defaults. */
 export type CheckedKeyValueOptions = Omit<ReturnType<typeof storeOptions>, 'listen'> & {

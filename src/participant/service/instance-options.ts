@@ -12,8 +12,10 @@ export interface InstanceOptions<Sql = undefined> extends ServiceHandlers<Sql> {
    * _ -`.
    */
   readonly name: string
-  /** The fleet's cluster id. A journal belongs to one fleet. */
-  readonly clusterId: string
+  /** Required. The fleet's cluster id. A journal belongs to one fleet. */
+  readonly cluster?: string
+  /** @deprecated use `cluster` */
+  readonly clusterId?: option.FormerlyRequired
   /**
    * Where votes are stored. Either the path of this instance's own directory, on a durable disk and the same after each
    * restart. Or `postgresJournal(pool)` or `mysqlJournal(pool)`: a table in the service's own database, shared by all
@@ -36,7 +38,7 @@ const CONCURRENCY_MAX = 10_000
 /** The checks of the options that all instances share. */
 export const INSTANCE_OPTIONS = {
   name: option.participantName,
-  clusterId: option.ownCluster,
+  cluster: option.ownCluster,
   journal: option.rule('the path of a directory, postgresJournal(pool) or mysqlJournal(pool)', isJournal, (journal) =>
     typeof journal === 'string' ? journal : typeof journal,
   ),
@@ -45,7 +47,7 @@ export const INSTANCE_OPTIONS = {
   prepare: option.callback(),
   commit: option.callback(),
   abort: option.callback(),
-} satisfies option.ChecksOf<InstanceOptions>
+} satisfies option.ChecksOf<Omit<InstanceOptions, 'clusterId'>>
 
 export type CheckedInstanceOptions = option.Checked<typeof INSTANCE_OPTIONS>
 

@@ -29,7 +29,7 @@ function options(): ParticipantOptions {
   return {
     name: 'mail',
     coordinators: fleet.addresses.map(({ host, port }) => `${host}:${port}`),
-    clusterId: fleet.clusterId,
+    cluster: fleet.clusterId,
     journal: join(directory, 'journal'),
     prepare: () => void calls.push('prepare'),
     commit: () => void calls.push('commit'),
@@ -139,7 +139,7 @@ test('a second process can not use the same journal, and neither can another fle
   const mail = await start()
   await expect(participant(options())).rejects.toMatchObject({ code: 'WAL_LOCKED' })
   await mail.close()
-  await expect(participant({ ...options(), clusterId: 'other' })).rejects.toMatchObject({ code: 'WAL_IDENTITY' })
+  await expect(participant({ ...options(), cluster: 'other' })).rejects.toMatchObject({ code: 'WAL_IDENTITY' })
 })
 
 test('options that can not be used are refused, and nothing is made', async () => {
@@ -149,7 +149,7 @@ test('options that can not be used are refused, and nothing is made', async () =
     [{ prepare: undefined }, 'prepare'],
     [{ concurrency: 0 }, 'concurrency'],
     [{ coordinators: [] }, 'coordinators'],
-    [{ clusterId: 7 }, 'clusterId'],
+    [{ cluster: 7 }, 'cluster'],
     [{ commits: () => {} }, 'commits'],
   ]
   for (const [change, key] of wrong) {

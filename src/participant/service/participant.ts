@@ -24,7 +24,7 @@ export class Participant<Sql = undefined> extends ServiceInstance<Sql> {
   ): Promise<Participant<Sql>> {
     const seams = participantSeams(given)
     const checked = checkOptions(options)
-    const endpoint = new ConnectedEndpoint({ ...options, logger: checked.logger }, seams)
+    const endpoint = new ConnectedEndpoint({ ...options, cluster: checked.cluster, logger: checked.logger }, seams)
     const opened = await openInstance(options, checked, false, seams)
     endpoint.start(opened.manager)
     void opened.failed.then(() => endpoint.disconnect())
@@ -47,7 +47,7 @@ export class Participant<Sql = undefined> extends ServiceInstance<Sql> {
  * const payments = await participant({
  *   name: 'payments',
  *   coordinators: ['10.0.0.1:7400'],
- *   clusterId: 'trips',
+ *   cluster: 'trips',
  *   journal: './payments-journal',
  *   prepare: ({ gid }) => reserve(gid),
  *   commit: ({ gid }) => book(gid),
@@ -61,9 +61,9 @@ export function participant<Sql = undefined>(
   return awake(seams.clock, () => Participant.start(options, seams))
 }
 
-const checkOptions = option.object({
+const checkOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
   ...INSTANCE_OPTIONS,
   coordinators: option.passedOn(),
   tls: option.passedOn(),
   token: option.passedOn(),
-} satisfies option.ChecksOf<ParticipantOptions>)
+} satisfies option.ChecksOf<Omit<ParticipantOptions, 'clusterId'>>)

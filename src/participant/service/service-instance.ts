@@ -87,13 +87,13 @@ export function openBranchViewOf({ key, phase }: OpenBranch): OpenBranchView {
 /** Opens an instance's journal and the branches in it. @throws what `WalJournal.open` and `SqlJournal.open` throw */
 export async function openInstance<Sql>(
   instance: InstanceOptions<Sql>,
-  { concurrency, logger }: CheckedInstanceOptions,
+  { cluster, concurrency, logger }: CheckedInstanceOptions,
   isAskedAlone: boolean,
   seams: InstanceSeams,
 ): Promise<OpenedInstance> {
   const { clock, disk, later, journal: tuning } = seams
   const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency }
-  const shared = { name: instance.name, clusterId: parseClusterId(instance.clusterId), clock, logger }
+  const shared = { name: instance.name, clusterId: parseClusterId(cluster), clock, logger }
   const { promise: failed, resolve: fail } = deferred<Error>()
   const openLocal = async (directory: string): Promise<LocalJournal> => {
     const location = { directory: resolve(directory), clusterId: shared.clusterId, disk }

@@ -29,6 +29,8 @@ export interface SqlJournalOptions {
    * that a hanging process releases its locks. Default 30,000; `prepare` never gets more than the time left in its
    * transaction.
    */
+  readonly timeoutMs?: number
+  /** @deprecated use `timeoutMs` */
   readonly localMs?: number
   /**
    * How long to remember ended branches, in ms, at least one hour. Longer transactions are refused. Default one day.
@@ -61,7 +63,7 @@ const MS_MAX = 2 ** 31 - 1
  * const payments = await participant({
  *   name: 'payments',
  *   coordinators: ['10.0.0.1:7400'],
- *   clusterId: 'trips',
+ *   cluster: 'trips',
  *   journal: postgresJournal(new pg.Pool({ connectionString: process.env.PAYMENTS_URL })),
  *   async prepare({ gid }, sql) {
  *     const { rowCount } = await sql.query('select from holds where gid = $1', [gid])
@@ -104,16 +106,16 @@ export function mysqlJournal<Pool extends MysqlPool>(
   return serviceJournal(mysqlDialect, mysqlLocalDriver(pool), checked)
 }
 
-const checkOptions = option.objectWithAlias({ name: 'keepMs', alias: 'rememberMs' }, {
+const checkOptions = option.objectWithAliases({ localMs: 'timeoutMs', rememberMs: 'keepMs' }, {
   ...tableOptions(JOURNAL_TABLE),
-  localMs: option.withDefault(option.milliseconds(1_000, MS_MAX), LOCAL_MS),
+  timeoutMs: option.withDefault(option.milliseconds(1_000, MS_MAX), LOCAL_MS),
   keepMs: option.withDefault(option.milliseconds(HOUR_MS, MS_MAX), DAY_MS),
-} satisfies option.ChecksOf<Omit<SqlJournalOptions, 'rememberMs'>>)
+} satisfies option.ChecksOf<Omit<SqlJournalOptions, 'localMs' | 'rememberMs'>>)
 
 function serviceJournal<Sql>(
   dialectOf: (table: string, names?: TableNames) => Dialect,
   driver: LocalDriver<Sql>,
-  { table, create, localMs, keepMs }: ReturnType<typeof checkOptions>,
+  { table, create, timeoutMs: localMs, keepMs }: ReturnType<typeof checkOptions>,
 ): ServiceJournal<Sql> {
   const dialect = dialectOf(table)
   const open = async (owner: JournalOwner): Promise<Journal<Sql>> => {

@@ -31,7 +31,7 @@ export interface InboxOptions {
   readonly logger?: Logger
 }
 
-const checkOptions = option.objectWithAlias({ name: 'keepMs', alias: 'retentionMs' }, {
+const checkOptions = option.objectWithAliases({ retentionMs: 'keepMs' }, {
   database: databaseOption,
   name: option.passedOn(),
   ...tableOptions('concordat_inbox'),

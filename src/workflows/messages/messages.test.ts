@@ -93,7 +93,7 @@ const drivers = [
 let other: Words
 beforeAll(async () => {
   other = await overPg('other')
-  concordat = await Concordat.embedded({ dataDir: join(directory, 'log'), resources: [other.resource as never] })
+  concordat = await Concordat.embedded({ data: join(directory, 'log'), resources: [other.resource as never] })
 })
 
 const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }

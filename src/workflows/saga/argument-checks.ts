@@ -3,7 +3,7 @@ import { currentTransaction } from '../../client/index.ts'
 import { SagaNestedError } from './errors.ts'
 import type { Owned } from './journal/saga-rows.ts'
 import { checkMs, checkName } from './json-values.ts'
-import type { SagaOptions } from './saga.ts'
+import type { EventOptions, SagaOptions } from './saga.ts'
 
 /** Shorter than a step's name, to leave room for the suffix of the confirmation's receipt. */
 const RESERVATION_NAME_MAX = 90
@@ -50,6 +50,15 @@ function checkLimits({ attempts, timeoutMs }: { readonly attempts?: unknown; rea
     throw new InvalidOptionsError('attempts', 'a number from 1', attempts)
   }
   if (timeoutMs !== undefined) checkMs('timeoutMs', timeoutMs)
+}
+
+/** Checks the options of `event`. @throws SagaValueError, InvalidOptionsError */
+export function eventTimeoutOf(options: EventOptions): number | undefined {
+  checkOptionNames(options, 'withinMs' in Object(options) ? ['timeoutMs', 'withinMs'] : ['timeoutMs'])
+  const { withinMs, timeoutMs = withinMs } = options
+  if (timeoutMs !== undefined) checkMs(withinMs === undefined ? 'timeoutMs' : 'withinMs', timeoutMs)
+  if (withinMs === undefined || withinMs === timeoutMs) return timeoutMs
+  throw new InvalidOptionsError('withinMs', 'left out, because timeoutMs replaces it and has another value', withinMs)
 }
 
 /** Checks the options of `define`. @throws SagaValueError, InvalidOptionsError */

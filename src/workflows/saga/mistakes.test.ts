@@ -32,7 +32,8 @@ test.each<[string, (saga: Saga) => unknown, string]>([
     (saga) => saga.step('a', () => 1, (() => 1) as never),
     'an object with compensate',
   ],
-  ['an event with a misspelt option', (saga) => saga.event('a', { within: 5 } as never), 'known is withinMs'],
+  ['an event with a misspelt option', (saga) => saga.event('a', { within: 5 } as never), 'known is timeoutMs'],
+  ['an event with two timeouts', (saga) => saga.event('a', { timeoutMs: 5, withinMs: 6 }), 'timeoutMs replaces it'],
   ['a time in words', (saga) => saga.sleep('2 days' as never), 'but it is "2 days"'],
   ['a number sign in a name', (saga) => saga.event('b#2'), 'the name of an event has 1 to 100 characters and no #'],
 ])('the caller of a saga with a mistake hears of it: %s', async (name, code, words) => {

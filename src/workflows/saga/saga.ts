@@ -60,6 +60,8 @@ export interface Reservation<T> {
 
 export interface EventOptions {
   /** How long to wait, in ms. After that, the wait fails with a refusal. Default: forever. */
+  readonly timeoutMs?: number
+  /** @deprecated use `timeoutMs` */
   readonly withinMs?: number
 }
 
@@ -146,7 +148,7 @@ export interface Saga {
    * Waits until the application calls `tell(id, name, data)`, and returns the data. Meanwhile the saga exists only in
    * the database, and occupies no process. An event happens once: requesting the same name again returns the same data.
    *
-   * @throws Refused if the event does not arrive within `withinMs`
+   * @throws Refused if the event does not arrive within `timeoutMs`
    */
   event<T>(name: string, options?: EventOptions): Promise<Stored<T>>
 

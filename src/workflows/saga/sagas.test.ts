@@ -25,7 +25,7 @@ afterAll(async () => {
 let other: Ledger
 beforeAll(async () => {
   other = await overPg((await servers.startPostgres()).url(), 'other')
-  concordat = await Concordat.embedded({ dataDir: join(directory, 'log'), resources: [other.resource as never] })
+  concordat = await Concordat.embedded({ data: join(directory, 'log'), resources: [other.resource as never] })
 })
 
 eachDriver()('sagas over $driver', ({ open }) => {

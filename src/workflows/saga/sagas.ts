@@ -32,11 +32,13 @@ import { type SagaView, sagaViewOf } from './saga-view.ts'
 
 export interface SagasOptions {
   /**
-   * The database that stores the sagas, as returned by `postgres()` or `mysql()`. Steps in this database need no
+   * Required. The database that stores the sagas, as returned by `postgres()` or `mysql()`. Steps in this database need no
    * coordinator.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
-  readonly journal: Resource<any>
+  readonly database?: Resource<any>
+  /** @deprecated use `database` */
+  readonly journal?: option.FormerlyRequired
   /** Create missing tables at the start. Default false: create them in a migration (see `schema`). */
   readonly create?: boolean
   /**
@@ -60,13 +62,13 @@ export interface SagasOptions {
   readonly logger?: Logger
 }
 
-const checkOptions = option.objectWithAlias({ name: 'keepMs', alias: 'retentionMs' }, {
-  journal: databaseOption,
+const checkOptions = option.objectWithAliases({ journal: 'database', retentionMs: 'keepMs' }, {
+  database: databaseOption,
   ...tableOptions(DEFAULT_SAGA_TABLE),
   concurrency: option.withDefault(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number from 1'), 50),
   keepMs: retentionOption,
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
-} satisfies option.ChecksOf<Omit<SagasOptions, 'retentionMs'>>)
+} satisfies option.ChecksOf<Omit<SagasOptions, 'journal' | 'retentionMs'>>)
 const CLOSE_MS = 10_000
 
 /**
@@ -77,7 +79,7 @@ const CLOSE_MS = 10_000
  * import { sagas } from 'concordat/saga'
  * import { charge, refund } from './payments.js'
  *
- * const trips = sagas(concordat, { journal: flights, create: true })
+ * const trips = sagas(concordat, { database: flights, create: true })
  * const bookTrip = trips.define('book-trip', async (saga, { guest, seat }: { guest: string; seat: number }) => {
  *   const takeSeat = async () => void (await flights.query('insert into seats values ($1, $2)', [seat, guest]))
  *   await saga.step('seat', takeSeat, { compensate: () => flights.query('delete from seats where id = $1', [seat]) })
@@ -121,7 +123,7 @@ export class Sagas {
 
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
     const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
-    const { journal, table, concurrency, keepMs, logger } = checkOptions(options)
+    const { database, table, concurrency, keepMs, logger } = checkOptions(options)
     this.#classNames = new ClassNameCheck(concordat.isStrict, logger)
     this.#classNames.checkBundle()
     checkMode()?.made.push(this)
@@ -130,7 +132,7 @@ export class Sagas {
     this.clock = clock
     this.random = random
     this.logger = logger
-    this.#journal = seams.journal ?? new SagaJournal(concordat, journal, table)
+    this.#journal = seams.journal ?? new SagaJournal(concordat, database, table)
     this.#journal.allowCreate(options.create === true)
     if (keepMs !== undefined) this.#retention = sagaRetention(this.#journal.cleanUp, keepMs, clock, logger)
     this.#runner = new SagaRunner({
@@ -145,7 +147,7 @@ export class Sagas {
       classNames: this.#classNames,
       codeOf: (name) => this.#codes.get(name),
       names: () => [...this.#codes.keys()].filter((name) => !this.underTest.has(name)),
-      reserveSession: () => journal.reserveSession?.(),
+      reserveSession: () => database.reserveSession?.(),
       onPoint,
       onTaken,
     })

@@ -12,7 +12,7 @@ test('sagas take time and randomness from their parameters: an attempt of an hou
   const servers = new LocalServers()
   const directory = mkdtempSync(join(tmpdir(), 'cdt-sagas-'))
   const { resource } = await overPg((await servers.startPostgres()).url(), 'timed')
-  const concordat = await Concordat.embedded({ dataDir: directory, resources: [resource as never] })
+  const concordat = await Concordat.embedded({ data: directory, resources: [resource as never] })
   /** An hour passes in an instant, anything shorter takes its time. */
   const clock: Clock = {
     ...systemClock,

@@ -21,7 +21,7 @@ eachDriver(['pg'])('waiting sagas over $driver', ({ open }) => {
     trips.define('approval', async (saga, { word, withinMs }: { word: string; withinMs?: number }) => {
       const { add, remove } = application.ledger
       await saga.step('seat', () => add(word).then(() => undefined), { compensate: () => remove(word) })
-      const answer = await saga.event<{ by: string }>('approved', withinMs === undefined ? {} : { withinMs })
+      const answer = await saga.event<{ by: string }>('approved', withinMs === undefined ? {} : { timeoutMs: withinMs })
       await saga.step('ticket', () => add(`${word} ticket`).then(() => undefined))
       return answer.by
     })

@@ -13,6 +13,8 @@ export interface KvClientOptions {
   /** TLS options; mutual with `key` and `cert`. */
   readonly tls?: TlsOptions
   /** The cluster id of its fleet. If set, participants of other clusters are refused. */
+  readonly cluster?: string
+  /** @deprecated use `cluster` */
   readonly clusterId?: string
   /** Timeout of calls outside of transactions, in ms, 1 to 86,400,000. Default 15,000. */
   readonly timeoutMs?: number
@@ -27,15 +29,15 @@ export interface KvClientSeams {
   readonly randomFill?: (bytes: Uint8Array) => void
 }
 
-const checkOptions = option.object({
+const checkOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
   name: option.participantName,
   address: option.parsed('"host:port" with a port from 1 to 65535, for example "10.0.0.5:7500"', parseAddress),
   tls: option.optional(
     option.rule<TlsOptions>('an object with ca, cert, key …', (tls) => typeof tls === 'object' && tls !== null),
   ),
-  clusterId: option.optional(option.clusterId('1 to 12 letters, digits or hyphens, for example "trips"')),
+  cluster: option.optional(option.clusterId('1 to 12 letters, digits or hyphens, for example "trips"')),
   timeoutMs: option.withDefault(option.milliseconds(1, 86_400_000), 15_000),
-} satisfies option.ChecksOf<KvClientOptions>)
+} satisfies option.ChecksOf<Omit<KvClientOptions, 'clusterId'>>)
 
 /**
  * Creates the client of a key-value store. Create one per process and share it. It connects on first use.
@@ -54,7 +56,7 @@ const checkOptions = option.object({
  * const balance = await accounts.get('account/ann')
  */
 export function kv(options: KvClientOptions, seams: KvClientSeams = {}): KeyValueStore {
-  const { name, address, tls, clusterId, timeoutMs } = checked(options)
+  const { name, address, tls, cluster: clusterId, timeoutMs } = checked(options)
   const channel = new RemoteChannel({ ...seams, name, ...address, tls, clusterId })
   return new KeyValueStore({ ...seams, name, address: options.address, channel, timeoutMs })
 }

@@ -1,6 +1,6 @@
 import { type Clock, type Logger, sleep } from '../../../base/index.ts'
 import type { Transaction } from '../../../client/index.ts'
-import { assertBetweenSteps, checkOptionNames, checkReservation, checkWork, warnIfNested } from '../argument-checks.ts'
+import { assertBetweenSteps, checkReservation, checkWork, eventTimeoutOf, warnIfNested } from '../argument-checks.ts'
 import { DivergenceCheck } from '../code-changes/divergence-check.ts'
 import { Refused } from '../errors.ts'
 import { FUNCTION } from '../journal/notes.ts'
@@ -168,10 +168,7 @@ export class FunctionRun implements Saga {
     const event = await this.#request<EventRow>(() => {
       assertBetweenSteps('event()')
       checkName('event', name)
-      checkOptionNames(options, ['withinMs'])
-      const { withinMs } = options
-      if (withinMs !== undefined) checkMs('withinMs', withinMs)
-      return this.#eventResult(wellFormed(name), withinMs)
+      return this.#eventResult(wellFormed(name), eventTimeoutOf(options))
     })
     try {
       return eventDataOf(event) as Stored<T>
