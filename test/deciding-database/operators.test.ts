@@ -279,6 +279,7 @@ test('while the decision tables can’t be read nothing is ended, and no output 
     [await run('outcome', txid), 2, /RESOURCE_MISCONFIGURED/],
     [await run('outcome', flightsUrl), 2, /in the place of the txid/],
     [await run('outcome', `cdt_trips_${txid}_0`), 2, /belongs to the fleet "trips"/],
+    [await run('in-doubt', '--witness', 'true'), 2, /Give the name of a table/],
     [await run('in-doubt', '--database', flightsUrl), 2, /--database can't be used with --decide-in/],
     [await run('in-doubt', '--table', 'no such'), 2, /--table/],
   ] as const

@@ -1,4 +1,4 @@
-import { type Command, Option } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { Deployment } from '../../direct-databases/index.ts'
 import { progressPrinter } from './progress.ts'
 
@@ -34,11 +34,17 @@ export function addDecidingOptions(command: Command): Command {
     ).argParser(collect),
     new Option('--tenants', 'all other databases on the servers of these belong to the application too'),
     new Option('--table <name>', 'the decision table, if it is not concordat_decision'),
-    new Option('--witness <name>', 'the table of witness rows, if it is not concordat_witness'),
+    new Option('--witness <name>', 'the table of witness rows, if it is not concordat_witness').argParser(witnessTable),
     new Option('--synchronous-failover', 'the application sets synchronousFailover'),
   ]
   for (const option of options) command.addOption(option.helpGroup(HELP_GROUP))
   return command.hook('preAction', checkCombination)
+}
+
+/** The option `witness` of an application may be a boolean. Read as a name, it would hide the rows that prove a commit. */
+function witnessTable(text: string): string {
+  if (!/^(?:true|false)$/i.test(text)) return text
+  throw new InvalidArgumentError('Give the name of a table, or leave the flag out.')
 }
 
 function collect(text: string, earlier: readonly string[] = []): readonly string[] {
