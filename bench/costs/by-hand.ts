@@ -1,7 +1,7 @@
 import type pg from 'pg'
 import type { Gid } from '../../src/base/index.ts'
+import type * as openingModule from '../../src/databases/postgres/branch/opening.ts'
 import type * as driverModule from '../../src/databases/postgres/driver.ts'
-import type * as openingModule from '../../src/databases/postgres/opening.ts'
 import type * as pipelineModule from '../../src/databases/postgres/pg/pipeline.ts'
 import type { PgClientShape } from '../../src/databases/postgres/pg/shapes.ts'
 import type * as positionModule from '../../src/databases/postgres/wal-position.ts'
@@ -10,14 +10,14 @@ import { credit, debit, nextGid, type Transfer } from '../lib/accounts.ts'
 import { built, builtFile } from '../lib/built.ts'
 import type { Shared, Transfers } from './rows.ts'
 
-const { openingSql } = await builtFile<typeof openingModule>('databases/postgres/opening')
+const { openingSql } = await builtFile<typeof openingModule>('databases/postgres/branch/opening')
 const { PgPipeline } = await builtFile<typeof pipelineModule>('databases/postgres/pg/pipeline')
 const { CACHE_POSITION, WITH_CACHED_POSITION } = await builtFile<typeof positionModule>(
   'databases/postgres/wal-position',
 )
 const { writeBatch } = await built<typeof sqlModule>('databases/sql')
 
-// The statements that src/databases/postgres/branch-statements.ts sends with PREPARE.
+// The statements that src/databases/postgres/branch/branch-statements.ts sends with PREPARE.
 const MARKER = { text: `SELECT current_setting('concordat.branch', true) AS branch` }
 const IDENTIFY = `${MARKER.text}, pg_current_xact_id_if_assigned()::text AS xid`
 const EVIDENCE = { text: `${IDENTIFY}${WITH_CACHED_POSITION}` }

@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { freePorts } from '../../src/demo/local-databases/free-ports.ts'
 import type * as Core from '../../src/exports/concordat.ts'
-import type { Outbox } from '../../src/exports/messages.ts'
+import type { Inbox, Outbox } from '../../src/exports/messages.ts'
 import { FaultProxy } from './fault-proxy.ts'
 import { type Setup, SIDES, type Side } from './program.ts'
 import type { Untyped } from './stacks/client.ts'
@@ -18,13 +18,18 @@ export interface Environment {
   readonly patienceMs: number
 }
 
-/** Two wrapped databases with their outboxes, and a Concordat. It uses only the package's public entry points. */
+/** Two wrapped databases with their outboxes and inboxes, and a Concordat. It uses only the package's public entry points. */
 export interface Application {
   readonly setup: Setup
   readonly concordat: Core.Concordat
   readonly outside: typeof Core.outside
+  readonly currentTransaction: typeof Core.currentTransaction
   readonly databases: Readonly<Record<Side, Database>>
-  readonly outboxes: Readonly<Record<Side, Outbox>>
+  /** MongoDB has none. */
+  readonly outboxes: Readonly<Record<Side, Outbox | undefined>>
+  readonly inboxes: Readonly<Record<Side, Inbox | undefined>>
+  /** Calls `work` as a NestJS method with the propagation `nested`. */
+  readonly nestedMethod: (work: () => Promise<unknown>) => Promise<unknown>
   readonly proxies: Readonly<Record<Side, FaultProxy>>
   close(): Promise<void>
 }
@@ -56,7 +61,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
     )
   })
 
-  const { Concordat, outside }: typeof Core = await load(environment, 'concordat')
+  const { Concordat, outside, currentTransaction }: typeof Core = await load(environment, 'concordat')
   const dataDir = mkdtempSync(resolve('log-'))
   const resources = SIDES.map((side) => databases[side].resource)
   // Builds that predate `strict` refuse the option.
@@ -65,25 +70,38 @@ export async function openApplication(setup: Setup, environment: Environment): P
   const concordat = await {
     deciding: () =>
       new Concordat({ ...options, decideIn: databases[setup.decideIn].resource, resources, create: true }),
-    embedded: () => Concordat.embedded({ ...options, dataDir, resources }),
+    embedded: () => Concordat.embedded({ ...options, data: dataDir, resources }),
     fleet: () => new Concordat({ ...options, coordinators: fleet!.address }),
   }[cell.mode]()
 
-  const { outbox } = await load(environment, 'messages')
+  const { inbox, outbox } = await load(environment, 'messages')
   const outboxes = await bySide(async (side) => {
+    if (stacks[side].server === 'mongodb') return undefined
     const made: Outbox = outbox(concordat, { database: databases[side].resource, name: 'programs', create: true })
     if (!setup.isCold) await made.list()
     return made
   })
+  const inboxes = await bySide(async (side) => {
+    if (stacks[side].server === 'mongodb') return undefined
+    const made: Inbox = inbox(concordat, { database: databases[side].resource, name: 'programs', create: true })
+    if (!setup.isCold) await outside(() => made.once('first', () => {}))
+    return made
+  })
+  const nestedMethod = async (value: () => Promise<unknown>): Promise<unknown> => {
+    const { GlobalTransaction } = await load(environment, 'nestjs')
+    const descriptor = { value }
+    GlobalTransaction({ propagation: 'nested' })(class Service {}.prototype, 'work', descriptor)
+    return descriptor.value()
+  }
   const close = async (): Promise<void> => {
-    await bySide((side) => outboxes[side].close())
+    await bySide((side) => outboxes[side]?.close())
     await concordat.close()
     await fleet?.server.stop()
     await bySide((side) => databases[side].close())
     await bySide((side) => proxies[side].close())
     rmSync(dataDir, { recursive: true })
   }
-  return { setup, concordat, outside, databases, outboxes, proxies, close }
+  return { setup, concordat, outside, currentTransaction, databases, outboxes, inboxes, nestedMethod, proxies, close }
 }
 
 /** One coordinator, reached over TCP. To a client, a larger fleet differs only in failovers, which other tests cover. */
@@ -108,8 +126,9 @@ async function startFleet(
   return { address, server: await CoordinatorServer.start(loadConfig(file), logger) }
 }
 
-function kindOf({ stacks }: Setup, side: Side): 'postgres' | 'mysql' {
-  return stacks[side].server === 'postgres' ? 'postgres' : 'mysql'
+function kindOf({ stacks }: Setup, side: Side): 'postgres' | 'mysql' | 'mongodb' {
+  const { server } = stacks[side]
+  return server === 'mariadb' ? 'mysql' : server
 }
 
 function load({ entry }: Environment, name: string): Promise<Untyped> {

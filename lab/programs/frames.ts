@@ -1,9 +1,10 @@
 import type { Transaction } from '../../src/exports/concordat.ts'
 import type { Application } from './application.ts'
-import { type Handle, type Interpreter, replied } from './interpreter.ts'
+import type { Handle, Interpreter } from './interpreter.ts'
+import { makeInAdvance } from './mistakes.ts'
 import type { Frame, Program, Side } from './program.ts'
 import type { Connection } from './stacks/client.ts'
-import { type Attempt, isRefusal, PlannedError } from './trace.ts'
+import { type Attempt, isRefusal, PlannedError, replied } from './trace.ts'
 
 /** Runs a program in its frame. The result is in the interpreter's trace. */
 export async function runProgram(app: Application, interpreter: Interpreter, program: Program): Promise<void> {
@@ -16,8 +17,9 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
     )
     await interpreter.drain()
   }
-  const transact = (earlier?: Handle): Promise<void> =>
-    finish(
+  const transact = (earlier?: Handle): Promise<void> => {
+    const premade = makeInAdvance(interpreter, body)
+    return finish(
       app.concordat.transaction({ attempts }, (tx) => {
         const attempt: Attempt = {
           mayAbort: frame.kind === 'abandoned' || frame.kind === 'crowded',
@@ -26,14 +28,16 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
         }
         trace.attempts.push(attempt)
         // An abort ends `transaction()` while the callback still runs.
-        const work = interpreter.run(body, { tx, attempt, earlier })
+        const work = interpreter.run(body, { tx, attempt, earlier, premade })
         return interpreter.track(
           frame.kind === 'crowded' ? work.then(() => crowd(app, interpreter, tx, frame.side)) : work,
         )
       }),
     )
+  }
   if (fault !== undefined) app.proxies[fault.side].arm(interpreter.tag, fault)
   if (frame.kind === 'request') await finish(interpreter.run(body, {}))
+  else if (frame.kind === 'outside') await app.outside(() => transact())
   else if (frame.kind === 'around') await around(app, frame, transact)
   else if (frame.kind === 'abandoned') await afterAbandoning(app, interpreter, frame, transact)
   else await transact()
@@ -86,7 +90,7 @@ async function afterAbandoning(
     })
     client.release()
   }
-  if (nextUser === 'list') await app.outboxes[side].list().catch(() => {})
+  if (nextUser === 'list') await app.outboxes[side]!.list().catch(() => {})
   if (nextUser === 'send')
     await app.outside(() => interpreter.run([{ kind: 'send', side, isLoose: false }], {})).catch(() => {})
   await transact()

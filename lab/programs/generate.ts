@@ -16,7 +16,16 @@ import type {
   Side,
   Via,
 } from './program.ts'
-import { CALL_STYLES, FRAMING_HAZARDS, HAZARDS, HELPER_STYLES, SIDES, WRAPPED_STYLES } from './program.ts'
+import {
+  CALL_STYLES,
+  FRAMING_HAZARDS,
+  HAZARDS,
+  HELPER_STYLES,
+  SIDES,
+  UNSENT_FORMS,
+  WRAPPED_STYLES,
+  withoutSql,
+} from './program.ts'
 import { drawSql } from './spellings.ts'
 
 /** Narrows what is generated. */
@@ -31,9 +40,13 @@ const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
 const VIAS: readonly Via[] = ['orm', 'orm', 'orm', 'pool', 'enlisted', 'borrowed']
 const DRIVER_VIAS: readonly Via[] = ['pool', 'enlisted', 'enlisted', 'borrowed', 'borrowed']
 const DEPTH_MAX = 3
+const MONGODB_HAZARDS: readonly Hazard[] = ['failure', 'forgotten', 'original', 'around', 'straggler']
 
-/** `idle` must be requested: postgres.js 3 can hang by itself if an idle connection closes just as it is written to. */
-export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => hazard !== 'idle')
+/**
+ * Two hazards must be requested. With `idle`, postgres.js 3 can hang by itself if a connection closes just as it is written to. A `self-wait`
+ * takes five seconds.
+ */
+export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => hazard !== 'idle' && hazard !== 'self-wait')
 
 /** The same arguments give the same round, and a larger `count` only appends programs. */
 export function generateRound(cell: Cell, seed: number, count: number, { isStrict, only }: Focus = {}): Round {
@@ -45,13 +58,14 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
   )
   const [drawnStrict, drawnProxy] = [random.chance(0.5), random.chance(0.25)]
   const isCold = only?.includes('idle') === true
+  const hasSql = cell.server !== 'mongodb'
   const setup: Setup = {
     cell,
-    stacks: { a: cell, b: random.pick([cell, PLAIN_PG]) },
+    stacks: { a: cell, b: hasSql ? random.pick([cell, PLAIN_PG]) : PLAIN_PG },
     isStrict: isStrict ?? drawnStrict,
-    decideIn: random.pick(SIDES),
+    decideIn: hasSql ? random.pick(SIDES) : 'a',
     poolSize: random.pick([3, 6]),
-    hasProxy: isCold || (only?.includes('network') ?? drawnProxy),
+    hasProxy: hasSql && (isCold || (only?.includes('network') ?? drawnProxy)),
     isCold,
   }
   const hazards = (only ?? DEFAULT_HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
@@ -59,13 +73,15 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
     const hasHazard = hazards.length > 0 && random.chance(only === undefined ? 0.33 : 0.9)
     const drawn = hasHazard ? [random.pick(hazards), ...(random.chance(0.15) ? [random.pick(hazards)] : [])] : []
     if (setup.hasProxy && random.chance(0.1)) drawn.push('network')
-    return new ProgramGenerator(random, setup, [...new Set(drawn)]).program()
+    const program = new ProgramGenerator(random, setup, [...new Set(drawn)]).program()
+    return hasSql ? program : { ...program, body: withoutSql(program.body, 'a') }
   })
   return { seed, setup, programs }
 }
 
 function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side: Side): boolean {
   const { server, driver, orm } = stacks[side]
+  if (server === 'mongodb') return MONGODB_HAZARDS.includes(hazard)
   switch (hazard) {
     case 'network':
     case 'idle':
@@ -74,10 +90,18 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return hasOriginalPool(orm)
     case 'cursor-callback':
       return isStrict && driver.startsWith('postgres')
+    case 'premade':
+      return driver.startsWith('postgres') || orm === 'prisma'
+    case 'unsent':
+    case 'sibling':
+      return driver.startsWith('postgres')
+    case 'close-callback':
+      return driver === 'pg'
     case 'non-transactional':
       return server !== 'postgres'
-    // Only the server's reply reveals these two, and the proxy might drop it.
+    // Only the server's reply reveals these, and the proxy might drop it.
     case 'opaque':
+    case 'misread':
       return server === 'postgres' && !hasProxy
     case 'trigger':
       return server !== 'postgres' && !hasProxy
@@ -88,6 +112,16 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return !hasProxy
     case 'loose-send':
       return isStrict && !hasProxy
+    case 'entity':
+      return isStrict && (orm === 'sequelize' || orm === 'mikro-orm')
+    case 'missing':
+      return orm === 'prisma'
+    case 'doomed':
+      return isStrict && server === 'postgres'
+    case 'unended':
+    case 'inner':
+    case 'self-wait':
+      return isStrict
     default:
       return true
   }
@@ -123,7 +157,7 @@ class ProgramGenerator {
     for (const hazard of hazards) body.splice(random.between(0, body.length), 0, ...this.#hazardous(hazard, frame))
     if (random.chance(hazards.length > 0 ? 0.3 : 0.05))
       body.push({ kind: random.pick(['throw', 'throw', 'abort', 'retry']) })
-    const attempts = body.at(-1)?.kind === 'retry' || random.chance(0.3) ? 2 : 1
+    const attempts = body.some(({ kind }) => kind === 'retry') || random.chance(0.3) ? 2 : 1
     return { hazards, frame, attempts, fault: this.#fault(), body }
   }
 
@@ -132,6 +166,7 @@ class ProgramGenerator {
     const [hazard] = this.#hazards
     const side = random.pick(SIDES)
     if (hazard === 'around') return { kind: hazard, side, end: random.pick(['commit', 'throw']) }
+    if (hazard === 'premade' && random.chance(0.3)) return { kind: 'outside' }
     if (hazard === 'crowded') return { kind: hazard, side }
     if (hazard === 'abandoned') {
       const by = this.#setup.stacks[side].server === 'postgres' ? 'begin' : random.pick(['begin', 'set autocommit = 0'])
@@ -235,7 +270,36 @@ class ProgramGenerator {
       case 'original':
         return this.#surround(side, this.#write({ side, via: 'original' }))
       case 'cursor-callback':
+      case 'unended':
+      case 'inner':
+      case 'close-callback':
+      case 'self-wait':
+      case 'doomed':
+      case 'missing':
         return [{ kind: hazard, side }]
+      case 'once': {
+        const rest = random.pick(['nothing', 'elsewhere', 'late', 'late-elsewhere'] as const)
+        return [{ kind: hazard, side: rest.endsWith('elsewhere') ? 'a' : side, rest }]
+      }
+      case 'method': {
+        const joined = this.#setup.isStrict ? (['late-joined'] as const) : []
+        const entity = isPossible('entity', this.#setup, side) ? (['late-entity'] as const) : []
+        return [{ kind: hazard, side, rest: random.pick(['nothing', 'late', ...joined, ...entity] as const) }]
+      }
+      case 'entity':
+        return [{ kind: hazard, side, isLate: random.chance(0.5) }]
+      case 'misread':
+        return [this.#sql(direct, hazard)]
+      case 'straggler':
+        return [this.#straggler(route)]
+      case 'premade':
+        return [{ kind: hazard, side }, ...(random.chance(0.5) ? [{ kind: 'retry' } as const] : [])]
+      case 'unsent':
+        return [{ kind: hazard, ...direct, form: random.pick(UNSENT_FORMS) }]
+      case 'sibling': {
+        const inner: Nested = { ...this.#nested(side, [this.#write(route)]), beside: [this.#write(route)] }
+        return [this.#nested(side, [inner])]
+      }
       // The outbox reads a handle's earlier statements, to see whether its transaction is still open.
       case 'late-send': {
         const send: Operation = { kind: 'send', side, isLoose: false }
@@ -266,6 +330,17 @@ class ProgramGenerator {
     if (random.chance(0.15)) return caught([this.#nested(side, body)])
     if (random.chance(0.15)) return [{ ...this.#nested(side, [write]), beside: body }]
     return random.chance(0.2) ? [{ kind: 'parallel', body: [...body, this.#ordinary(TOP)] }] : body
+  }
+
+  /** Without `strict`, late code may begin a transaction of its own, and may use the original pool. */
+  #straggler({ side, via }: Route): Operation {
+    const random = this.#random
+    const { isStrict, stacks } = this.#setup
+    const plain = { kind: 'straggler', side, via, style: 'query', isJoined: false } as const
+    const choices: Operation[] = [plain, { ...plain, via: 'enlisted', style: 'closure' }]
+    if (isStrict) choices.push({ ...plain, via: 'orm', isJoined: true })
+    if (isStrict && hasOriginalPool(stacks[side].orm)) choices.push({ ...plain, via: 'original' })
+    return random.pick(choices)
   }
 
   #nested(side: Side, body: Body): Nested {

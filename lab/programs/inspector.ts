@@ -1,4 +1,4 @@
-import type { Server } from './matrix.ts'
+import type { Server, SqlServer } from './matrix.ts'
 import { SIDES } from './program.ts'
 import type { Untyped } from './stacks/client.ts'
 
@@ -6,19 +6,33 @@ const COLUMNS = '(id int primary key, who varchar(40))'
 const OUTBOX = 'concordat_programs_outbox'
 
 /** The oracle's own connection to a database, which passes through neither Concordat nor the proxy. */
-export class Inspector {
-  static async open(server: Server, url: string): Promise<Inspector> {
+export type Inspector = Pick<SqlInspector, 'ids' | 'prepared' | 'rollBackPrepared' | 'deleteRows'>
+
+export async function openInspector(server: Server, url: string): Promise<Inspector> {
+  if (server !== 'mongodb') return SqlInspector.open(server, url)
+  const bookings: Untyped = new (await import('mongodb')).MongoClient(url).db().collection('bookings')
+  await bookings.replaceOne({ _id: -1 }, { who: 'existing' }, { upsert: true })
+  return {
+    ids: async () => new Set<number>(await bookings.distinct('_id')),
+    prepared: async () => [],
+    rollBackPrepared: async () => {},
+    deleteRows: () => bookings.deleteMany({ _id: { $gt: 0 } }),
+  }
+}
+
+export class SqlInspector {
+  static async open(server: SqlServer, url: string): Promise<SqlInspector> {
     if (server !== 'postgres')
-      return new Inspector(server, await (await import('mysql2/promise')).createConnection(url))
+      return new SqlInspector(server, await (await import('mysql2/promise')).createConnection(url))
     const client = new (await import('pg')).default.Client({ connectionString: url })
     await client.connect()
-    return new Inspector(server, client)
+    return new SqlInspector(server, client)
   }
 
   /** Creates the databases `a` and `b` on a new server. */
-  static async createDatabases(server: Server, urlOf: (database?: string) => string): Promise<void> {
+  static async createDatabases(server: SqlServer, urlOf: (database?: string) => string): Promise<void> {
     const run = async (url: string, statements: readonly string[]): Promise<void> => {
-      const inspector = await Inspector.open(server, url)
+      const inspector = await SqlInspector.open(server, url)
       for (const statement of statements) await inspector.#query(statement)
       await inspector.close()
     }
@@ -32,7 +46,7 @@ export class Inspector {
   readonly #isPostgres: boolean
   readonly #connection: Untyped
 
-  private constructor(server: Server, connection: Untyped) {
+  private constructor(server: SqlServer, connection: Untyped) {
     this.#isPostgres = server === 'postgres'
     this.#connection = connection.on('error', () => {})
   }
@@ -81,7 +95,7 @@ export class Inspector {
   }
 }
 
-function schemaOf(server: Server): string[] {
+function schemaOf(server: SqlServer): string[] {
   const common = [
     `create table bookings ${COLUMNS}`,
     "insert into bookings values (-1, 'existing')",

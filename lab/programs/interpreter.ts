@@ -1,9 +1,21 @@
 import type { Transaction } from '../../src/exports/concordat.ts'
 import type { Application } from './application.ts'
+import { failWork } from './failed-work.ts'
 import { hasOriginalPool } from './matrix.ts'
+import { makeMistake, type Premade } from './mistakes.ts'
 import type { Body, Nested, Operation, Route, Side } from './program.ts'
 import { bracket, type Client, CURSOR_SQL, type Row, type Work } from './stacks/client.ts'
-import { type Attempt, describeError, isDuplicate, isRefusal, PlannedError, type Reply, type Trace } from './trace.ts'
+import {
+  type Attempt,
+  describeError,
+  isDuplicate,
+  isRefusal,
+  PlannedError,
+  permitAbort,
+  type Reply,
+  replied,
+  type Trace,
+} from './trace.ts'
 
 /** An open transaction of the ORM or the driver. */
 export interface Handle {
@@ -18,6 +30,7 @@ export interface Context {
   readonly nested?: { readonly [side in Side]?: Handle }
   /** The transaction that is open around `transaction()`. */
   readonly earlier?: Handle | undefined
+  readonly premade?: Premade
 }
 
 type Of<Kind> = Extract<Operation, { kind: Kind }>
@@ -31,14 +44,14 @@ export class Interpreter {
   readonly trace: Trace = { writes: [], attempts: [], errors: [], end: { kind: 'pending' }, isFinished: false }
   /** Identifies the program in its rows, and so for the proxy. */
   readonly tag: string
-  readonly #app: Application
+  readonly app: Application
   readonly #firstId: number
   readonly #background: Promise<unknown>[] = []
   /** The running nested transactions that will roll back, and the running calls that wait for them only if `strict`. */
   readonly #running = { a: { rollback: 0, impatient: 0 }, b: { rollback: 0, impatient: 0 } }
 
   constructor(app: Application, index: number) {
-    this.#app = app
+    this.app = app
     this.tag = `program${index}x`
     this.#firstId = (index + 1) * WRITES_MAX
   }
@@ -77,11 +90,9 @@ export class Interpreter {
         return this.#sql(operation, context)
       case 'duplicate':
         permitAbort(context)
-        return this.#through(operation, context, (client) => client.insert(EXISTING, 'query'))
+        return this.through(operation, context, (client) => client.insert(EXISTING, 'query'))
       case 'cursor':
         return this.#cursor(operation, context)
-      case 'cursor-callback':
-        return this.#cursorCallback(operation.side, context)
       case 'send':
         return this.#send(operation, context)
       case 'nested':
@@ -91,7 +102,7 @@ export class Interpreter {
       case 'caught':
         return this.run(operation.body, context).catch(() => {})
       case 'outside':
-        return this.#app.outside(() => this.run(operation.body, { earlier: context.earlier }))
+        return this.app.outside(() => this.run(operation.body, { earlier: context.earlier }))
       case 'forgotten':
         permitAbort(context)
         return void this.track(this.run(operation.body, context))
@@ -106,6 +117,14 @@ export class Interpreter {
       case 'retry':
         if (context.attempt === this.trace.attempts[0]) throw new PlannedError(true)
         return undefined
+      case 'once':
+      case 'method':
+      case 'entity':
+      case 'doomed':
+      case 'missing':
+        return failWork(this, operation, context)
+      default:
+        return makeMistake(this, operation, context)
     }
   }
 
@@ -118,13 +137,13 @@ export class Interpreter {
       const owner: Context = attempt === undefined ? { nested: { [side]: earlier } } : { attempt }
       return replied((reply) => earlier.client.insert(this.newRow(side, reply, owner), style))
     }
-    const { isStrict, stacks } = this.#app.setup
+    const { isStrict, stacks } = this.app.setup
     // A closure holds the raw object. For a pool that is the original pool, which some ORMs do not have.
     const isPoolClosure = via === 'pool' && style === 'closure' && hasOriginalPool(stacks[side].orm)
     const isOriginal = nested?.[side] === undefined && (via === 'original' || isPoolClosure)
-    if (isOriginal ? isStrict : style === 'closure' || style === 'super') permitAbort(context)
+    if (isOriginal ? isStrict : ['closure', 'super', 'arrow'].includes(style)) permitAbort(context)
     const owner: Context = isOriginal && !isStrict ? {} : context
-    return this.#through(operation, context, (client) =>
+    return this.through(operation, context, (client) =>
       replied((reply) => client.insert(this.newRow(side, reply, owner), style, () => permitAbort(context))),
     )
   }
@@ -132,17 +151,20 @@ export class Interpreter {
   #sql(operation: Of<'sql'>, context: Context): Promise<unknown> {
     const { side, effect, sql } = operation
     if (effect !== 'harmless') permitAbort(context)
-    return this.#through(operation, context, (client) =>
-      replied((reply) => {
+    return this.through(operation, context, async (client) => {
+      if (effect === 'misread') await client.sql('set local standard_conforming_strings = off')
+      await replied((reply) => {
         const values = (): string => `${this.newRow(side, reply, context, effect === 'trigger').id}, 'TAG'`
         const text = sql.replaceAll('ROW', values).replaceAll('TAG', this.tag)
         const opaque = effect === 'opaque' ? client.opaque : undefined
         // With postgres.js the SQL is in a file, which Concordat can read in advance.
-        const isLate = opaque ? this.#app.setup.stacks[side].driver === 'pg' : effect === 'trigger'
-        if (isLate) context.attempt?.lateEscapes.set(side, opaque ? 'opaque' : 'trigger')
+        const isLate = opaque
+          ? this.app.setup.stacks[side].driver === 'pg'
+          : effect === 'trigger' || effect === 'misread'
+        if (isLate) context.attempt?.lateEscapes.set(side, effect === 'trigger' ? 'trigger' : 'opaque')
         return (opaque ?? client.sql)(text)
-      }),
-    )
+      })
+    })
   }
 
   #cursor(operation: Of<'cursor'>, context: Context): Promise<unknown> {
@@ -151,29 +173,23 @@ export class Interpreter {
     const read = (client: Client): PromiseLike<unknown> =>
       client.cursor?.(each, operation.hasCallback) ?? client.sql(CURSOR_SQL).then(each)
     // If the cursor fails, its body must not go on with the handle of a transaction that has ended.
-    return this.#through(operation, context, read).finally(() => (first ??= Promise.resolve()))
-  }
-
-  #cursorCallback(side: Side, context: Context): Promise<unknown> {
-    permitAbort(context)
-    const { pool } = this.#app.databases[side]
-    const book = (reply: Reply): PromiseLike<unknown> =>
-      pool.sql(`select book(${this.newRow(side, reply, context).id})`)
-    return pool.cursor!(() => this.track(replied(book)), true)
+    return this.through(operation, context, read).finally(() => (first ??= Promise.resolve()))
   }
 
   #send({ side, isLoose }: Of<'send'>, context: Context): Promise<unknown> {
     const transaction = isLoose ? undefined : context.nested?.[side]?.client.handle
     const send = (reply: Reply): Promise<unknown> => {
       const { id, who } = this.newRow(side, reply, context)
-      return this.#app.outboxes[side].send({ topic: String(id), value: who }, transaction && { transaction })
+      return this.app.outboxes[side]!.send({ topic: String(id), value: who }, transaction && { transaction })
     }
     return transaction ? replied(send) : this.#overlapping(side, 'impatient', context, () => replied(send))
   }
 
   async #nested({ side, via, end, body, beside }: Nested, context: Context): Promise<void> {
     const outer = context.nested?.[side]
-    const parent = outer?.client ?? this.#app.databases[side][via]
+    const parent = outer?.client ?? this.app.databases[side][via]
+    // Parallel work on one handle can't wait for a savepoint.
+    if (outer !== undefined && beside.length > 0) permitAbort(context)
     const name = `savepoint level${outer?.scopes.length}`
     const begin =
       parent.transaction ?? ((work: Work) => bracket(parent, work, name, `release ${name}`, `rollback to ${name}`))
@@ -206,12 +222,13 @@ export class Interpreter {
     await Promise.all(parts)
   }
 
-  async #through(
+  /** Calls `use` with the sender that a route names. */
+  async through(
     { side, via }: Route,
     context: Context,
     use: (client: Client) => PromiseLike<unknown>,
   ): Promise<unknown> {
-    const database = this.#app.databases[side]
+    const database = this.app.databases[side]
     const handle = context.nested?.[side]
     if (handle !== undefined) return use(handle.client)
     if (via === 'enlisted') {
@@ -236,7 +253,7 @@ export class Interpreter {
   ): Promise<void> {
     const running = this.#running[side]
     running[kind] += 1
-    if (!this.#app.setup.isStrict && running.rollback > 0 && running.impatient > 0) permitAbort(context)
+    if (!this.app.setup.isStrict && running.rollback > 0 && running.impatient > 0) permitAbort(context)
     await work().finally(() => (running[kind] -= 1))
   }
 
@@ -244,21 +261,5 @@ export class Interpreter {
   track(work: Promise<void>): Promise<void> {
     this.#background.push(work.catch(() => {}))
     return work
-  }
-}
-
-function permitAbort({ attempt }: Context): void {
-  if (attempt !== undefined) attempt.mayAbort = true
-}
-
-/** Makes a call, and records in its `Reply` how it ends. */
-export async function replied(call: (reply: Reply) => PromiseLike<unknown>): Promise<void> {
-  const reply: Reply = { state: 'pending' }
-  try {
-    await call(reply)
-    reply.state = 'done'
-  } catch (error) {
-    reply.state = 'failed'
-    throw error
   }
 }

@@ -4,9 +4,10 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { fastFolder } from '../support/base/fast-folder.ts'
+import { LocalMongodb } from '../support/databases/mongodb.ts'
 import { bySide, type Environment } from './application.ts'
-import { Inspector } from './inspector.ts'
-import type { Server } from './matrix.ts'
+import { SqlInspector } from './inspector.ts'
+import type { Server, SqlServer } from './matrix.ts'
 import type { Round } from './program.ts'
 import type { RoundResult } from './round.ts'
 
@@ -26,7 +27,7 @@ const INNODB = {
 }
 
 /** No server crashes here, so none has to be durable. */
-const START: Readonly<Record<Server, (servers: LocalServers) => Promise<LocalServer>>> = {
+const START: Readonly<Record<SqlServer, (servers: LocalServers) => Promise<LocalServer>>> = {
   postgres: (servers) => servers.startPostgres({ settings: { fsync: 'off', full_page_writes: 'off' } }),
   mariadb: (servers) => servers.startMariadb({ settings: INNODB }),
   mysql: (servers) => servers.startMysql({ settings: INNODB }),
@@ -45,7 +46,8 @@ interface Worker {
  */
 export class Lane {
   readonly #servers = new LocalServers()
-  readonly #started = new Map<Server, LocalServer>()
+  readonly #started = new Map<SqlServer, LocalServer>()
+  #mongodb: LocalMongodb | undefined
   readonly #directory = mkdtempSync(join(fastFolder(), 'concordat-programs-'))
   #worker: Worker | undefined
   #isClosed = false
@@ -74,15 +76,20 @@ export class Lane {
     this.#isClosed = true
     await this.#stopWorker()
     await Promise.all([...this.#started.values()].map((server) => server.kill()))
+    await this.#mongodb?.stop()
     await this.#servers.close()
     rmSync(this.#directory, { recursive: true, force: true })
   }
 
-  async #server(kind: Server): Promise<LocalServer> {
+  async #server(kind: Server): Promise<{ url(database: string): string }> {
     this.#assertOpen()
+    if (kind === 'mongodb') {
+      this.#mongodb ??= await LocalMongodb.start()
+      return this.#mongodb
+    }
     if (!this.#started.has(kind)) {
       const server = await START[kind](this.#servers)
-      await Inspector.createDatabases(kind, (database) => server.url(database))
+      await SqlInspector.createDatabases(kind, (database) => server.url(database))
       this.#started.set(kind, server)
     }
     return this.#started.get(kind)!

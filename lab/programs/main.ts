@@ -18,7 +18,8 @@ Generates application programs, runs them on real servers, and checks that each 
   --list          print the names of the cells: server/driver/ORM/mode/internals
   --strict WHEN   the option strict: on, off or mixed (on)
   --only A,B      concentrate on some hazards: ${HAZARDS.slice(0, 7).join(', ')},
-                  ${HAZARDS.slice(7).join(', ')}
+                  ${HAZARDS.slice(7, 16).join(', ')},
+                  ${HAZARDS.slice(16).join(', ')}
   --build DIR     test the build of another clone, through its public entry points
   --jobs N        the number of worker processes, each with its own servers (one more than the cores, at most 4)
   --patience N    the seconds after which a call counts as a hang (30)
@@ -75,7 +76,7 @@ function planOf(flags: Flags): Plan {
 }
 
 function installServers({ cells }: Plan): void {
-  const needs = ['mariadb', 'mysql'].filter((need) => cells.some(({ server }) => server === need))
+  const needs = ['mariadb', 'mysql', 'mongodb'].filter((need) => cells.some(({ server }) => server === need))
   if (meetNeeds(needs).length > 0) throw new Error('a server is missing; install it, or choose others with --cell')
   if (needs.includes('mysql')) process.env.CONCORDAT_MYSQLD = programOf('mysql')
 }

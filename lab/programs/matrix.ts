@@ -1,5 +1,6 @@
-export type Server = 'postgres' | 'mariadb' | 'mysql'
-export type DriverName = 'pg' | 'postgres3' | 'postgres4' | 'mysql2-promise' | 'mysql2-callback'
+export type SqlServer = 'postgres' | 'mariadb' | 'mysql'
+export type Server = SqlServer | 'mongodb'
+export type DriverName = 'pg' | 'postgres3' | 'postgres4' | 'mysql2-promise' | 'mysql2-callback' | 'mongodb'
 export type OrmName = 'no-orm' | 'drizzle' | 'kysely' | 'knex' | 'typeorm' | 'mikro-orm' | 'sequelize' | 'prisma'
 
 const MODES = ['deciding', 'embedded', 'fleet'] as const
@@ -32,9 +33,12 @@ export const STACKS: readonly Stack[] = [
   ...stacks(['postgres'], 'postgres4', ['drizzle']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-promise', ['drizzle', 'prisma']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-callback', ['kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize']),
+  ...stacks(['mongodb'], 'mongodb', []),
 ]
 
 export function cellsOf(stack: Stack): Cell[] {
+  // MongoDB must decide, and its first operations can run in parallel only with the driver's internals.
+  if (stack.server === 'mongodb') return [{ ...stack, mode: 'deciding', internals: 'on' }]
   return MODES.flatMap((mode) => (['on', 'off'] as const).map((internals) => ({ ...stack, mode, internals })))
 }
 

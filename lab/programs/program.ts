@@ -22,6 +22,20 @@ export const HAZARDS = [
   'crowded',
   'loose-send',
   'late-send',
+  'unended',
+  'inner',
+  'straggler',
+  'premade',
+  'unsent',
+  'sibling',
+  'close-callback',
+  'misread',
+  'once',
+  'method',
+  'entity',
+  'doomed',
+  'missing',
+  'self-wait',
   'network',
   'idle',
 ] as const
@@ -32,8 +46,20 @@ export const FRAMING_HAZARDS: readonly Hazard[] = ['abandoned', 'around', 'crowd
 
 /** The ways to call a driver. A client that lacks one uses `query`. */
 export const CALL_STYLES = ['query', 'text', 'callback', 'prepared', 'events'] as const
-export const HELPER_STYLES = ['method', 'inherited', 'super', 'async', 'getter', 'closure', 'assigned'] as const
+export const HELPER_STYLES = [
+  'method',
+  'inherited',
+  'super',
+  'async',
+  'getter',
+  'closure',
+  'assigned',
+  'arrow',
+] as const
 export const WRAPPED_STYLES = ['wrapped', 'wrapped-execute', 'redefined'] as const
+/** The ways to write a query that is sent only when it is awaited. */
+export const UNSENT_FORMS = ['template', 'file', 'with', 'fragment'] as const
+export type UnsentForm = (typeof UNSENT_FORMS)[number]
 export type Style = (typeof CALL_STYLES | typeof HELPER_STYLES | typeof WRAPPED_STYLES)[number]
 
 /**
@@ -48,8 +74,11 @@ export interface Route {
   readonly via: Via
 }
 
-/** What a string of SQL does besides its inserts. `opaque` is like `hidden`, but Concordat gets no text to scan. */
-export type Effect = 'harmless' | 'hidden' | 'opaque' | 'non-transactional' | 'trigger'
+/**
+ * What a string of SQL does besides its inserts. `opaque` is like `hidden`, but Concordat gets no text to scan. `misread` follows a setting
+ * that changes how the server reads quotes.
+ */
+export type Effect = 'harmless' | 'hidden' | 'opaque' | 'misread' | 'non-transactional' | 'trigger'
 
 /** Operations run in order, except in `parallel`. A program stays valid if any of them is removed. */
 export type Operation =
@@ -62,6 +91,30 @@ export type Operation =
   | (Route & { readonly kind: 'cursor'; readonly hasCallback: boolean; readonly body: Body })
   /** Calls a function that writes, from the callback of a cursor in the same database. */
   | { readonly kind: 'cursor-callback'; readonly side: Side }
+  /** Writes after BEGIN on a borrowed connection, and releases it without COMMIT. */
+  | { readonly kind: 'unended'; readonly side: Side }
+  /** Writes on the enlisted client, in another transaction that runs in `outside()`. */
+  | { readonly kind: 'inner'; readonly side: Side }
+  /** Fails the attempt, and writes afterwards. If it `isJoined`, it joins the current transaction or else begins one. */
+  | (Route & { readonly kind: 'straggler'; readonly style: Style; readonly isJoined: boolean })
+  /** Awaits a lazy write that was made before `transaction()`. */
+  | { readonly kind: 'premade'; readonly side: Side }
+  /** Makes a lazy write, and never awaits it. */
+  | (Route & { readonly kind: 'unsent'; readonly form: UnsentForm })
+  /** Writes from the callback with which a cursor closes. */
+  | { readonly kind: 'close-callback'; readonly side: Side }
+  /** Makes a plain call inside a nested transaction, for whose end that call waits, and catches the error. */
+  | { readonly kind: 'self-wait'; readonly side: Side }
+  /** Calls `once()` in a transaction of the ORM, with work that writes and fails. `rest` is what else that work writes. */
+  | { readonly kind: 'once'; readonly side: Side; readonly rest: 'nothing' | 'elsewhere' | 'late' | 'late-elsewhere' }
+  /** Calls a nested method that writes to both databases and fails. `rest` is what it does after its rollback. */
+  | { readonly kind: 'method'; readonly side: Side; readonly rest: 'nothing' | 'late' | 'late-joined' | 'late-entity' }
+  /** Fails the attempt, which changes an ORM's object before or after that. */
+  | { readonly kind: 'entity'; readonly side: Side; readonly isLate: boolean }
+  /** Makes the commit fail, and begins another transaction during it. */
+  | { readonly kind: 'doomed'; readonly side: Side }
+  /** In a transaction of Prisma, writes beside the deletion of a missing record, and catches the error of that. */
+  | { readonly kind: 'missing'; readonly side: Side }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */
   | { readonly kind: 'send'; readonly side: Side; readonly isLoose: boolean }
   | Nested
@@ -87,6 +140,8 @@ export interface Nested {
 /** The circumstances in which a program's body runs. */
 export type Frame =
   | { readonly kind: 'transaction' }
+  /** In `transaction()`, inside of `outside()`. */
+  | { readonly kind: 'outside' }
   /** Without `transaction()`. */
   | { readonly kind: 'request' }
   /** In `transaction()`, inside a transaction of the ORM or the driver. */
@@ -146,6 +201,20 @@ export function flatten(body: Body): Operation[] {
     ...('body' in each ? flatten(each.body) : []),
     ...('beside' in each ? flatten(each.beside) : []),
   ])
+}
+
+/** Replaces what needs SQL in one database: statements and messages with plain writes, cursors and nested transactions with their bodies. */
+export function withoutSql(body: Body, side: Side): Body {
+  return body.flatMap((each): Body => {
+    const isAffected = 'side' in each && each.side === side
+    if (!('body' in each)) {
+      const needsSql = isAffected && (each.kind === 'sql' || each.kind === 'send')
+      return [needsSql ? { kind: 'write', side, via: 'orm', style: 'query' } : each]
+    }
+    const [inner, beside] = [withoutSql(each.body, side), withoutSql('beside' in each ? each.beside : [], side)]
+    if (isAffected) return [...inner, ...beside]
+    return [each.kind === 'nested' ? { ...each, body: inner, beside } : { ...each, body: inner }]
+  })
 }
 
 /** One line for each operation. */

@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Application, bySide, type Environment, openApplication } from './application.ts'
 import { borrowAll, runProgram } from './frames.ts'
-import { Inspector } from './inspector.ts'
+import { type Inspector, openInspector } from './inspector.ts'
 import { Interpreter } from './interpreter.ts'
 import { judge, type Outcome, outcomeOf, type Violation } from './oracle.ts'
 import { FRAMING_HAZARDS, flatten, type Program, type Round, type Setup, SIDES, type Side } from './program.ts'
 import type { Connection, Untyped } from './stacks/client.ts'
-import type { Trace } from './trace.ts'
+import { causesOf, type Trace } from './trace.ts'
 
 export interface RoundResult {
   readonly outcomes: readonly Outcome[]
@@ -28,7 +28,7 @@ const inspectorsByUrl = new Map<string, Inspector>()
 export async function runRound({ setup, programs }: Round, environment: Environment): Promise<RoundResult> {
   const { urls, patienceMs } = environment
   const inspectors = await bySide(async (side) => {
-    const inspector = inspectorsByUrl.get(urls[side]) ?? (await Inspector.open(setup.stacks[side].server, urls[side]))
+    const inspector = inspectorsByUrl.get(urls[side]) ?? (await openInspector(setup.stacks[side].server, urls[side]))
     inspectorsByUrl.set(urls[side], inspector)
     await inspector.rollBackPrepared()
     return inspector
@@ -71,7 +71,7 @@ interface Started {
   readonly trace: Trace
 }
 
-/** Starts no further program once one has hung. */
+/** Starts no further program once one has hung. If each waited for its deadline, the lane would kill the worker before it reports. */
 async function runAll(app: Application, programs: readonly Program[], patienceMs: number): Promise<Started[]> {
   const started: Started[] = []
   let hasHung = false
@@ -81,13 +81,18 @@ async function runAll(app: Application, programs: readonly Program[], patienceMs
       const interpreter = new Interpreter(app, index)
       started.push({ index, program, trace: interpreter.trace })
       // Later than the transaction's own deadline, whose error says more.
-      if ((await within(1.2 * patienceMs, runProgram(app, interpreter, program))) === 'late') hasHung = true
+      const isLate = (await within(1.2 * patienceMs, runProgram(app, interpreter, program))) === 'late'
+      if (isLate || hasTimedOut(interpreter.trace)) hasHung = true
     }
   }
   const together = [...programs.entries()].filter(([, program]) => !runsAlone(program, app.setup))
   await Promise.all(Array.from({ length: CONCURRENCY }, () => work(together)))
   await work([...programs.entries()].filter(([, program]) => runsAlone(program, app.setup)))
   return started
+}
+
+function hasTimedOut({ end }: Trace): boolean {
+  return end.kind === 'threw' && causesOf(end.error).some(({ reason }) => reason === 'deadline')
 }
 
 /** Whether it would spoil the sessions of other programs, or could deadlock with them over a second connection. */
@@ -115,6 +120,7 @@ async function checkPrepared(inspector: Inspector, patienceMs: number): Promise<
 }
 
 async function checkPool(app: Application, side: Side, patienceMs: number): Promise<Violation[]> {
+  if (app.setup.stacks[side].server === 'mongodb') return []
   const connections = await within(patienceMs, borrowAll(app, side))
   if (connections === 'late') return [{ check: 'leaked-connection', what: `the pool of ${side} is not whole` }]
   const isPostgres = app.setup.stacks[side].server === 'postgres'

@@ -86,6 +86,8 @@ export function drawSql(random: Prng, server: Server, effect: Effect): string {
     }
     case 'opaque':
       return `${INSERT}; ${random.pick(ENDINGS)}`
+    case 'misread':
+      return `${INSERT}; select '\\''; ${random.pick(ENDINGS)}${random.pick(['', '; select 1 / 0'])} --'`
     case 'non-transactional':
       return spread(random.pick(NON_TRANSACTIONAL_WRITES)).replace('TABLE', random.pick(['myisam_rows', 'aria_rows']))
     case 'trigger':

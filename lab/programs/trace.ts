@@ -20,8 +20,8 @@ export interface Write {
   readonly id: number
   readonly side: Side
   readonly reply: Reply
-  /** Undefined for a write that is meant to be independent of `transaction()`. */
-  readonly attempt: Attempt | undefined
+  /** Undefined for a write that is meant to be independent of `transaction()`. A premade one belongs to the last attempt that awaits it. */
+  attempt: Attempt | undefined
   /** The application's own transactions and savepoints around it. */
   readonly scopes: readonly Reply[]
   /** Whether a trigger makes it, in a table that cannot roll back. */
@@ -67,7 +67,7 @@ export function isDuplicate(error: unknown): boolean {
   const chain = causesOf(error)
   return (
     chain.some(isRawDuplicate) ||
-    chain.some(({ code }) => code === '23505' || code === 'ER_DUP_ENTRY' || code === 'P2002')
+    chain.some(({ code }) => code === '23505' || code === 'ER_DUP_ENTRY' || code === 'P2002' || code === 11_000)
   )
 }
 
@@ -78,4 +78,20 @@ export function isRefusal(error: unknown): boolean {
 export function describeError(error: unknown): string {
   const parts = causesOf(error).map(({ code, name, message }) => `${code ?? name}: ${message}`.slice(0, 240))
   return parts.join(' <- ').replace(/\s+/g, ' ') || String(error)
+}
+
+export function permitAbort({ attempt }: { readonly attempt?: Attempt | undefined }): void {
+  if (attempt !== undefined) attempt.mayAbort = true
+}
+
+/** Makes a call, and records in its `Reply` how it ends. */
+export async function replied(call: (reply: Reply) => PromiseLike<unknown>): Promise<void> {
+  const reply: Reply = { state: 'pending' }
+  try {
+    await call(reply)
+    reply.state = 'done'
+  } catch (error) {
+    reply.state = 'failed'
+    throw error
+  }
 }

@@ -18,15 +18,17 @@ import { DatabaseBranch } from './branches/database-branch.ts'
 import { type EnlistedBranch, isBranchOf, openBranch, type Participant } from './branches/open-branch.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
 import type { WorkingBranch } from './branches/session-branch.ts'
+import { WriteWatch } from './branches/write-watch.ts'
 import type { AnswerHeaders } from './calls/answer-headers.ts'
 import { BranchNumbers } from './calls/branch-numbers.ts'
 import { type CallOptions, OutgoingCalls, type SendCall } from './calls/outgoing-calls.ts'
 import type { Service } from './calls/service.ts'
 import { noteRawUse } from './direct-pool-calls.ts'
-import { TooManyBranchesError, TransactionEndedError } from './errors.ts'
+import { TooManyBranchesError, TransactionEndedError, UnsupportedTransactionError } from './errors.ts'
 import { Hooks } from './hooks.ts'
 import type { Unawaited } from './not-awaited.ts'
 import { notSerializable, type SerializableCall } from './serializable/serializable-call.ts'
+import { tenantOf } from './tenants/tenant.ts'
 import type { Transaction } from './transaction.ts'
 import { TransactionLifecycle } from './transaction-lifecycle.ts'
 
@@ -40,6 +42,7 @@ export interface Scopes {
   readonly objection: Error | undefined
   /** Why they have aborted the transaction. */
   readonly refusal: Error | undefined
+  readonly isCallerRolledBack: boolean
   /** Aborts the transaction if the calling code runs in one that was rolled back. */
   checkCaller(): void
   /** Sets their savepoints in a new branch. */
@@ -59,6 +62,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   readonly #committed: (() => void)[] = []
   readonly #numbers = new BranchNumbers(this.parts.numbers)
   #calls: OutgoingCalls | undefined
+  #writes: WriteWatch | undefined
   #hooks: Hooks | 'taken' | undefined
   #failedHooks: Hooks | undefined
 
@@ -169,6 +173,12 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** The calls to services that join the transaction; undefined when there were none. */
   get calls(): OutgoingCalls | undefined {
     return this.#calls
+  }
+
+  /** Begins to watch its writes when it is first read. */
+  get writes(): WriteWatch {
+    this.#writes ??= new WriteWatch(this)
+    return this.#writes
   }
 
   /** Adds the branches that a called service reported. */
@@ -295,6 +305,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   #calling(): OutgoingCalls {
     this.scopes?.checkCaller()
     if (this.serializable !== undefined) throw this.#refuse(notSerializable('a service'))
+    this.#writes?.noteUse(undefined)
     this.#calls ??= new OutgoingCalls(this, this.#numbers)
     return this.#calls
   }
@@ -303,8 +314,12 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   #branchOf(participant: Participant<unknown>): EnlistedBranch | Error {
     this.scopes?.checkCaller()
     if (!this.isOpen) return this.scopes?.refusal ?? new TransactionEndedError(this.txid)
-    for (const known of this.branches) if (isBranchOf(known, participant)) return known
-    const refusal = this.serializable?.refusalOf(participant)
+    for (const known of this.branches) {
+      if (!isBranchOf(known, participant)) continue
+      this.#writes?.noteUse(known)
+      return known
+    }
+    const refusal = this.isJoined ? refusalOfTenant(participant) : this.serializable?.refusalOf(participant)
     if (refusal !== undefined) return this.#refuse(refusal)
     const number = this.#numbers.take()
     if (number === undefined) return this.#refuse(tooMany())
@@ -313,6 +328,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     this.branches.push(branch)
     this.enlisted.push(branch)
     this.scopes?.follow(branch)
+    this.#writes?.noteUse(branch)
     return branch
   }
 
@@ -344,6 +360,13 @@ function addClauses(error: Error, after: string, clauses: readonly (string | und
   const longer = [after, ...clauses.filter((clause) => clause !== undefined)].join(', and ')
   error.stack = error.stack?.replace(after, () => longer) ?? ''
   error.message = error.message.replace(after, () => longer)
+}
+
+function refusalOfTenant(participant: Participant<unknown>): Error | undefined {
+  if (tenantOf(participant as AnyResource<unknown>) === undefined) return undefined
+  return new UnsupportedTransactionError(
+    `${JSON.stringify(participant.name)} is a tenant, and a joined call can't use tenants`,
+  )
 }
 
 function tooMany(): TooManyBranchesError {

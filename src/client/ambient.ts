@@ -9,9 +9,10 @@ import {
   neededSite,
   type OrmHooks,
   type RawUse,
+  refuseLateWork,
   usualSite,
 } from '../databases/sql/index.ts'
-import type { ActiveTransaction } from './active-transaction.ts'
+import type { ActiveTransaction, Scopes } from './active-transaction.ts'
 import { NestedTransactionError, TransactionEndedError, TransactionRequiredError } from './errors.ts'
 import { notAwaited, type Unawaited } from './not-awaited.ts'
 import type { Transaction } from './transaction.ts'
@@ -48,11 +49,14 @@ export class Ambient implements AmbientTransaction {
   readonly attempt: AmbientTransaction['attempt']
   /** Defined once the attempt has failed. Its callback may still run, and register a clean-up. */
   failedHooks: OrmHooks | undefined
+  isRolledBack = false
   /** Why no attempt may follow this one. */
   repeatObjection: string | undefined
   /** Defined until `release()`. */
   #tx: SurroundingTransaction | undefined
   #isClosed = false
+  /** Its nested transactions, once the callback has ended. */
+  #endedScopes: Scopes | undefined
   /** Running statements by the resource's name. */
   readonly #underWay = new Map<string, UnderWay>()
   #unsent: Set<Unsent> | undefined
@@ -74,12 +78,20 @@ export class Ambient implements AmbientTransaction {
     return this.#isClosed ? undefined : this.#tx
   }
 
+  get hasFailed(): boolean {
+    return this.failedHooks !== undefined || this.#endedScopes?.isCallerRolledBack === true
+  }
+
   get hooks(): OrmHooks | undefined {
     return this.#tx?.scopes?.ormHooks ?? this.#tx?.hooks
   }
 
   get scope(): object | undefined {
     return this.#tx?.scopes?.current
+  }
+
+  checkScope(): void {
+    this.#tx?.scopes?.checkCaller()
   }
 
   hasParallelWork(): boolean {
@@ -191,6 +203,7 @@ export class Ambient implements AmbientTransaction {
   close(hasLeftWork = false): void {
     this.#hasLeftWork ||= hasLeftWork || this.#underWay.size > 0
     this.#isClosed = true
+    this.#endedScopes ??= this.#tx?.scopes
     this.#unsent = this.#unhandled = undefined
   }
 
@@ -287,12 +300,21 @@ export function requiredTransaction(what: string): Transaction {
 
 /** P10: code that outlives a failed attempt must not commit the rest of its work in a new transaction. @throws TransactionEndedError */
 export function refuseAfterFailure(): void {
-  const ambient = ambientTransaction() as Ambient | undefined
-  if (ambient?.failedHooks !== undefined) throw new TransactionEndedError(ambient.txid)
+  const ambient = ambientTransaction()
+  if (ambient?.hasFailed === true) throw new TransactionEndedError(ambient.txid)
 }
 
-/** @throws NestedTransactionError inside the callback of a running transaction */
+/** Under `strict`, late code waits while its transaction commits, because it may begin another one only if that succeeds. */
+export function pendingCommit(): Promise<void> | undefined {
+  const ambient = ambientTransaction()
+  if (ambient?.isStrict !== true || ambient.hooks === undefined) return undefined
+  return new Promise((resolve) => ambient.onRelease!(resolve))
+}
+
+/** @throws NestedTransactionError inside the callback of a running transaction; under `strict`, UnsafeCallError in that of a failed one */
 export function refuseNested(): void {
-  const found = currentTransaction()
-  if (found !== undefined) throw new NestedTransactionError(found.txid)
+  const ambient = ambientTransaction()
+  if (ambient?.transaction !== undefined) throw new NestedTransactionError(ambient.txid)
+  const refusal = refuseLateWork(ambient, 'transaction() was called')
+  if (refusal !== undefined) throw refusal
 }

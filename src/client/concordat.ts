@@ -14,7 +14,7 @@ import type { AnyResource } from '../databases/sql/index.ts'
 import { detached, stopIntercepting } from '../databases/sql/index.ts'
 import type { CoordinatorClient, OutcomeSource, RecoverySource, ResolveReport } from '../protocol/index.ts'
 import { tcpNetwork } from '../protocol/wire/index.ts'
-import { refuseNested } from './ambient.ts'
+import { pendingCommit, refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
 import { Committer } from './commit/committer.ts'
 import { Escapes } from './commit/escapes.ts'
@@ -35,6 +35,7 @@ import { KeyHomes } from './keys/key-homes.ts'
 import { KeyedCalls } from './keys/keyed-calls.ts'
 import { checkCallKey } from './keys/options.ts'
 import {
+  type CheckedTransactionOptions,
   COMMON_OPTIONS,
   type CommonOptions,
   type ConcordatOptions,
@@ -76,7 +77,7 @@ export interface ConcordatSeams {
  *
  * const flights = postgres(new pg.Pool({ connectionString: process.env.FLIGHTS_URL }), { name: 'flights' })
  * const hotels = mysql(mysql2.createPool(process.env.HOTELS_URL!), { name: 'hotels' })
- * const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true })
+ * const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true, strict: true })
  *
  * await concordat.transaction(async () => {
  *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
@@ -86,6 +87,7 @@ export interface ConcordatSeams {
  */
 export class Concordat {
   readonly #settings: Settings
+  readonly #defaultOptions: CheckedTransactionOptions
   readonly #clock: Clock
   /** An embedded coordinator also names its databases. */
   readonly #coordinators: OutcomeSource & { readonly databases?: readonly AnyResource<unknown>[] }
@@ -144,6 +146,7 @@ export class Concordat {
     this.#timeoutLimitMs = timeoutLimitMs
     this.#outcomes = outcomes
     this.#settings = settings
+    this.#defaultOptions = checkTransaction({}, settings)
     this.#clock = clock
     this.#coordinators = coordinators
     this.#background = background
@@ -204,11 +207,11 @@ export class Concordat {
    * It needs one process, and a disk that lasts and is never copied or shared. Only this directory can end the branches that a crash leaves
    * prepared.
    *
-   * @throws InvalidOptionsError; WalLockedError when another process uses `dataDir`; other errors of the log
+   * @throws InvalidOptionsError; WalLockedError when another process uses `data`; other errors of the log
    * @example
    * import { Concordat } from 'concordat'
    *
-   * const concordat = await Concordat.embedded({ dataDir: './decisions', resources: [flights, hotels] })
+   * const concordat = await Concordat.embedded({ data: './decisions', resources: [flights, hotels], strict: true })
    */
   static async embedded(options: EmbeddedOptions): Promise<Concordat> {
     // Imported here, so applications that use a fleet don't load the log, the replica and the coordinator.
@@ -232,11 +235,11 @@ export class Concordat {
    *
    * @throws TransactionAbortedError when the transaction could not commit: everything was rolled back
    * @throws BranchEscapedError instead of any other error, when work left a database's transaction and may be committed there
-   * @throws OutcomeUnknownError when no coordinator knows the outcome yet; ask `outcome(txid)`
+   * @throws OutcomeUnknownError when the outcome is not known yet; ask `outcome(txid)`
    * @throws CoordinatorUnavailableError when no coordinator sent the cluster's id in time: nothing was done
    * @throws RequestRefusedError when the coordinators refuse the certificate or token: nothing was done
    * @throws KeyReusedError, KeyPendingError, KeyResultError, KeyTableError with a `key`
-   * @throws NestedTransactionError inside the callback of another transaction
+   * @throws NestedTransactionError inside the callback of another transaction; with `strict`, UnsafeCallError if that one has failed
    * @throws ConcordatClosedError after `close()`; InvalidOptionsError
    * @example
    * const txid = await concordat.transaction(async (tx) => {
@@ -262,7 +265,9 @@ export class Concordat {
     if (typeof first === 'function' && second !== undefined)
       throw new InvalidOptionsError('options', 'the first argument, before the callback', second)
     refuseNested()
-    const settings = checkTransaction(options, this.#settings)
+    const pending = pendingCommit()
+    if (pending !== undefined) return pending.then(() => this.#transaction(first, second))
+    const settings = options === first ? checkTransaction(options, this.#settings) : this.#defaultOptions
     checkBelowKeepMs(settings.timeoutMs, this.#timeoutLimitMs)
     const key = checkCallKey(options)
     this.#deciding?.recovery.transactionBegan()
@@ -297,7 +302,7 @@ export class Concordat {
   }
 
   /**
-   * Resolves when the coordinators can decide transactions: a majority of them has a leader. Changes nothing. For health checks.
+   * Resolves when transactions can be decided: the deciding database answers, or the coordinators have a leader. For health checks.
    *
    * @throws CoordinatorUnavailableError after `timeoutMs` (default 2,000); RequestRefusedError, ConcordatClosedError
    */

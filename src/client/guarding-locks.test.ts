@@ -1,4 +1,5 @@
 // @module-tag mariadb
+import { setTimeout } from 'node:timers/promises'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
@@ -67,4 +68,25 @@ test('in MariaDB, under SELECT … FOR UPDATE, no update of a row in PostgreSQL 
     await flights.query('UPDATE purse SET amount = $1', [rows[0].amount + 1])
   })
   expect((await pgPool.query('SELECT amount FROM purse')).rows).toEqual([{ amount: CALLERS * ROUNDS }])
+})
+
+test('in MariaDB, the lock of GET_LOCK() is held while PostgreSQL is slow to commit', async () => {
+  const [flights, hotels] = [postgres(pgPool, { name: 'flights' }), mysql(mysqlPool, { name: 'hotels' })]
+  const begin = flights.begin.bind(flights)
+  let lock: unknown
+  flights.begin = async (...args) => {
+    const branch = await begin(...args)
+    const commit = branch.commit.bind(branch)
+    branch.commit = async () => {
+      await setTimeout(200)
+      lock = (await mysqlPool.query("SELECT IS_FREE_LOCK('purse') AS isFree"))[0]
+      return commit()
+    }
+    return branch
+  }
+  await concordat.transaction(async () => {
+    await hotels.query("SELECT GET_LOCK('purse', 60)")
+    await flights.query('UPDATE purse SET amount = 0')
+  })
+  expect(lock).toEqual([{ isFree: 0 }])
 })

@@ -3,6 +3,7 @@
 export type { RecoveryProblem, ResolveReport, UnresolvedBranch } from '../protocol/index.ts'
 export { afterCommit, afterRollback, currentTransaction, refuseAfterFailure } from './ambient.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
+export type { WriteWatch } from './branches/write-watch.ts'
 export type { AnswerHeaders } from './calls/answer-headers.ts'
 export { type JoinedHome, JoinedTransaction } from './calls/joined-transaction.ts'
 export { type JoinedResource, JoinedWork } from './calls/joined-work.ts'

@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { assert, toError } from '../base/index.ts'
 import {
   detached,
-  LENDABLE,
   type Lendable,
   type OrmHooks,
   type Savepoint,
@@ -73,8 +72,12 @@ export class NestedScopes implements Scopes {
     return this.#callers()[0]?.bind(this.#tx.hooks)
   }
 
+  get isCallerRolledBack(): boolean {
+    return this.#callers().some(({ isRolledBack }) => isRolledBack)
+  }
+
   checkCaller(): void {
-    if (this.#callers().some(({ isRolledBack }) => isRolledBack)) this.#refuseLateWork()
+    if (this.isCallerRolledBack) this.#refuseLateWork()
   }
 
   /** Keeps the caller's innermost scope, or else the transaction, from committing. */
@@ -173,19 +176,12 @@ export class NestedScopes implements Scopes {
   follow(branch: Branch): void {
     if (!(branch instanceof DatabaseBranch) || this.#databases.has(branch)) return
     this.#databases.set(branch, undefined)
-    if (branch.session !== undefined) this.#attach(branch)
-    // Runs before the code that waits for the branch, so the savepoints precede its statements.
-    else
-      branch.opened.then(
-        () => this.#attach(branch),
-        () => {},
-      )
+    // The savepoints precede the statements of the code that waits for the branch.
+    branch.whenOpen((lendable) => this.#attach(branch, lendable))
   }
 
-  #attach(branch: DatabaseBranch): void {
-    type Lending = { readonly [LENDABLE]?: Lendable; readonly session?: Lending } | undefined
-    const opened = branch.session as Lending
-    const { client, queue, send } = opened?.[LENDABLE] ?? opened?.session?.[LENDABLE] ?? {}
+  #attach(branch: DatabaseBranch, lendable: Lendable | undefined): void {
+    const { client, queue, send } = lendable ?? {}
     if (queue === undefined || send === undefined) return
     const database: Database = { queue, send: (sql) => send(client, sql), scopes: new Map() }
     this.#databases.set(branch, database)

@@ -101,6 +101,7 @@ export class TransactionRunner {
         } catch (error) {
           failure = error
           ending = isRolledBack(tx, error) && escapesOf(tx).length === 0 ? 'rolledBack' : 'unknown'
+          ambient.isRolledBack = ending === 'rolledBack'
         } finally {
           this.#end(tx, ambient)
           const hooks = tx.takeHooks()

@@ -3,8 +3,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import * as drizzle from '../../examples/orm/drizzle.ts'
 import * as knex from '../../examples/orm/knex.ts'
 import * as kysely from '../../examples/orm/kysely.ts'
-import * as typeorm from '../../examples/orm/own-pool/typeorm.ts'
 import { AmbientWorld } from './ambient.support.ts'
+import * as typeorm from './released-recipes/typeorm.support.ts'
 
 let world: AmbientWorld
 const unhandled: unknown[] = []

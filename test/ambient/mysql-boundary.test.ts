@@ -10,7 +10,7 @@ import { Sequelize } from 'sequelize'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
 import { eachProduct } from '../../lab/support/databases/products.ts'
-import { type Gid, systemClock } from '../../src/base/index.ts'
+import { deferred, type Gid, systemClock } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { LocalDatabase } from '../../src/databases/local/local-database.ts'
 import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
@@ -67,7 +67,7 @@ eachProduct(
       admin = mysql2.createConnection({ uri, multipleStatements: true }).promise()
       await admin.query(SCHEMA)
       dataDir = mkdtempSync(join(tmpdir(), 'concordat-mysql-'))
-      concordat = await Concordat.embedded({ dataDir, strict: true })
+      concordat = await Concordat.embedded({ data: dataDir, strict: true })
     })
     beforeEach(async () => void (await admin.query('DELETE FROM t; DELETE FROM legacy')))
     afterAll(async () => {
@@ -91,6 +91,18 @@ eachProduct(
       await admin.query(`KILL ${session!.id}`).catch(ignore)
       await sequelize.authenticate()
       await sequelize.close()
+    })
+
+    test('a request that waits for the pool is not refused because a transaction closes a connection', async () => {
+      const pool = mysql2.createPool({ uri, connectionLimit: 1 }).promise()
+      onTestFinished(() => pool.end())
+      mysql(pool, { name: 'hotels' })
+      const taken = await pool.getConnection()
+      const waiting = pool.query('SELECT 1 AS n')
+      await concordat.transaction(async () => {
+        taken.destroy()
+        expect((await waiting)[0]).toEqual([{ n: 1 }])
+      })
     })
 
     test("a COMMIT in a # comment does not end Kysely's transaction for the outbox", async () => {
@@ -160,6 +172,20 @@ eachProduct(
       const error = await errorOf((tx) => insert(tx, 2).then(() => insert(tx, 1).catch(ignore)))
       expect(error).toMatchObject({ cause: { code: 'ER_DUP_ENTRY' } })
       expect(await ids()).toEqual([1])
+    })
+
+    test('P10: a helper method that holds the raw connection is refused after the transaction has ended', async () => {
+      const { core } = open()
+      const cars = mysql(core, { name: 'hotels' })
+      core.on('connection', (raw) => Object.assign(raw, { insert: HELPERS['a closure']!(raw) }))
+      const [ended, late] = [deferred<void>(), deferred<unknown>()]
+      await errorOf(async (tx) => {
+        const { insert } = (await tx.enlist(cars)) as unknown as { insert: Insert }
+        ended.promise.then(() => insert(1)).then(late.resolve, late.resolve)
+        throw new Error('sold out')
+      })
+      ended.resolve()
+      expect([await late.promise, await ids()]).toMatchObject([{ code: 'UNSAFE_CALL' }, []])
     })
 
     test.each(['query', 'execute'] as const)('the application may wrap %s on any connection', async (method) => {

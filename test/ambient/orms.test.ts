@@ -5,8 +5,6 @@ import * as drizzle from '../../examples/orm/drizzle.ts'
 import * as knex from '../../examples/orm/knex.ts'
 import * as kysely from '../../examples/orm/kysely.ts'
 import * as mikroOrm from '../../examples/orm/mikro-orm.ts'
-import * as mikroOrmPool from '../../examples/orm/own-pool/mikro-orm.ts'
-import * as typeormPool from '../../examples/orm/own-pool/typeorm.ts'
 import { PrismaClient } from '../../examples/orm/prisma/generated/client.ts'
 import * as prisma from '../../examples/orm/prisma/prisma.ts'
 import * as sequelize from '../../examples/orm/sequelize.ts'
@@ -19,6 +17,8 @@ import { outbox } from '../../src/workflows/messages/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 import { DRIVER_TRANSACTIONS, testHandles } from './handles.contract.ts'
 import { createFailingTriggers, testOrmErrors } from './orm-errors.contract.ts'
+import * as mikroOrmPool from './released-recipes/mikro-orm.support.ts'
+import * as typeormPool from './released-recipes/typeorm.support.ts'
 
 let world: AmbientWorld
 beforeAll(async () => {

@@ -3,9 +3,12 @@ import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
-import { Concordat, type Transaction } from '../../src/client/index.ts'
+import { Concordat, currentTransaction, runNested, type Transaction } from '../../src/client/index.ts'
+import { kv } from '../../src/databases/kv/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside, splitStatements } from '../../src/databases/sql/index.ts'
+import { freePorts } from '../../src/demo/local-databases/index.ts'
+import { inbox } from '../../src/exports/messages.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
@@ -20,9 +23,14 @@ const UNSAFE = { code: 'UNSAFE_CALL' }
 const REFUSED = { code: 'BRANCH_STATEMENT_REFUSED' }
 const notes = async () => (await world.admin.query('SELECT what FROM notes ORDER BY 1')).rows.map(({ what }) => what)
 
-function open(strict: boolean, options: object = {}, onConnect: (client: pg.PoolClient) => void = () => {}) {
+function open(
+  strict: boolean,
+  options: object = {},
+  onConnect: (client: pg.PoolClient) => void = () => {},
+  name = 'shop',
+) {
   const pool = new pg.Pool({ connectionString: world.firstUrl, max: 2, ...options }).on('connect', onConnect)
-  const database = postgres(pool, { name: 'shop' })
+  const database = postgres(pool, { name })
   const concordat = new Concordat({ decideIn: database, strict })
   onTestFinished(() => concordat.close().then(() => pool.end()))
   const transaction = <T>(work: (tx: Transaction) => Promise<T>) => concordat.transaction(work)
@@ -113,9 +121,18 @@ class Shop extends pg.Client {
     return (what: string) => this.query(INSERT, [what])
   }
   byArrow = (what: string) => this.query(INSERT, [what])
+  bySuperAndPrivateField(what: string) {
+    return super.query(this.#insert, [what])
+  }
+  _bySuper(what: string) {
+    return super.query(INSERT, [what])
+  }
+  bySuperInArrow = (what: string) => super.query(INSERT, [what])
 }
 
-test.each(['byThis', 'bySuper', 'byPrivateField', 'byGetter', 'byArrow', 'byBinding'])(
+const RAW_SUPER_CALLS = ['bySuperAndPrivateField', '_bySuper', 'bySuperInArrow']
+
+test.each(['byThis', 'bySuper', 'byPrivateField', 'byGetter', 'byArrow', 'byBinding', ...RAW_SUPER_CALLS])(
   'P10: a helper method is part of the transaction: %s',
   async (helper) => {
     const { database, transaction, aborted } = open(true, { Client: Shop }, (client) => {
@@ -128,10 +145,81 @@ test.each(['byThis', 'bySuper', 'byPrivateField', 'byGetter', 'byArrow', 'byBind
   },
 )
 
-test('P10: so is a helper method of the pool', async () => {
+test.each(['byArrow', 'byPrivateField', 'bySuperInArrow'] as const)(
+  'P10: %s is refused after the transaction has ended',
+  async (helper) => {
+    const { pool, database, aborted } = open(false, { Client: Shop, max: 1 })
+    const [ended, late] = [deferred(), deferred<unknown>()]
+    await aborted(async (tx) => {
+      const client = (await tx.enlist(database)) as unknown as Shop
+      const goOn = async () => {
+        const refusal = await client[helper]('late').catch((error) => error)
+        await pool.query(INSERT, ['original pool'])
+        return refusal
+      }
+      ended.promise.then(goOn).then(late.resolve, late.reject)
+    })
+    ended.resolve()
+    expect(await late.promise).toMatchObject(UNSAFE)
+    expect(await notes()).toEqual(['original pool'])
+  },
+)
+
+test('P10: under strict, a write that waits in vain for a nested transaction aborts, even if its error is caught', async () => {
+  const { database, transaction } = open(true)
+  const work = async () => {
+    const nested = await database.pool.connect()
+    await nested.query('BEGIN')
+    await nested.query(INSERT, ['a'])
+    await database.query(INSERT, ['b']).catch(() => {})
+    await nested.query('COMMIT').finally(() => nested.release())
+  }
+  await expect(transaction(work)).rejects.toMatchObject({ code: 'BRANCH_NESTED_OPEN' })
+  expect(await notes()).toEqual([])
+})
+
+test('P10: super.query() is refused on a connection whose own transaction began earlier', async () => {
+  const { pool, transaction } = open(false, { Client: Shop })
+  const earlier = await pool.connect()
+  await earlier.query('BEGIN')
+  const failure = await transaction(() => (earlier as unknown as Shop).bySuper('a')).catch((error) => error)
+  await earlier.query('COMMIT').finally(() => earlier.release())
+  expect([failure.code, await notes()]).toEqual(['UNSAFE_CALL', []])
+})
+
+test('a subclass may override query() with a method that waits, and sends several statements', async () => {
+  class Labelled extends (pg.Client as new () => { query(...args: unknown[]): Promise<unknown> }) {
+    override async query(...args: unknown[]) {
+      await super.query("SELECT 'label'").catch(() => {})
+      return Reflect.apply(super.query, this, args)
+    }
+  }
+  const { database, transaction, aborted } = open(true, { Client: Labelled as never })
+  await aborted(() => database.query(INSERT, ['aborted']))
+  await transaction(() => database.query(INSERT, ['committed']))
+  expect(await notes()).toEqual(['committed'])
+})
+
+test('P10: a helper method of the pool is part of the transaction', async () => {
   const { pool, database, aborted } = open(false)
   Object.assign(pool, { byThis: Shop.prototype.byThis })
   await aborted(() => (database.pool as unknown as Shop).byThis('aborted'))
+  expect(await notes()).toEqual([])
+})
+
+test("P10: strict refuses a nested transaction without COMMIT, also if it began during another's that failed", async () => {
+  const { database, transaction } = open(true)
+  const work = async () => {
+    const [failing, forgetful] = [await database.pool.connect(), await database.pool.connect()]
+    await failing.query('BEGIN')
+    const beginning = forgetful.query('BEGIN')
+    await failing.query('SELECT 1 / 0').catch(() => failing.query('ROLLBACK'))
+    await beginning
+    await forgetful.query(INSERT, ['a'])
+    for (const client of [failing, forgetful]) client.release()
+    await database.query(INSERT, ['b'])
+  }
+  await expect(transaction(work)).rejects.toThrow('without COMMIT')
   expect(await notes()).toEqual([])
 })
 
@@ -356,4 +444,224 @@ test('without strict, a transaction that began in outside() stays separate', asy
       .finally(() => audit.release())
   })
   expect(await notes()).toEqual(['audit'])
+})
+
+describe('code that outlives a failed attempt', () => {
+  /** Fails a transaction, and then runs the function that `prepare` has returned, in the callback's context. */
+  async function afterFailure(shop: ReturnType<typeof open>, prepare: (tx: Transaction) => unknown): Promise<unknown> {
+    const hasFailed = deferred<void>()
+    let late: Promise<unknown> | undefined
+    await shop.aborted(async (tx) => {
+      late = hasFailed.promise.then((await prepare(tx)) as () => unknown)
+    })
+    hasFailed.resolve()
+    return late
+  }
+
+  test('may begin a transaction without strict, with a warning', async () => {
+    const shop = open(false)
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    await afterFailure(shop, () => () => shop.transaction(() => shop.database.query(INSERT, ['late'])))
+    expect(warn).toHaveBeenCalledWith(
+      expect.stringMatching(/pg-boundary\.test\.ts:\d+.*has already failed/),
+      'ConcordatWarning',
+    )
+    expect(await notes()).toEqual(['late'])
+  })
+
+  test('needs outside() under strict, also for a connection that was taken earlier', async () => {
+    const shop = open(true)
+    const earlier = await shop.pool.connect()
+    const writes = [
+      (what: string) => shop.transaction(() => shop.database.query(INSERT, [what])),
+      (what: string) => shop.pool.query(INSERT, [what]),
+      (what: string) => earlier.query(INSERT, [what]),
+    ]
+    for (const [index, write] of writes.entries()) {
+      await expect(afterFailure(shop, () => () => write('refused'))).rejects.toMatchObject(UNSAFE)
+      await afterFailure(shop, () => () => outside(() => write(`audit ${index}`)))
+    }
+    earlier.release()
+    expect(await notes()).toEqual(['audit 0', 'audit 1', 'audit 2'])
+  })
+
+  test('includes the rest of a nested transaction that was rolled back, although the outer one committed', async () => {
+    const shop = open(true)
+    const hasCommitted = deferred<void>()
+    let late: Promise<unknown> | undefined
+    const nested = (): Promise<never> => {
+      late = hasCommitted.promise.then(() => shop.transaction(() => shop.database.query(INSERT, ['late'])))
+      return Promise.reject(new Error('sold out'))
+    }
+    await shop.transaction(async () => runNested(nested).catch(() => {}))
+    hasCommitted.resolve()
+    await expect(late).rejects.toMatchObject(UNSAFE)
+  })
+
+  test.for([
+    [1, ['handled']],
+    [2, []],
+  ] as const)('includes a handler that starts during a commit, here of %i equal rows', async ([rows, expected]) => {
+    const shop = open(true)
+    await shop.pool.query('DROP TABLE IF EXISTS checked; CREATE TABLE checked (id int UNIQUE INITIALLY DEFERRED)')
+    let handled: Promise<unknown> | undefined
+    const booking = shop.transaction(async () => {
+      await shop.database.query('INSERT INTO checked SELECT 1 FROM generate_series(1, $1)', [rows])
+      handled = new Promise(setImmediate).then(() => shop.transaction(() => shop.database.query(INSERT, ['handled'])))
+      handled.catch(() => {})
+    })
+    await booking.catch(() => {})
+    await handled!.catch(() => {})
+    expect(await notes()).toEqual(expected)
+  })
+
+  test('cannot write through a helper object that holds the raw connection, but through the original pool', async () => {
+    const addRepository = (client: pg.PoolClient) =>
+      Object.assign(client, { repository: { add: (what: string) => client.query(INSERT, [what]) } })
+    const shop = open(false, { max: 1 }, addRepository)
+    await afterFailure(shop, async (tx) => {
+      const { repository } = (await tx.enlist(shop.database)) as ReturnType<typeof addRepository>
+      return async () => {
+        await expect(repository.add('helper')).rejects.toMatchObject(UNSAFE)
+        const client = await shop.pool.connect()
+        await client.query(INSERT, ['original']).finally(() => client.release())
+      }
+    })
+    expect(await notes()).toEqual(['original'])
+  })
+})
+
+test('a failed statement is no escape only because another setting would read its backslash differently', async () => {
+  const { database, transaction } = open(true)
+  const failing = transaction(async (tx) => {
+    await (await tx.enlist(database)).query("SELECT 1 / 0, 'C:\\', 'old; end -- 2019'")
+  })
+  await expect(failing).rejects.toMatchObject({ code: '22012' })
+})
+
+test('without strict, a connection that is misused causes a warning', async () => {
+  const { database, transaction } = open(false, {}, undefined, 'misused')
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  await transaction(async (tx) => {
+    const enlisted = await tx.enlist(database)
+    await outside(() => transaction(() => enlisted.query('SELECT 1')))
+    const borrowed = await database.pool.connect()
+    await borrowed.query('BEGIN')
+    borrowed.release()
+    await database.query('SELECT 1')
+  })
+  expect(warn.mock.calls.join()).toMatch(/"misused" belongs to another transaction.*"misused" was released after BEGIN/)
+})
+
+describe("the work of once() that fails in a driver's transaction", () => {
+  /** Catches the failure, calls `after`, and commits. */
+  async function failOnce(
+    work: (client: pg.PoolClient) => Promise<unknown>,
+    after = async () => {},
+    beside = async () => {},
+  ): Promise<void> {
+    const { database } = world.pg()
+    const billing = inbox(world.concordat, { database, name: 'billing', create: true })
+    await outside(() => billing.once('first', () => {}))
+    await world.concordat.transaction(async () => {
+      const client = await database.pool.connect()
+      await client.query('BEGIN')
+      const failing = () => work(client).then(() => Promise.reject(new Error('invalid')))
+      await Promise.all([billing.once('failing', failing, { transaction: client }).catch(after), beside()])
+      await client.query('COMMIT').finally(() => client.release())
+    })
+  }
+
+  test('aborts the transaction if it has written to another database, but not if it has read there', async () => {
+    const { database: other } = world.second()
+    await failOnce(() => other.query('SELECT 1'))
+    for (const sql of [INSERT, `WITH added AS (${INSERT}) SELECT 1`])
+      await expect(failOnce(() => other.query(sql, ['half']))).rejects.toMatchObject({ code: 'TXN_ABORTED' })
+    expect(await world.notes('half')).toEqual([])
+  })
+
+  test.each(['was open before', 'opens late'])('cannot write to another database whose branch %s', async (when) => {
+    const { database: other } = world.second()
+    const isUndone = deferred<void>()
+    let late: Promise<unknown> | undefined
+    const work = async (): Promise<void> => {
+      if (when === 'was open before') await other.query('SELECT 1')
+      late = isUndone.promise.then(() => other.query(INSERT, ['half'])).catch(() => {})
+    }
+    const after = async (): Promise<void> => {
+      isUndone.resolve()
+      await late
+    }
+    await expect(failOnce(work, after)).rejects.toThrow('after the rollback')
+    expect(await world.notes('half')).toEqual([])
+  })
+
+  test("does not count a nested method's savepoint in another database as a write", async () => {
+    const { database: other } = world.second()
+    await failOnce((client) => other.query('SELECT 1').then(() => runNested(() => client.query(INSERT, ['undone']))))
+    expect(await notes()).toEqual([])
+  })
+
+  test('cannot use a participant without statements that other code has enlisted since', async () => {
+    const store = kv({ name: 'stock', address: `127.0.0.1:${(await freePorts(1))[0]}`, timeoutMs: 500 })
+    onTestFinished(() => store.close())
+    const isEnlisted = deferred<void>()
+    let late: Promise<unknown> | undefined
+    const work = async (): Promise<void> => {
+      late = isEnlisted.promise.then(
+        () =>
+          void currentTransaction()!
+            .enlist(store)
+            .catch(() => {}),
+      )
+    }
+    const after = async (): Promise<void> => {
+      currentTransaction()!
+        .enlist(store)
+        .catch(() => {})
+      isEnlisted.resolve()
+      await late
+    }
+    await expect(failOnce(work, after)).rejects.toThrow('after the rollback')
+  })
+
+  test('lets the transaction commit what parallel code has written to another database', async () => {
+    const { database: other } = world.second()
+    const [hasBegun, hasWritten] = [deferred<void>(), deferred<void>()]
+    const work = (): Promise<void> => {
+      hasBegun.resolve()
+      return hasWritten.promise
+    }
+    const beside = async (): Promise<void> => {
+      await hasBegun.promise
+      await other.query(INSERT, ['beside']).finally(hasWritten.resolve)
+    }
+    await failOnce(work, undefined, beside)
+    expect(await world.notes('beside')).toHaveLength(1)
+  })
+
+  test('cannot write between its rollback and the release of its savepoint', async () => {
+    const work = async (client: pg.PoolClient): Promise<void> => {
+      const twice = client.query(INSERT, ['a']).then(() => client.query(INSERT, ['b']))
+      twice.catch(() => {})
+    }
+    await expect(failOnce(work)).rejects.toThrow('after the rollback')
+    expect(await notes()).toEqual([])
+  })
+
+  test('cannot write after its rollback', async () => {
+    const isUndone = deferred<void>()
+    let late: Promise<unknown> | undefined
+    const work = async (client: pg.PoolClient): Promise<void> => {
+      late = isUndone.promise.then(() => client.query(INSERT, ['late'])).catch(() => {})
+    }
+    const after = async (): Promise<void> => {
+      isUndone.resolve()
+      await late
+    }
+    await expect(failOnce(work, after)).rejects.toThrow('after the rollback')
+    expect(await notes()).toEqual([])
+  })
 })

@@ -10,7 +10,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test 
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
 import { packageVersion } from '../../lab/support/base/package-version.ts'
-import { Concordat } from '../../src/client/index.ts'
+import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { versionOfSql } from '../../src/databases/postgres/postgres-js/version.ts'
 import { ambientTransaction, outside, PoolWatch } from '../../src/databases/sql/index.ts'
@@ -21,7 +21,7 @@ let strict: Concordat
 beforeAll(async () => {
   world = await AmbientWorld.start()
   const dataDir = mkdtempSync(join(tmpdir(), 'concordat-strict-'))
-  strict = await Concordat.embedded({ dataDir, clusterId: 'strict', strict: true })
+  strict = await Concordat.embedded({ data: dataDir, cluster: 'strict', strict: true })
   return () => strict.close().finally(() => rmSync(dataDir, { recursive: true, force: true }))
 })
 afterEach(() => world.clear())
@@ -65,10 +65,83 @@ describe.each([
     expect(notes).toEqual(['a', 'b', 'c', 'd', 'e'])
   })
 
-  test('a write that is never awaited aborts the transaction', async () => {
+  describe('a retry', () => {
+    const failingOnce = (work: () => PromiseLike<unknown>): Promise<void> => {
+      const failures = [Object.assign(new Error('conflict'), { retryable: true })]
+      return world.concordat.transaction({ attempts: 2 }, async () => {
+        await work()
+        if (failures.length > 0) throw failures.pop()
+      })
+    }
+
+    test('sends a query again that was made before the transaction, but none that the failed attempt made', async () => {
+      const { sql } = open(driver)
+      const writes = [sql`INSERT INTO notes VALUES ('before')`]
+      await failingOnce(() => {
+        writes.push(sql`INSERT INTO notes VALUES (${`inside ${writes.length}`})`)
+        return Promise.all(writes)
+      })
+      expect(await world.notes('')).toEqual(['before', 'inside 2'])
+    })
+
+    test('refuses such a query if it is tied to its first execution', async () => {
+      const write = open(driver).sql`INSERT INTO notes VALUES ('a') RETURNING what`
+      await expect(failingOnce(() => write.forEach(() => {}))).rejects.toMatchObject(UNSAFE)
+    })
+
+    test('refuses such a query if it may have committed', async () => {
+      const { sql } = open(driver)
+      const write = sql`INSERT INTO notes VALUES ('a')`
+      const escaping = transaction(async () => {
+        await write
+        await sql`SET LOCAL standard_conforming_strings = off`
+        await sql.unsafe("SELECT '\\''; COMMIT --'")
+      })
+      await expect(escaping).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
+      await expect(transaction(async () => write)).rejects.toMatchObject(UNSAFE)
+    })
+  })
+
+  test('a query that is made in one outside() joins a transaction that begins in another, as in a saga', async () => {
     const { sql } = open(driver)
-    const forgetting = transaction(async () => void sql`INSERT INTO notes VALUES ('a')`)
-    await expect(forgetting).rejects.toMatchObject({ reason: 'notAwaited' })
+    await outside(async () => {
+      const write = sql`INSERT INTO notes VALUES ('a')`
+      const step = outside(() => transaction(() => write.then(() => Promise.reject(new Error('sold out')))))
+      await expect(step).rejects.toThrow('sold out')
+    })
+    expect(await world.notes('')).toEqual([])
+  })
+
+  test('a write that is never awaited aborts the transaction', async () => {
+    const { sql, database } = open(driver)
+    for (const forget of [
+      async () => void sql`INSERT INTO notes VALUES ('a')`,
+      async () => void sql`WITH given AS (SELECT ${'a'}) INSERT INTO notes SELECT * FROM given`,
+      async () => void sql`${sql`WITH given AS (SELECT 'a')`} INSERT INTO notes SELECT * FROM given`,
+      async () => void sql.file(world.file("INSERT INTO notes VALUES ('a')")),
+      async (tx: Transaction) => void (await tx.enlist(database))`INSERT INTO notes VALUES ('a')`,
+    ])
+      await expect(world.concordat.transaction(forget)).rejects.toMatchObject({ reason: 'notAwaited' })
+    await transaction(async () => void sql`WITH fragment AS (SELECT * FROM notes FOR UPDATE SKIP LOCKED)`)
+  })
+
+  test('P10: the rollback of a savepoint that undoes parallel work aborts the transaction', async () => {
+    const { sql } = open(driver)
+    const inParallel = (divisors: number[]) =>
+      sql.begin((outer) =>
+        Promise.allSettled(
+          divisors.map((by) => outer.savepoint((own) => own`INSERT INTO notes VALUES (2 / ${by}::int)`)),
+        ),
+      )
+    await expect(transaction(() => inParallel([1, 0]))).rejects.toThrow('in parallel')
+    const besideWrite = () =>
+      sql.begin((outer) =>
+        Promise.allSettled([outer.savepoint(() => Promise.reject()), outer`INSERT INTO notes VALUES ('a')`]),
+      )
+    await expect(transaction(besideWrite)).rejects.toThrow('in parallel')
+    const withOuterHandle = () =>
+      sql.begin((outer) => outer.savepoint(() => outer.savepoint((own) => own`SELECT 1 / 0`).catch(() => {})))
+    expect((await notesOf(() => inParallel([1, 2]).then(withOuterHandle))).toSorted()).toEqual(['1', '2'])
   })
 
   test.each([4, 5])('for await reads all %i rows of a cursor', async (count) => {

@@ -111,6 +111,28 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       }
     })
 
+    test('P10: a write is not skipped because a parallel query found no record', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const [missing, ...ids] = freshIds(3)
+      const work = async (transaction: Client): Promise<void> => {
+        const deleting = transaction.trip.delete({ where: { id: missing } })
+        const creating = ids.map((id) => transaction.trip.create({ data: { id } }))
+        const results = await Promise.allSettled([deleting, ...creating])
+        expect(results).toMatchObject([{ reason: { code: 'P2025' } }, ...ids.map((id) => ({ value: { id } }))])
+      }
+      await concordat.transaction(() => prisma.$transaction(work))
+      expect(await existing(bare, ids)).toEqual(ids)
+    })
+
+    test('outside of a transaction, the write that Prisma skips fails', async () => {
+      const prisma = protectPrisma(open().bare)
+      const [missing, id] = freshIds(2)
+      const work = ({ trip }: Client) =>
+        Promise.allSettled([trip.delete({ where: { id: missing } }), trip.create({ data: { id } })])
+      expect(await prisma.$transaction(work)).toMatchObject([{ status: 'rejected' }, { status: 'rejected' }])
+    })
+
     test('findUnique() and the fluent API see the writes of their own transaction only, and are still merged within it', async () => {
       const { bare, concordat } = open()
       const prisma = protectPrisma(bare)
@@ -341,6 +363,22 @@ describe('mistakes in the set-up', { tags: ['slow'] }, () => {
     expect(() => protectPrisma({ contract: {} } as never)).toThrow('Prisma 8')
     expect(() => protectPrisma(undefined as never)).toThrow('something else')
     expect(() => mariadbPool(world.pg().database)).toThrow('the result of mysql(')
+  })
+
+  test('a message that an unprotected client skips after the failure of a parallel query is reported', async () => {
+    const { database } = world.pg()
+    const events = outbox(world.concordat, { database, name: 'skipped', create: true })
+    onTestFinished(() => events.close())
+    const client = disconnecting(new CLASSES.postgres({ adapter: new PrismaPg(database.pool) }))
+    const send = (handle: Client) => {
+      const afterFailure = (text: string, ...values: unknown[]) => {
+        if (/^\s*INSERT/i.test(text)) handle.trip.delete({ where: { id: -1 } }).catch(() => {})
+        return handle.$executeRawUnsafe(text, ...values)
+      }
+      const transaction = { $queryRawUnsafe: handle.$queryRawUnsafe.bind(handle), $executeRawUnsafe: afterFailure }
+      return events.send({ topic: 'trips', value: 1 }, { transaction })
+    }
+    await expect(client.$transaction(send, PATIENT)).rejects.toThrow('Prisma skipped')
   })
 
   test('the handle of a client of the other kind of database is refused', { tags: ['mariadb'] }, async () => {

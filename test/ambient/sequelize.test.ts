@@ -9,7 +9,7 @@ import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { packagesFolder } from '../../scripts/lib/packages.mjs'
 import { deferred } from '../../src/base/index.ts'
-import { afterCommit, runNested } from '../../src/client/index.ts'
+import { afterCommit, Concordat, runNested } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
@@ -249,6 +249,26 @@ describe('Sequelize', { tags: ['slow'] }, () => {
     expect(owner.isNewRecord).toBe(true)
     await world.concordat.transaction(() => owner.save())
     expect(await Owner.count()).toBe(1)
+  })
+
+  test('under strict, code that outlives a failed attempt cannot change an instance that the retry changes too', async () => {
+    const { sequelize, Account } = await open('postgres')
+    const strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })
+    onTestFinished(() => strict.close())
+    const account = await Account.create({ cents: 100 })
+    const debit = () => account.set('cents', account.cents - 10).save()
+    const retrying = deferred<void>()
+    let late: Promise<unknown> | undefined
+    await strict.transaction({ attempts: 2 }, async () => {
+      if (late === undefined) {
+        late = retrying.promise.then(debit)
+        throw CONFLICT
+      }
+      retrying.resolve()
+      await late.catch(() => {})
+      await debit()
+    })
+    expect((await account.reload()).cents).toBe(90)
   })
 
   test('version 7 is refused at startup', { tags: ['sequelize-7'] }, () => {

@@ -40,6 +40,9 @@ test("P1: a stream's listeners and a cursor's callbacks work in the transaction"
     const client = await database.pool.connect()
     await noted('row', (listener) => client.query(new pg.Query('SELECT 1')).on('row', listener))
     await noted('cursor', (listener) => client.query(new Cursor('SELECT 1')).read(2, listener))
+    const unfinished = client.query(new Cursor('SELECT generate_series(1, 9)'))
+    await unfinished.read(1)
+    await noted('close', (listener) => unfinished.close(listener))
     const { pool } = world.callbacks().database
     await noted('result', (listener) => pool.query('SELECT 1').on('result', listener))
     await noted('data', (listener) => pool.query('SELECT 1').stream().on('data', listener))

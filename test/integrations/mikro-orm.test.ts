@@ -113,6 +113,86 @@ for (const server of SERVERS) {
       expect(await balances()).toEqual([100, 100])
     })
 
+    test("code that outlives a failed attempt adds nothing to the retry's flush", async () => {
+      const em = orm.em.fork()
+      const retrying = deferred<void>()
+      let late: Promise<unknown> | undefined
+      await transact(async (attempt) => {
+        late ??= retrying.promise.then(() => em.persist(new Account()))
+        if (attempt === 1) return
+        retrying.resolve()
+        await expect(late).rejects.toMatchObject(refusal('already failed'))
+        await em.persist(new Account()).flush()
+      }, 1)
+      expect(await balances()).toHaveLength(3)
+    })
+
+    test.for(['removed', 'changed'])(
+      'a flush after an abort does not write an entity that was %s in it',
+      async (how) => {
+        const em = orm.em.fork()
+        const older = await em.findOneOrFail(Account, 1001)
+        await abort(() => (how === 'removed' ? em.remove(older) : em.assign(older, { balance: 0 })))
+        await expect(em.persist(new Account()).flush()).rejects.toMatchObject(refusal('out of date'))
+        expect(await balances()).toEqual([100, 100])
+      },
+    )
+
+    test('a retry saves an unsaved entity from before the transaction, unless the failed attempt has changed it', async () => {
+      const retry = (amount: number): Promise<unknown> => {
+        const [em, account] = [orm.em.fork(), Object.assign(new Account(), { balance: 50 })]
+        em.persist(account)
+        return transact(async (attempt) => {
+          em.assign(account, { balance: account.balance - amount })
+          if (attempt > 1) await em.flush()
+        }, 1)
+      }
+      await expect(retry(10)).rejects.toMatchObject(refusal('out of date'))
+      await retry(0)
+      expect((await balances()).sort()).toEqual([100, 100, 50])
+    })
+
+    test("a transaction of MikroORM neither hides nor suspects the attempt's change of an unsaved entity", async () => {
+      const retry = (id: number, firstToChange: number): Promise<unknown> => {
+        const [em, account] = [orm.em.fork(), Object.assign(new Account(), { id, balance: 50 })]
+        em.persist(account)
+        return transact(async (attempt) => {
+          if (attempt < firstToChange) return
+          em.assign(account, { balance: account.balance - 10 })
+          await em.transactional(() => (attempt === 1 ? Promise.reject(new Error('undo')) : 0)).catch(() => {})
+        }, 1)
+      }
+      await expect(retry(7, 1)).rejects.toMatchObject(refusal('out of date'))
+      await retry(8, 2)
+      expect((await balances()).sort()).toEqual([100, 100, 40])
+    })
+
+    test('an entity that is refreshed after an abort can be flushed again', async () => {
+      const em = orm.em.fork()
+      const older = await em.findOneOrFail(Account, 1001)
+      await abort(() => em.assign(older, { balance: 0 }))
+      await em.refresh(older)
+      older.balance -= 10
+      await em.flush()
+      expect(await balances()).toEqual([90, 100])
+    })
+
+    test('the rest of a nested method that was rolled back does not reach the outer flush', async () => {
+      const em = orm.em.fork()
+      const isUndone = deferred<void>()
+      let late: Promise<unknown> | undefined
+      const work = async (): Promise<void> => {
+        await runNested(() => {
+          late = isUndone.promise.then(() => em.persist(new Account()))
+          throw new Error('sold out')
+        }).catch(() => isUndone.resolve())
+        await late
+        await em.flush()
+      }
+      await expect(transact(work)).rejects.toMatchObject(refusal('after its rollback'))
+      expect(await balances()).toHaveLength(2)
+    })
+
     test('an EntityManager serves one transaction at a time', async () => {
       const em = orm.em.fork()
       const [changed, tried] = [deferred<void>(), deferred<void>()]

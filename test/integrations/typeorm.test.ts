@@ -1,11 +1,14 @@
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { join } from 'node:path'
 import type * as TypeOrm from 'typeorm'
 import type * as Library from 'typeorm-transactional'
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { runNested } from '../../src/client/index.ts'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Concordat, runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { joinTransactional, typeorm } from '../../src/integrations/typeorm/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 import { ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
 
 // As in an application, the library must patch the same copy of TypeORM.
@@ -362,6 +365,19 @@ describe('typeorm-transactional', tagsOf('postgres'), () => {
     expect([calls, await has('level 5'), await has('level 6')]).toEqual([6, false, false])
   })
 
+  test('under strict, a method is refused if the library is minified, because its level is unknown', async () => {
+    const strict = new Concordat({ decideIn: participant, strict: true })
+    onTestFinished(() => strict.close())
+    const sourceOf = Function.prototype.toString
+    const minified = vi.spyOn(Function.prototype, 'toString').mockImplementation(function (this: unknown) {
+      return sourceOf.call(this).replaceAll('runWithNewTransaction', 'n')
+    })
+    onTestFinished(() => minified.mockRestore())
+    const calling = strict.transaction(() => runInTransaction(() => add('minified')))
+    await expect(calling).rejects.toMatchObject(refusal('Do not minify'))
+    expect(await has('minified')).toBe(false)
+  })
+
   test('a method that is not awaited aborts the transaction', async () => {
     const calls: Promise<unknown>[] = []
     const method = () => runInTransaction(() => add('forgotten')).catch(() => {})
@@ -381,4 +397,15 @@ describe('typeorm-transactional', tagsOf('postgres'), () => {
     const method = () => runInTransaction(() => {}, { connectionName: 'other' })
     await expect(transact(method)).rejects.toMatchObject(refusal('"other"'))
   })
+})
+
+test('an untested major version of TypeORM is refused', () => {
+  const folder = join(testFolder(), 'node_modules/typeorm')
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'package.json'), '{ "version": "2.0.0" }')
+  writeFileSync(
+    join(folder, 'index.js'),
+    "exports.DataSource = class { isInitialized = true; options = { type: 'postgres' } }",
+  )
+  expect(() => typeorm(new (require(folder).DataSource)(), { name: 'a' })).toThrow('but got version 2.0.0')
 })

@@ -3,6 +3,7 @@ import mongoose from 'mongoose'
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
+import { deferred } from '../../src/base/index.ts'
 import { afterCommit, type Concordat, runNested } from '../../src/client/index.ts'
 import { outside, Snapshot } from '../../src/databases/sql/index.ts'
 import { mongooseDatabase } from '../../src/integrations/mongoose/index.ts'
@@ -33,6 +34,24 @@ describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
       name: 'AssertionError',
       message: expect.stringContaining('"steps"'),
     })
+  })
+
+  test('code that outlives a failed attempt cannot change a document that the retry changes too', async () => {
+    const { Guest, concordat } = await open(shops)
+    const guest = await Guest.create({ visits: 0 })
+    const visit = () => guest.set('visits', guest.visits + 1).save()
+    const retrying = deferred<void>()
+    let late: Promise<unknown> | undefined
+    await concordat.transaction({ attempts: 2 }, async () => {
+      if (late === undefined) {
+        late = retrying.promise.then(visit)
+        throw CONFLICT
+      }
+      retrying.resolve()
+      await late.catch(() => {})
+      await visit()
+    })
+    expect((await Guest.findById(guest._id)).visits).toBe(1)
   })
 
   test('every kind of query gets the session, also as a cursor and in useDb(), but not in outside()', async () => {

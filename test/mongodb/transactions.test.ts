@@ -269,6 +269,28 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     expect((await state()).orders).toEqual([1, 2, 7, 8])
   })
 
+  test('P10: a write in a transaction that is open around transaction() is refused, also without strict', async () => {
+    const { book, state, collection, client } = await shops.open()
+    collectWarnings()
+    const inOwn = (work: (session: ClientSession) => Promise<unknown>) =>
+      client.withSession((session) => session.withTransaction(() => work(session)))
+    await book(1, () => inOwn((session) => collection.insertOne({ _id: 7 }, { session })))
+    await inOwn((session) => book(2, () => outside(() => collection.insertOne({ _id: 8 }, { session }))))
+    const around = inOwn((session) => book(3, () => collection.insertOne({ _id: 9 }, { session })))
+    // This version of the driver does not keep the async context, so it could refuse another caller's write.
+    if (packageVersion('mongodb').startsWith('6.0.')) return void (await around)
+    await expect(around).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    expect(await state()).toEqual({ ...both(1, 2), orders: [1, 2, 7, 8] })
+  })
+
+  test('a second copy of the package may wrap the same client', async () => {
+    const { book, state, client } = await shops.open()
+    const copy = await import(new URL('../../src/databases/mongodb/command-monitor.ts?copy', import.meta.url).href)
+    copy.CommandMonitor.of(client, 'orders')
+    await book(1)
+    expect(await state()).toEqual(both(1))
+  })
+
   test('strict refuses a write of Mongoose without the session, also before the database is enlisted', async () => {
     const { ordersUrl } = await shops.open({ resources: [] })
     const connection = await mongoose.createConnection(ordersUrl, { monitorCommands: true }).asPromise()
@@ -313,7 +335,7 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
         const dataDir = mkdtempSync(join(tmpdir(), 'concordat-mongodb-'))
         const concordat =
           decider === 'a coordinator'
-            ? await Concordat.embedded({ dataDir, resources: [hotels.resource] })
+            ? await Concordat.embedded({ data: dataDir, resources: [hotels.resource] })
             : new Concordat({ decideIn: hotels.resource, resources: [orders], create: true })
         onTestFinished(() => concordat.close().then(() => rmSync(dataDir, { recursive: true })))
         await expect(concordat.transaction(() => stay(1).then(() => order(1)))).rejects.toMatchObject({
@@ -328,7 +350,7 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     test('as the database of sagas, an outbox or an inbox', async () => {
       const { concordat, orders } = await shops.open()
       // @ts-expect-error the types refuse it too
-      expect(() => sagas(concordat, { journal: orders })).toThrow('a SQL database')
+      expect(() => sagas(concordat, { database: orders })).toThrow('a SQL database')
       // @ts-expect-error
       expect(() => outbox(concordat, { database: orders })).toThrow('a SQL database')
       // @ts-expect-error

@@ -10,6 +10,7 @@ import type { Check } from '../oracle.ts'
 import type { ProgramMutant } from './mutants.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ENTRIES = ['concordat', 'postgres', 'mysql', 'mongodb', 'messages', 'prisma', 'typeorm', 'mikro-orm', 'nestjs']
 const ROUND_PROGRAMS = 40
 /** How many programs are generated to find those of a rare shape. */
 const CANDIDATES = 20_000
@@ -60,9 +61,7 @@ async function bundle(mutant: ProgramMutant, outdir: string): Promise<void> {
     setup: ({ onLoad }) => onLoad({ filter }, ({ path }) => ({ contents: sources.get(path)!, loader: 'ts' })),
   }
   await build({
-    entryPoints: ['concordat', 'postgres', 'mysql', 'messages', 'prisma', 'typeorm', 'mikro-orm'].map((name) =>
-      join(ROOT, `src/exports/${name}.ts`),
-    ),
+    entryPoints: ENTRIES.map((name) => join(ROOT, `src/exports/${name}.ts`)),
     outdir,
     bundle: true,
     splitting: true,

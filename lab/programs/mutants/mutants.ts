@@ -1,6 +1,6 @@
 import { type Edit, edit } from '../../sim/mutants/mutant.ts'
 import type { Check } from '../oracle.ts'
-import { flatten, type Hazard, type Program } from '../program.ts'
+import { flatten, type Hazard, type Operation, type Program } from '../program.ts'
 
 /** A fault that the product has had, and that generated programs must find. */
 export interface ProgramMutant {
@@ -20,16 +20,47 @@ export interface ProgramMutant {
 const PG = 'pg/no-orm/deciding/on'
 const POSTGRES_JS = 'postgres3/no-orm/deciding/on'
 const MARIADB = 'mariadb/mysql2-promise/no-orm/deciding/on'
+const MIKRO_ORM = 'pg/mikro-orm/deciding/on'
+const MONGODB = 'mongodb'
 
 const SQL = 'src/databases/sql'
 const POSTGRES_JS_FOLDER = 'src/databases/postgres/postgres-js'
+const POSTGRES_JS_QUERY = `${POSTGRES_JS_FOLDER}/query.ts`
+const LATE_WORK = `${SQL}/ambient/late-work.ts`
+const COMMAND_MONITOR = 'src/databases/mongodb/command-monitor.ts'
 const QUEUE = `${SQL}/statement-queue.ts`
 const PROXIES = `${SQL}/ambient/proxies.ts`
 const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
 const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
+const AMBIENT = 'src/client/ambient.ts'
+const UNIT_OF_WORK = 'src/integrations/mikro-orm/unit-of-work.ts'
+const SAVEPOINT_SCOPE = 'src/workflows/sql-tables/savepoint-scope.ts'
 const JOINER = 'src/workflows/sql-tables/transaction-joiner.ts'
 
 const IGNORE_GUEST_WORK = edit(QUEUE, 'this.work.poison(undoneGuestWork(this.resource))', 'void 0')
+
+const BYPASS_QUEUE = [
+  edit(PROXIES, 'needsTarget(key, value) ? target : self', 'target'),
+  edit(`${SQL}/ambient/connection-watch.ts`, 'this.#driver.divert(branch, method, args)', 'send()'),
+]
+const WRAP_RAW_CLIENT = edit(PROXIES, '(key) => Object.hasOwn(own, key))', '() => false)')
+
+const TRUST_SYNTAX = edit('src/databases/postgres/statement-rules.ts', '[true, false]', '[false]')
+const NEVER_RESEND = edit(LATE_WORK, 'sentIn?.hasFailed !== true', 'true')
+
+const has =
+  (matches: (operation: Operation) => boolean) =>
+  ({ body }: Program): boolean =>
+    body.some(matches)
+
+const isSave = (each: Operation): boolean =>
+  each.kind === 'write' && each.side === 'a' && each.via === 'orm' && each.style !== 'query' && each.style !== 'text'
+
+/** Programs whose first attempt saves an entity and reaches its end. This hazard makes no statement fail. */
+const RETRIED_SAVE: Pick<ProgramMutant, 'hazard' | 'shape'> = {
+  hazard: 'late-send',
+  shape: ({ body }) => body.at(-1)?.kind === 'retry' && body.some(isSave),
+}
 
 export const MUTANTS: readonly ProgramMutant[] = [
   {
@@ -42,25 +73,23 @@ export const MUTANTS: readonly ProgramMutant[] = [
   {
     name: 'an entity of TypeORM that keeps the id of a failed attempt',
     cell: 'pg/typeorm/deciding/on',
-    hazard: 'failure',
+    ...RETRIED_SAVE,
     check: 'surviving-write',
     edits: [edit('src/integrations/typeorm/entity-snapshots.ts', '!known.has(entity)', 'false')],
   },
   {
     name: 'a retry that changes an older entity of TypeORM again',
     cell: 'pg/typeorm/deciding/on',
-    hazard: 'failure',
-    shape: ({ body }) =>
-      body.at(-1)?.kind === 'retry' && body.some((each) => each.kind === 'write' && each.via === 'orm'),
+    ...RETRIED_SAVE,
     check: 'lost-write',
     edits: [edit('src/integrations/typeorm/entity-origins.ts', '[...written]', '[]')],
   },
   {
     name: "an entity of a failed attempt in MikroORM's identity map",
-    cell: 'pg/mikro-orm/deciding/on',
-    hazard: 'failure',
+    cell: MIKRO_ORM,
+    ...RETRIED_SAVE,
     check: 'lost-write',
-    edits: [edit('src/integrations/mikro-orm/unit-of-work.ts', '() => invalidate(em, use)', '() => {}')],
+    edits: [edit(UNIT_OF_WORK, '() => invalidate(em, use)', '() => {}')],
   },
   {
     name: 'a message that is lost beside a nested rollback',
@@ -68,7 +97,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'beside',
     isStrict: false,
     check: 'lost-write',
-    edits: [edit(QUEUE, '!PLAIN_READ.test(', "!text?.includes('outbox') && !PLAIN_READ.test(")],
+    edits: [edit(QUEUE, '!isOfScope &&', "!isOfScope && !text?.includes('outbox') &&")],
   },
   {
     name: 'a hidden PREPARE after the first statement of a string',
@@ -98,10 +127,22 @@ export const MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'helper',
     check: 'surviving-write',
-    edits: [
-      edit(PROXIES, 'needsTarget(key, value) ? target : self', 'target'),
-      edit(`${SQL}/ambient/connection-watch.ts`, 'this.#driver.divert(branch, method, args)', 'send()'),
-    ],
+    edits: BYPASS_QUEUE,
+  },
+  {
+    name: 'a helper method of a mysql2 connection that bypasses the queue',
+    cell: MARIADB,
+    hazard: 'helper',
+    check: 'lost-write',
+    edits: BYPASS_QUEUE,
+  },
+  {
+    name: "a subclass's super.query() on the raw client",
+    cell: PG,
+    hazard: 'helper',
+    shape: ({ body: [first] }) => first?.kind === 'write' && first.style === 'arrow' && first.via !== 'pool',
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/pg/guarded-client.ts', '  watchSuperCalls,\n  isIn', '  isIn')],
   },
   {
     name: 'a helper method of a pool that commits by itself',
@@ -116,7 +157,35 @@ export const MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'wrapped',
     check: 'hang',
-    edits: [edit(PROXIES, '(key) => Object.hasOwn(own, key))', '() => false)')],
+    edits: [WRAP_RAW_CLIENT],
+  },
+  {
+    name: 'a wrapper around execute() of mysql2 that waits for itself',
+    cell: 'mariadb/mysql2-callback/no-orm/deciding/on',
+    hazard: 'wrapped',
+    shape: ({ body }) => flatten(body).some((each) => each.kind === 'write' && each.style === 'wrapped-execute'),
+    check: 'hang',
+    edits: [WRAP_RAW_CLIENT],
+  },
+  {
+    name: 'a write that is lost with a nested transaction that never ends',
+    cell: PG,
+    hazard: 'unended',
+    check: 'lost-write',
+    edits: [
+      edit(
+        `${SQL}/ambient/borrowed-connection.ts`,
+        'if (this.tx.isStrict === true) work.poison',
+        'if (false) work.poison',
+      ),
+    ],
+  },
+  {
+    name: "a transaction in outside() that writes on the outer one's connection",
+    cell: PG,
+    hazard: 'inner',
+    check: 'lost-write',
+    edits: [edit(`${SQL}/ambient/statement-gate.ts`, 'refuseForeign(queue, false)', 'undefined')],
   },
   {
     name: 'abandoned work that is committed with pg',
@@ -166,7 +235,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'original',
     check: 'surviving-write',
-    edits: [edit(RAW_POOL, '|| tx.isStrict !== true', '|| true'), edit(RAW_POOL, 'tx.isStrict === true', 'false')],
+    edits: [edit(RAW_POOL, '(tx.isStrict !== true)', '(true)'), edit(RAW_POOL, 'tx.isStrict === true', 'false')],
   },
   {
     name: 'a message without its handle under strict',
@@ -288,5 +357,218 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'idle',
     check: 'crash',
     edits: [edit(`${POSTGRES_JS_FOLDER}/session.ts`, 'process.nextTick(() => this.#watchIfUnused())', 'void 0')],
+  },
+  {
+    name: 'a transaction that late code begins after its attempt has failed',
+    cell: PG,
+    hazard: 'straggler',
+    shape: has((each) => each.kind === 'straggler' && each.isJoined),
+    check: 'surviving-write',
+    edits: [edit(AMBIENT, 'refuseLateWork(ambient,', 'refuseLateWork(undefined,')],
+  },
+  {
+    name: 'a write on the original pool after its attempt has failed',
+    cell: MARIADB,
+    hazard: 'straggler',
+    shape: has((each) => each.kind === 'straggler' && each.via === 'original'),
+    check: 'surviving-write',
+    edits: [edit(LATE_WORK, 'tx?.hasFailed !== true', 'true')],
+  },
+  {
+    name: 'a helper that holds the raw connection after its attempt has failed',
+    cell: PG,
+    hazard: 'straggler',
+    isStrict: false,
+    shape: has((each) => each.kind === 'straggler' && each.style === 'closure'),
+    check: 'surviving-write',
+    edits: [edit(LATE_WORK, 'used.get(tx)?.has(connection) !== true', 'true')],
+  },
+  {
+    name: 'a retry that skips a premade write of postgres.js',
+    cell: POSTGRES_JS,
+    hazard: 'premade',
+    check: 'lost-write',
+    edits: [NEVER_RESEND],
+  },
+  {
+    name: 'a retry that skips a premade write of Prisma',
+    cell: 'pg/prisma/deciding/on',
+    hazard: 'premade',
+    check: 'lost-write',
+    edits: [NEVER_RESEND],
+  },
+  {
+    name: 'a write of postgres.js that stays in the outside() around its transaction',
+    cell: POSTGRES_JS,
+    hazard: 'premade',
+    shape: ({ frame }) => frame.kind === 'outside',
+    check: 'surviving-write',
+    edits: [edit(POSTGRES_JS_QUERY, "{ kind: 'madeOutside', around: surroundingTxid() }", "{ kind: 'outside' }")],
+  },
+  {
+    name: 'a write of the enlisted function that is never awaited',
+    cell: POSTGRES_JS,
+    hazard: 'unsent',
+    check: 'ignored-failure',
+    edits: [edit(POSTGRES_JS_QUERY, 'route.tx ?? ambientTransaction()', 'route.tx')],
+  },
+  {
+    name: 'a file of postgres.js that is never awaited',
+    cell: POSTGRES_JS,
+    hazard: 'unsent',
+    check: 'ignored-failure',
+    edits: [edit(POSTGRES_JS_QUERY, "return source.kind === 'file'", 'return false')],
+  },
+  {
+    name: 'a write behind a CTE or a fragment that is never awaited',
+    cell: POSTGRES_JS,
+    hazard: 'unsent',
+    check: 'ignored-failure',
+    edits: [edit(POSTGRES_JS_QUERY, '!UNDECIDED.test(beginning)', 'true')],
+  },
+  {
+    name: 'a write that a parallel savepoint() of postgres.js undoes',
+    cell: POSTGRES_JS,
+    hazard: 'sibling',
+    check: 'lost-write',
+    edits: [
+      edit(
+        `${POSTGRES_JS_FOLDER}/ambient-sql.ts`,
+        'queue.work.poison(new UnsafeCallError(UNDONE_PARALLEL_WORK))',
+        'void 0',
+      ),
+    ],
+  },
+  {
+    name: "the callback of a cursor's close() that runs outside the transaction",
+    cell: PG,
+    hazard: 'close-callback',
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/pg/guarded-client.ts', '...bindCallback(args)', '...args')],
+  },
+  {
+    name: 'an escape that a later error in its string hides from postgres.js',
+    cell: POSTGRES_JS,
+    hazard: 'misread',
+    check: 'surviving-write',
+    edits: [TRUST_SYNTAX],
+  },
+  {
+    name: "an escape that a later error in its string hides from pg's public API",
+    cell: 'pg/no-orm/deciding/off',
+    hazard: 'misread',
+    check: 'surviving-write',
+    edits: [TRUST_SYNTAX],
+  },
+  {
+    name: 'a commit after a plain call has waited for its own nested transaction',
+    cell: PG,
+    hazard: 'self-wait',
+    check: 'ignored-failure',
+    edits: [
+      edit(QUEUE, 'NESTED_WAIT_MS = 5_000', 'NESTED_WAIT_MS = 50'),
+      edit(QUEUE, 'tx.abortWith?.(error)', 'void 0'),
+    ],
+  },
+  {
+    name: 'a write in a transaction of MongoDB that is open around transaction()',
+    cell: MONGODB,
+    hazard: 'around',
+    isStrict: false,
+    check: 'lost-write',
+    edits: [edit(COMMAND_MONITOR, 'if (isReliable &&', 'if (false &&')],
+  },
+  {
+    name: 'a write of MongoDB without its session under strict',
+    cell: MONGODB,
+    hazard: 'original',
+    check: 'surviving-write',
+    edits: [edit(COMMAND_MONITOR, 'if (tx.isStrict && isWrite(event))', 'if (false)')],
+  },
+  {
+    name: 'a write of failed once() work to another database',
+    cell: PG,
+    hazard: 'once',
+    shape: has((each) => each.kind === 'once' && each.rest === 'elsewhere'),
+    check: 'surviving-write',
+    edits: [edit(SAVEPOINT_SCOPE, 'scope.hasWrittenElsewhere ||= isElsewhere', 'continue')],
+  },
+  {
+    name: 'a write of once() work after its rollback',
+    cell: MARIADB,
+    hazard: 'once',
+    shape: has((each) => each.kind === 'once' && each.rest === 'late'),
+    check: 'surviving-write',
+    edits: [edit(SAVEPOINT_SCOPE, "scope.state = 'undone'", 'continue')],
+  },
+  {
+    name: 'a late write of failed once() work to another database',
+    cell: PG,
+    hazard: 'once',
+    shape: has((each) => each.kind === 'once' && each.rest === 'late-elsewhere'),
+    check: 'surviving-write',
+    edits: [edit(SAVEPOINT_SCOPE, 'if (isElsewhere ||', 'if (isElsewhere) continue; else if (')],
+  },
+  {
+    name: 'a transaction that the rest of a rolled-back method begins',
+    cell: PG,
+    hazard: 'method',
+    shape: has((each) => each.kind === 'method' && each.rest === 'late-joined'),
+    check: 'surviving-write',
+    edits: [edit(AMBIENT, 'this.#endedScopes ??= this.#tx?.scopes', '')],
+  },
+  {
+    name: 'a change of an entity by the rest of a rolled-back method',
+    cell: MIKRO_ORM,
+    hazard: 'method',
+    shape: has((each) => each.kind === 'method' && each.rest === 'late-entity'),
+    check: 'surviving-write',
+    edits: [edit(AMBIENT, 'this.#tx?.scopes?.checkCaller()', '')],
+  },
+  {
+    name: 'a transaction that a handler begins during a commit that fails',
+    cell: PG,
+    hazard: 'doomed',
+    check: 'surviving-write',
+    edits: [edit(AMBIENT, 'ambient?.isStrict !== true ||', 'true ||')],
+  },
+  {
+    name: 'a change of an instance of Sequelize after its attempt has failed',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'entity',
+    shape: has((each) => each.kind === 'entity' && each.isLate),
+    check: 'surviving-write',
+    edits: [edit(`${SQL}/orm-objects/restorer.ts`, '    this.#checkLate(object)\n', '')],
+  },
+  {
+    name: 'a change of an entity of MikroORM after its attempt has failed',
+    cell: MIKRO_ORM,
+    hazard: 'entity',
+    shape: has((each) => each.kind === 'entity' && each.isLate),
+    check: 'surviving-write',
+    edits: [edit(UNIT_OF_WORK, 'tx?.hasFailed === true', 'false')],
+  },
+  {
+    name: 'a flush of MikroORM that writes the change of a failed attempt',
+    cell: MIKRO_ORM,
+    hazard: 'entity',
+    shape: has((each) => each.kind === 'entity' && !each.isLate),
+    check: 'surviving-write',
+    edits: [edit(UNIT_OF_WORK, 'if (hasStaleChanges(em))', 'if (false)')],
+  },
+  {
+    name: 'an unsaved entity of MikroORM that keeps the change of a failed attempt',
+    cell: MIKRO_ORM,
+    hazard: 'entity',
+    shape: has((each) => each.kind === 'entity' && !each.isLate),
+    check: 'surviving-write',
+    edits: [edit(UNIT_OF_WORK, 'return differsFromDraft(entity)', 'return false')],
+  },
+  {
+    name: 'a write that Prisma skips behind a query that found no record',
+    cell: 'pg/prisma/deciding/on',
+    hazard: 'missing',
+    check: 'lost-write',
+    edits: [edit('src/integrations/prisma/batches.ts', '() => sendAll(requests)', '() => batchLoader(requests)')],
   },
 ]

@@ -1,4 +1,4 @@
-import type { Style } from '../program.ts'
+import type { Style, UnsentForm } from '../program.ts'
 
 /** Drivers and ORMs are used here as JavaScript programs use them: patched, extended, and across versions. */
 // biome-ignore lint/suspicious/noExplicitAny: see above
@@ -21,10 +21,22 @@ export interface Client {
   sql(text: string): PromiseLike<unknown>
   /** Sends SQL without passing it to the driver as a string. */
   opaque?: ((text: string) => PromiseLike<unknown>) | undefined
+  /** Makes an insert that is sent only when it is awaited. */
+  lazy?: ((row: Row, form: UnsentForm) => PromiseLike<unknown>) | undefined
+  /** Closes a cursor before its end, and calls `closed` from the callback. */
+  closeCursor?: ((closed: () => Promise<void>) => Promise<unknown>) | undefined
   /** Reads `CURSOR_SQL`, and awaits `each` for every row. */
   cursor?: ((each: () => Promise<void>, hasCallback: boolean) => Promise<unknown>) | undefined
+  /** Creates an unsaved object of the ORM. */
+  newEntity?: (() => Entity) | undefined
   /** The library's own API for a transaction or, on the handle of one, for a savepoint. */
   transaction?: ((work: Work) => PromiseLike<unknown>) | undefined
+}
+
+export interface Entity {
+  set(row: Row): void
+  /** Does nothing unless the object has a row. */
+  readonly save: () => Promise<unknown>
 }
 
 export interface Connection extends Client {

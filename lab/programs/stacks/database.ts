@@ -9,7 +9,7 @@ import { joinTypeOrm } from './typeorm.ts'
 
 /** One database of an application, with every way to reach it. */
 export interface Database {
-  /** What `postgres()` or `mysql()` returned. */
+  /** What `postgres()`, `mysql()` or `mongodb()` returned. */
   readonly resource: Untyped
   readonly orm: Client
   readonly pool: Client
@@ -19,7 +19,7 @@ export interface Database {
   close(): Promise<unknown>
 }
 
-const DRIVERS: Readonly<Record<DriverName, () => Promise<Driver>>> = {
+const DRIVERS: Readonly<Record<Exclude<DriverName, 'mongodb'>, () => Promise<Driver>>> = {
   pg: async () => (await import('./pg.ts')).PG,
   postgres3: async () => postgresJs((await import('postgres')).default),
   postgres4: async () => postgresJs((await import('postgres-4')).default),
@@ -33,7 +33,7 @@ const JOINS: Readonly<Record<string, (joining: Joining) => Promise<Joined>>> = {
 }
 
 /**
- * @param wrap calls `postgres()` or `mysql()`
+ * @param wrap calls `postgres()`, `mysql()` or `mongodb()`
  * @param load imports an entry point of the build under test
  */
 export async function openDatabase(
@@ -44,6 +44,7 @@ export async function openDatabase(
   load: (name: string) => Promise<Untyped>,
   name: string,
 ): Promise<Database> {
+  if (stack.driver === 'mongodb') return (await import('./mongodb.ts')).openMongodb(url, wrap)
   const driver = await DRIVERS[stack.driver]()
   const sequelize = stack.orm === 'sequelize' ? await openSequelize(url, size) : undefined
   const createPool = (): Untyped => driver.createPool(url, size)

@@ -1,4 +1,4 @@
-import type { Client, Row, Untyped } from './client.ts'
+import type { Client, Entity, Row, Untyped } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
 /** MikroORM with batches, units of work, lazy references, subscribers, and an `EntityManager` that outlives an attempt. */
@@ -40,8 +40,14 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     await em.getReference(Booking, -1, { wrapped: true }).load({ dataloader: true })
     await flush(em, row)
   }
+  function newEntity(): Entity {
+    const em = fork()
+    const booking = em.create(Booking, { who: '' })
+    return { set: (row) => em.assign(booking, row), save: async () => booking.id && em.flush() }
+  }
   const clientOf = (em?: Untyped): Client => ({
     handle: em,
+    newEntity,
     insert(row, style) {
       if (style === 'query') return (em ?? fork()).insert(Booking, { ...row })
       if (style === 'text' && row.id % 2 === 0) return (em ?? fork()).insertMany(Booking, [{ ...row }])

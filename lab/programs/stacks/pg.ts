@@ -7,9 +7,15 @@ import { addHelpers, insertByHelper, whileWrapped } from './patches.ts'
 
 const INSERT = 'insert into bookings values ($1, $2)'
 
+class Subclass extends pg.Client {
+  /** Its `this` is always the raw client, and it passes none of that client's own methods. */
+  readonly arrowHelper = ({ id, who }: Row): unknown => super.query(INSERT, [id, who])
+}
+
 export const PG: Driver = {
   createPool(url, size) {
-    const pool = new pg.Pool({ connectionString: url, max: size })
+    // The statements of a subclass take another path, so only the larger pools have one.
+    const pool = new pg.Pool({ connectionString: url, max: size, ...(size > 3 && { Client: Subclass }) })
     pool.on('error', () => {})
     pool.on('connect', (client) => addHelpers(client, insertPlainly).on('error', () => {}))
     return addHelpers(pool, insertPlainly)
@@ -29,6 +35,12 @@ export const PG: Driver = {
       const submit = (connection: Untyped): void => void connection.query(text)
       return submitted(client, Object.assign(new pg.Query({} as never), { submit }))
     },
+    closeCursor: (closed) =>
+      unlessLost(client, async () => {
+        const cursor: Cursor = client.query(new Cursor(CURSOR_SQL))
+        await cursor.read(1)
+        await fromCallback((done) => cursor.close(() => done(null, closed())))
+      }),
     cursor: (each, hasCallback) =>
       unlessLost(client, async () => {
         if (hasCallback) return readCursor(client.query(new Cursor(CURSOR_SQL)), each)

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { Style } from '../program.ts'
+import type { Style, UnsentForm } from '../program.ts'
 import { type Client, CURSOR_SQL, type Driver, insertSql, type Row, type Untyped } from './client.ts'
 import { addHelpers, insertByHelper, whileWrapped } from './patches.ts'
 
@@ -22,17 +22,33 @@ function clientOf(sql: Untyped, nest: 'begin' | 'savepoint' | undefined): Client
     // The driver has no event for new connections, so only the pool has a closure.
     insert: (row, style) => insert(sql, row, style === 'closure' && nest !== 'begin' ? 'query' : style),
     sql: (text) => sql.unsafe(text),
-    opaque(text) {
-      // A worker runs in a temporary directory.
-      const path = resolve(`${randomUUID()}.sql`)
-      writeFileSync(path, text)
-      return sql.file(path)
-    },
+    opaque: (text) => fromFile(sql, text),
+    lazy: (row, form) => lazyInsert(sql, row, form),
     async cursor(each, hasCallback) {
       if (hasCallback) return sql.unsafe(CURSOR_SQL).cursor(each)
       for await (const _ of sql.unsafe(CURSOR_SQL).cursor()) await each()
     },
     transaction: nest && ((work) => sql[nest]((inner: Untyped) => work(clientOf(inner, 'savepoint')))),
+  }
+}
+
+function fromFile(sql: Untyped, text: string): PromiseLike<unknown> {
+  // A worker runs in a temporary directory.
+  const path = resolve(`${randomUUID()}.sql`)
+  writeFileSync(path, text)
+  return sql.file(path)
+}
+
+function lazyInsert(sql: Untyped, row: Row, form: UnsentForm): PromiseLike<unknown> {
+  switch (form) {
+    case 'template':
+      return insertPlainly(sql, row)
+    case 'file':
+      return fromFile(sql, insertSql(row))
+    case 'with':
+      return sql`with unused as (select 1) insert into bookings values (${row.id}, ${row.who})`
+    case 'fragment':
+      return sql`${sql`with unused as (select 1)`} insert into bookings values (${row.id}, ${row.who})`
   }
 }
 

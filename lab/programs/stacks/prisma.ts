@@ -83,6 +83,7 @@ export async function openPrisma(resource: Untyped, { server }: Stack, integrati
   const clientOf = (db: Untyped): Client => ({
     handle: db,
     insert: (data, style) => (style === 'query' ? writeOnce(db, data) : writeAndFind(db, data, style)),
+    lazy: (data) => writeOnce(db, data),
     sql: (text) => db.$executeRawUnsafe(text),
     transaction: (work) => (db === root ? delayed : db).$transaction((trx: Untyped) => work(clientOf(trx))),
   })

@@ -1,6 +1,6 @@
 import { ambientTransaction } from '../../../src/databases/sql/index.ts'
 import type { Style } from '../program.ts'
-import type { Client, Row, Untyped } from './client.ts'
+import type { Client, Entity, Row, Untyped } from './client.ts'
 
 type Insert = (row: Row, options: { readonly transaction: Untyped }) => Promise<unknown>
 
@@ -39,6 +39,11 @@ export async function sequelize(instance: Untyped): Promise<Client> {
     }),
   )
 
+  const newEntity = (): Entity => {
+    const booking = Booking.build()
+    return { set: (row) => booking.set(row), save: async () => booking.id && booking.save() }
+  }
+
   const idioms: Partial<Record<Style, Insert>> = {
     text: (row, options) =>
       row.id % 3 === 0 && !options.transaction
@@ -50,6 +55,7 @@ export async function sequelize(instance: Untyped): Promise<Client> {
   }
   const clientOf = (transaction?: Untyped): Client => ({
     handle: transaction,
+    newEntity,
     insert: (row, style) => idioms[style]?.(row, { transaction }) ?? Booking.create(row, { transaction }),
     sql: (text) => instance.query(text, { transaction }),
     // Outside of Concordat's transactions, Sequelize 6 names its third level like the second. The program then sets a savepoint itself.

@@ -34,16 +34,14 @@ export interface StepParts {
 
 /** The steps of a branch in a simulated database. */
 export class SimSteps implements BranchSteps<DatabaseConnection> {
-  readonly keepsSessionForRetry: boolean
-  readonly closesAtHandOver: boolean
+  readonly sessionOwnsBranch: boolean
   readonly #parts: StepParts
   #hasRow = false
   #deferred: { readonly row: CommitRow; refusal: RefusedInsert | undefined } | undefined
 
   constructor(parts: StepParts) {
     this.#parts = parts
-    this.keepsSessionForRetry = !parts.rules.sessionsOwnBranches
-    this.closesAtHandOver = parts.rules.sessionsOwnBranches
+    this.sessionOwnsBranch = parts.rules.sessionsOwnBranches
   }
 
   async prepare(held: DatabaseConnection): Promise<PrepareResult> {

@@ -5,6 +5,8 @@ import {
   type BranchSession,
   type Evidence,
   escapeIn,
+  LENDABLE,
+  type Lendable,
   type PrepareResult,
   type SettleResult,
 } from '../../databases/sql/index.ts'
@@ -103,6 +105,20 @@ export class DatabaseBranch implements SessionBranch {
 
   get isOpening(): boolean {
     return this.session === undefined
+  }
+
+  /** Defined for an open branch of a SQL database. If the application has wrapped the resource, only its client has it. */
+  get lendable(): Lendable | undefined {
+    type Lending = { readonly [LENDABLE]?: Lendable; readonly session?: Lending } | undefined
+    const opened = this.session as Lending
+    return opened?.[LENDABLE] ?? opened?.session?.[LENDABLE]
+  }
+
+  /** Calls `listener` before any code that starts to wait for the branch later, unless it fails to open. */
+  whenOpen(listener: (lendable: Lendable | undefined) => void): void {
+    const call = (): void => listener(this.lendable)
+    if (this.isOpening) this.opened.then(call, () => {})
+    else call()
   }
 
   get isBusy(): boolean {

@@ -1,5 +1,5 @@
 import { type BranchId, makeGid, type Timer, type Txid } from '../../base/index.ts'
-import { type AnyResource, calledWithin } from '../../databases/sql/index.ts'
+import { type AnyResource, calledWithin, detached } from '../../databases/sql/index.ts'
 import type { BranchRecord, CoordinatorClient, Decision, Vote } from '../../protocol/index.ts'
 import {
   type CallReport,
@@ -16,7 +16,6 @@ import { databasesIn, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
 import type { WorkingBranch } from '../branches/session-branch.ts'
 import { escapesOf, logEscape } from '../commit/escapes.ts'
-import { isInTenant } from '../commit/tenant-branches.ts'
 import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
@@ -40,6 +39,11 @@ export interface JoinedHome {
   readonly resource: AnyResource<unknown>
   readonly coordinators: Pick<CoordinatorClient, 'inquire'>
 }
+
+/** Only `seal` changes it, and only once. A call whose handler has succeeded fails with an `objection`. */
+type JoinedState =
+  | { readonly kind: 'working' | 'joined' }
+  | { readonly kind: 'failed'; readonly objection: Error | undefined }
 
 /** How long, in ms, to keep a decided branch that its database can't end yet. */
 const KEEP_MS = 60_000
@@ -67,12 +71,11 @@ export class JoinedTransaction {
   readonly #votes = new Map<BranchId, Promise<Vote>>()
   readonly #decisions = new Map<BranchId, Decision>()
   #decidedMs = Number.POSITIVE_INFINITY
-  #phase: 'working' | 'joined' | 'failed' = 'working'
+  #state: JoinedState = { kind: 'working' }
   readonly #hangUp = new AbortController()
   /** Running rollbacks. */
   #rollbacks = 0
   #hooks: JoinedHooks | undefined
-  #objected: Error | undefined
 
   constructor(parts: JoinedParts) {
     const { ticket, work, slackMs } = parts
@@ -97,13 +100,14 @@ export class JoinedTransaction {
     return this.ticket.txid
   }
 
-  get phase(): 'working' | 'joined' | 'failed' {
-    return this.#phase
+  get phase(): JoinedState['kind'] {
+    return this.#state.kind
   }
 
   /** Why the call has failed although its handler succeeded. */
   get failure(): Error {
-    return this.#objected ?? this.#tx.abortCause ?? new TransactionEndedError(this.txid)
+    const objection = this.#state.kind === 'failed' ? this.#state.objection : undefined
+    return objection ?? this.#tx.abortCause ?? new TransactionEndedError(this.txid)
   }
 
   /** The branches in databases of this process. */
@@ -113,7 +117,7 @@ export class JoinedTransaction {
 
   /** Whether the call has failed, so no caller waits for the results of its running statements. */
   get isDying(): boolean {
-    return this.#phase === 'failed' || this.#tx.isDying
+    return this.phase === 'failed' || this.#tx.isDying
   }
 
   /** The branches in which statements may run, for the detection of deadlocks. */
@@ -123,7 +127,7 @@ export class JoinedTransaction {
 
   /** Whether this process can forget the call. The coordinators' resolver ends branches that could not end here. */
   isSpent(nowMs: number): boolean {
-    if (this.#phase === 'working' || this.#rollbacks > 0) return false
+    if (this.phase === 'working' || this.#rollbacks > 0) return false
     if (nowMs - this.#decidedMs > KEEP_MS) return true
     return this.#hooks?.isPending !== true && this.branches.every(({ phase }) => phase === 'ended')
   }
@@ -134,7 +138,7 @@ export class JoinedTransaction {
    * because each joined call counts its own calls from 0.
    */
   withholds(number: BranchId): boolean {
-    return this.#phase === 'working' || this.#tx.branches.some(({ record }) => record.branch === number)
+    return this.phase === 'working' || this.#tx.branches.some(({ record }) => record.branch === number)
   }
 
   /** Runs the handler. Its plain calls of databases are part of the transaction, as in `transaction()`. */
@@ -149,20 +153,20 @@ export class JoinedTransaction {
    * @returns the report for the answer
    */
   seal(succeeded: boolean): string {
-    if (this.#phase === 'working') {
+    if (this.phase === 'working') {
       const objection = succeeded ? (this.#objection() ?? this.#ensureBranchForHooks()) : undefined
-      this.#objected = objection
       this.#ambient.close()
       this.#ambient.release()
       this.#tx.end()
       this.#tx.dispose()
-      this.#phase = succeeded && objection === undefined ? 'joined' : 'failed'
+      this.#state = succeeded && objection === undefined ? { kind: 'joined' } : { kind: 'failed', objection }
       this.#takeHooks()
       const { txid, work } = { txid: this.txid, work: this.#parts.work }
       if (objection !== undefined)
         work.logger.warn({ txid, err: objection }, 'a joined call can not take part in its transaction')
       for (const branch of this.branches) branch.onEscape((error) => logEscape(work.logger, txid, error))
-      if (this.#phase === 'failed') this.#rollBack()
+      // The pools then serve other callers.
+      if (this.#state.kind === 'failed') detached(() => this.#rollBack())
       else for (const branch of this.#tx.branches.filter(hasSession)) branch.seal()
     }
     return formatCallReport(this.#report())
@@ -180,7 +184,7 @@ export class JoinedTransaction {
    * calls.
    */
   hungUp(): void {
-    if (this.#phase !== 'working') return
+    if (this.phase !== 'working') return
     this.#hangUp.abort()
     this.seal(false)
   }
@@ -190,7 +194,7 @@ export class JoinedTransaction {
     const known = this.#votes.get(branch)
     if (known !== undefined) return known
     const found = this.#find(branch)
-    const canPrepare = this.#phase === 'joined' && found?.phase === 'open'
+    const canPrepare = this.phase === 'joined' && found?.phase === 'open'
     const vote = canPrepare ? this.#prepare(found) : Promise.resolve('abort' as const)
     this.#votes.set(branch, vote)
     return vote
@@ -203,7 +207,7 @@ export class JoinedTransaction {
 
   /** Whether a branch waits for PREPARE or for the decision, so this process must ask the coordinators about it. */
   waitsFor(branch: BranchId): 'joined' | 'voted' | undefined {
-    const phase = this.#phase === 'joined' && !this.#decisions.has(branch) ? this.#find(branch)?.phase : undefined
+    const phase = this.phase === 'joined' && !this.#decisions.has(branch) ? this.#find(branch)?.phase : undefined
     if (phase === 'open') return 'joined'
     return phase === 'prepared' || phase === 'unknown' ? 'voted' : undefined
   }
@@ -211,7 +215,7 @@ export class JoinedTransaction {
   /** Ends a branch as decided and sends the ACK. If the database does not allow it yet, it retries in the background. */
   async decide(branch: BranchId, decision: Decision, isForgotten = false): Promise<void> {
     const found = this.#find(branch)
-    if (found === undefined || this.#phase === 'working') return
+    if (found === undefined || this.phase === 'working') return
     await this.#votes.get(branch)
     if (found.phase === 'open') this.giveUp(`the transaction was decided (${decision}) without its vote`)
     const resource = this.#parts.resource(found.resource.name)
@@ -241,7 +245,7 @@ export class JoinedTransaction {
 
   /** Called at the deadline: rolls back branches that are not prepared. */
   expire(): void {
-    if (this.#phase === 'working') this.seal(false)
+    if (this.phase === 'working') this.seal(false)
     else this.giveUp('its time is over')
   }
 
@@ -259,7 +263,7 @@ export class JoinedTransaction {
 
   /** Rolls back what is not prepared, because the process stops. The coordinators' resolver ends the prepared branches. */
   leave(): void {
-    if (this.#phase === 'working') {
+    if (this.phase === 'working') {
       this.#tx.abortOnClose()
       this.seal(false)
     }
@@ -283,7 +287,7 @@ export class JoinedTransaction {
   }
 
   #takeHooks(): void {
-    if (this.#phase === 'failed') this.#ambient.failedHooks = this.#tx.keepHooks()
+    if (this.phase === 'failed') this.#ambient.failedHooks = this.#tx.keepHooks()
     const hooks = this.#tx.takeHooks()
     if (hooks === undefined) return
     const { ticket, work, home } = this.#parts
@@ -299,8 +303,6 @@ export class JoinedTransaction {
     if (unawaited !== undefined) return notAwaited(unawaited)
     for (const branch of branches.filter(hasSession)) {
       const { kind, participant } = branch.record
-      if (isInTenant(branch))
-        return new Error(`${JSON.stringify(participant)} is a tenant, and a joined call can't use tenants`)
       if (kind === 'local' && this.#parts.resource(participant) === undefined) {
         return new Error(`"${participant}" is not among the resources that were given to joining()`)
       }
@@ -313,7 +315,7 @@ export class JoinedTransaction {
 
   #report(): CallReport {
     const { txid, ticket } = this
-    const isFailed = this.#phase === 'failed'
+    const isFailed = this.phase === 'failed'
     // After a failed call, the report names only the branches that this process can't roll back itself.
     const branches = this.#tx.branches.filter((branch) => !isFailed || !hasSession(branch))
     const state = isFailed ? 'failed' : 'joined'

@@ -194,10 +194,10 @@ export class Finisher {
   }
 
   #acknowledge(txid: Txid, branches: readonly Branch[]): void {
-    if (branches.length === 0) return
+    if (branches.length === 0 || this.#coordinators === undefined) return
     // Sorted, so that a seed of the simulator always gives the same trace.
     const numbers = branches.map(({ record }) => record.branch).sort((a, b) => a - b)
-    this.#coordinators?.ack(txid, numbers)
+    this.#coordinators.ack(txid, numbers)
   }
 
   #reportAbort({ clusterId, txid, issuer }: TransactionBranches, left: readonly Branch[]): void {

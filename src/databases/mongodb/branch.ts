@@ -3,14 +3,17 @@ import { deferred, type Gid, sleep, systemClock, waitAtMost } from '../../base/i
 import {
   BranchAbortedError,
   BranchEndedError,
+  type BranchEvent,
   BranchNotPreparableError,
   BranchOutcomeUnknownError,
   type BranchSession,
+  type BranchState,
   CALL_MS_MAX,
   type CommitRow,
   type CompleteKeyRow,
   type InsertResult,
   type KeyRow,
+  nextBranchState,
   type PrepareResult,
   type Reservation,
   type SettleResult,
@@ -57,9 +60,9 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
   readonly #unwatch: () => void
   /** The commands that have been sent and not answered. */
   readonly #running = new Set<Promise<unknown>>()
+  #state: BranchState = { kind: 'open' }
   #sealed: Promise<void> | undefined
   #hasCommitRow = false
-  #hasEnded = false
   /** Stores the result of the branch's idempotency key, once. A failure poisons the branch. */
   #storeResult: (() => Promise<void>) | undefined
 
@@ -102,9 +105,11 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
     if (obstacle !== undefined) throw obstacle
     this.#hasCommitRow = true
     // The transaction's deadline limits these commands.
-    return insertCommitRow(commandsOf(this.#client, this.#own, 0), table, row, async () => {
+    const insert = insertCommitRow(commandsOf(this.#client, this.#own, 0), table, row, async () => {
       if (!this.#hasEnded) await this.#storeResult?.()
     })
+    this.#step({ kind: 'insert', insert })
+    return insert.finally(() => this.#hasEnded || this.#step({ kind: 'done' }))
   }
 
   reserveKey(table: string, row: KeyRow): Promise<Reservation> {
@@ -122,7 +127,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
 
   async commitOnePhase(waitMs = CALL_MS_MAX): Promise<void> {
     if (this.#hasEnded) throw new BranchEndedError(this.gid)
-    this.#hasEnded = true
+    this.#step({ kind: 'commitOnePhase' })
     try {
       await this.#settled()
       if (this.#storeResult !== undefined) await this.#storeResult()
@@ -131,6 +136,10 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
       // A failed commitTransaction is no failure of the work: it may be repeated.
       this.#unwatch()
       await this.#commit(systemClock.monotonicMs() + waitMs)
+      this.#step({ kind: 'done' })
+    } catch (error) {
+      this.#step({ kind: error instanceof BranchAbortedError ? 'refused' : 'unknown' })
+      throw error
     } finally {
       await this.#release()
     }
@@ -142,7 +151,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
 
   async abort(): Promise<SettleResult> {
     if (!this.#hasEnded) {
-      this.#hasEnded = true
+      this.#step({ kind: 'rollBack' })
       // Until the first command is answered, the driver would send no abortTransaction, and the server would keep the locks.
       const released = this.#settled().then(() => this.#release())
       await waitAtMost(systemClock, this.isBusy ? ABORT_WAIT_MS : CALL_MS_MAX, released)
@@ -153,6 +162,14 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
 
   async handOver(): Promise<void> {
     await this.abort()
+  }
+
+  get #hasEnded(): boolean {
+    return this.#state.kind !== 'open' && this.#state.kind !== 'inserting'
+  }
+
+  #step(event: BranchEvent): void {
+    this.#state = nextBranchState(this.#state, event)
   }
 
   /** The server answers a repeated commitTransaction with the result of the first, also after an election. */

@@ -1,5 +1,13 @@
 import { ambientTransaction, atPlace, callSite, refuseUnsafe } from '../sql/index.ts'
-import { type Document, forDriver, type MongoClientShape, type MongoSessionShape, writeErrorOf } from './driver.ts'
+import {
+  type Document,
+  forDriver,
+  idOf,
+  type MongoClientShape,
+  type MongoSessionShape,
+  writeErrorOf,
+} from './driver.ts'
+import { OwnTransactions } from './own-transactions.ts'
 
 /** The fields of the driver's three command events that this file uses. */
 interface CommandEvent {
@@ -21,15 +29,21 @@ const READS = /^(?:find|aggregate|count|distinct|mapReduce)$/i
 const ADVICE =
   'Pass the session that tx.enlist() or sessionOptions() returns, or, if this is intended, run the operation in outside(() => …).'
 
+const BEGAN_OUTSIDE =
+  'uses a session whose own transaction began outside of concordat.transaction(), so the two would not commit together. ' +
+  'Call concordat.transaction() first and pass the session that tx.enlist() returns, or run the operation in outside(() => …).'
+
+/** Two copies of this package share a client's monitor, or each would take the other's sessions for the application's. */
+const MONITOR = Symbol.for('concordat.commandMonitor.1')
+
 /** Maximum number of code lines to warn about. */
 const WARNED_MAX = 1_000
 
 /** Tells each branch about the commands of its session, and detects operations in a transaction that lack the session. */
 export class CommandMonitor {
-  static readonly #monitors = new WeakMap<MongoClientShape, CommandMonitor>()
-
   readonly #resource: string
   readonly #losesContext: boolean
+  readonly #ownTransactions: OwnTransactions
   /** By session id. */
   readonly #listeners = new Map<string, CommandListener>()
   /** By request id. */
@@ -39,6 +53,7 @@ export class CommandMonitor {
   private constructor(client: MongoClientShape, resource: string) {
     this.#resource = resource
     this.#losesContext = losesContext(client)
+    this.#ownTransactions = new OwnTransactions(client)
     client.on('commandStarted', (event: CommandEvent) => this.#started(event))
     client.on('commandSucceeded', ({ requestId, reply }: CommandEvent) => this.#take(requestId)?.(writeErrorOf(reply)))
     client.on('commandFailed', ({ requestId, failure }: CommandEvent) => this.#take(requestId)?.(failure))
@@ -46,9 +61,8 @@ export class CommandMonitor {
 
   /** One for each client, however often a hot reload wraps it. */
   static of(client: MongoClientShape, resource: string): CommandMonitor {
-    const monitor = CommandMonitor.#monitors.get(client) ?? new CommandMonitor(client, resource)
-    CommandMonitor.#monitors.set(client, monitor)
-    return monitor
+    if (!(MONITOR in client)) Object.defineProperty(client, MONITOR, { value: new CommandMonitor(client, resource) })
+    return Reflect.get(client, MONITOR)
   }
 
   /** @returns a function that stops reporting new commands */
@@ -84,6 +98,9 @@ export class CommandMonitor {
     const collection = command[commandName]
     const target = typeof collection === 'string' ? `${databaseName}.${collection}` : databaseName
     const what = `${commandName} on ${target} in "${this.#resource}"`
+    const isReliable = tx.transaction !== undefined && !this.#losesContext
+    if (isReliable && isWrite(event) && this.#ownTransactions.beganOutside(command, tx.txid))
+      throw forDriver(refuseUnsafe(tx, `${what} ${BEGAN_OUTSIDE}`))
     if (tx.isStrict && isWrite(event))
       throw forDriver(
         refuseUnsafe(
@@ -114,8 +131,4 @@ function isWrite({ commandName, command }: CommandEvent): boolean {
 function losesContext({ options }: MongoClientShape): boolean {
   const { metadata } = options as { readonly metadata?: { readonly driver?: { readonly version?: string } } }
   return /^6\.[0-3]\./.test(metadata?.driver?.version ?? '')
-}
-
-function idOf(lsid: unknown): string {
-  return (lsid as { id?: { toString(encoding: 'hex'): string } } | undefined)?.id?.toString('hex') ?? ''
 }

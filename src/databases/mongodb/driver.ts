@@ -88,3 +88,8 @@ export function hasLabel(
 ): boolean {
   return (error as { errorLabels?: readonly string[] } | undefined)?.errorLabels?.includes(label) === true
 }
+
+/** The id of a session, from its `id` or from a command's `lsid`. */
+export function idOf(lsid: unknown): string {
+  return (lsid as { id?: { toString(encoding: 'hex'): string } } | undefined)?.id?.toString('hex') ?? ''
+}

@@ -38,8 +38,8 @@ import { DETACH_MS, endPrepared, findHidden, isListed, xaRecover, xidLiteral } f
 export const MYSQL_STATEMENTS: StatementRules = {
   // The server refuses most of them by itself (1399). ROLLBACK TO SAVEPOINT is fine.
   refused: /^(commit|rollback(?!\s+(?:work\s+)?to\b)|begin|start\s+transaction|xa)\b/i,
-  // SELECTs that lock what they read.
-  binding: /\bfor\s+(?:update|share)\b|\bin\s+share\s+mode\b/i,
+  // SELECTs that lock what they read. The lock of GET_LOCK() ends with the branch too, because its session is reset.
+  binding: /\bfor\s+(?:update|share)\b|\bin\s+share\s+mode\b|\bget_lock\s*\(/i,
   // LOCAL is a synonym of SESSION here. The other forms may contain any statement or assignment.
   changing: new RegExp(
     String.raw`${START}(?:set${BLANK}(?:local\b|(?:global|persist)\b[^;]*,|statement\b[^;]*\bfor\s+(?:set|use)\b)|execute\s+immediate\b|handler\b)`,
@@ -102,10 +102,7 @@ export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchS
  * written.
  */
 class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
-  /** A session that found the branch, or was answered `busy`, is not the preparing one. */
-  readonly keepsSessionForRetry = false
-  /** Only then does MariaDB let a resolver settle the branch. */
-  readonly closesAtHandOver = true
+  readonly sessionOwnsBranch = true
   readonly #own: Own<unknown>
   readonly #xid: string
   #hasRow = false

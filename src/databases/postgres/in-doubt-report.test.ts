@@ -104,6 +104,19 @@ test('without anything prepared all slots are left', async () => {
   })
 })
 
+test('the ages of branches differ by exactly the time between their preparations, so they sort in that order', async () => {
+  const gids = [await prepare('select 1'), await prepare('select 1')]
+  const { rows } = await admin.query(
+    'select extract(epoch from max(prepared) - min(prepared))::float8 * 1000 as ms from pg_prepared_xacts',
+  )
+  const resource = await postgresFromUrl(server.url(), { name: 'flights' })
+  onTestFinished(() => resource.inDoubt.close())
+  for (const branches of [(await look()).branches, await resource.inDoubt.list(CLUSTER)]) {
+    const [first, second] = gids.map((gid) => branches.find((each) => each.gid === gid)!.ageMs)
+    expect(first! - second!).toBeCloseTo(rows[0].ms, 4)
+  }
+})
+
 test('a branch shows its owner, its age, its tables, and the sessions that wait for its rows, its keys and its tables', async () => {
   const gid = await prepare(
     `insert into seats values (1, null); savepoint s; insert into prices values (7); select * from "Odd One"."Table"`,

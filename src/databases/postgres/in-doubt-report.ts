@@ -9,6 +9,7 @@ import {
 } from '../sql/index.ts'
 import { blockedBy, type PreparedLock, sessionsBehind, type Waiter } from './blocked-sessions.ts'
 import type { Row, Run } from './driver.ts'
+import { PREPARED_AGE } from './in-doubt.ts'
 import { isHelper } from './ordering/helper-sql.ts'
 import { mayActAs } from './privileges.ts'
 import { elementsOf } from './result-values.ts'
@@ -18,7 +19,7 @@ const SLOTS = `SELECT current_setting('max_prepared_transactions')::int AS max,
 
 const PREPARED = `SELECT gid, owner, current_user AS username, coalesce(${mayActAs('current_user', 'owner')}, current_setting('is_superuser') = 'on') AS may_end,
   database = current_database() AS here, database::text AS database, transaction::text AS xid,
-  (extract(epoch FROM clock_timestamp() - prepared) * 1000)::float8 AS age, age(transaction)::float8 AS xids,
+  ${PREPARED_AGE}, age(transaction)::float8 AS xids,
   (SELECT coalesce(max(greatest(age(backend_xid), age(backend_xmin))), 0) FROM pg_stat_activity
     WHERE pid <> pg_backend_pid() AND (datname = current_database() OR datname IS NULL))::float8 AS sessions_xids,
   (SELECT coalesce(max(greatest(age(xmin), age(catalog_xmin))), 0) FROM pg_replication_slots)::float8 AS slots_xids

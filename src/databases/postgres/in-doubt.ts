@@ -11,10 +11,10 @@ import type {
   WitnessRows,
 } from '../sql/index.ts'
 import { type Access, CALL_MS_MAX, withCrashPoints, withSession } from '../sql/index.ts'
+import { endPrepared } from './branch/phase-two.ts'
 import type { DriverSession, Row, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import { ABANDONED_MS, isAbandonedHelper, retireOlder } from './ordering/retirement.ts'
-import { endPrepared } from './phase-two.ts'
 import { firstRowIfAllowed } from './privileges.ts'
 import { readDurably, readProbe } from './standby-wait.ts'
 import { isOfThisServer, WITH_POSITION, WITH_START_TIME } from './wal-position.ts'
@@ -176,7 +176,10 @@ export function widen(xid: bigint, near: bigint): string {
   return String(distance < -WRAP / 2n ? full + WRAP : full)
 }
 
-const PREPARED = `SELECT gid, (extract(epoch FROM clock_timestamp() - prepared) * 1000)::float8 AS age,
+/** The subquery reads the clock once for all rows, so that branches sort by age in the order of their preparation. */
+export const PREPARED_AGE = '(extract(epoch FROM (SELECT clock_timestamp()) - prepared) * 1000)::float8 AS age'
+
+const PREPARED = `SELECT gid, ${PREPARED_AGE},
   nullif(database, current_database())::text AS other FROM pg_prepared_xacts`
 
 /** A prepared transaction can be ended only from its own database. */

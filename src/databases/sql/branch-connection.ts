@@ -107,7 +107,7 @@ export class BranchConnection<Session extends PooledSession> {
       replied(failure)
     }
     const answered = (value: SettleResult): void => {
-      if (value.kind !== 'busy' || !steps.keepsSessionForRetry) this.release()
+      if (value.kind !== 'busy' || steps.sessionOwnsBranch) this.release()
       replied({ kind: 'done', value })
     }
     const send = (held: Session): void => {
@@ -194,7 +194,7 @@ export class BranchConnection<Session extends PooledSession> {
       }
       this.#held = session
       const found = await withinTime(access.clock, LOOKUP_MS_MAX, steps.find(session), () => cause)
-      if (found === undefined || !steps.keepsSessionForRetry || phaseTwo !== undefined) this.release()
+      if (found === undefined || steps.sessionOwnsBranch || phaseTwo !== undefined) this.release()
       if (found !== undefined) return found
     } catch {
       this.discard()

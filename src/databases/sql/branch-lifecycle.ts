@@ -221,7 +221,7 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     if (state.kind === 'open' || state.kind === 'inserting') await this.abort()
     if ('pending' in state) await state.pending.promise
     // A session in which a command still runs must not return to its pool.
-    if (this.#parts.steps.closesAtHandOver || this.#state.kind !== 'inDoubt') this.#connection.discard()
+    if (this.#parts.steps.sessionOwnsBranch || this.#state.kind !== 'inDoubt') this.#connection.discard()
     else this.#connection.release()
   }
 

@@ -18,12 +18,10 @@ export type PhaseTwoVerb = 'COMMIT' | 'ROLLBACK'
  */
 export interface BranchSteps<Session extends PooledSession> {
   /**
-   * Whether a session is kept for the next attempt while the branch stays prepared. Applies to a session that found the
-   * branch after a connection loss, and to one that received `busy`.
+   * Whether only the preparing session can end a prepared branch, until it closes. Then `handOver` closes it, and no other session is
+   * worth keeping for the next attempt: one that found the branch after a connection loss, or that received `busy`.
    */
-  readonly keepsSessionForRetry: boolean
-  /** Whether `handOver` closes the session, instead of returning it to its pool. */
-  readonly closesAtHandOver: boolean
+  readonly sessionOwnsBranch: boolean
   /**
    * Phase one. On `abort` the branch is rolled back afterwards; on `readOnly` it has been ended already.
    *

@@ -19,6 +19,10 @@ export interface StatementRules {
   readonly changing?: RegExp | undefined
   /** Whether the command tags show that a statement has ended the transaction, although its SQL was not refused. */
   readonly showsEnd?: (commands: readonly string[], text: string | undefined) => boolean
+  /** Matches statements after which the server may read SQL in another way than `syntax` says. */
+  readonly changesSyntax?: RegExp
+  /** Whether the SQL ends the transaction in any of those ways. */
+  readonly mayHideEnd?: (text: string) => boolean
   /** Called with each statement before it is sent. */
   readonly observe?: ((text: string | undefined) => void) | undefined
   /** Whether rolling back to a savepoint undoes all effects of this error. Default: true. */
@@ -68,6 +72,7 @@ export class BranchWork {
   #mayHaveWritten = false
   #affectsOthers = false
   #changesSession = false
+  #changesSyntax = false
   /** The number of errors so far, including cleared ones. */
   errors = 0
   /** The number of partial and full rollbacks. */
@@ -120,7 +125,13 @@ export class BranchWork {
     if (binding !== undefined) this.#affectsOthers ||= text === undefined || binding.test(text)
     if (text === undefined) return undefined
     this.#changesSession ||= changesSession(text, changing)
+    this.#changesSyntax ||= this.#rules.changesSyntax?.test(text) === true
     return this.endingIn(text)
+  }
+
+  /** Whether SQL that was not refused may have ended the transaction. */
+  mayHideEnd(text: string | undefined): boolean {
+    return this.#changesSyntax && this.#rules.mayHideEnd?.(text ?? '') === true
   }
 
   /** The keyword of the first statement that would end the transaction. */

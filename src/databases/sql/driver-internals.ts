@@ -27,20 +27,23 @@ const versions = new WeakMap<object, string | undefined>()
 /**
  * The version of the CommonJS package that defines the class of `instance`, or a base class. An application may have several copies of a
  * driver, so resolving its name could find another one.
+ *
+ * @param exported the name of the class, if it is not the only export of its module
  */
-export function versionOf(name: string, instance: object): string | undefined {
+export function versionOf(name: string, instance: object, exported?: string): string | undefined {
   const prototype = Object.getPrototypeOf(instance) as object
-  if (!versions.has(prototype)) versions.set(prototype, findVersion(name, instance))
+  if (!versions.has(prototype)) versions.set(prototype, findVersion(name, instance, exported))
   return versions.get(prototype)
 }
 
-function findVersion(name: string, instance: object): string | undefined {
+function findVersion(name: string, instance: object, exported: string | undefined): string | undefined {
   const inPackage = new RegExp(String.raw`^.*[\\/]node_modules[\\/]${name}[\\/]`)
   try {
     for (const [path, loaded] of Object.entries(Module.createRequire(process.execPath).cache)) {
       const folder = inPackage.exec(path)?.[0]
-      if (folder === undefined || typeof loaded?.exports !== 'function') continue
-      if (loaded.exports.prototype !== undefined && instance instanceof loaded.exports)
+      if (folder === undefined) continue
+      const type: unknown = exported === undefined ? loaded?.exports : loaded?.exports?.[exported]
+      if (typeof type === 'function' && type.prototype !== undefined && instance instanceof type)
         return (JSON.parse(readFileSync(`${folder}package.json`, 'utf8')) as { version?: string }).version
     }
   } catch {

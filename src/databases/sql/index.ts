@@ -1,7 +1,12 @@
 /** What the SQL adapters share: the `Resource` interface, the lifecycle of a branch, and ambient transactions. */
 
 export type { Hook, OrmHooks, RawUse, UsedSession } from './ambient/ambient-transaction.ts'
-export { type AmbientTransaction, type Enlistable, inBranch, refuseUnsafe } from './ambient/ambient-transaction.ts'
+export {
+  type AmbientTransaction,
+  type Enlistable,
+  inBranch,
+  refuseUnsafe,
+} from './ambient/ambient-transaction.ts'
 export type { Lender } from './ambient/borrowed-connection.ts'
 export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './ambient/borrowed-connection.ts'
 export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from './ambient/callbacks.ts'
@@ -14,9 +19,11 @@ export {
   detached,
   outside,
   supervised,
+  surroundingTxid,
   within,
 } from './ambient/context.ts'
 export { LEVEL_OPTION, levelStatement } from './ambient/isolation-statements.ts'
+export { checkSentQuery, refuseLateWork } from './ambient/late-work.ts'
 export { type NestedTransaction, openNested } from './ambient/nested-transaction.ts'
 export { announceUse, PoolWatch, type RunStatement } from './ambient/pool-watch.ts'
 export type { Method, Own } from './ambient/proxies.ts'
@@ -36,6 +43,7 @@ export {
 export { stopIntercepting } from './ambient/unhandled-rejections.ts'
 export { type Blocker, BlockerSearch } from './blockers.ts'
 export { BranchLifecycle } from './branch-lifecycle.ts'
+export { type BranchEvent, type BranchState, nextBranchState } from './branch-state.ts'
 export type { BranchSteps, PhaseTwoVerb } from './branch-steps.ts'
 export type { StatementRules } from './branch-work.ts'
 export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
@@ -171,7 +179,7 @@ export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
 export { beginInSession } from './session-request.ts'
 export { MYSQL_SYNTAX, POSTGRES_SYNTAX, type Syntax, splitStatements } from './split-statements.ts'
-export { BLANK, LEADING, markStarts, START, statementHead } from './sql-text.ts'
+export { BLANK, isPlainRead, LEADING, markStarts, START, statementHead } from './sql-text.ts'
 export type { DeferredOpening } from './statement-queue.ts'
 export { NESTED_WAIT_MS, StatementQueue } from './statement-queue.ts'
 export { assertPool, pgClientIn, unsupportedPool } from './supported-pools.ts'

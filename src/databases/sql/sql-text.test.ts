@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { amount, SEED } from '../../../lab/support/base/extent.ts'
 import { MYSQL_STATEMENTS } from '../mysql/branch.ts'
 import { PostgresSettings } from '../postgres/local-settings.ts'
+import { POSTGRES_STATEMENTS } from '../postgres/statement-rules.ts'
 import { changesSession, savepointEvent } from './branch-work.ts'
 import { LEADING, markStarts, START, statementHead } from './sql-text.ts'
 
@@ -67,6 +68,7 @@ test.each([
   '/*/**/set global ',
   '/*/**/set statement ',
   'into temp ',
+  'notify_',
 ])('1 MB of %j is classified in linear time', (part) => {
   const text = `${part.repeat(1_000_000 / part.length)}x on commit drop local`
   const classify = (): void => {
@@ -74,6 +76,7 @@ test.each([
     new RegExp(`${LEADING}end\\b`).test(text)
     new PostgresSettings(() => Promise.reject()).note({ text }, {})
     savepointEvent(text)
+    POSTGRES_STATEMENTS.binding!.test(`select ${text}`)
   }
   // Vitest can't interrupt synchronous code.
   expect(() => runInNewContext('classify()', { classify }, { timeout: 120_000 })).not.toThrow()

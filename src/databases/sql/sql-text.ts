@@ -69,3 +69,11 @@ export function statementHead(text: string | null | undefined): string | undefin
   if (head === '') return undefined
   return end < line.length ? `${head.trimEnd()} …` : head
 }
+
+const PLAIN_READ =
+  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|\((?<!\b(?:count|sum|min|max|avg|coalesce|lower|upper|now|cast|exists|any|select|from|join|on|as|in|where|and|or|not)\s*\()|;\s*\S))/i
+
+/** Whether this is a query without locks or unknown functions, which a rollback does not affect. */
+export function isPlainRead(text = ''): boolean {
+  return PLAIN_READ.test(text)
+}

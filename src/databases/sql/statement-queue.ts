@@ -1,4 +1,5 @@
 import { assert, type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
+import { ambientTransaction } from './ambient/context.ts'
 import { forgetResponse, noteResponse } from './ambient/savepoints.ts'
 import { BranchWork, type StatementRules, savepointEvent } from './branch-work.ts'
 import { attachCallSite } from './call-sites.ts'
@@ -9,6 +10,7 @@ import {
   NestedTransactionOpenError,
   UnsafeCallError,
 } from './errors.ts'
+import { isPlainRead } from './sql-text.ts'
 
 /** How long a statement waits for another sender's nested transaction to end, in ms. */
 export const NESTED_WAIT_MS = 5_000
@@ -20,10 +22,6 @@ const WAITING_MAX = 1_000
 const SYNCHRONOUS = new Set(['release', 'destroy', 'close'])
 
 const ROLLBACK = /^(?:\w+\.)?(?:rollback|abort)\b/i
-
-/** A query without locks or unknown functions, which a rollback does not affect. */
-const PLAIN_READ =
-  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|\((?<!\b(?:count|sum|min|max|avg|coalesce|lower|upper|now|cast|exists|any|select|from|join|on|as|in|where|and|or|not)\s*\()|;\s*\S))/i
 
 /** A statement of the application. */
 export interface Statement<T> {
@@ -171,13 +169,15 @@ export class StatementQueue {
     if (mustWait) await this.#wait(sender, nests)
     else this.#take(sender, nests)
     const { opening } = this.#parts
+    let isSent = false
     try {
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
       if (obstacle !== undefined) throw obstacle
       // Also if it fails, because the owner's rollback would clear its error.
-      if (this.#nested !== undefined && sender !== this.#nested.owner && !isOfScope && !PLAIN_READ.test(text ?? ''))
+      if (this.#nested !== undefined && sender !== this.#nested.owner && !isOfScope && !isPlainRead(text))
         this.#nested.afterGuest = new Set()
       if (this.#observers !== undefined) for (const observer of this.#observers) observer(text, isOfScope)
+      isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
       const { savepoint } = this.work
       this.#succeeded(commandsOf(result), text, sender)
@@ -190,6 +190,8 @@ export class StatementQueue {
     } catch (thrown) {
       const error = opening?.failure ?? thrown
       this.checkServer()
+      // A failed string has no command tags, and a failed transaction does not show its marker. Only an opening sees each reply.
+      if (isSent && opening === undefined && this.work.mayHideEnd(text)) this.escape()
       this.work.poison(error)
       attachCallSite(error)
       leaves ||= nests
@@ -227,6 +229,20 @@ export class StatementQueue {
   observe(observer: Observer): () => void {
     this.#observers = (this.#observers ?? new Set()).add(observer)
     return () => void this.#observers?.delete(observer)
+  }
+
+  /**
+   * P10: calls `onLostWork` if the rollback to a savepoint undoes a statement of parallel code, until the returned function is called.
+   *
+   * @param isInside whether the calling code runs in that savepoint
+   */
+  watchSavepoint(name: string, isInside: () => boolean, onLostWork: () => void): () => void {
+    let hasOtherWork = false
+    return this.observe((text = '') => {
+      if (text === `SAVEPOINT ${name}`) hasOtherWork = false
+      else if (text !== `ROLLBACK TO SAVEPOINT ${name}`) hasOtherWork ||= !isInside() && !isPlainRead(text)
+      else if (hasOtherWork) onLostWork()
+    })
   }
 
   /** An unused savepoint name in this branch. */
@@ -319,6 +335,7 @@ export class StatementQueue {
   }
 
   #wait(sender: Sender, nests: boolean): Promise<void> {
+    const tx = ambientTransaction()
     return new Promise((resolve, reject) => {
       let timer: Timer | undefined
       const dequeue = (): void => {
@@ -335,10 +352,16 @@ export class StatementQueue {
         this.#finished()
         reject(error)
       }
+      const giveUp = (waitedMs: number): void => {
+        const error = new NestedTransactionOpenError(this.resource, waitedMs)
+        refuse(error)
+        // P10: the transaction must not commit without this statement. Released programs may catch the error and try again.
+        if (tx?.isStrict === true && this.gid.includes(tx.txid)) tx.abortWith?.(error)
+      }
       const checkTimeout = (mayRefuse: boolean, waitedMs: number): void => {
         const nested = this.#nested
         // A long statement, many statements or many short nested transactions are no reason to refuse the next one.
-        if (mayRefuse && !this.#mayPass(sender)) refuse(new NestedTransactionOpenError(this.resource, waitedMs))
+        if (mayRefuse && !this.#mayPass(sender)) giveUp(waitedMs)
         else timer = this.#clock.after(NESTED_WAIT_MS, () => checkTimeout(this.#nested === nested, NESTED_WAIT_MS))
       }
       const waiting: Waiting = { sender, go, refuse }

@@ -7,14 +7,14 @@ import {
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { unsupportedVersion } from './connection.ts'
+import { contentOf, type Described, isSameContent } from './entity-content.ts'
 
-interface Entity {
+interface Entity extends Described {
   readonly __helper: {
     readonly __em: Manager
     readonly __initialized: boolean
     readonly __originalEntityData?: Record<string, unknown>
   }
-  readonly __meta: { readonly props: readonly { readonly name: string }[] }
 }
 
 interface UnitOfWork {
@@ -34,6 +34,7 @@ export interface Manager {
   getComparator(): { prepareEntity(entity: Entity): Record<string, unknown> }
   getEventManager(): { registerSubscriber(subscriber: object): void }
   flush(): Promise<void>
+  refresh(entity: Entity, options?: unknown): Promise<unknown>
   transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown>
 }
 
@@ -43,7 +44,9 @@ export interface Manager {
  *
  * 1. An `EntityManager` serves one transaction at a time, and only that one may flush it.
  * 2. After a failed attempt, the entities that it added are detached, so that the next attempt loads them again.
- * 3. Those, and older entities that it changed, are stale. No transaction may use a stale entity.
+ * 3. Those, and older entities that it changed, are stale. No transaction may use a stale entity, and no flush may
+ *    write what the attempt has left in one.
+ * 4. Code that outlives a failed attempt can't use it.
  */
 interface Use {
   readonly tx: AmbientTransaction
@@ -56,11 +59,22 @@ interface Use {
 
 const uses = new WeakMap<Manager, Use>()
 const stale = new WeakSet<Entity>()
+/** The stale entities with changes of a failed attempt that no flush has taken yet. */
+const unflushed = new WeakSet<Entity>()
+/** The content of each new entity when a transaction last began to use it. MikroORM keeps one only for stored entities. */
+const drafts = new WeakMap<Entity, { readonly txid: string; readonly content: readonly unknown[] }>()
 /** The number of running flushes outside of transactions. MikroORM would run a further one in their async context. */
 const flushesOutside = new WeakMap<Manager, number>()
 
 const LEAVING = ['requires_new', 'not_supported', 'never']
-const READERS = ['getIdentityMap', 'getPersistStack', 'getRemoveStack', 'getOrphanRemoveStack', 'getCollectionUpdates']
+const READERS = [
+  'getIdentityMap',
+  'getPersistStack',
+  'getRemoveStack',
+  'getOrphanRemoveStack',
+  'getChangeSets',
+  'getCollectionUpdates',
+]
 
 const SHARED =
   'an EntityManager of MikroORM is shared between a transaction and other work, and would flush the changes of both; ' +
@@ -68,6 +82,9 @@ const SHARED =
 const UNDONE =
   'the rollback of a nested method undid a flush of an EntityManager of MikroORM that other code of the transaction uses too; ' +
   'call em.fork() in the method'
+const LATE =
+  'an EntityManager of MikroORM was used by code whose transaction has already failed, and a later flush would commit that work; ' +
+  'await all work of the callback, or use a fork in outside()'
 const STALE =
   'an entity of MikroORM is out of date, because a transaction that used it has failed; ' +
   'call em.fork() in the callback, and load or create the entity there'
@@ -88,12 +105,19 @@ export function protectManagers(root: Manager): void {
       const em = this.getContext()
       if (ambientTransaction() !== undefined) return super.flush()
       if (uses.get(em)?.tx.transaction !== undefined) throw new UnsafeCallError(SHARED)
+      if (hasStaleChanges(em)) throw new UnsafeCallError(STALE)
       flushesOutside.set(em, (flushesOutside.get(em) ?? 0) + 1)
       try {
         await super.flush()
       } finally {
         flushesOutside.set(em, flushesOutside.get(em)! - 1)
       }
+    }
+
+    override async refresh(entity: Entity, options?: unknown): Promise<unknown> {
+      const result = await super.refresh(entity, options)
+      if (!isRemoved(this.getContext(false), entity)) unflushed.delete(entity)
+      return result
     }
 
     override async transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown> {
@@ -118,14 +142,20 @@ export function protectManagers(root: Manager): void {
 
 function claim(em: Manager): Use | undefined {
   const tx = ambientTransaction()
+  if (tx?.hasFailed === true) throw new UnsafeCallError(LATE)
   if (tx?.hooks === undefined) return undefined
+  tx.checkScope?.()
   const last = uses.get(em)
   if (last?.tx === tx) return last
   if (last?.tx.transaction !== undefined || flushesOutside.get(em)) throw refuseUnsafe(tx, SHARED)
   const entities = freshEntitiesOf(em, tx)
   // An attempt that failed before it called the EntityManager may have changed an entity too.
-  const isSuspect = (entity: Entity): boolean => uses.get(entity.__helper.__em)?.tx !== tx && isDirty(em, entity)
+  const isFirstUse = (entity: Entity): boolean =>
+    uses.get(entity.__helper.__em)?.tx !== tx && drafts.get(entity)?.txid !== tx.txid
+  const isSuspect = (entity: Entity): boolean => isFirstUse(entity) && isDirty(em, entity)
   if (tx.attempt?.isRepeat === true && entities.some(isSuspect)) throw refuseUnsafe(tx, STALE)
+  for (const entity of entities.filter(isNew).filter(isFirstUse))
+    drafts.set(entity, { txid: tx.txid, content: contentOf(entity) })
   const older = new Map(entities.map((entity) => [entity, entity.__helper.__initialized]))
   const use: Use = { tx, scope: tx.scope, older, flushed: new Set() }
   uses.set(em, use)
@@ -148,8 +178,19 @@ function noteFlush(em: Manager): void {
 
 function freshEntitiesOf(em: Manager, tx: AmbientTransaction): readonly Entity[] {
   const entities = collectionsOf(em).flatMap((collection) => [...collection])
+  if (entities.some(({ __helper }) => typeof __helper?.__initialized !== 'boolean')) throw unsupportedVersion()
   if (entities.some((entity) => stale.has(entity))) throw refuseUnsafe(tx, STALE)
   return entities
+}
+
+function hasStaleChanges(em: Manager): boolean {
+  const entities = collectionsOf(em).flatMap((collection) => [...collection])
+  return entities.some((entity) => unflushed.has(entity) && (isRemoved(em, entity) || isDirty(em, entity)))
+}
+
+function isRemoved(em: Manager, entity: Entity): boolean {
+  const work = em.getUnitOfWork(false)
+  return work.getRemoveStack().has(entity) || work.getOrphanRemoveStack().has(entity)
 }
 
 function collectionsOf(em: Manager): readonly ReturnType<UnitOfWork['getIdentityMap']>[] {
@@ -161,11 +202,10 @@ function invalidate(em: Manager, use: Use): void {
   const { older, flushed } = use
   // A later transaction may have begun to use it while this one tried to commit.
   if (uses.get(em) !== use) uses.get(em)!.tx.abortWith?.(new UnsafeCallError(SHARED))
-  const work = em.getUnitOfWork(false)
   for (const entity of flushed) stale.add(entity)
   for (const [entity, wasInitialized] of older) {
-    const isRemoved = work.getRemoveStack().has(entity) || work.getOrphanRemoveStack().has(entity)
-    if (isRemoved || entity.__helper.__initialized !== wasInitialized || isDirty(em, entity)) stale.add(entity)
+    if (isRemoved(em, entity) || isDirty(em, entity)) unflushed.add(entity)
+    if (unflushed.has(entity) || entity.__helper.__initialized !== wasInitialized) stale.add(entity)
   }
   for (const collection of collectionsOf(em)) {
     for (const entity of [...collection].filter((each) => !older.has(each))) {
@@ -175,7 +215,17 @@ function invalidate(em: Manager, use: Use): void {
   }
 }
 
+function isNew({ __helper }: Entity): boolean {
+  return __helper.__initialized && __helper.__originalEntityData === undefined
+}
+
+function differsFromDraft(entity: Entity): boolean {
+  const draft = drafts.get(entity)?.content
+  return draft !== undefined && !isSameContent(draft, contentOf(entity))
+}
+
 function isDirty(em: Manager, entity: Entity): boolean {
+  if (isNew(entity)) return differsFromDraft(entity)
   const { __initialized, __originalEntityData: stored } = entity.__helper
   if (!__initialized || stored === undefined) return false
   const hasChangedCollection = Object.values(entity).some((value) => value?.isDirty?.() === true)

@@ -43,7 +43,16 @@ export interface AdapterTransaction {
   rollback(): Promise<void>
 }
 
+/** What a query method returns. It sends its query when it is first awaited, and then keeps the result. */
+export type LazyQuery = Record<'then' | 'catch' | 'finally', Method>
+
+/** The client from which the extended ones inherit. Those of interactive transactions have a factory of their own. */
+export interface RootClient {
+  _createPrismaPromise(...args: unknown[]): LazyQuery
+}
+
 interface Client {
+  readonly _originalClient?: Partial<RootClient>
   readonly _clientVersion?: unknown
   readonly _engine?: Engine
   readonly _engineConfig?: { readonly adapter?: AdapterFactory }
@@ -58,6 +67,7 @@ interface Internals {
   readonly loaders: Loaders
   readonly engine: Engine
   readonly factory: AdapterFactory
+  readonly root: RootClient
 }
 
 /** A client shares these objects with every client that `$extends` makes of it. @throws DriverMissingError */
@@ -73,7 +83,9 @@ export function internalsOf(given: unknown): Internals {
   if (Number.parseInt(version, 10) !== TESTED_MAJOR) throw unsupported(`one of Prisma ${version}`)
   const loaders = client._requestHandler?.dataloader?.options
   const engine = client._engine
+  const root = client._originalClient
   const functions = [
+    root?._createPrismaPromise,
     loaders?.batchBy,
     loaders?.singleLoader,
     loaders?.batchLoader,
@@ -83,7 +95,7 @@ export function internalsOf(given: unknown): Internals {
     throw unsupported(`one of Prisma ${version}, which batches queries in an unknown way. Use Prisma 7.10`)
   const factory = client._engineConfig?.adapter
   if (typeof factory?.connect !== 'function') throw unsupported('one without a driver adapter')
-  return { loaders, engine, factory }
+  return { loaders, engine, factory, root: root as RootClient }
 }
 
 function unsupported(got: string): DriverMissingError {

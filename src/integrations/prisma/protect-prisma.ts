@@ -9,6 +9,7 @@ import {
   type Engine,
   internalsOf,
 } from './internals.ts'
+import { resendAfterFailure } from './lazy-queries.ts'
 import { ACTIVATE, type MariadbPool } from './mariadb-pool.ts'
 
 /** A `PrismaClient`, an instance of a subclass, or a result of `$extends`. */
@@ -42,13 +43,14 @@ const ADAPTERS = 'new PrismaPg(flights.pool) or new PrismaMariaDb(mariadbPool(ho
  * const prisma = protectPrisma(new PrismaClient({ adapter: new PrismaPg(flights.pool) }))
  */
 export function protectPrisma<Client extends PrismaClientShape>(client: Client): Client {
-  const { loaders, engine, factory } = internalsOf(client)
+  const { loaders, engine, factory, root } = internalsOf(client)
   once(factory, () => {
     factory.connect = connectProtected(factory, checkedConnect(factory))
   })
   once(engine, () => {
     noteUse(engine, factory)
     liftMaxWait(engine)
+    resendAfterFailure(root)
   })
   once(loaders, () => separateBatches(loaders))
   return client

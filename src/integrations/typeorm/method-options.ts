@@ -1,5 +1,4 @@
 // typeorm-transactional 0.5 keeps the options of a method in a closure. These dry runs learn them from the calls that it makes.
-import { warnOnce } from '../../databases/sql/index.ts'
 
 /** What the library passes to `context.run`. Up to the call of the method or of `dataSource.transaction`, it is synchronous. */
 export type Wrapper<T> = () => Promise<T>
@@ -23,6 +22,11 @@ export function keyOf(context: object, wrapper: Wrapper<unknown>): string | unde
   return asked
 }
 
+/** False if the library is minified. */
+export function showsLevel(wrapper: Wrapper<unknown>): boolean {
+  return String(wrapper).includes(OPENER)
+}
+
 /**
  * The isolation level of the transaction that the wrapper would open if there were none.
  * The propagation must not be NOT_SUPPORTED, which would call the method at once.
@@ -32,8 +36,6 @@ export function levelOf(
   wrapper: Wrapper<unknown>,
   source: { readonly options: { readonly type: string; readonly isolationLevel?: string } },
 ): string | undefined {
-  if (!String(wrapper).includes(OPENER))
-    return void warnOnce('The isolationLevel of a joined method is not checked. Do not minify typeorm-transactional.')
   let level: string | undefined
   const transaction = (first: unknown): Promise<never> => {
     level = typeof first === 'string' ? first : source.options.isolationLevel

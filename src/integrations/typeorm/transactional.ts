@@ -9,8 +9,9 @@ import {
   ISOLATION_LEVELS,
   LEVEL_OPTION,
   refuseUnsafe,
+  warnOnce,
 } from '../../databases/sql/index.ts'
-import { keyOf, levelOf, type Wrapper } from './method-options.ts'
+import { keyOf, levelOf, showsLevel, type Wrapper } from './method-options.ts'
 import { asTransaction, type Runner } from './query-runners.ts'
 
 /** What `initializeTransactionalContext()` returns. */
@@ -143,6 +144,12 @@ function callJoined<T>(
   context: TransactionalContext,
   wrapper: Wrapper<T>,
 ): Promise<T> {
+  if (!showsLevel(wrapper)) {
+    const message = 'The isolationLevel of a joined method cannot be checked. Do not minify typeorm-transactional.'
+    if (tx.isStrict === true) return Promise.reject(refuseUnsafe(tx, message))
+    warnOnce(message)
+    return wrapper()
+  }
   const before = refusals
   const result = wrapper()
   if (refusals !== before) return result

@@ -7,6 +7,7 @@ import {
   type Method,
   type Resource,
   refuseUnsafe,
+  versionOf,
 } from '../../databases/sql/index.ts'
 import { noteLoads, noteSave, refuseOlder } from './entity-origins.ts'
 import { type Entities, type EntityMetadata, isObject, reachedFrom, restoreOnFailure } from './entity-snapshots.ts'
@@ -66,6 +67,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
     if (known.name === options?.name) return known
     throw new InvalidOptionsError('name', `"${known.name}", the name that this DataSource has already`, options?.name)
   }
+  assertVersion(source)
   assertShape(source, key)
   const { driver } = source
   const resource: Resource<unknown> = (key === 'master' ? postgres : mysql)(driver[key] as never, options)
@@ -106,6 +108,13 @@ function poolKeyOf(source: Source): 'master' | 'pool' {
   throw new DriverMissingError(
     'typeorm() does not support `replication` with MySQL. Pass a DataSource for the primary.',
   )
+}
+
+/** A bundle has no version, and relies on `assertShape`. */
+function assertVersion(source: Source): void {
+  const version = versionOf('typeorm', source, 'DataSource')
+  if (version !== undefined && !/^(?:0\.3|1)\./.test(version))
+    throw new DriverMissingError(`typeorm() supports TypeORM 0.3 and 1, but got version ${version}.`)
 }
 
 /** Without these members the protections would fail silently, so there is no fallback. */

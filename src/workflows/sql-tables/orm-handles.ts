@@ -8,6 +8,7 @@ import {
   type TransactionTracker,
   track,
   trackerOf,
+  UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { type MysqlConnection, mysqlSend } from './mysql-send.ts'
 import { rawSqlSend } from './postgres-send.ts'
@@ -158,14 +159,22 @@ async function ofKysely(handle: Required<Handle>, kind: SqlKind): Promise<Handle
   return { send, identity: connection, tracker: track(connection, SYNTAX[kind], 'executeQuery'), isSingleUse: true }
 }
 
+/** Without `protectPrisma()`, a query that is batched behind a failed one is not sent, and resolves with undefined. */
+function unlessSkipped<T>(result: T): T {
+  if (result !== undefined) return result
+  throw new UnsafeCallError(
+    'Prisma skipped a statement of Concordat, because a parallel query failed. Pass the client to protectPrisma().',
+  )
+}
+
 /** Prisma itself refuses statements after the end of the transaction. */
 function ofPrisma(handle: Required<Handle>, kind: SqlKind): HandleConnection {
   if (handle.$connect !== undefined) throw refusedHandle(ROOT)
   const query = (text: string, values: readonly unknown[] = []): Promise<object[]> =>
-    handle.$queryRawUnsafe(text, ...values)
+    handle.$queryRawUnsafe(text, ...values).then(unlessSkipped)
   const send =
     kind === 'mysql'
       ? mysqlSend(connectionThroughPrisma(query))
-      : rawSqlSend({ query, execute: (text, values) => handle.$executeRawUnsafe(text, ...values) })
+      : rawSqlSend({ query, execute: (text, values) => handle.$executeRawUnsafe(text, ...values).then(unlessSkipped) })
   return { send, identity: handle, isSingleUse: true }
 }

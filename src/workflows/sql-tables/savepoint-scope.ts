@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Deferred, deferred, systemClock, withinTime } from '../../base/index.ts'
+import type { WriteWatch } from '../../client/index.ts'
 import type { Send, StatementQueue } from '../../databases/sql/index.ts'
 import { ambience, NESTED_WAIT_MS, NestedTransactionOpenError } from '../../databases/sql/index.ts'
 import { ENDED, refusedHandle } from './orm-handles.ts'
@@ -11,6 +12,16 @@ export interface SavepointPlace {
   readonly connection: object
   /** Set inside a branch. `onLostWork` is called if a rollback undoes the statement of a concurrent caller. */
   readonly branch?: { readonly queue: StatementQueue; readonly onLostWork: () => void } | undefined
+  readonly around?: SurroundingTransaction | undefined
+}
+
+/** P10: it must not commit a write of failed work that the rollback to the savepoint has missed. */
+interface SurroundingTransaction {
+  readonly writes: WriteWatch
+  /** The work has failed with `error`, and may have written to another participant. */
+  readonly onPartialWork: (error: unknown) => void
+  /** The failed work writes again. */
+  readonly onLateWork: () => void
 }
 
 /** The context of application code, such as the `work` of `once`, that runs in a savepoint. */
@@ -19,7 +30,10 @@ interface Scope extends SavepointPlace {
   /** `outside()` and `transaction()` change this value, and thereby leave the scope. */
   readonly ambience: unknown
   readonly ended: Deferred<void>
-  state: 'open' | 'released' | 'rolledBack'
+  readonly name: string
+  /** `undone` follows `failed` when a branch sends the rollback, which still undoes the statements that were queued before it. */
+  state: 'open' | 'released' | 'failed' | 'undone'
+  hasWrittenElsewhere?: boolean
 }
 
 const scopes = new AsyncLocalStorage<Scope>()
@@ -62,15 +76,20 @@ export function inSavepoint<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   const level = levelOn(place)
-  const scope: Scope = { ...place, outer: scopes.getStore(), ambience: ambience(), ended: deferred(), state: 'open' }
+  const { around } = place
   const name = `concordat_work_${enclosing().length + 1}`
+  const outer = scopes.getStore()
+  const scope: Scope = { ...place, name, outer, ambience: ambience(), ended: deferred(), state: 'open' }
+  around?.writes.listeners.add(noteWrite)
   const run = async (): Promise<T> => {
     occupants.set(level, scope)
-    const unwatch = watchOtherCallers(scope, name)
+    // The application's concurrent statements on the handle do not wait for the savepoint.
+    const unwatch = place.branch?.queue.watchSavepoint(name, () => enclosing().includes(scope), place.branch.onLostWork)
     try {
       await check()
       await send(`SAVEPOINT ${name}`)
-      const result = await work().catch((error: unknown) => rollBack().then(() => Promise.reject(error)))
+      scope.hasWrittenElsewhere = false
+      const result = await work().catch((error: unknown) => rollBack(error).then(() => Promise.reject(error)))
       await send(`RELEASE SAVEPOINT ${name}`)
       scope.state = 'released'
       return result
@@ -80,8 +99,9 @@ export function inSavepoint<T>(
       scope.ended.resolve()
     }
   }
-  const rollBack = async (): Promise<void> => {
-    scope.state = 'rolledBack'
+  const rollBack = async (error: unknown): Promise<void> => {
+    scope.state = 'failed'
+    if (around !== undefined && (scope.hasWrittenElsewhere || !around.writes.seesAllWrites)) around.onPartialWork(error)
     // This fails only if the whole transaction is lost.
     await send(`ROLLBACK TO SAVEPOINT ${name}`)
       .then(() => send(`RELEASE SAVEPOINT ${name}`))
@@ -93,21 +113,22 @@ export function inSavepoint<T>(
   return running
 }
 
-/** P10: the application's concurrent statements on the handle do not wait for the savepoint. */
-function watchOtherCallers(scope: Scope, name: string): (() => void) | undefined {
-  const { branch } = scope
-  let hasOtherWork = false
-  return branch?.queue.observe((text) => {
-    if (text === `SAVEPOINT ${name}`) hasOtherWork = false
-    else if (text !== `ROLLBACK TO SAVEPOINT ${name}`) hasOtherWork ||= !enclosing().includes(scope)
-    else if (hasOtherWork) branch.onLostWork()
-  })
+function noteWrite(writes: WriteWatch, participant: string | undefined, text?: string): void {
+  for (const scope of enclosing()) {
+    const { around, name, state } = scope
+    if (around?.writes !== writes || state === 'released') continue
+    const isElsewhere = scope.branch === undefined || participant !== scope.resource.name
+    if (state === 'open') scope.hasWrittenElsewhere ||= isElsewhere
+    else if (isElsewhere || (state === 'undone' && text !== `RELEASE SAVEPOINT ${name}`)) around.onLateWork()
+    else if (text === `ROLLBACK TO SAVEPOINT ${name}`) scope.state = 'undone'
+  }
 }
 
 /** The caller's innermost open scope on this connection, or else the connection. @throws InvalidOptionsError */
 function levelOn({ connection, handle }: SavepointPlace): object {
   const own = enclosing().filter((scope) => scope.connection === connection)
-  if (own.some((scope) => scope.state === 'rolledBack' && scope.handle === handle)) throw refusedHandle(ENDED)
+  const hasFailed = ({ state }: Scope): boolean => state === 'failed' || state === 'undone'
+  if (own.some((scope) => hasFailed(scope) && scope.handle === handle)) throw refusedHandle(ENDED)
   return own.find(({ state }) => state === 'open') ?? connection
 }
 

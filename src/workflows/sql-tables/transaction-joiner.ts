@@ -1,5 +1,5 @@
 import { option } from '../../base/index.ts'
-import { isJoined, type Transaction } from '../../client/index.ts'
+import { isJoined, type Transaction, type WriteWatch } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import {
   type AmbientTransaction,
@@ -31,7 +31,8 @@ export interface JoinOptions {
    *   another database is refused with `INVALID_OPTIONS`.
    * - Do not keep a Drizzle handle: once its connection serves another transaction, the two cannot be told apart.
    * - Calls inside the work of `once` inherit its handle. If that work throws, the rollback to its savepoint also undoes
-   *   your own concurrent statements on the handle, and a surrounding `concordat.transaction()` then aborts.
+   *   your own concurrent statements on the handle, and a surrounding `concordat.transaction()` then aborts. So it does if
+   *   the work may have written to another participant.
    * - Without a handle, a call runs in an ORM's transaction that is open inside `concordat.transaction()`. With `strict`
    *   it waits for that to end instead, and is refused after five seconds.
    */
@@ -157,7 +158,7 @@ export class TransactionJoiner {
     try {
       if (!call.runsApplicationCode) return await check().then(work)
       const branch = inBranch && (await this.#branchOf(call, inBranch))
-      return await inSavepoint(direct, { ...place, branch }, check, work)
+      return await inSavepoint(direct, { ...place, branch, around: caller && surroundings(caller) }, check, work)
     } catch (error) {
       // The call's earlier statements have not been rolled back.
       const isPartial = around?.state === 'committed' || error instanceof NestedTransactionOpenError
@@ -196,6 +197,15 @@ export class TransactionJoiner {
 /** Calls application code from background work. With `strict`, only the application's own `outside()` permits anything. */
 export function callApplication<T>({ isStrict }: { readonly isStrict: boolean }, code: () => T): T | Promise<T> {
   return isStrict ? detached(async () => code()) : code()
+}
+
+function surroundings({ ambient, tx }: Caller): SavepointPlace['around'] {
+  const message = 'work continued after the rollback of its savepoint; await all of it before it throws'
+  // A transaction of an earlier release has none.
+  const { writes } = tx as Transaction & { readonly writes?: WriteWatch }
+  return (
+    writes && { writes, onPartialWork: (error) => abort(tx, error), onLateWork: () => refuseUnsafe(ambient, message) }
+  )
 }
 
 function isNotFresh(): boolean {

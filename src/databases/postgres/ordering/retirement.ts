@@ -1,6 +1,6 @@
+import { asOwner } from '../branch/phase-two.ts'
 import { type DriverSession, literal, type Row, type Run } from '../driver.ts'
 import { isRefusal, sqlStateOf } from '../errors.ts'
-import { asOwner } from '../phase-two.ts'
 import { isHelper, LIST, pinKey } from './helper-sql.ts'
 
 /** A process that uses the level replaces its helper much sooner. */

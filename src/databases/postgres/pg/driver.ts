@@ -27,9 +27,9 @@ import { PostgresSettings } from '../local-settings.ts'
 import { OWN_TYPES, reparsed } from '../result-values.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
 import { guardPgClient, mayLackSync, PG_CLIENTS, passQuery, pgQuery } from './guarded-client.ts'
+import { canCancel, cancelTarget, destroySocket, mayBeBusy } from './internals.ts'
 import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
-import { canCancel, cancelTarget, destroySocket, mayBeBusy } from './socket.ts'
 
 /** These need no parsers, so they are sent as strings: `pg` copies a configuration property by property, which is slow. */
 const WITHOUT_ROWS = /^(?:BEGIN|COMMIT|ROLLBACK)\b/

@@ -13,12 +13,21 @@ const DESCRIBE = message('D', 'P\0')
 const EXECUTE = message('E', `\0${int32(0)}`)
 const SYNC = message('S', '')
 
-const names = new Map<string, string>()
+/** A prepared statement's name, and the message that binds it without values. */
+interface Target {
+  readonly name: string
+  readonly plainBind: string
+}
+
+const UNNAMED: Target = { name: '', plainBind: bind('', []) }
+const targets = new Map<string, Target>()
 
 /** The same text has the same name in every release, because two of them may share a connection. */
-function nameOf(text: string): string {
-  if (!names.has(text)) names.set(text, `concordat_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`)
-  return names.get(text)!
+function newTarget(text: string): Target {
+  const name = `concordat_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`
+  const target = { name, plainBind: bind(name, []) }
+  targets.set(text, target)
+  return target
 }
 
 /**
@@ -34,15 +43,17 @@ export function encodeStatements(
 ): Buffer {
   let bytes = ''
   for (const statement of statements) {
-    const { text, values = [], isUnnamed } = statement
-    const name = prepared === undefined || isUnnamed === true ? '' : nameOf(text)
+    const { text, values, isUnnamed } = statement
+    const isNamed = prepared !== undefined && isUnnamed !== true
+    const { name, plainBind } = isNamed ? (targets.get(text) ?? newTarget(text)) : UNNAMED
     if (name === '') bytes += parse(name, text)
     else if (prepared?.has(text) === false) {
       // A statement of this name may still exist. To close one that does not is no error.
       bytes += message('C', `S${name}\0`) + parse(name, text)
       prepared.add(text)
     }
-    bytes += bind(name, values) + (statement === described ? DESCRIBE : '') + EXECUTE
+    bytes += values === undefined ? plainBind : bind(name, values)
+    bytes += statement === described ? DESCRIBE + EXECUTE : EXECUTE
   }
   return Buffer.from(syncs ? bytes + SYNC : bytes, 'latin1')
 }
@@ -68,7 +79,7 @@ function int16(value: number): string {
 }
 
 function int32(value: number): string {
-  return int16(value >>> 16) + int16(value)
+  return String.fromCharCode(value >>> 24, (value >>> 16) & 0xff, (value >>> 8) & 0xff, value & 0xff)
 }
 
 function utf8(text: string): string {

@@ -1,5 +1,6 @@
 import {
   ambientTransaction,
+  bindCallback,
   type Call,
   ConnectionWatch,
   callbackOf,
@@ -18,6 +19,7 @@ import {
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { withParameters } from '../local-settings.ts'
+import { queueMembers, watchSuperCalls } from './internals.ts'
 import { PgPipeline } from './pipeline.ts'
 import { setsIsoDates } from './prisma-watch.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
@@ -62,16 +64,9 @@ export function guardPgClient(lendable: Lendable<PgClientShape>): PgClientShape 
 
 /** The members of a client that are replaced in a branch. */
 export function clientMembers(gate: () => PgGate, release: Method): Record<PropertyKey, unknown> {
-  // `super.query()` in a subclass's method would add its query to the driver's own queue.
-  const queryQueue = {
-    length: 0,
-    indexOf: () => -1,
-    push: (made: PgSubmittableShape) => submit(gate(), made, undefined),
-  }
   return {
     query: (...args: unknown[]): unknown => query(gate(), args),
-    queryQueue,
-    _queryQueue: queryQueue,
+    ...queueMembers((made) => submit(gate(), made, undefined)),
     release,
     end: (...args: unknown[]) => refuseCall(gate(), 'client', 'end', args),
     connect: (...args: unknown[]) => refuseCall(gate(), 'client', 'connect', args),
@@ -82,6 +77,7 @@ export function clientMembers(gate: () => PgGate, release: Method): Record<Prope
 export const PG_CLIENTS: WatchedConnections<PgClientShape> = {
   syntax: POSTGRES_SYNTAX,
   methods: ['query'],
+  watchSuperCalls,
   isInTransaction(client) {
     const status = client.getTransactionStatus?.()
     return status === 'T' || status === 'E' ? true : status === 'I' ? false : undefined
@@ -162,7 +158,7 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
   if (close !== undefined) {
     cursor.close = (...args) => {
       isClosed = true
-      return close.apply(cursor, args)
+      return close.call(cursor, ...bindCallback(args))
     }
   }
   const send = (): void => {

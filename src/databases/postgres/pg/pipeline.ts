@@ -7,7 +7,7 @@ import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
 import { encodeStatements } from './extended-messages.ts'
 import type { PgClientShape } from './shapes.ts'
 
-// This file and socket.ts have all use of the private members of `pg`. Without a pipeline, the adapter uses only what `pg` documents.
+// The optional use of the private members of `pg`. internals.ts has those that are always used.
 
 const TESTED_VERSIONS = [8, 11, 23] as const
 

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { AmbientTransaction, Method, Own, Resource } from '../../sql/index.ts'
 import {
   ambience,
@@ -11,6 +12,7 @@ import {
   levelStatement,
   refuseUnsafe,
   runBorrowed,
+  UnsafeCallError,
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { type BranchSql, commandsOf, type Route, sendText } from './branch-sql.ts'
@@ -21,6 +23,12 @@ import { isTemplate, type JsFunction, type JsSqlShape } from './shapes.ts'
 import { tagged } from './tag-function.ts'
 
 type Lease = BorrowedConnection<BranchSql>
+
+/** Identifies the calls of `savepoint` in whose callbacks the code runs. */
+const enclosing = new AsyncLocalStorage<readonly object[]>()
+
+const UNDONE_PARALLEL_WORK =
+  'the rollback of sql.savepoint() also undid a statement that ran in parallel; await the savepoint before you send others'
 
 interface Wrapped {
   readonly resource: string
@@ -135,12 +143,26 @@ async function nested(wrapped: Wrapped, lease: Lease, args: readonly unknown[]):
   return result
 }
 
+/** P10: parallel code shares the session, so the rollback would undo its statements too. Then the branch can only abort. */
 async function savepoint(wrapped: Wrapped, lease: Lease, args: readonly unknown[]): Promise<unknown> {
   const run = (text: string): Promise<unknown> => lease.run({ text, send: (client) => sendText(client, text) })
   const work = isTemplate(args[0]) ? (sql: Method) => sql(...args) : (args.at(-1) as Method)
-  const name = lease.lendable.queue.nextSavepoint()
-  await run(`SAVEPOINT ${name}`)
-  return inScope(wrapped, lease, work, () => run(`ROLLBACK TO SAVEPOINT ${name}`))
+  const { queue } = lease.lendable
+  const name = queue.nextSavepoint()
+  const call = {}
+  const unwatch = queue.watchSavepoint(
+    name,
+    () => enclosing.getStore()?.includes(call) === true,
+    () => queue.work.poison(new UnsafeCallError(UNDONE_PARALLEL_WORK)),
+  )
+  try {
+    await run(`SAVEPOINT ${name}`)
+    return await enclosing.run([...(enclosing.getStore() ?? []), call], () =>
+      inScope(wrapped, lease, work, () => run(`ROLLBACK TO SAVEPOINT ${name}`)),
+    )
+  } finally {
+    unwatch()
+  }
 }
 
 /**

@@ -2,6 +2,7 @@ import { Readable, Stream, Writable } from 'node:stream'
 import type { AmbientTransaction, Call, Method, StatementQueue } from '../../sql/index.ts'
 import { bindCallback, keepContext, POSTGRES_SYNTAX, splitStatements } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
+import { mayHideEnd } from '../statement-rules.ts'
 import { resumeAfter } from './internals.ts'
 import { isVersion3, type JsQueryShape, type JsReservedShape } from './shapes.ts'
 
@@ -72,15 +73,9 @@ export class BranchSql {
   /** The driver reports no transaction status, and not all command tags of a string. So the server is asked for the branch's marker. */
   async #assertInBranch(text: string, isCopying: boolean): Promise<void> {
     const reply = isCopying ? undefined : await this.#run('SHOW concordat.branch').catch(() => undefined)
-    const hasEnded = reply === undefined ? this.#mayEnd(text) : reply.rows[0]?.['concordat.branch'] !== this.queue.gid
+    // The server does not answer during a COPY or after an error.
+    const hasEnded = reply === undefined ? mayHideEnd(text) : reply.rows[0]?.['concordat.branch'] !== this.queue.gid
     if (hasEnded) throw this.queue.escape()
-  }
-
-  /** The server does not answer during a COPY or after an error, and the session may have changed the meaning of backslashes. */
-  #mayEnd(text: string): boolean {
-    return [true, false]
-      .flatMap((hasBackslashEscapes) => splitStatements(text, { kind: 'postgres', hasBackslashEscapes }))
-      .some((statement) => this.queue.work.endingIn(statement) !== undefined)
   }
 }
 

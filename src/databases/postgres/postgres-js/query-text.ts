@@ -8,6 +8,8 @@ const SOURCE = Symbol('source')
 interface Rendering {
   /** See `Call.withValues`. */
   readonly withValues?: boolean
+  /** Treats a fragment that can't be read as a parameter, instead of refusing it. */
+  readonly skipsUnknown?: boolean
   /** Called with each query or helper that becomes a part of the SQL. */
   readonly visit?: (part: object) => void
 }
@@ -54,7 +56,7 @@ export function textOf(source: Source, how: Rendering = {}): string {
 function valueText(value: unknown, how: Rendering): string {
   if (typeof value === 'object' && value !== null) {
     if (Array.isArray(value) && isFragment(value[0])) return value.map((each) => ` ${valueText(each, how)}`).join('')
-    const source = isFragment(value) ? knownSource(value) : sourceOf(value)
+    const source = isFragment(value) && !how.skipsUnknown ? knownSource(value) : sourceOf(value)
     if (source !== undefined) {
       how.visit?.(value)
       return textOf(source, how)

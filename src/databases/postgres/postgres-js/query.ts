@@ -1,6 +1,18 @@
 import { readFileSync } from 'node:fs'
-import { assert, type Deferred, deferred } from '../../../base/index.ts'
-import { attachCallSite, callSite, escapeIn, LEADING, type Method, neededSite, usualSite } from '../../sql/index.ts'
+import { assert, type Deferred, deferred, type Txid } from '../../../base/index.ts'
+import {
+  type AmbientTransaction,
+  ambientTransaction,
+  attachCallSite,
+  callSite,
+  checkSentQuery,
+  escapeIn,
+  LEADING,
+  type Method,
+  neededSite,
+  surroundingTxid,
+  usualSite,
+} from '../../sql/index.ts'
 import type { BranchSql, Route } from './branch-sql.ts'
 import { answerWith, hasStarted, internalsOf, modifiersOf, setOrigin } from './internals.ts'
 import { setSource, textOf } from './query-text.ts'
@@ -14,6 +26,8 @@ export type QueryRouter = () => Route | 'outside' | undefined
 
 type State =
   | { readonly kind: 'unrouted' }
+  /** It was made in `outside()`, and stays out of the transaction around that. One that begins later, such as a saga's step, can have it. */
+  | { readonly kind: 'madeOutside'; readonly around: Txid | undefined }
   /** The driver sends it as usual. */
   | { readonly kind: 'outside' }
   | { readonly kind: 'routed'; readonly route: Route }
@@ -27,6 +41,14 @@ const RECORD = Symbol('record')
 
 /** Fragments for other queries begin differently, and may remain unused. */
 const WRITES = new RegExp(`${LEADING}(?:insert\\s+into|update|delete\\s+from|merge\\s+into|truncate|call)\\s`, 'i')
+
+const WITH = new RegExp(`${LEADING}with\\s`, 'i')
+/** The beginning of a template that does not show its verb, because a fragment or a CTE comes first. */
+const UNDECIDED = new RegExp(`${LEADING}(?:with\\s|$)`, 'i')
+const WRITE_IN_WITH = /\b(?:insert\s+into|delete\s+from|merge\s+into|update(?<!\b(?:for|key)\s+update))\s/i
+
+/** The methods that tie a query to one execution. */
+const ONE_TIME = /^(?:readable|writable|forEach|signal)$/
 
 /** Where each tagged template was first used. Its strings are the same object each time. */
 const origins = new WeakMap<object, Error>()
@@ -48,6 +70,7 @@ export class RecordedQuery {
   #sent: JsQueryShape | undefined
   #isCancelled = false
   readonly #site: Error | undefined
+  readonly #madeIn: AmbientTransaction | undefined
   /** Tells the transaction that the query was not forgotten. */
   readonly #used: (() => void) | undefined
 
@@ -61,12 +84,13 @@ export class RecordedQuery {
     if (source.kind === 'template') keepOrigin(query, source.strings, pool)
     for (const part of this.#parts()) part.#joinBatch()
     const route = router()
-    if (route === 'outside') this.#state = { kind: 'outside' }
+    if (route === 'outside') this.#state = { kind: 'madeOutside', around: surroundingTxid() }
     if (typeof route !== 'object') return
     this.#state = { kind: 'routed', route }
     this.#site = usualSite()
-    const beginning = source.kind === 'template' ? source.strings[0] : source.kind === 'text' ? source.text : ''
-    if (WRITES.test(beginning ?? '')) this.#used = route.tx?.unsent?.(route.resource, () => false)
+    // The enlisted function does not know its transaction.
+    this.#madeIn = route.tx ?? ambientTransaction()
+    if (mustBeSent(source)) this.#used = this.#madeIn?.unsent?.(route.resource, () => false)
     // A wrapper of the original function has awaited it.
     if (hasStarted(query)) this.takeOver()
   }
@@ -91,15 +115,21 @@ export class RecordedQuery {
 
   /** Decides where the query goes. @returns undefined if it goes into no branch by itself */
   route(): Route | undefined {
-    if (this.#state.kind === 'unrouted') {
+    const state = this.#state
+    if (state.kind === 'madeOutside' && state.around === ambientTransaction()?.txid) this.#state = { kind: 'outside' }
+    else if (state.kind === 'unrouted' || state.kind === 'madeOutside') {
       const route = this.router()
       this.#state = typeof route === 'object' ? { kind: 'routed', route } : { kind: 'outside' }
     }
     return 'route' in this.#state ? this.#state.route : undefined
   }
 
-  /** Sends the query, once. @returns undefined if the driver must do that */
+  /** Sends the query once, or again after its transaction has failed. @returns undefined if the driver must send it */
   start(): Promise<unknown> | undefined {
+    const sentIn = this.#state.kind === 'started' ? this.#state.route.tx : undefined
+    const verdict = checkSentQuery(this.#madeIn, sentIn, () => this.#canResend)
+    if (verdict === 'resend') this.#state = { kind: 'unrouted' }
+    else if (verdict !== undefined) return Promise.reject(verdict)
     const route = this.route()
     if (this.#state.kind === 'batched') return this.#state.result.promise
     if (route === undefined) return undefined
@@ -179,6 +209,10 @@ export class RecordedQuery {
     return await result
   }
 
+  get #canResend(): boolean {
+    return this.#source.kind !== 'batch' && !this.modifiers.some(([method]) => ONE_TIME.test(method))
+  }
+
   #modified(query: JsQueryShape): JsQueryShape {
     return this.modifiers.reduce(
       (made, [method, args]) => (Reflect.get(made, method) as Method).call(made, ...args),
@@ -220,6 +254,18 @@ export async function fail(route: Route, error: unknown): Promise<never> {
   // The queue has replaced it.
   if (error instanceof Error) Reflect.set(error, 'stack', stack)
   throw error
+}
+
+/** Whether it is a mistake if the query is never awaited. A file can't be a fragment. */
+function mustBeSent(source: QuerySource): boolean {
+  if (source.kind !== 'template' && source.kind !== 'text') return source.kind === 'file'
+  const parts = source.kind === 'template' ? source.strings : [source.text]
+  const [beginning = ''] = parts
+  if (!UNDECIDED.test(beginning)) return WRITES.test(beginning)
+  // A fragment that writes is noted itself.
+  if (!parts.some((part) => WRITE_IN_WITH.test(part))) return false
+  const text = textOf(source, { skipsUnknown: true })
+  return WRITES.test(text) || (WITH.test(text) && WRITE_IN_WITH.test(text))
 }
 
 function isAborted([method, [signal]]: Modifier): boolean {

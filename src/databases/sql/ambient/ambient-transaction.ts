@@ -28,6 +28,10 @@ export interface AmbientTransaction {
   readonly txid: Txid
   /** The result of `currentTransaction()`; undefined once the transaction has ended. */
   readonly transaction: object | undefined
+  /** Whether the attempt has ended without reporting a commit, or has ended after the rollback of the caller's nested transaction. */
+  readonly hasFailed?: boolean
+  /** Whether it is known that none of its work has committed. */
+  readonly isRolledBack?: boolean
   /**
    * The participant's session in this transaction. The first call opens the branch. @throws TransactionEndedError when
    * the transaction has ended
@@ -45,6 +49,8 @@ export interface AmbientTransaction {
   readonly hooks?: OrmHooks | undefined
   /** Identifies the nested transaction over all databases in which the calling code runs, if there is one. */
   readonly scope?: object | undefined
+  /** Aborts the transaction if the calling code runs in a nested one that was rolled back. */
+  checkScope?(): void
   /** Whether two participants are at work. */
   hasParallelWork?(): boolean
   /** Whether an earlier attempt has failed, and whether a later one may follow. */

@@ -40,7 +40,8 @@ interface Savepoint {
   /** Notifies the transaction that this work has ended. */
   readonly done: () => void
   readonly settings: LocalSettings | undefined
-  readonly errorsBefore: number
+  /** The branch's errors before the savepoint, including those of other senders while it waited for its turn. */
+  errorsBefore: number
   /** Defined as soon as the database has created the savepoint. */
   nested?: NestedTransaction
 }
@@ -138,6 +139,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     this.#savepoint = savepoint
     try {
       await this.#control('begins', [`SAVEPOINT ${name}`])
+      savepoint.errorsBefore = queue.work.errors
       if (this.#savepoint === savepoint)
         savepoint.nested = beginNested(this.tx, resource, this.#branch.session as object)
       return this.#lender.answer('BEGIN')
@@ -175,10 +177,11 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
    */
   release(closes = false): void {
     const { work, resource } = this.lendable.queue
-    if (this.tx.isStrict === true && !closes && this.#savepoint?.errorsBefore === work.errors)
-      work.poison(
-        new UnsafeCallError(`a connection to "${resource}" was released after BEGIN, without COMMIT or ROLLBACK`),
-      )
+    if (!closes && this.#savepoint?.errorsBefore === work.errors) {
+      const message = `a connection to "${resource}" was released after BEGIN, without COMMIT or ROLLBACK`
+      if (this.tx.isStrict === true) work.poison(new UnsafeCallError(message))
+      else if (this.tx.transaction !== undefined) warnOnce(`${message}, so that work is rolled back.`)
+    }
     if (this.#savepoint !== undefined) this.rollback().catch(() => {})
     this.#isReleased = true
   }

@@ -3,6 +3,7 @@ import { BranchStatementRefusedError } from '../errors.ts'
 import type { Syntax } from '../split-statements.ts'
 import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
 import { ambientTransaction } from './context.ts'
+import { refuseLateHelper, refuseLateWork } from './late-work.ts'
 import { PoolWatch } from './pool-watch.ts'
 import type { Method } from './proxies.ts'
 import { checkRawStatement, resourceOfPool } from './raw-pool.ts'
@@ -14,6 +15,13 @@ export interface WatchedConnections<Connection> {
   readonly syntax: Syntax
   /** The methods that send statements. */
   readonly methods: readonly string[]
+  /**
+   * If the connection's class is a subclass, passes every statement that is about to enter the driver's own queue to `called`, because
+   * `super.query()` passes none of `methods`.
+   *
+   * @returns whether it does so
+   */
+  watchSuperCalls?(connection: Connection, called: (args: readonly unknown[], send: () => unknown) => unknown): boolean
   /** Whether the server last reported an open transaction; undefined if the driver does not tell. */
   isInTransaction(connection: Connection): boolean | undefined
   /** Makes the call through the queue of a branch. */
@@ -59,8 +67,9 @@ export class ConnectionWatch<Connection extends object> {
     this.tracker = trackerOf(connection) ?? new TransactionTracker(driver.syntax)
     setTracker(connection, this.tracker)
     const { follow } = driver
+    const isSubclass = driver.watchSuperCalls?.(connection, (args, send) => this.#queued(args, send)) === true
     for (const method of driver.methods) {
-      const isOverridden = definitionsOf(connection, method) > 1
+      const isOverridden = isSubclass || definitionsOf(connection, method) > 1
       const interceptor = intercept(connection, method, (args, send) =>
         this.#called(method, args, follow ? (changed = args) => follow(changed, () => send(changed)) : send),
       )
@@ -105,19 +114,32 @@ export class ConnectionWatch<Connection extends object> {
     const { branch } = this
     if (tx !== undefined && branch?.queue.gid.includes(tx.txid)) return this.#driver.divert(branch, method, args)
     const text = textOf(args[0])
-    const refusal = branch === undefined ? this.#checkUnlent(text) : checkLent(branch, tx, text)
+    const refusal = this.#refusal(tx, text)
     if (refusal !== undefined) return this.#driver.refuse(this.#connection, refusal, args)
-    const statements = branch === undefined ? PoolWatch.of(this.#pool)?.statements : undefined
+    if (branch !== undefined) return send()
+    this.tracker.note(text)
+    const statements = PoolWatch.of(this.#pool)?.statements
     return statements === undefined ? send() : statements.follow(args, send)
   }
 
-  #checkUnlent(text: string | undefined): Error | undefined {
+  /** A statement may have passed `#called` already, so this changes no state. */
+  #queued(args: readonly unknown[], send: () => unknown): unknown {
+    if (wrappedCall.getStore()?.watch === this) return send()
+    const tx = ambientTransaction()
+    const { branch } = this
+    if (tx !== undefined && branch?.queue.gid.includes(tx.txid)) return this.#driver.divert(branch, 'query', args)
+    const refusal = this.#refusal(tx, textOf(args[0]))
+    return refusal === undefined ? send() : this.#driver.refuse(this.#connection, refusal, args)
+  }
+
+  /** Why a statement that is not the branch's own must not be sent. */
+  #refusal(tx: AmbientTransaction | undefined, text: string | undefined): Error | undefined {
+    const late = refuseLateHelper(tx, this.#connection)
+    if (late !== undefined) return late
+    if (this.branch !== undefined) return checkLent(this.branch, tx, text)
     const resource = resourceOfPool(this.#pool)
     const isInTransaction = this.#driver.isInTransaction(this.#connection)
-    const refusal =
-      resource === undefined ? undefined : checkRawStatement(resource, this.tracker, text, isInTransaction)
-    if (refusal === undefined) this.tracker.note(text)
-    return refusal
+    return resource === undefined ? undefined : checkRawStatement(resource, this.tracker, text, isInTransaction)
   }
 }
 
@@ -139,5 +161,6 @@ function checkLent(
       `this connection to "${queue.resource}" belongs to another transaction; take a new one from the pool`,
     )
   const keyword = text === undefined ? undefined : queue.work.endingIn(text)
-  return keyword === undefined ? undefined : new BranchStatementRefusedError(keyword)
+  if (keyword !== undefined) return new BranchStatementRefusedError(keyword)
+  return refuseLateWork(tx, `a connection to "${queue.resource}" was used`)
 }

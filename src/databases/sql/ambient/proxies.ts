@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events'
 import { ambientTransaction, calledWithin } from './context.ts'
+import { noteHelperCall } from './late-work.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: methods are handed through as they are
 export type Method = (...args: any[]) => any
@@ -66,9 +67,12 @@ function standIn<T extends object>(target: T, own: Own, keeps: (key: PropertyKey
 function member(target: object, key: PropertyKey, self: object): unknown {
   const value = read(target, key, self)
   if (value === target) return self
+  // An object such as a repository may hold the raw connection.
+  if (typeof value === 'object') noteHelperCall(ambientTransaction(), target)
   if (typeof value !== 'function' || key === 'constructor' || isClass(value)) return value
   if (LISTENING.has(key)) return (event: unknown, listener: Method) => listen(target, key, self, event, listener)
   return (...args: unknown[]) => {
+    if (!(key in EventEmitter.prototype)) noteHelperCall(ambientTransaction(), target)
     const result: unknown = Reflect.apply(value, needsTarget(key, value) ? target : self, args)
     return result === target ? self : result
   }

@@ -4,6 +4,7 @@ import { warnOnce } from '../warn-once.ts'
 import { RawUse, refuseUnsafe } from './ambient-transaction.ts'
 import { callbackOf, withCallback } from './callbacks.ts'
 import { ambientTransaction, calledWithin, detached, surroundingTxid } from './context.ts'
+import { forgetHelperCalls, refuseLateWork } from './late-work.ts'
 import type { Method } from './proxies.ts'
 import { intercept, type TransactionTracker, trackerOf } from './transaction-tracker.ts'
 
@@ -13,6 +14,8 @@ interface Taken {
 }
 
 const resources = new WeakMap<object, string>()
+/** Marks the callback of a request that has been checked. mysql2 repeats a waiting request in the context of the code that closed a connection. */
+const CHECKED = Symbol('checked')
 
 /** The name under which the pool was first wrapped. */
 export function resourceOfPool(pool: object): string | undefined {
@@ -39,12 +42,16 @@ export function watchRawPool<Connection extends Taken>(
   const take = Reflect.get(pool, method) as Method
   const watching = function (this: unknown, ...args: unknown[]): unknown {
     const callback = callbackOf(args)
+    if (callback !== undefined && CHECKED in callback) return detached(() => take.apply(this, args))
     const refusal = refuseRawPool(resource)
     if (refusal !== undefined) return withCallback(callback, () => Promise.reject(refusal))
     const tx = ambientTransaction()
     const use = rawUse(resource)
-    const taken = (connection?: Connection): void =>
-      use && (connection ? follow(use, connection, sessionOf, tx?.txid) : use.end())
+    const taken = (connection?: Connection): void => {
+      if (tx !== undefined && connection !== undefined) forgetHelperCalls(tx, connection)
+      if (use !== undefined && connection !== undefined) follow(use, connection, sessionOf, tx?.txid)
+      else use?.end()
+    }
     // A pool calls back in the context of the code that freed the connection.
     const answer = (error: unknown, connection: Connection | undefined, ...rest: unknown[]): void => {
       taken(error ? undefined : connection)
@@ -53,8 +60,9 @@ export function watchRawPool<Connection extends Taken>(
       else if (tx?.transaction === undefined) detached(call)
       else calledWithin(tx, call)
     }
+    answer[CHECKED] = true
     const request = (): unknown => take.apply(this, callback === undefined ? args : [...args.slice(0, -1), answer])
-    if (use === undefined) return request()
+    if (tx === undefined) return request()
     // A new connection would keep this transaction's context for all its users.
     const taking = detached(request) as Promise<Connection>
     if (callback === undefined) taking.then(taken, () => taken())
@@ -63,10 +71,11 @@ export function watchRawPool<Connection extends Taken>(
   Object.defineProperty(pool, method, { value: watching, writable: true, configurable: true, enumerable: false })
 }
 
-/** The error for a call of the unwrapped pool, if it is made in a running transaction under `strict`. */
+/** The error for a call of the unwrapped pool, if it is made in a running or failed transaction under `strict`. */
 export function refuseRawPool(resource: string): Error | undefined {
   const tx = ambientTransaction()
-  if (tx?.transaction === undefined || tx.isStrict !== true) return undefined
+  if (tx?.transaction === undefined) return tx && refuseLateWork(tx, `the original pool of "${resource}" was used`)
+  if (tx.isStrict !== true) return undefined
   return refuseUnsafe(
     tx,
     `the original pool of "${resource}" was used in a transaction${atPlace(callSite())}, so its work would commit by itself. ` +
@@ -89,7 +98,8 @@ export function checkRawStatement(
   const tx = ambientTransaction()
   // A transaction that begins in `outside()` is meant to be separate.
   if (tx === undefined && tracker.isOpen !== true) tracker.usedIn = surroundingTxid() ?? tracker.usedIn
-  if (tx?.transaction === undefined || tracker.onlyEnds(text)) return undefined
+  if (tx === undefined || tracker.onlyEnds(text)) return undefined
+  if (tx.transaction === undefined) return refuseLateWork(tx, `a connection to "${resource}" was used`)
   if (tracker.usedIn === tx.txid && tx.isStrict !== true) return undefined
   const what = `a statement${atPlace(callSite())} uses a connection to "${resource}"`
   if (tracker.isOpen === true || isInTransaction === true) {

@@ -1,4 +1,5 @@
 import type { Sender, StatementQueue } from '../statement-queue.ts'
+import { warnOnce } from '../warn-once.ts'
 import { refuseUnsafe } from './ambient-transaction.ts'
 import { callbackOf, withCallback } from './callbacks.ts'
 import { ambientTransaction, surroundingTxid } from './context.ts'
@@ -101,11 +102,9 @@ export function refuseForeign(queue: StatementQueue, isAfterBegin: boolean): Err
   const tx = ambientTransaction()
   if (tx?.transaction === undefined || queue.gid.includes(tx.txid)) return undefined
   // Prisma sends the statements of its own transaction in the context of any concurrent caller, and they are right there.
-  if (isAfterBegin ? surroundingTxid() === undefined : tx.isStrict !== true) return undefined
-  return refuseUnsafe(
-    tx,
-    `this connection to "${queue.resource}" belongs to another transaction; take a new one, or begin a new transaction of the ORM`,
-  )
+  if (isAfterBegin && surroundingTxid() === undefined) return undefined
+  const message = `this connection to "${queue.resource}" belongs to another transaction; take a new one, or begin a new transaction of the ORM`
+  return isAfterBegin || tx.isStrict === true ? refuseUnsafe(tx, message) : void warnOnce(message)
 }
 
 /**

@@ -1,6 +1,7 @@
 import { systemClock, waitAtMost } from '../../../base/index.ts'
 import { type AmbientTransaction, refuseUnsafe } from '../ambient/ambient-transaction.ts'
 import { ambience, ambientTransaction } from '../ambient/context.ts'
+import { refuseLateWork } from '../ambient/late-work.ts'
 import type { Snapshot } from './snapshot.ts'
 
 /** How long the end of a failed attempt waits for its saves. Only the application's own hooks can delay one. */
@@ -26,6 +27,7 @@ interface Attempt<T> {
  * 1. An object gets the state that it had before the attempt first changed or saved it.
  * 2. What was saved in `outside()` is committed, so it is not undone.
  * 3. No transaction uses an object while a save of a failed attempt still runs.
+ * 4. Code that outlives a failed attempt must not change an object, because nothing would undo that.
  */
 export class Restorer<T extends object> {
   readonly #capture: (object: T) => Snapshot
@@ -51,6 +53,7 @@ export class Restorer<T extends object> {
   }
 
   changes(object: T): void {
+    this.#checkLate(object)
     for (const entry of this.#entries(object)) entry.isChanged = true
   }
 
@@ -84,6 +87,17 @@ export class Restorer<T extends object> {
     } finally {
       for (const ended of ends) saves?.delete(ended)
     }
+  }
+
+  /** The ORM itself changes an object that it builds or is still saving. */
+  #checkLate(object: T): void {
+    const tx = ambientTransaction()
+    tx?.checkScope?.()
+    if (tx?.hasFailed !== true || tx.hooks !== undefined) return
+    const saved = [...(this.#attempts.get(tx)?.saves.values() ?? [])]
+    if (this.#building.has(object) || this.#late.has(object) || saved.includes(object)) return
+    const refusal = refuseLateWork(tx, "an ORM's object was changed")
+    if (refusal !== undefined) throw refusal
   }
 
   /** The object's state before the attempt first used it, and before the nested method around this call did. */

@@ -1,8 +1,8 @@
-import { assert, type Gid, toError } from '../../base/index.ts'
-import type { DeferredOpening, IsolationLevel } from '../sql/index.ts'
-import type { DriverSession, Pipeline } from './driver.ts'
-import { explainAccess } from './errors.ts'
-import { CONNECTION_CHECK } from './setup-check.ts'
+import { assert, type Gid, toError } from '../../../base/index.ts'
+import type { DeferredOpening, IsolationLevel } from '../../sql/index.ts'
+import type { DriverSession, Pipeline } from '../driver.ts'
+import { explainAccess } from '../errors.ts'
+import { CONNECTION_CHECK } from '../setup-check.ts'
 
 /**
  * The statements that begin a branch without a pipeline. SET LOCAL ends with the transaction, so at the commit this marker shows whether

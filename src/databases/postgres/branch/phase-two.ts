@@ -1,9 +1,9 @@
-import type { Gid } from '../../base/index.ts'
-import type { PhaseTwoVerb, SettleResult } from '../sql/index.ts'
-import { phaseTwoStep, withCrashPoints } from '../sql/index.ts'
-import { type DriverSession, literal, type Run } from './driver.ts'
-import { isReadOnly, sqlStateOf, standbyError } from './errors.ts'
-import { confirmWait } from './standby-wait.ts'
+import type { Gid } from '../../../base/index.ts'
+import type { PhaseTwoVerb, SettleResult } from '../../sql/index.ts'
+import { phaseTwoStep, withCrashPoints } from '../../sql/index.ts'
+import { type DriverSession, literal, type Run } from '../driver.ts'
+import { isReadOnly, sqlStateOf, standbyError } from '../errors.ts'
+import { confirmWait } from '../standby-wait.ts'
 
 const DONE: SettleResult = { kind: 'done' }
 

@@ -1,8 +1,8 @@
 import pg from 'pg'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
-import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
-import { LocalServers } from '../../demo/local-databases/index.ts'
-import { postgres } from './index.ts'
+import { newIdentity } from '../../../../lab/contracts/resource.contract.ts'
+import { LocalServers } from '../../../demo/local-databases/index.ts'
+import { postgres } from '../index.ts'
 
 const servers = new LocalServers()
 afterAll(() => servers.close())

@@ -1,11 +1,11 @@
-// How to put this ORM on a pool that you have wrapped yourself. Prefer `concordat/typeorm`, which also protects hooks and retries.
+// The recipe of earlier releases, on a pool that the application has wrapped. It protects neither hooks nor retries, but must keep working.
 import { mysql } from 'concordat/mysql'
 import { postgres } from 'concordat/postgres'
 import type { Pool as MysqlPool } from 'mysql2'
 import type { Pool as PgPool } from 'pg'
 import { DataSource } from 'typeorm'
-import type { Bookings } from '../bookings.ts'
-import { Booking, bookings } from '../typeorm.ts'
+import type { Bookings } from '../../../examples/orm/bookings.ts'
+import { Booking, bookings } from '../../../examples/orm/typeorm.ts'
 
 /** TypeORM makes its pool itself, by the driver that it is given: so the driver makes ours. */
 export function overPostgres(pool: PgPool): Promise<Bookings> {

@@ -1,9 +1,9 @@
 import pg from 'pg'
 import Cursor from 'pg-cursor'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
-import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
-import { postgres } from './index.ts'
+import { newIdentity } from '../../../../lab/contracts/resource.contract.ts'
+import { type LocalServer, LocalServers } from '../../../demo/local-databases/index.ts'
+import { postgres } from '../index.ts'
 
 const servers = new LocalServers()
 let server: LocalServer

@@ -1,12 +1,12 @@
-// How to put this ORM on a pool that you have wrapped yourself. Prefer `concordat/mikro-orm`, which also protects hooks and retries.
+// The recipe of earlier releases, on a pool that the application has wrapped. It protects neither hooks nor retries, but must keep working.
 import { MySqlKnexDialect, MikroORM as MysqlOrm } from '@mikro-orm/mysql'
 import { MikroORM as PgOrm, PostgreSqlKnexDialect } from '@mikro-orm/postgresql'
 import { mysql } from 'concordat/mysql'
 import { postgres } from 'concordat/postgres'
 import type { Pool as MysqlPool, PoolConnection } from 'mysql2'
 import type { Pool as PgPool, PoolClient } from 'pg'
-import type { Bookings } from '../bookings.ts'
-import { Booking, bookings } from '../mikro-orm.ts'
+import type { Bookings } from '../../../examples/orm/bookings.ts'
+import { Booking, bookings } from '../../../examples/orm/mikro-orm.ts'
 
 /** Which database it is, the pool knows: MikroORM would create one of the name `dbName`, and switch one connection to it. */
 const OPTIONS = { entities: [Booking], ensureDatabase: false }

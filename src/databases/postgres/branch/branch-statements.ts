@@ -1,12 +1,12 @@
-import type { Clock, Gid } from '../../base/index.ts'
-import { type CommitRow, formatNames, type StatementRules } from '../sql/index.ts'
-import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from './decisions.ts'
-import { literal, type OwnStatement } from './driver.ts'
-import { CHECK_CONNECTION, type ServerProfile } from './setup-check.ts'
-import { PROBE, ProbeSchedule } from './standby-wait.ts'
-import { postgresRules } from './statement-rules.ts'
-import { WITH_CACHED_POSITION, WITH_POSITION } from './wal-position.ts'
-import type { PostgresWitness } from './witness.ts'
+import type { Clock, Gid } from '../../../base/index.ts'
+import { type CommitRow, formatNames, type StatementRules } from '../../sql/index.ts'
+import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from '../decisions.ts'
+import { literal, type OwnStatement } from '../driver.ts'
+import { CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
+import { PROBE, ProbeSchedule } from '../standby-wait.ts'
+import { postgresRules } from '../statement-rules.ts'
+import { WITH_CACHED_POSITION, WITH_POSITION } from '../wal-position.ts'
+import type { PostgresWitness } from '../witness.ts'
 
 const BRANCH = `current_setting('concordat.branch', true) AS branch`
 

@@ -1,0 +1,138 @@
+// The operations in which a part of a program fails, and may leave something behind that a later commit could take along.
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import type { Context, Interpreter } from './interpreter.ts'
+import type { Operation, Side } from './program.ts'
+import type { Client, Row } from './stacks/client.ts'
+import { PlannedError, permitAbort, type Reply, replied } from './trace.ts'
+
+type Of<Kind> = Extract<Operation, { kind: Kind }>
+
+/** Violates a constraint that PostgreSQL checks only when the transaction ends. */
+const DOOMING = [
+  'create temp table if not exists doomed (id int unique deferrable initially deferred) on commit drop',
+  'insert into doomed values (1), (1)',
+]
+
+export function failWork(
+  interpreter: Interpreter,
+  operation: Of<'once' | 'method' | 'entity' | 'doomed' | 'missing'>,
+  context: Context,
+): Promise<unknown> {
+  switch (operation.kind) {
+    case 'once':
+      return once(interpreter, operation, context)
+    case 'method':
+      return method(interpreter, operation, context)
+    case 'entity':
+      return entity(interpreter, operation, context)
+    case 'doomed':
+      return doomed(interpreter, operation.side, context)
+    case 'missing':
+      return missing(interpreter, operation.side, context)
+  }
+}
+
+async function once(interpreter: Interpreter, { side, rest }: Of<'once'>, context: Context): Promise<void> {
+  const { databases, inboxes } = interpreter.app
+  const write = (client: Client, to: Side) => client.insert(undoneRow(interpreter, to, context), 'query')
+  const elsewhere = () => write(databases.b.orm, 'b')
+  if (rest !== 'nothing') permitAbort(context)
+  await databases[side].orm.transaction!((client) => {
+    const work = async (): Promise<void> => {
+      await write(client, side)
+      if (rest === 'elsewhere') await elsewhere()
+    }
+    const late = { late: () => write(client, side), 'late-elsewhere': elsewhere }[rest as string]
+    const run = (failing: () => Promise<never>) =>
+      inboxes[side]!.once(interpreter.tag, failing, { transaction: client.handle })
+    return interpreter.track(catchFailure(interpreter, run, work, late))
+  })
+}
+
+async function method(interpreter: Interpreter, { side, rest }: Of<'method'>, context: Context): Promise<void> {
+  const { databases, concordat, nestedMethod, outside } = interpreter.app
+  const write = (to: Side) => databases[to].orm.insert(undoneRow(interpreter, to, context), 'query')
+  const object = rest === 'late-entity' ? await outside(databases[side].orm.newEntity!) : undefined
+  const late = {
+    nothing: undefined,
+    late: () => write(side),
+    'late-entity': async () => object!.set(undoneRow(interpreter, side, context)),
+    'late-joined': async () => {
+      const joined = () => concordat.transaction(async () => void (await write(side)))
+      void interpreter.track(untilEnd(interpreter).then(joined))
+    },
+  }[rest]
+  if (rest === 'late' || rest === 'late-entity') permitAbort(context)
+  await catchFailure(interpreter, nestedMethod, () => write('a').then(() => write('b')), late)
+  await object?.save()
+}
+
+/** The save after the failure is another request's, which must not find the attempt's change. */
+async function entity(interpreter: Interpreter, { side, isLate }: Of<'entity'>, context: Context): Promise<never> {
+  const { databases, outside } = interpreter.app
+  const object = await outside(databases[side].orm.newEntity!)
+  const change = (): void => object.set(undoneRow(interpreter, side, context))
+  if (!isLate) change()
+  const afterwards = async (): Promise<void> => {
+    await untilEnd(interpreter)
+    if (isLate) change()
+    await outside(object.save)
+  }
+  void interpreter.track(afterwards())
+  throw new PlannedError()
+}
+
+/** A handler that the callback has started begins a transaction while the commit runs, which then fails. */
+async function doomed(interpreter: Interpreter, side: Side, context: Context): Promise<void> {
+  const { databases, concordat, currentTransaction } = interpreter.app
+  const { pool } = databases[side]
+  permitAbort(context)
+  for (const sql of DOOMING) await pool.sql(sql)
+  const handler = async (): Promise<void> => {
+    while (currentTransaction() !== undefined) await nextTurn()
+    await concordat.transaction(() =>
+      replied((reply) => pool.insert(interpreter.newRow(side, reply, context), 'query')),
+    )
+  }
+  void interpreter.track(handler())
+}
+
+function missing(interpreter: Interpreter, side: Side, { attempt }: Context): Promise<void> {
+  const work = async (client: Client, scope: Reply): Promise<void> => {
+    const context = { attempt, nested: { [side]: { client, scopes: [scope] } } }
+    const deleting = client.handle.booking.delete({ where: { id: -2 } }).catch(() => {})
+    const create = (reply: Reply) => client.handle.booking.create({ data: interpreter.newRow(side, reply, context) })
+    await replied((reply) => create(reply).then()).finally(() => deleting)
+  }
+  const { orm } = interpreter.app.databases[side]
+  return replied((scope) => orm.transaction!((client) => interpreter.track(work(client, scope))))
+}
+
+/** Lets `run` call `work`, which then throws. Catches that error, and calls `late` in the async context of the work. */
+async function catchFailure(
+  interpreter: Interpreter,
+  run: (failing: () => Promise<never>) => Promise<unknown>,
+  work: () => PromiseLike<unknown>,
+  late: (() => PromiseLike<unknown>) | undefined,
+): Promise<void> {
+  const planned = new PlannedError()
+  let [resume, rest] = [(): void => {}, Promise.resolve()]
+  const failing = async (): Promise<never> => {
+    await work()
+    rest = interpreter.track(new Promise<void>((resolve) => (resume = resolve)).then(async () => void (await late?.())))
+    throw planned
+  }
+  await run(failing)
+    .catch((error) => error === planned || Promise.reject(error))
+    .finally(() => resume())
+  await rest
+}
+
+/** A row that must never be committed. */
+function undoneRow(interpreter: Interpreter, side: Side, { attempt }: Context): Row {
+  return interpreter.newRow(side, { state: 'failed' }, { attempt })
+}
+
+async function untilEnd({ trace }: Interpreter): Promise<void> {
+  while (trace.end.kind === 'pending') await sleep(1)
+}

@@ -1,0 +1,125 @@
+// The operations that each stand for one mistake of an application. They have no body.
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Context, Interpreter } from './interpreter.ts'
+import type { Body, Operation, Side } from './program.ts'
+import type { Client } from './stacks/client.ts'
+import { isRefusal, PlannedError, permitAbort, type Reply, replied, type Write } from './trace.ts'
+
+type Of<Kind> = Extract<Operation, { kind: Kind }>
+
+type Mistake = Of<
+  'cursor-callback' | 'close-callback' | 'unended' | 'inner' | 'straggler' | 'premade' | 'unsent' | 'self-wait'
+>
+
+/** The lazy writes that were made before `transaction()`. */
+export type Premade = ReadonlyMap<Operation, { readonly query: PromiseLike<unknown>; readonly write: Write }>
+
+export function makeMistake(interpreter: Interpreter, operation: Mistake, context: Context): Promise<unknown> {
+  switch (operation.kind) {
+    case 'cursor-callback':
+      return cursorCallback(interpreter, operation.side, context)
+    case 'close-callback':
+      return closeCallback(interpreter, operation.side, context)
+    case 'unended':
+      return unended(interpreter, operation.side, context)
+    case 'inner':
+      return inner(interpreter, operation.side, context)
+    case 'straggler':
+      return straggler(interpreter, operation, context)
+    case 'premade':
+      return premade(operation, context)
+    case 'unsent':
+      return unsent(interpreter, operation, context)
+    case 'self-wait':
+      return selfWait(interpreter, operation.side, context)
+  }
+}
+
+export function makeInAdvance(interpreter: Interpreter, body: Body): Premade {
+  const make = ({ side }: Of<'premade'>) => {
+    const { orm, pool } = interpreter.app.databases[side]
+    const query = (orm.lazy ?? pool.lazy!)(interpreter.newRow(side, { state: 'pending' }, {}), 'template')
+    return { query, write: interpreter.trace.writes.at(-1)! }
+  }
+  return new Map(body.flatMap((each) => (each.kind === 'premade' ? [[each, make(each)] as const] : [])))
+}
+
+async function premade(operation: Operation, { premade, attempt }: Context): Promise<void> {
+  const { query, write } = premade!.get(operation)!
+  write.attempt = attempt
+  write.reply.state = 'pending'
+  await query
+  write.reply.state = 'done'
+}
+
+function cursorCallback(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {
+  permitAbort(context)
+  const { pool } = interpreter.app.databases[side]
+  const book = (reply: Reply): PromiseLike<unknown> =>
+    pool.sql(`select book(${interpreter.newRow(side, reply, context).id})`)
+  return pool.cursor!(() => interpreter.track(replied(book)), true)
+}
+
+function closeCallback(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {
+  const write = (): Promise<void> =>
+    interpreter.track(insert(interpreter, interpreter.app.databases[side].pool, side, context))
+  return interpreter.through({ side, via: 'borrowed' }, context, (client) => client.closeCursor!(write))
+}
+
+function unended(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {
+  permitAbort(context)
+  return interpreter.through({ side, via: 'borrowed' }, context, async (client) => {
+    await client.sql('begin')
+    await insert(interpreter, client, side, context)
+  })
+}
+
+/** The row must exist if and only if the inner transaction reports a commit. */
+function inner(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {
+  const { concordat, outside } = interpreter.app
+  return interpreter.through({ side, via: 'enlisted' }, context, (client) =>
+    replied((reply) =>
+      outside(() => concordat.transaction(async () => client.insert(interpreter.newRow(side, reply, {}), 'query'))),
+    ).catch((error) => isRefusal(error) || Promise.reject(error)),
+  )
+}
+
+/** As the slower member of a `Promise.all` whose other member has failed. */
+function straggler(interpreter: Interpreter, operation: Of<'straggler'>, context: Context): Promise<unknown> {
+  const { concordat, currentTransaction } = interpreter.app
+  const { side, style, isJoined } = operation
+  const late = async (client: Client): Promise<void> => {
+    while (currentTransaction() !== undefined) await sleep(1)
+    // Time for the rollback, after which the connection is idle.
+    await sleep(10)
+    const write = (): Promise<void> =>
+      replied((reply) => client.insert(interpreter.newRow(side, reply, context), style))
+    await (isJoined ? concordat.transaction(write) : write())
+  }
+  return interpreter.through(operation, context, (client) => {
+    void interpreter.track(late(client))
+    throw new PlannedError()
+  })
+}
+
+function unsent(interpreter: Interpreter, operation: Of<'unsent'>, context: Context): Promise<unknown> {
+  permitAbort(context)
+  return interpreter.through(operation, context, async (client) => {
+    void client.lazy!(interpreter.newRow(operation.side, { state: 'pending' }, context), operation.form)
+    context.attempt!.mustAbort ??= 'a write that was never awaited'
+  })
+}
+
+async function selfWait(interpreter: Interpreter, side: Side, context: Context): Promise<void> {
+  permitAbort(context)
+  const { pool } = interpreter.app.databases[side]
+  await pool.transaction!(() =>
+    insert(interpreter, pool, side, context).catch(() => {
+      context.attempt!.mustAbort ??= 'a write that waited for its own nested transaction'
+    }),
+  )
+}
+
+function insert(interpreter: Interpreter, client: Client, side: Side, context: Context): Promise<void> {
+  return replied((reply) => client.insert(interpreter.newRow(side, reply, context), 'query'))
+}

@@ -1,0 +1,54 @@
+// A callback's code may go on after its transaction has ended: after a timeout, or beside a member of `Promise.all` that has failed. P10
+// forbids the rest of its work to commit. A wrapped database refuses such calls itself, and this file covers the ways around it.
+import { atPlace, callSite } from '../call-sites.ts'
+import { UnsafeCallError } from '../errors.ts'
+import { warnOnce } from '../warn-once.ts'
+import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
+import { ambientTransaction } from './context.ts'
+
+/**
+ * Refuses work that would commit by itself in code that has outlived a failed attempt. Without `strict` it only warns, because a released
+ * program may have started a timer there.
+ */
+export function refuseLateWork(tx: AmbientTransaction | undefined, what: string): Error | undefined {
+  if (tx?.hasFailed !== true) return undefined
+  const message =
+    `${what}${atPlace(callSite())} in code whose transaction has already failed, so this work would not be rolled back. ` +
+    'If that is intended, run it in outside(() => …).'
+  return tx.isStrict === true ? new UnsafeCallError(message) : void warnOnce(message)
+}
+
+/**
+ * A lazy query is sent once, and then repeats its result. If it was made before an attempt that failed, the next transaction that awaits it
+ * needs its work too. A query that the attempt itself has made is not sent again, because a retry makes its own.
+ *
+ * @returns undefined if the result stands
+ */
+export function checkSentQuery(
+  madeIn: AmbientTransaction | undefined,
+  sentIn: AmbientTransaction | undefined,
+  canResend: () => boolean = () => true,
+): 'resend' | Error | undefined {
+  if (sentIn?.hasFailed !== true || madeIn?.hasFailed === true) return undefined
+  const tx = ambientTransaction()
+  if (tx?.transaction === undefined) return undefined
+  if (sentIn.isRolledBack === true && canResend()) return 'resend'
+  return refuseUnsafe(tx, `this query was already sent in ${sentIn.txid}, which failed; make it inside the callback`)
+}
+
+/** The raw connections whose members each transaction has used. A helper method may still hold one when it is idle or has another user. */
+const used = new WeakMap<AmbientTransaction, Set<object>>()
+
+export function noteHelperCall(tx: AmbientTransaction | undefined, connection: object): void {
+  if (tx !== undefined) used.set(tx, (used.get(tx) ?? new Set()).add(connection))
+}
+
+/** Code that outlives a transaction may use the original pool, and get the same connection again. */
+export function forgetHelperCalls(tx: AmbientTransaction, connection: object): void {
+  used.get(tx)?.delete(connection)
+}
+
+export function refuseLateHelper(tx: AmbientTransaction | undefined, connection: object): Error | undefined {
+  if (tx === undefined || tx.transaction !== undefined || used.get(tx)?.has(connection) !== true) return undefined
+  return new UnsafeCallError(`transaction ${tx.txid} has ended, so its connection accepts no more statements`)
+}
