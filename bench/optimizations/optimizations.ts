@@ -1,0 +1,204 @@
+// The mechanisms that exist only for speed, each with the edits that remove it, and the case in which it matters most.
+import { type Edit, edit } from '../../lab/sim/mutants/mutant.ts'
+import type { Mode } from '../builds-load.ts'
+
+export interface Scenario {
+  readonly title: string
+  readonly mode: Mode
+  readonly callers: number
+  readonly hasMariadb: boolean
+}
+
+export interface Optimization {
+  readonly id: string
+  readonly title: string
+  readonly scenario: Scenario
+  readonly edits: readonly Edit[]
+}
+
+const SINGLE: Scenario = { title: 'one database', mode: 'single', callers: 32, hasMariadb: false }
+const DECIDING: Scenario = { ...SINGLE, title: 'deciding database', mode: 'deciding' }
+const MARIADB: Scenario = { ...DECIDING, title: 'MariaDB', hasMariadb: true }
+const EMBEDDED: Scenario = { ...SINGLE, title: 'embedded coordinator', mode: 'embedded' }
+const FLEET: Scenario = { ...SINGLE, title: 'fleet', mode: 'fleet' }
+const QUIET_FLEET: Scenario = { ...FLEET, title: 'fleet, 8 callers', callers: 8 }
+
+export const OPTIMIZATIONS: readonly Optimization[] = [
+  {
+    id: 'pipeline',
+    title: 'The `pg` pipeline',
+    scenario: SINGLE,
+    edits: [
+      edit(
+        'src/databases/postgres/pg/pipeline.ts',
+        'if (!pipelines.has(client)) pipelines.set(client, PgPipeline.#attach(client, pool))\n    return pipelines.get(client)',
+        'return undefined',
+      ),
+      edit(
+        'src/databases/postgres/pg/pipeline.ts',
+        'const pipeline = pipelines.get(client)\n    if (pipeline !== undefined) writeBatch.hold(pipeline.#stream)',
+        'writeBatch.hold((client as any).connection?.stream)',
+      ),
+    ],
+  },
+  {
+    id: 'call-sites',
+    title: 'Sampling call sites',
+    scenario: SINGLE,
+    edits: [edit('src/databases/sql/call-sites.ts', '  if (toRecord === 0) return undefined\n  toRecord -= 1\n', '')],
+  },
+  {
+    id: 'churn-map',
+    title: '`ChurnMap`',
+    scenario: SINGLE,
+    edits: [
+      edit(
+        'src/base/index.ts',
+        "export { ChurnMap } from './churn-map.ts'",
+        'export const ChurnMap: MapConstructor = Map\nexport type ChurnMap<K, V> = Map<K, V>',
+      ),
+    ],
+  },
+  {
+    id: 'on-demand',
+    title: 'A lazy `AbortSignal` and enlisted client',
+    scenario: SINGLE,
+    edits: [
+      edit(
+        'src/databases/sql/cancellation.ts',
+        "Object.defineProperty(this, 'signal', LazyBeginOptions.#SIGNAL)",
+        'this.signal = cancellation.signal',
+      ),
+      edit(
+        'src/databases/sql/cancellation.ts',
+        '#cancellation in options ? options.#cancellation : options.signal',
+        'options.signal',
+      ),
+      edit(
+        'src/databases/sql/branch-lifecycle.ts',
+        "Object.defineProperty(this, 'session', BranchLifecycle.#SESSION)",
+        'this.session = parts.guard()',
+      ),
+    ],
+  },
+  {
+    id: 'standby-probe',
+    title: 'Omitting the standby probe',
+    scenario: SINGLE,
+    edits: [
+      edit(
+        'src/databases/postgres/standby-wait.ts',
+        'this.#isAlwaysDue || cancelledWaits === undefined || this.#clock.monotonicMs() >= this.#plainUntilMs',
+        'true',
+      ),
+      edit(
+        'src/databases/postgres/standby-wait.ts',
+        ",\n    current_setting('synchronous_standby_names') = '' AND current_setting('client_min_messages') <> 'error' AS plain",
+        '',
+      ),
+    ],
+  },
+  {
+    id: 'strings',
+    title: 'Sending control statements as strings',
+    scenario: MARIADB,
+    edits: [
+      edit('src/databases/mysql/driver.ts', 'WITHOUT_ROWS.test(sql)', 'false'),
+      edit('src/databases/postgres/pg/driver.ts', 'WITHOUT_ROWS.test(sql)', 'false'),
+    ],
+  },
+  {
+    id: 'deferred-row',
+    title: 'Deferring the commit row',
+    scenario: DECIDING,
+    edits: [
+      edit(
+        'src/client/deciding-database/deciding-branch.ts',
+        'deferredRows.allows(ageMs) ? store.deferCommitRow?.(session, row) : undefined',
+        'undefined',
+      ),
+    ],
+  },
+  {
+    id: 'compound-prepare',
+    title: 'A compound `XA PREPARE`',
+    scenario: MARIADB,
+    edits: [edit('src/databases/mysql/branch.ts', ' || (isMariadb && hasServerSessionId)', '')],
+  },
+  {
+    id: 'database-batching',
+    title: 'Batching database writes',
+    scenario: DECIDING,
+    edits: [edit('src/databases/sql/write-batch.ts', 'this.sessions < SESSIONS_MIN ||', 'true ||')],
+  },
+  {
+    id: 'coordinator-batching',
+    title: 'Batching coordinator writes',
+    scenario: QUIET_FLEET,
+    edits: [
+      edit('src/client/connection/coordinator-connections.ts', 'gathersWrites: true', 'gathersWrites: false'),
+      edit(
+        'src/client/connection/ack-queue.ts',
+        'if (this.#release !== undefined || this.#connection === undefined) return\n    this.#release = this.#clock.hold?.() ?? (() => {})\n    this.#clock.after(GATHER_MS, () => this.flush())',
+        'if (this.#unsent.length === 1) this.flush()',
+      ),
+    ],
+  },
+  {
+    id: 'wal-position',
+    title: 'Caching the WAL position',
+    scenario: EMBEDDED,
+    edits: [
+      edit(
+        'src/databases/postgres/branch/branch-statements.ts',
+        'profile.hasServerSessionId && profile.withPosition === WITH_POSITION',
+        'false',
+      ),
+    ],
+  },
+  {
+    id: 'group-commit',
+    title: 'Group commit in the client',
+    scenario: FLEET,
+    edits: [
+      edit('src/client/commit/committer.ts', '    const fromMs = groupCommit.preparing()\n', ''),
+      edit('src/client/commit/committer.ts', '      groupCommit.failed()\n', ''),
+      edit('src/client/commit/committer.ts', 'groupCommit.prepared(fromMs)', 'undefined'),
+    ],
+  },
+  {
+    id: 'deferred-begin',
+    title: 'Deferring `BEGIN`',
+    scenario: SINGLE,
+    edits: [edit('src/databases/postgres/postgres.ts', 'mayDeferBegin === true &&', 'false &&')],
+  },
+  {
+    id: 'named-statements',
+    title: 'Named statements in the pipeline',
+    scenario: DECIDING,
+    edits: [
+      edit(
+        'src/databases/postgres/pg/pipeline.ts',
+        'unreliablePools.has(this.#pool) ? undefined : this.#prepared',
+        'undefined',
+      ),
+    ],
+  },
+  {
+    id: 'engine-cache',
+    title: 'Caching storage engines',
+    scenario: MARIADB,
+    edits: [
+      edit(
+        'src/databases/mysql/statements/statement-sender.ts',
+        'this.#parts.engines.isTrusted(this.#keyOf(table)) || ',
+        '',
+      ),
+      edit(
+        'src/databases/mysql/statements/statement-sender.ts',
+        "      if (found.kind === 'accepted') this.#parts.engines.trust(this.#keyOf(table))\n",
+        '',
+      ),
+    ],
+  },
+]
