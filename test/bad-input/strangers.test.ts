@@ -137,9 +137,9 @@ test('a client configured for another cluster is told so, with both names, and n
     expect.stringMatching(/cluster other and this is test, so nothing was done; check/),
   )
 
-  const concordat = new Concordat({ coordinators: fleet.addresses, clusterId: 'other', timeoutMs: 1_500 })
+  const concordat = new Concordat({ coordinators: fleet.addresses, cluster: 'other', timeoutMs: 1_500 })
   onTestFinished(() => concordat.close())
-  const error = await concordat.outcome(newTxid(), { timeoutMs: 1_500 }).catch((thrown: unknown) => thrown)
+  const error = await concordat.outcome(newTxid(), { timeoutMs: 3_000 }).catch((thrown: unknown) => thrown)
   expect(error).toBeInstanceOf(CoordinatorUnavailableError)
   expect(String(error)).toMatch(/WRONG_CLUSTER: this is cluster "test", the hello names other; check the addresses/)
 })

@@ -59,8 +59,8 @@ test('a leader that was paused for longer than its lease decides nothing more, a
   await until('decisions flow again', () => decisions.committed.length > before + 50)
   fleet.signal(old.node, 'SIGCONT')
   await until('the old leader follows', async () => {
-    const status = await fleet.status(old.node)
-    return status?.serving === false && status.leader === next.node
+    const [status, now] = [await fleet.status(old.node), await fleet.leader()]
+    return status?.serving === false && status.leader === now.node
   })
   await decisions.stop()
   await decisions.holdAtLeader(port)

@@ -9,7 +9,8 @@ const FROZEN_MS = 4_000
 test('a follower that was frozen (SIGSTOP) for longer than an election wakes up, disturbs no other and catches up', {
   tags: ['slow'],
 }, async () => {
-  const fleet = await Fleet.start()
+  // The frozen one is the first node, which keeps the short election timeout.
+  const fleet = await Fleet.start({ isSteady: true })
   const port = fleet.port()
   const decisions = new Decisions(fleet)
   decisions.start(port, 32)

@@ -1,15 +1,16 @@
 // @module-tag slow
 import { expect, test } from 'vitest'
 import { CutFleet } from '../support/cut-fleet.support.ts'
+import { SMALL_LOG } from '../support/program.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 
-/** Longer than every timeout that could end a leadership: elections take 300 to 600 ms, silent connections 3 s. */
+/** Longer than every timeout that could end a leadership: elections take at most 3 s, and so do silent connections. */
 const LONG_MS = 4_000
 
 test('a follower that no longer hears its leader, but is heard by all, disturbs no other: the term stays', {
   tags: ['networks'],
 }, async () => {
-  const { net, fleet, ...rest } = await withLeader()
+  const { net, fleet, ...rest } = await withLeader({ raft: { ...SMALL_LOG.raft, electionTimeoutMs: 1_500 } })
   const deaf = fleet.ids.find((id) => id !== rest.leader)!
   net.cut(rest.leader, deaf)
   await pause(LONG_MS)
@@ -45,8 +46,8 @@ test('P6: a leader that hears all others and is heard by none gives up, and the 
   })
 })
 
-async function withLeader() {
-  const world = await CutFleet.start()
+async function withLeader(config = {}) {
+  const world = await CutFleet.start(undefined, config)
   const { node: leader, term } = await until('every node is connected', async () => {
     const status = await world.leader()
     return status.members.every(({ connected, lag }) => connected && lag === 0) && status

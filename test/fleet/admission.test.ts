@@ -25,9 +25,11 @@ test('an application beyond its limit is refused and others are served; when it 
   const txids = [newTxid(), newTxid()]
   const open = txids.map((txid) => greedy.commit({ clusterId, txid, timeoutMs: NEVER_MS, branches: ABSENT }))
   await until('both are open', async () => (await fleet.leader()).transactions.preparing === 2)
-  const refused = await greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 3_000, branches: LOCAL })
-  expect(refused).toMatchObject({ kind: 'refused', code: 'CLIENT_OVER_QUOTA', retryable: true })
-  expect(refused).toMatchObject({ message: expect.stringContaining('2 transactions (clients.openMax)') })
+  const message = expect.stringContaining('2 transactions (clients.openMax)')
+  // If one of its repeated attempts is in flight at the deadline, a request ends with OUTCOME_PENDING instead.
+  await expect
+    .poll(() => greedy.commit({ clusterId, txid: newTxid(), timeoutMs: 3_000, branches: LOCAL }))
+    .toMatchObject({ kind: 'refused', code: 'CLIENT_OVER_QUOTA', retryable: true, message })
   const other = await modest.commit({ clusterId, txid: newTxid(), timeoutMs: NEVER_MS, branches: LOCAL })
   expect(other).toMatchObject({ outcome: { kind: 'committed' } })
   // What frees locks is never refused.

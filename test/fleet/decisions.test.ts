@@ -25,7 +25,7 @@ test('P2, P3: what was answered before, during and after kill -9 of the leader h
   const fleet = await Fleet.start()
   const port = fleet.port()
   const decisions = new Decisions(fleet)
-  decisions.start(port, 64)
+  decisions.start(port, 64, 60_000)
   await until('decisions flow', () => decisions.committed.length > 200)
   const first = await fleet.leader()
   await fleet.kill(first.node)
@@ -57,7 +57,7 @@ test('P3: everything that was decided is still decided after all three lost thei
   const fleet = await Fleet.start()
   const port = fleet.port()
   const decisions = new Decisions(fleet)
-  decisions.start(port, 64)
+  decisions.start(port, 64, 60_000)
   for (let round = 1; round <= 3; round++) {
     const before = decisions.committed.length
     await until('decisions flow', () => decisions.committed.length > before + 200)
@@ -142,7 +142,7 @@ test('SIGTERM: a leader under load finishes what is under way, exits with 0, and
   const fleet = await Fleet.start()
   const port = fleet.port()
   const decisions = new Decisions(fleet)
-  decisions.start(port, 64)
+  decisions.start(port, 64, 60_000)
   for (let round = 1; round <= 3; round++) {
     const before = decisions.committed.length
     await until('decisions flow', () => decisions.committed.length > before + 100)

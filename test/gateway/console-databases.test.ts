@@ -15,7 +15,10 @@ describeEach(['PostgreSQL', 'MariaDB'], (kind) => needsOf(kind))('on %s', (kind)
     const database = await openDatabaseUrl(url)
     onTestFinished(async () => void (await database.close()))
     const shop = await openShop(databaseAt(url, 'shop'))
-    return { url, shop, database, send: database.send, ask: (await startConsole(`shop=${url}`, '--by', 'anna')).ask }
+    const { ask } = await startConsole(`shop=${url}`, '--by', 'anna')
+    // A request waits only two seconds for the search of the tables.
+    await expect.poll(() => ask('sagas?name=none')).toMatchObject({ hasJournal: true })
+    return { url, shop, database, send: database.send, ask }
   }
 
   test('each change of a saga takes effect and records who and why, or says why nothing changed', async () => {
@@ -161,7 +164,9 @@ describeEach(['PostgreSQL', 'MariaDB'], (kind) => needsOf(kind))('on %s', (kind)
     const otherUrl = (await servers.startPostgres()).url()
     const [own, other] = [databaseAt(url, 'shop'), databaseAt(otherUrl, 'stock')]
     const { ask } = await startConsole(`stock=${otherUrl}`, `shop=${url}`)
-    expect((await ask('')).findings).toMatchObject([{ level: 'warn', text: 'No Concordat tables were found.' }])
+    await expect
+      .poll(async () => (await ask('')).findings)
+      .toMatchObject([{ level: 'warn', text: 'No Concordat tables were found.' }])
     const shop = await openShop(own, [other])
     const txid = await commitInBoth(shop.concordat, own, other)
     await expect

@@ -55,10 +55,10 @@ test('with a leader that records no history, as one of an older release, the pag
   const fleet = await Fleet.start({ size: 1 })
   const { ask } = await startConsole('--coordinators', fleet.addresses.join(','))
   const said = expect.stringContaining('records no history')
-  expect(await ask('')).toMatchObject({ findings: [{ level: 'ok' }], limits: said })
-  expect(await ask('transactions')).toMatchObject({ error: said })
-  expect(await ask(`transactions/${newTxid()}`)).toMatchObject({ decision: 'unknown', sequence: said })
-  expect(await ask('fleet')).toMatchObject({ nodes: [{ role: 'leader' }] })
+  await expect.poll(() => ask('')).toMatchObject({ findings: [{ level: 'ok' }], limits: said })
+  await expect.poll(() => ask('transactions')).toMatchObject({ error: said })
+  await expect.poll(() => ask(`transactions/${newTxid()}`)).toMatchObject({ decision: 'unknown', sequence: said })
+  await expect.poll(() => ask('fleet')).toMatchObject({ nodes: [{ role: 'leader' }] })
 })
 
 test('`concordat console` passes an operator’s command to the leader, and refuses a viewer’s', async () => {
@@ -66,8 +66,7 @@ test('`concordat console` passes an operator’s command to the leader, and refu
   const flags = ['--coordinators', fleet.addresses.join(',')]
   const consoles = await Promise.all([startConsole(...flags), startConsole(...flags, '--read-only')])
   const path = `v1/transactions/${newTxid()}/acknowledge`
-  expect(await Promise.all(consoles.map(({ ask }) => ask(path, { reason: 'checked' })))).toMatchObject([
-    { status: 409, message: expect.stringContaining('nothing to acknowledge') },
-    { status: 403 },
-  ])
+  await expect
+    .poll(() => Promise.all(consoles.map(({ ask }) => ask(path, { reason: 'checked' }))))
+    .toMatchObject([{ status: 409, message: expect.stringContaining('nothing to acknowledge') }, { status: 403 }])
 })

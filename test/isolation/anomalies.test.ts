@@ -77,7 +77,12 @@ function suite([first, second]: Pair): void {
   let databases: readonly [Database, Database]
   let concordat: Concordat
   const embedded = (dataDir: string): Promise<Concordat> =>
-    Concordat.embedded({ dataDir, resources: databases.map(({ resource }) => resource), timeoutMs: 600_000, logger })
+    Concordat.embedded({
+      data: dataDir,
+      resources: databases.map(({ resource }) => resource),
+      timeoutMs: 600_000,
+      logger,
+    })
 
   beforeAll(async () => {
     databases = await Promise.all([databaseOf(first, 0), databaseOf(second, first === second ? 1 : 0)])

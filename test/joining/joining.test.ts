@@ -244,9 +244,8 @@ describe('a call that was not reported', () => {
         headers: await tx.headers({ optional: true }),
       })
       expect(lost.status).toBe(200)
-      expect(joins.openCount).toBe(1)
+      expect([joins.openCount, called.joins.openCount]).toEqual([1, 1])
     })
-    expect(called.joins.openCount).toBe(1)
     // Long before its transaction's 20 s are over.
     await until('it has found out', () => called.joins.openCount === 0)
     await places.quiet()

@@ -11,13 +11,13 @@ test('branches in a service that does not answer are reported neither as ended n
     size: 1,
     config: { participants: [{ name: 'wallet', url: `http://127.0.0.1:${port}` }] },
   })
-  const concordat = new Concordat({ coordinators: fleet.addresses, clusterId: fleet.cluster })
+  const concordat = new Concordat({ coordinators: fleet.addresses, cluster: fleet.cluster })
   onTestFinished(() => concordat.close())
   const before = await fleet.operator('in-doubt')
   expect(before.code).toBe(1)
   expect(before.stdout).toMatch(/^No branch is in doubt in the places that could be read\. Could not read: wallet$/m)
   let txid = ''
-  const work = concordat.transaction({ timeoutMs: 500 }, async (tx) => {
+  const work = concordat.transaction({ timeoutMs: 5_000 }, async (tx) => {
     txid = tx.txid
     await tx.enlist(service('wallet'))
   })

@@ -12,7 +12,7 @@ async function loaded(fleet: Fleet): Promise<void> {
 }
 
 test('a wiped directory under a known id is refused, and the others go on', { tags: ['slow'] }, async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   await loaded(fleet)
   const { node: leader } = await fleet.leader()
   const wiped = fleet.ids.find((id) => id !== leader)!
@@ -26,7 +26,7 @@ test('a wiped directory under a known id is refused, and the others go on', { ta
 })
 
 test('a directory from the past under a known id is refused, and the others go on', { tags: ['slow'] }, async () => {
-  const fleet = await Fleet.start()
+  const fleet = await Fleet.start({ isSteady: true })
   await loaded(fleet)
   const { node: leader } = await fleet.leader()
   const old = fleet.ids.find((id) => id !== leader)!

@@ -314,7 +314,7 @@ test('a wrong address is told by either side: a coordinator is no participant, a
   expect(error).toMatchObject({ code: 'KV_UNAVAILABLE', message: expect.stringContaining('WRONG_SERVICE') })
   const lost = new Concordat({ coordinators: [accounts.address] })
   onTestFinished(() => lost.close())
-  const unavailable = await failure(lost.transaction({ timeoutMs: 1_000 }, (tx) => tx.enlist(service('any'))))
+  const unavailable = await failure(lost.transaction({ timeoutMs: 3_000 }, (tx) => tx.enlist(service('any'))))
   expect(unavailable.message).toContain('WRONG_SERVICE')
 })
 

@@ -102,9 +102,8 @@ test('on SIGTERM a process commits the step under way, and leaves the next one t
 
 test('S5: a process that stood still in a step commits nothing when another one has taken its saga', async () => {
   const { start, booked, data } = await prepare('s5')
-  const frozen = start({ PAUSE_MS: '1000' })
+  const frozen = start({ FREEZES: 'yes' })
   await frozen.says(/works/)
-  frozen.child.kill('SIGSTOP')
   const next = start({ DATA: join(data, 'another') })
   await next.ended
   expect(next.stdout).toBe('works in flights\nbooked\n')

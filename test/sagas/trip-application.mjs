@@ -11,6 +11,7 @@ const trip = trips.define('trip', async (saga) => {
     await saga.step(database.name, async () => {
       await database.query("insert into booked values ('a place')")
       console.log(`works in ${database.name}`)
+      if (process.env.FREEZES) process.kill(process.pid, 'SIGSTOP')
       await pause(Number(PAUSE_MS))
     })
   }
