@@ -95,6 +95,7 @@ async function runHook(hook: Hook, txid: Txid, logger: Logger): Promise<void> {
 }
 
 function isAmbiguous({ savepoints, own }: Registered): boolean {
+  if (isUndone(own.filter(({ hasContext }) => hasContext))) return false
   return isUndone(savepoints) && (!isUndone(own) || savepoints.flatMap(withOuter).some(({ isUnclear }) => isUnclear))
 }
 

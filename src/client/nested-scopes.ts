@@ -19,8 +19,16 @@ import { type Level, Scope } from './scope.ts'
 interface Database {
   readonly queue: StatementQueue
   readonly send: (sql: string) => Promise<unknown>
-  /** The scopes whose savepoints exist for the next statement, and whether each began inside of an ORM's own transaction. */
-  readonly scopes: Map<Scope, boolean>
+  /** The scopes whose savepoints exist for the next statement. */
+  readonly scopes: Map<Scope, Start>
+}
+
+/** A branch at the start of a scope. */
+interface Start {
+  /** Whether an ORM's own transaction was open. */
+  readonly isOwned: boolean
+  /** The application's innermost savepoint. The end of the scope removes all later ones. */
+  readonly savepoint: Savepoint | undefined
 }
 
 /** Statements that set or end a savepoint. */
@@ -145,14 +153,19 @@ export class NestedScopes implements Scopes {
     scope.state = state
     return this.#inAll((database) => {
       // It waits for an ORM's transaction that began later, because it would remove that one's savepoint too.
-      const sender = database.scopes.get(scope) === true ? 'guest' : scope
-      return this.#send(database, scope, { statements, sender, onSent: () => database.scopes.delete(scope) })
+      const sender = database.scopes.get(scope)?.isOwned === true ? 'guest' : scope
+      const onSent = (): void => {
+        database.queue.work.savepoint = database.scopes.get(scope)?.savepoint
+        database.scopes.delete(scope)
+      }
+      return this.#send(database, scope, { statements, sender, onSent })
     })
   }
 
   /** As a guest, because the caller may be inside of an ORM's own transaction. */
   #set(database: Database, scope: Scope): Promise<void> {
-    const onSent = (): unknown => database.scopes.set(scope, database.queue.isOwned)
+    const { queue, scopes } = database
+    const onSent = (): unknown => scopes.set(scope, { isOwned: queue.isOwned, savepoint: queue.work.savepoint })
     return this.#send(database, scope, { statements: [`SAVEPOINT ${scope.name}`], sender: 'guest', onSent })
   }
 

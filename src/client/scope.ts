@@ -12,7 +12,7 @@ export interface Level {
 /** One nested transaction. To hooks it is one savepoint, however many databases it uses. */
 export class Scope implements Level, Savepoint {
   readonly isUnclear = false
-  /** A hook finds its scope in the async context. */
+  readonly hasContext = true
   readonly isCallerInside = true
   readonly #restores: (() => void)[] = []
   readonly owner: object

@@ -238,6 +238,48 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     expect(await app.stored('waits:')).toEqual(['0', '1', '2'])
   })
 
+  function noteFate(calls: string[], name: string): void {
+    afterCommit(() => calls.push(`${name} committed`))
+    afterRollback(() => calls.push(`${name} rolled back`))
+  }
+
+  test("a failed nested method rolls back its hooks, also beside an ORM's parallel transactions", async () => {
+    const calls: string[] = []
+    const method = async (): Promise<never> => {
+      const client = await app.flights.pool.connect()
+      await Promise.all([client.query('select 1'), client.query('begin')])
+      noteFate(calls, 'inner')
+      await client.query('commit')
+      client.release()
+      return fail()
+    }
+    await app.global.required(() => failure(app.global.nested(method)))
+    expect(calls).toEqual(['inner rolled back'])
+  })
+
+  test("a failed nested method keeps the hooks of the ORM's transaction around it", async () => {
+    const calls: string[] = []
+    await app.global.required(() =>
+      app.orm.transaction(async () => {
+        noteFate(calls, 'before')
+        await failure(app.global.nested(fail))
+        noteFate(calls, 'after')
+      }),
+    )
+    expect(calls).toEqual(['before committed', 'after committed'])
+  })
+
+  test('a savepoint that a nested method left open does not hide an earlier one of the same name', async () => {
+    const calls: string[] = []
+    await app.global.required(async () => {
+      await app.flights.query('savepoint mine')
+      noteFate(calls, 'outer')
+      await app.global.nested(() => app.flights.query('savepoint mine'))
+      await app.flights.query('rollback to savepoint mine')
+    })
+    expect(calls).toEqual(['outer rolled back'])
+  })
+
   test("the hooks of an ORM's integration follow a nested method, and its objects are restored at once", async () => {
     const calls: string[] = []
     await app.global.required(async () => {

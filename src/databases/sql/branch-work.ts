@@ -146,12 +146,14 @@ export class BranchWork {
   /**
    * @param commands command tags, if the driver reports them; without them the statement may have written
    * @param text the SQL, if it is known
+   * @param isOfScope see `Statement`
    */
-  succeeded(commands: readonly string[], text: string | undefined): void {
+  succeeded(commands: readonly string[], text: string | undefined, isOfScope = false): void {
     if (commands.length === 0 || !commands.every((tag) => READING_COMMANDS.has(tag))) this.#mayHaveWritten = true
     if (commands.includes('ROLLBACK')) this.rollbacks += 1
     if (text === undefined || !commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) return
     this.#apply(savepointEvent(text))
+    if (isOfScope) return
     const hasParallelWork = ambientTransaction()?.hasParallelWork?.() === true
     for (const statement of this.#split(text)) {
       const verb = SAVEPOINT_STATEMENT.exec(statement)?.groups?.verb?.toLowerCase()

@@ -179,11 +179,9 @@ export class StatementQueue {
       if (this.#observers !== undefined) for (const observer of this.#observers) observer(text, isOfScope)
       isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
-      const { savepoint } = this.work
-      this.#succeeded(commandsOf(result), text, sender)
-      if (isOfScope) this.work.savepoint = savepoint
+      this.#succeeded(commandsOf(result), text, sender, isOfScope)
       // The code whose statement it waited for goes on in parallel, and may register a hook.
-      else if (nests && mustWait && this.work.savepoint !== undefined) this.work.savepoint.isUnclear = true
+      if (nests && mustWait && this.work.savepoint !== undefined) this.work.savepoint.isUnclear = true
       // An interrupted SLEEP() or GET_LOCK() of MySQL returns as usual.
       if (this.#lost !== undefined) throw this.#lost
       return result
@@ -306,8 +304,8 @@ export class StatementQueue {
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
   }
 
-  #succeeded(commands: readonly string[], text: string | undefined, sender: Sender): void {
-    this.work.succeeded(commands, text)
+  #succeeded(commands: readonly string[], text: string | undefined, sender: Sender, isOfScope = false): void {
+    this.work.succeeded(commands, text, isOfScope)
     const escaped = this.checkServer(commands, text)
     if (escaped !== undefined) throw escaped
     const nested = this.#nested

@@ -10,6 +10,8 @@ export interface Savepoint {
   isRolledBack: boolean
   /** Whether the running code is known to be inside of it: see `noteResponse`. */
   isCallerInside: boolean
+  /** Whether the async context shows which code is inside of it, whatever runs in parallel. */
+  readonly hasContext?: true
 }
 
 export interface SavepointEvent {
