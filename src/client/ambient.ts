@@ -21,7 +21,15 @@ import type { Transaction } from './transaction.ts'
 type SurroundingTransaction = Transaction &
   Pick<
     ActiveTransaction,
-    'branchIn' | 'isDeciding' | 'abortWith' | 'isolationOf' | 'usedRaw' | 'hooks' | 'scopes' | 'hasParallelWork'
+    | 'branchIn'
+    | 'isDeciding'
+    | 'abortWith'
+    | 'interrupt'
+    | 'isolationOf'
+    | 'usedRaw'
+    | 'hooks'
+    | 'scopes'
+    | 'hasParallelWork'
   >
 
 /** How many statements run in one resource, and which line started the first, if that was recorded. */
@@ -126,6 +134,10 @@ export class Ambient implements AmbientTransaction {
 
   abortWith(error: Error): void {
     this.#tx?.abortWith(error)
+  }
+
+  interrupt(error: Error): void {
+    this.#tx?.interrupt(error)
   }
 
   forbidRepeat(reason: string): void {

@@ -270,7 +270,7 @@ export abstract class TransactionLifecycle {
   }
 
   /** Aborts the transaction and makes `transaction()` throw at once. */
-  protected interrupt(cause: Error): void {
+  interrupt(cause: Error): void {
     this.#apply({ kind: 'interrupt', cause })
     this.dispose()
     if (this.isDying) this.#stopWaiting?.(this.abortCause)

@@ -32,6 +32,7 @@ export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './ambien
 export { type Savepoint, withOuter } from './ambient/savepoints.ts'
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
 export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/statement-gate.ts'
+export { StreamWatch } from './ambient/stream-watch.ts'
 export {
   inTrackedScope,
   intercept,

@@ -1,4 +1,5 @@
-import { DriverMissingError, snapshot } from '../../sql/index.ts'
+import { AsyncResource } from 'node:async_hooks'
+import { ambientTransaction, DriverMissingError, keepContext, type Method, snapshot } from '../../sql/index.ts'
 import type { CoreConnectionShape } from '../shapes.ts'
 import { sqlOf } from './statement-text.ts'
 
@@ -12,9 +13,20 @@ const DEPTH_MAX = 4
 export function copyArguments(method: string, [given, values]: readonly unknown[]): readonly unknown[] {
   assertMysql2Call(given)
   const copy = method === 'query' ? copyValue : snapshot
-  const statement = snapshot(given) as { values?: unknown }
+  const statement = snapshot(given) as { values?: unknown; infileStreamFactory?: Method }
   if (statement !== given && statement.values !== undefined) statement.values = copy(statement.values)
+  if (statement !== given && statement.infileStreamFactory && ambientTransaction()?.isStrict === true)
+    statement.infileStreamFactory = inCallerContext(statement.infileStreamFactory)
   return values === undefined || typeof values === 'function' ? [statement] : [statement, copy(values)]
+}
+
+/** The driver creates and reads the file of a LOAD DATA in its connection's context. Released programs may rely on that. */
+function inCallerContext(factory: Method): Method {
+  return AsyncResource.bind((path: string) => {
+    const stream: object = factory(path)
+    keepContext(stream, ['read'])
+    return stream
+  })
 }
 
 /** Prisma's adapter takes any pool for one of the driver `mariadb`, and would misread every result. Only that driver has this option. */

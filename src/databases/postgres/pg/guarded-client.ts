@@ -4,6 +4,7 @@ import {
   type Call,
   ConnectionWatch,
   callbackOf,
+  intercept,
   keepContext,
   LENDABLE,
   type Lendable,
@@ -11,6 +12,7 @@ import {
   POSTGRES_SYNTAX,
   refuseCall,
   type StatementGate,
+  StreamWatch,
   sessionGate,
   snapshot,
   view,
@@ -48,6 +50,7 @@ interface Config {
   /** pg-query-stream has its statement here. */
   readonly cursor?: Config
   close?: Method
+  read?: Method
 }
 
 /**
@@ -150,8 +153,9 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
   if (given !== undefined) config.callback ??= given
   // A COPY stream reads the socket itself, so its events come from no handler.
   keepContext(config, ambientTransaction()?.isStrict === true ? [...HANDLERS, 'emit'] : HANDLERS)
-  const handleError = config.handleError.bind(config)
   const cursor = config.cursor ?? config
+  const watch = watchCursor(config, cursor)
+  const handleError = config.handleError.bind(config)
   const { close } = cursor
   let [isSent, isClosed] = [false, false]
   // A cursor that is closed before it is sent would be opened afterwards, and never end.
@@ -173,6 +177,7 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
       complete?.(message, connection)
     }
     queue.work.hasStreamed = true
+    watch?.sentIn(queue)
     passQuery(client, 'application', config)
     isSent = true
   }
@@ -182,6 +187,23 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
     (error) => handleError(error, client.connection),
   )
   return config
+}
+
+/** A cursor waits for its reader until the first `read`, and after each batch. */
+function watchCursor(config: PgSubmittableShape, cursor: Config): StreamWatch | undefined {
+  if (cursor.read === undefined || cursor.close === undefined || !('handlePortalSuspended' in config)) return undefined
+  const watch = new StreamWatch()
+  const follow = (target: object, method: string, isPaused: boolean): unknown =>
+    intercept(target, method, (_args, call) => {
+      watch.setPaused(isPaused)
+      return call()
+    })
+  watch.setPaused(true)
+  follow(config, 'handlePortalSuspended', true)
+  follow(config, 'handleReadyForQuery', false)
+  follow(config, 'handleError', false)
+  follow(cursor, 'read', false)
+  return watch
 }
 
 export function commandsOf(result: unknown): readonly string[] {

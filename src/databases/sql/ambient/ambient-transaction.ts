@@ -61,6 +61,8 @@ export interface AmbientTransaction {
   readonly isStrict?: boolean
   /** Makes the transaction abort with `error`, even if its callback goes on and returns. */
   abortWith?(error: Error): void
+  /** The same, without waiting for the callback. */
+  interrupt?(error: Error): void
   /** The isolation level that was requested for this database. */
   isolationOf?(participant: string): string | undefined
   /** The application used a database's unwrapped pool. */
