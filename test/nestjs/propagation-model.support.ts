@@ -44,6 +44,27 @@ export function programs(hasParallelWork: boolean): fc.Arbitrary<Call> {
   return fc.noBias(call)
 }
 
+/** `write`, a statement, or a nested method. */
+export type SavepointStep = string | { readonly steps: readonly SavepointStep[]; readonly fails: boolean }
+
+const SAVEPOINT_STATEMENTS = ['savepoint', 'savepoint', 'release savepoint', 'rollback to savepoint'].flatMap((verb) =>
+  ['a', 'b'].map((name) => `${verb} ${name}`),
+)
+
+export const savepointPrograms: fc.Arbitrary<readonly SavepointStep[]> = fc
+  .letrec<{ steps: SavepointStep[] }>((tie) => ({
+    steps: fc.array(
+      fc.oneof(
+        { maxDepth: 2, depthSize: 'max' },
+        fc.constant('write'),
+        fc.constantFrom(...SAVEPOINT_STATEMENTS),
+        fc.record({ steps: tie('steps'), fails: fc.boolean() }),
+      ),
+      { minLength: 1, maxLength: 5 },
+    ),
+  }))
+  .steps.map((steps) => ['savepoint a', 'write', 'savepoint b', ...steps])
+
 /** A transaction, or a nested one. */
 interface Unit {
   readonly writes: string[]

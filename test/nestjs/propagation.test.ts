@@ -18,7 +18,14 @@ import { ClsPluginConcordat, type ConcordatAdapter } from '../../src/exports/nes
 import { AmbientWorld } from '../ambient/ambient.support.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { ClsMethods, GlobalMethods, startApplication } from './application.support.ts'
-import { type Call, model, programs, type Step } from './propagation-model.support.ts'
+import {
+  type Call,
+  model,
+  programs,
+  type SavepointStep,
+  type Step,
+  savepointPrograms,
+} from './propagation-model.support.ts'
 
 const FAILURE = new Error('sold out')
 const fail = (): Promise<never> => Promise.reject(FAILURE)
@@ -55,7 +62,7 @@ async function start(world: AmbientWorld) {
       .sort()
   }
   const methods = { global: application.get(GlobalMethods), cls: application.get(ClsMethods) }
-  return { application, flights, orm, outbox, write, stored, methods, ...methods }
+  return { application, flights, payments, hotels, orm, outbox, write, stored, methods, ...methods }
 }
 
 describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
@@ -279,6 +286,40 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     })
     expect(calls).toEqual(['outer rolled back'])
   })
+
+  test.for(['pg', 'postgres.js', 'mysql2'] as const)(
+    'hooks agree with the rows in any mix of nested methods and savepoints in SQL: %s',
+    async (writer) => {
+      const send = {
+        pg: (text: string) => app.flights.query(text),
+        'postgres.js': (text: string) => app.payments.pool.unsafe(text),
+        mysql2: (text: string) => app.hotels.query(text),
+      }[writer]
+      let kept = 0
+      const property = fc.asyncProperty(savepointPrograms, async (program) => {
+        const [prefix, written, calls] = [`run ${runs++}:`, [] as string[], [] as string[]]
+        const step = async (each: SavepointStep): Promise<unknown> => {
+          if (typeof each === 'object')
+            return app.global.nested(() => run(each.steps).then(() => each.fails && fail())).catch(() => {})
+          if (each !== 'write') return send(each)
+          const name = String(written.length)
+          await app.write[writer](prefix + name)
+          written.push(name)
+          return noteFate(calls, name)
+        }
+        const run = async (steps: readonly SavepointStep[]): Promise<void> => {
+          for (const each of steps) await step(each)
+        }
+        // A program fails if it names a savepoint that is gone, but it is never too unclear.
+        await app.global.required(() => run(program)).catch(({ code }) => expect(code).not.toBe('UNSAFE_CALL'))
+        const stored = await app.stored(prefix)
+        kept += stored.length
+        expect(calls).toEqual(written.map((name) => `${name} ${stored.includes(name) ? 'committed' : 'rolled back'}`))
+      })
+      await fc.assert(property, { seed: SEED, numRuns: amount(60, 2_000) })
+      expect(kept).toBeGreaterThan(0)
+    },
+  )
 
   test("the hooks of an ORM's integration follow a nested method, and its objects are restored at once", async () => {
     const calls: string[] = []
