@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { DataTypes, Sequelize, type Transaction } from 'sequelize'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { packagesFolder } from '../../scripts/lib/packages.mjs'
@@ -269,6 +269,43 @@ describe('Sequelize', { tags: ['slow'] }, () => {
       await debit()
     })
     expect((await account.reload()).cents).toBe(90)
+  })
+
+  test('an unmarked change that a failed attempt left in a JSON value causes a warning, and is refused under strict', async () => {
+    const { sequelize, Account } = await open('postgres')
+    await using strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })
+    const account = await Account.create({ data: { n: 0 } })
+    const count = (load: () => Untyped, attempts = 0) =>
+      strict.transaction({ attempts: 2 }, async () => {
+        const loaded = await load()
+        loaded.data.n += 1
+        if (++attempts === 1) throw CONFLICT
+        await loaded.changed('data', true).save()
+      })
+    await expect(count(() => account)).rejects.toThrow('changed in place')
+
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    await world.concordat.transaction(() => account.data)
+    expect(warn).toHaveBeenCalledWith(expect.stringContaining('changed in place'), 'ConcordatWarning')
+
+    await count(() => account.reload())
+    await count(() => Account.findByPk(account.id))
+    expect((await account.reload()).data).toEqual({ n: 2 })
+
+    const undone = () => runNested(() => Promise.reject(new Error(`${++account.data.n}`)))
+    await expect(strict.transaction(() => undone().catch(() => account.data))).rejects.toThrow('changed in place')
+  })
+
+  test("a retry may read a JSON value with another request's marked change", async () => {
+    const { sequelize, Account } = await open('postgres')
+    await using strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })
+    const account = await Account.create({ data: { list: [] } })
+    const otherRequest = AsyncLocalStorage.bind(() => IDIOMS['change JSON in place']!(account, undefined))
+    await strict.transaction({ attempts: 2 }, async () => {
+      if (account.data.list.length === 0) await otherRequest().then(() => Promise.reject(CONFLICT))
+    })
+    expect(account.data).toEqual({ list: [1] })
   })
 
   test('version 7 is refused at startup', { tags: ['sequelize-7'] }, () => {

@@ -2,8 +2,9 @@
 import { EntitySchema, MikroORM } from '@mikro-orm/postgresql'
 import { expect, test } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
+import { isSameContent } from '../../src/databases/sql/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
-import { contentOf, isSameContent } from '../../src/integrations/mikro-orm/entity-content.ts'
+import { contentOf } from '../../src/integrations/mikro-orm/unit-of-work.ts'
 
 class Money {}
 class Tag {}

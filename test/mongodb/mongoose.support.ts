@@ -54,7 +54,7 @@ export const initial = () => ({
   address: { floor: 0 },
 })
 
-const CHANGES: Readonly<Record<string, (order: Untyped) => unknown>> = {
+export const CHANGES: Readonly<Record<string, (order: Untyped) => unknown>> = {
   subtract: (order) => (order.cents -= 10),
   $inc: (order) => order.$inc('cents', 3),
   push: (order) => order.tags.push(1),

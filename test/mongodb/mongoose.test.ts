@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import fc from 'fast-check'
 import mongoose from 'mongoose'
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -7,7 +8,7 @@ import { deferred } from '../../src/base/index.ts'
 import { afterCommit, type Concordat, runNested } from '../../src/client/index.ts'
 import { outside, Snapshot } from '../../src/databases/sql/index.ts'
 import { mongooseDatabase } from '../../src/integrations/mongoose/index.ts'
-import { CONFLICT, checkPrograms, initial, open, program } from './mongoose.support.ts'
+import { CHANGES, CONFLICT, checkPrograms, initial, open, program } from './mongoose.support.ts'
 import { Shops } from './shop.support.ts'
 
 const shops = new Shops()
@@ -52,6 +53,35 @@ describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
       await visit()
     })
     expect((await Guest.findById(guest._id)).visits).toBe(1)
+  })
+
+  test('under strict, a retry is refused if the failed attempt left an unmarked change in a mixed path', async () => {
+    const { Order, concordat } = await open(shops)
+    const order = await Order.create(initial())
+    const count = (load: () => Untyped, attempts = 0) =>
+      concordat.transaction({ attempts: 2 }, async () => {
+        const loaded = await load()
+        loaded.extra.n += 1
+        if (++attempts === 1) throw CONFLICT
+        loaded.markModified('extra')
+        await loaded.save()
+      })
+    await expect(count(() => order)).rejects.toThrow('changed in place')
+    await count(() => Order.findById(order._id))
+    expect(await Order.distinct('extra.n')).toEqual([1])
+  })
+
+  test("a retry may read a document with another request's changes", async () => {
+    const { Order, concordat } = await open(shops)
+    const inOtherRequest = AsyncLocalStorage.snapshot()
+    for (const change of Object.values(CHANGES)) {
+      const order = await Order.create(initial())
+      const reading = retried(concordat, async () => {
+        for (const path of Object.keys(initial())) order.get(path)
+        inOtherRequest(change, order)
+      })
+      await expect(reading, String(change)).resolves.toBeUndefined()
+    }
   })
 
   test('every kind of query gets the session, also as a cursor and in useDb(), but not in outside()', async () => {

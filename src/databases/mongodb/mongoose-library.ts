@@ -5,6 +5,7 @@ import {
   isMutable,
   mayUseInternals,
   missingMember,
+  observeMethod,
   refuseUnsafe,
 } from '../sql/index.ts'
 import { type MongooseDocument, mongooseDocuments, topLevelOf } from './mongoose-documents.ts'
@@ -98,9 +99,9 @@ function getterKey({ Document }: MongooseLibrary): symbol | undefined {
 
 function interceptChanges(library: MongooseLibrary): void {
   const { Document, Model } = library
-  const note = (document: MongooseDocument, event: 'reads' | 'changes'): void => {
+  const noteChange = (document: MongooseDocument): void => {
     const topLevel = topLevelOf(document)
-    if (isTracked(topLevel)) mongooseDocuments[event](topLevel)
+    if (isTracked(topLevel)) mongooseDocuments.changes(topLevel)
   }
   interceptMethods<MongooseDocument>(Document.prototype, ['$__buildDoc'], (document, call) => {
     if (isTracked(document)) mongooseDocuments.builds(document)
@@ -109,16 +110,18 @@ function interceptChanges(library: MongooseLibrary): void {
   // An array reports some changes only after it has made them.
   interceptMethods<MongooseDocument>(Document.prototype, [getterKey(library)!, 'get', '$get'], (document, call) => {
     const value = call()
-    if (isMutable(value) || Object(value).$isSubdocument) note(document, 'reads')
+    const topLevel = (isMutable(value) || Object(value).$isSubdocument) && topLevelOf(document)
+    if (isTracked(topLevel)) mongooseDocuments.reads(topLevel, value as object)
     return value
   })
+  observeMethod<MongooseDocument>(Document.prototype, 'markModified', (document) => mongooseDocuments.marks(document))
   const changing = ['$set', 'set', '$inc', 'markModified', '$isDeleted']
   interceptMethods<MongooseDocument>(Document.prototype, changing, (document, call, args) => {
-    if (args.length > 0) note(document, 'changes')
+    if (args.length > 0) noteChange(document)
     return call()
   })
   interceptMethods<MongooseDocument>(Model.prototype, ['increment'], (document, call) => {
-    note(document, 'changes')
+    noteChange(document)
     return call()
   })
 }

@@ -3,13 +3,19 @@ import { isDeepStrictEqual } from 'node:util'
 import {
   type AmbientTransaction,
   ambientTransaction,
+  flatten,
+  isSameContent,
   refuseUnsafe,
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { unsupportedVersion } from './connection.ts'
-import { contentOf, type Described, isSameContent } from './entity-content.ts'
 
-interface Entity extends Described {
+interface Entity {
+  /** A reference and an embeddable have this too. */
+  readonly __meta: {
+    readonly embeddable?: boolean
+    readonly props: readonly { readonly name: string; readonly getter?: boolean; readonly setter?: boolean }[]
+  }
   readonly __helper: {
     readonly __em: Manager
     readonly __initialized: boolean
@@ -217,6 +223,16 @@ function invalidate(em: Manager, use: Use): void {
 
 function isNew({ __helper }: Entity): boolean {
   return __helper.__initialized && __helper.__originalEntityData === undefined
+}
+
+/** Other entities count by identity. MikroORM's own snapshot needs their keys, and calls the application's getters. */
+export function contentOf(entity: Entity): readonly unknown[] {
+  const stored = entity.__meta.props.filter(({ getter, setter }) => !getter || setter)
+  return stored.flatMap(({ name }) => flatten(Reflect.get(entity, name), membersOf))
+}
+
+function membersOf(value: Partial<Entity> & { getItems?(checks: false): unknown[] }): unknown[] | undefined {
+  return '__helper' in value && value.__meta?.embeddable !== true ? [] : value.getItems?.(false)
 }
 
 function differsFromDraft(entity: Entity): boolean {

@@ -19,6 +19,15 @@ export function interceptMethods<Self>(
   }
 }
 
+/** Reports each call of a method, also outside of transactions. */
+export function observeMethod<Self>(owner: object, key: string, observer: (self: Self, args: unknown[]) => void): void {
+  const original = Reflect.get(owner, key) as (this: Self, ...args: unknown[]) => unknown
+  Reflect.set(owner, key, function (this: Self, ...args: unknown[]): unknown {
+    observer(this, args)
+    return original.apply(this, args)
+  })
+}
+
 /** @param shape the `typeof` of members, by dotted path @returns the first path that `root` lacks */
 export function missingMember(root: unknown, shape: Readonly<Record<string, string>>): string | undefined {
   const at = (path: string): unknown => path.split('.').reduce((owner, key) => Object(owner)[key], root)

@@ -2,10 +2,16 @@ import { systemClock, waitAtMost } from '../../../base/index.ts'
 import { type AmbientTransaction, refuseUnsafe } from '../ambient/ambient-transaction.ts'
 import { ambience, ambientTransaction } from '../ambient/context.ts'
 import { refuseLateWork } from '../ambient/late-work.ts'
-import type { Snapshot } from './snapshot.ts'
+import { warnOnce } from '../warn-once.ts'
+import { type Content, flatten, isSameContent } from './content.ts'
+import { isMutable, type Snapshot } from './snapshot.ts'
 
 /** How long the end of a failed attempt waits for its saves. Only the application's own hooks can delay one. */
 const SAVES_WAIT_MS = 1_000
+
+const UNMARKED =
+  "a value of an ORM's object was changed in place during a transaction that failed, and that change could not be undone " +
+  'because it was not marked yet. Load the object inside the callback'
 
 interface Entry {
   readonly snapshot: Snapshot
@@ -13,6 +19,10 @@ interface Entry {
   readonly savesOutside: number | undefined
   /** An object that was only read is not restored, because other requests may share it. */
   isChanged: boolean
+  /** The mutable values that the application got, each with its content at that time. */
+  readonly values: Map<object, Content>
+  /** The object's number of marked changes when the snapshot was taken. */
+  readonly marks: number
 }
 
 interface Attempt<T> {
@@ -28,12 +38,17 @@ interface Attempt<T> {
  * 2. What was saved in `outside()` is committed, so it is not undone.
  * 3. No transaction uses an object while a save of a failed attempt still runs.
  * 4. Code that outlives a failed attempt must not change an object, because nothing would undo that.
+ * 5. If an attempt only read an object, an unmarked change inside one of its values may be another request's. It is not undone, but no
+ *    transaction may read that value again.
  */
 export class Restorer<T extends object> {
   readonly #capture: (object: T) => Snapshot
   readonly #attempts = new WeakMap<AmbientTransaction, Attempt<T>>()
   readonly #scopes = new WeakMap<object, WeakMap<T, Entry>>()
   readonly #savesOutside = new WeakMap<T, number>()
+  readonly #marks = new WeakMap<T, number>()
+  /** The values of rule 5, with their earlier content. */
+  readonly #suspects = new WeakMap<object, Content>()
   readonly #late = new WeakSet<T>()
   readonly #building = new Set<T>()
 
@@ -48,8 +63,16 @@ export class Restorer<T extends object> {
   }
 
   /** Call this before the application gets a value that it can change in place. */
-  reads(object: T): void {
-    this.#entries(object)
+  reads(object: T, value: object): void {
+    this.#checkSuspect(value)
+    for (const { isChanged, values } of this.#entries(object))
+      if (!isChanged && !values.has(value)) values.set(value, contentOf(value))
+  }
+
+  /** Call this whenever any code tells the ORM of a change, also outside of transactions. */
+  marks(object: T): void {
+    const count = this.#marks.get(object)
+    if (count !== undefined) this.#marks.set(object, count + 1)
   }
 
   changes(object: T): void {
@@ -89,6 +112,15 @@ export class Restorer<T extends object> {
     }
   }
 
+  /** Without `strict` this only warns, because a retry that assigns the same value again is correct. */
+  #checkSuspect(value: object): void {
+    const [tx, before] = [ambientTransaction(), this.#suspects.get(value)]
+    if (before === undefined || tx?.hooks === undefined) return
+    if (isSameContent(before, contentOf(value))) this.#suspects.delete(value)
+    else if (tx.isStrict === true) throw refuseUnsafe(tx, UNMARKED)
+    else warnOnce(UNMARKED)
+  }
+
   /** The ORM itself changes an object that it builds or is still saving. */
   #checkLate(object: T): void {
     const tx = ambientTransaction()
@@ -119,13 +151,22 @@ export class Restorer<T extends object> {
     const savesOutside = this.#savesOutside.get(object)
     const known = entries.get(object)
     if (known !== undefined && known.savesOutside === savesOutside) return known
-    const entry = { snapshot: this.#capture(object), savesOutside, isChanged: false }
+    const marks = this.#marks.get(object) ?? 0
+    this.#marks.set(object, marks)
+    const entry = { snapshot: this.#capture(object), savesOutside, isChanged: false, values: new Map(), marks }
     entries.set(object, entry)
     return entry
   }
 
   #restoreTo(entry: Entry | undefined, object: T): void {
-    if (entry?.isChanged && entry.savesOutside === this.#savesOutside.get(object)) entry.snapshot.restore()
+    if (entry === undefined || entry.savesOutside !== this.#savesOutside.get(object)) return
+    if (entry.isChanged) {
+      entry.snapshot.restore()
+      this.marks(object)
+    } else if (entry.marks === this.#marks.get(object)) {
+      for (const [value, before] of entry.values)
+        if (!isSameContent(before, contentOf(value))) this.#suspects.set(value, before)
+    }
   }
 
   #begin(tx: AmbientTransaction): Attempt<T> {
@@ -147,6 +188,10 @@ export class Restorer<T extends object> {
       void Promise.all(ends).then(() => this.#late.delete(object) && restore(object))
     }
   }
+}
+
+function contentOf(value: object): Content {
+  return flatten(value, (each) => (isMutable(each) ? undefined : []))
 }
 
 function ignore(): void {}

@@ -70,7 +70,7 @@ function isPlain(value: object): boolean {
 }
 
 /** Whether the application can change `value` without the ORM noticing. */
-export function isMutable(value: unknown): boolean {
+export function isMutable(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false
   return Array.isArray(value) || value instanceof Map || value instanceof Date || isPlain(value)
 }

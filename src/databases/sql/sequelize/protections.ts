@@ -1,6 +1,6 @@
 import type { AmbientTransaction } from '../ambient/ambient-transaction.ts'
 import { ambientTransaction } from '../ambient/context.ts'
-import { interceptMethods } from '../orm-objects/intercept.ts'
+import { interceptMethods, observeMethod } from '../orm-objects/intercept.ts'
 import { Restorer } from '../orm-objects/restorer.ts'
 import { isMutable, Snapshot } from '../orm-objects/snapshot.ts'
 
@@ -68,8 +68,10 @@ function restoreInstances(model: object): void {
     })
   before(['_initValues'], (instance) => restorer.builds(instance))
   before(['get', 'getDataValue'], (instance, [key]) => {
-    if (typeof key === 'string' && isMutable(instance.dataValues[key])) restorer.reads(instance)
+    const value = typeof key === 'string' && instance.dataValues[key]
+    if (isMutable(value)) restorer.reads(instance, value)
   })
+  observeMethod<Instance>(model, 'changed', (instance, args) => args.length > 1 && restorer.marks(instance))
   before(['setDataValue'], (instance) => restorer.changes(instance))
   before(['changed'], (instance, args) => args.length > 1 && restorer.changes(instance))
   before(['set'], (instance, [key, value, options]) => {
