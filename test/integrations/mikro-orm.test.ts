@@ -1,11 +1,11 @@
 import * as onMysql from '@mikro-orm/mysql'
 import * as onPostgres from '@mikro-orm/postgresql'
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
 import { runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
-import { ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
+import { fakePackage, ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
 
 const { EntitySchema, RequestContext, TransactionPropagation } = onPostgres
 const { transact, abort, url } = ormWorld()
@@ -304,3 +304,16 @@ for (const server of SERVERS) {
     })
   })
 }
+
+test('an untested major version of MikroORM is refused, unless the instance is of another copy', {
+  tags: ['slow'],
+}, async () => {
+  const code = 'export class MikroORM { em = { getDriver() {}, getUnitOfWork: () => ({}) } }'
+  const { project, exports } = fakePackage('@mikro-orm/core', '8.0.0', code, 'module')
+  const cwd = vi.spyOn(process, 'cwd').mockReturnValue(project)
+  onTestFinished(() => cwd.mockRestore())
+  const orm = new exports.MikroORM()
+  await expect(mikroOrm(orm, { name: 'a' })).rejects.toThrow('but got version 8.0.0')
+  // This one reaches the shape check.
+  await expect(mikroOrm({ ...orm }, { name: 'a' })).rejects.toThrow('but got another version')
+})

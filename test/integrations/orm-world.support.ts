@@ -1,6 +1,10 @@
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import type { TransactionOptions } from '../../src/client/index.ts'
 import { AmbientWorld } from '../ambient/ambient.support.ts'
+import { testFolder } from '../support/fixtures.support.ts'
 
 /** Servers for one test file, and a second participant beside the ORM's database. */
 export function ormWorld() {
@@ -41,6 +45,16 @@ export function ormWorld() {
       }),
     url: (server: string) => (server === 'postgres' ? world.firstUrl : world.eastUrl!.replace(/^\w+/, 'mysql')),
   }
+}
+
+/** Installs a package of one file in a new project, and loads it. */
+export function fakePackage(name: string, version: string, code: string, type = 'commonjs') {
+  const project = testFolder()
+  const folder = join(project, 'node_modules', name)
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ version, type }))
+  writeFileSync(join(folder, 'index.js'), code)
+  return { project, exports: createRequire(import.meta.url)(folder) }
 }
 
 export const SERVERS = ['postgres', 'mariadb'] as const

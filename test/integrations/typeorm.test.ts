@@ -1,6 +1,4 @@
-import { mkdirSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import type * as TypeOrm from 'typeorm'
 import type * as Library from 'typeorm-transactional'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -8,8 +6,7 @@ import { Concordat, runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { joinTransactional, typeorm } from '../../src/integrations/typeorm/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
-import { testFolder } from '../support/fixtures.support.ts'
-import { ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
+import { fakePackage, ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
 
 // As in an application, the library must patch the same copy of TypeORM.
 const require = createRequire(import.meta.url)
@@ -400,12 +397,13 @@ describe('typeorm-transactional', tagsOf('postgres'), () => {
 })
 
 test('an untested major version of TypeORM is refused', () => {
-  const folder = join(testFolder(), 'node_modules/typeorm')
-  mkdirSync(folder, { recursive: true })
-  writeFileSync(join(folder, 'package.json'), '{ "version": "2.0.0" }')
-  writeFileSync(
-    join(folder, 'index.js'),
-    "exports.DataSource = class { isInitialized = true; options = { type: 'postgres' } }",
-  )
-  expect(() => typeorm(new (require(folder).DataSource)(), { name: 'a' })).toThrow('but got version 2.0.0')
+  const code = "exports.DataSource = class { isInitialized = true; options = { type: 'postgres' } }"
+  const { DataSource } = fakePackage('typeorm', '2.0.0', code).exports
+  expect(() => typeorm(new DataSource(), { name: 'a' })).toThrow('but got version 2.0.0')
+})
+
+test('an untested version of typeorm-transactional is refused', () => {
+  const code = 'exports.Driver = class Driver { get() {} set() {} run() {} }'
+  const { Driver } = fakePackage('typeorm-transactional', '0.6.0', code).exports
+  expect(() => joinTransactional(new Driver())).toThrow('but got version 0.6.0')
 })

@@ -29,8 +29,8 @@ type Wrap = (pool: object) => Wrapped
 
 const DATABASES: Readonly<Record<string, Database>> = { PostgreSqlConnection: 'postgres', MySqlConnection: 'mysql' }
 
-export function unsupportedVersion(): DriverMissingError {
-  return new DriverMissingError('mikroOrm() supports MikroORM 6 and 7.2 or later, but got another version.')
+export function unsupportedVersion(got = 'another version'): DriverMissingError {
+  return new DriverMissingError(`mikroOrm() supports MikroORM 6, and 7 from 7.2, but got ${got}.`)
 }
 
 /** Makes the driver take its connections from a wrapped pool. They keep MikroORM's type parsers and the application's settings. */

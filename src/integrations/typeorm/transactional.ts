@@ -9,6 +9,7 @@ import {
   ISOLATION_LEVELS,
   LEVEL_OPTION,
   refuseUnsafe,
+  versionOf,
   warnOnce,
 } from '../../databases/sql/index.ts'
 import { keyOf, levelOf, showsLevel, type Wrapper } from './method-options.ts'
@@ -83,6 +84,9 @@ export function joinTransactional(context: TransactionalContext): void {
     throw new DriverMissingError(
       'joinTransactional() needs the result of initializeTransactionalContext() of typeorm-transactional 0.5.',
     )
+  const version = versionOf('typeorm-transactional', context, context.constructor.name)
+  if (version !== undefined && !version.startsWith('0.5.'))
+    throw new DriverMissingError(`joinTransactional() supports typeorm-transactional 0.5, but got version ${version}.`)
   if (joined.has(context)) return
   joined.add(context)
   isJoined = true
