@@ -31,8 +31,8 @@ import {
   type MongoSessionShape,
   TRANSACTION,
 } from './driver.ts'
-import { FirstCommandGate } from './first-command.ts'
 import { guardedSession } from './guarded-session.ts'
+import { FirstCommandGate } from './internals.ts'
 import { reserveKey, storeResult } from './keys.ts'
 import { killSession } from './kill-session.ts'
 

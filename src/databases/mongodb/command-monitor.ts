@@ -7,6 +7,7 @@ import {
   type MongoSessionShape,
   writeErrorOf,
 } from './driver.ts'
+import { usesCallbacks } from './internals.ts'
 import { OwnTransactions } from './own-transactions.ts'
 
 /** The fields of the driver's three command events that this file uses. */
@@ -52,7 +53,7 @@ export class CommandMonitor {
 
   private constructor(client: MongoClientShape, resource: string) {
     this.#resource = resource
-    this.#losesContext = losesContext(client)
+    this.#losesContext = usesCallbacks(client)
     this.#ownTransactions = new OwnTransactions(client)
     client.on('commandStarted', (event: CommandEvent) => this.#started(event))
     client.on('commandSucceeded', ({ requestId, reply }: CommandEvent) => this.#take(requestId)?.(writeErrorOf(reply)))
@@ -125,10 +126,4 @@ function isWrite({ commandName, command }: CommandEvent): boolean {
   const { pipeline, out } = command as { readonly pipeline?: readonly Document[]; readonly out?: Document }
   const last = Array.isArray(pipeline) ? pipeline.at(-1) : undefined
   return WRITES.test(commandName) || Boolean(last?.$out ?? last?.$merge ?? (out && !out.inline))
-}
-
-/** Before version 6.4, the pool may send a command in the async context of another caller. */
-function losesContext({ options }: MongoClientShape): boolean {
-  const { metadata } = options as { readonly metadata?: { readonly driver?: { readonly version?: string } } }
-  return /^6\.[0-3]\./.test(metadata?.driver?.version ?? '')
 }

@@ -1,3 +1,4 @@
+// The private members of the mongodb driver that Concordat uses, except for the `owner` of a guarded session.
 import { deferred } from '../../base/index.ts'
 import { type Method, mayUseInternals } from '../sql/index.ts'
 import type { MongoClientShape, MongoSessionShape } from './driver.ts'
@@ -62,13 +63,9 @@ export class FirstCommandGate {
  * its private `Server.prototype.command`. Without that, parallel first operations abort their transaction.
  */
 export async function installGates(client: MongoClientShape): Promise<void> {
-  // A promise from version 7 on. Mongoose appends its own version after a `|`.
-  const { metadata } = client.options as {
-    readonly metadata?: Promise<{ readonly driver?: { readonly version?: string } }>
-  }
-  const [version = ''] = (await metadata)?.driver?.version?.split('|') ?? []
+  const version = versionIn(await Object(client.options).metadata)
   if (!mayUseInternals(version, [6, 0, 99], [7, 0, 99], [8, 0, 99])) return
-  const takesCallback = /^6\.[0-3]\./.test(version)
+  const takesCallback = usesCallbacks(client)
   const { topology } = client as { readonly topology?: { readonly s?: { readonly servers?: unknown } } }
   const [server] = Object(topology?.s?.servers).values?.() ?? []
   const prototype = Object.getPrototypeOf(server ?? {}) as { command?: Method }
@@ -111,6 +108,16 @@ function withoutThrowing(session: MongoSessionShape): MongoSessionShape {
       return key === 'inTransaction' ? () => ask() !== false : Reflect.get(target, key, receiver)
     },
   })
+}
+
+/** True before version 6.4, whose pool may therefore send a command in the async context of another caller. */
+export function usesCallbacks({ options }: MongoClientShape): boolean {
+  return /^6\.[0-3]\./.test(versionIn(Object(options).metadata))
+}
+
+/** The client's metadata is a promise from version 7 on. Mongoose appends its own version after a `|`. */
+function versionIn(metadata?: { readonly driver?: { readonly version?: string } }): string {
+  return metadata?.driver?.version?.split('|')[0] ?? ''
 }
 
 function gateOf(argument: unknown): FirstCommandGate | undefined {
