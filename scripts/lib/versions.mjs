@@ -26,11 +26,8 @@ const DRIVER_SUITES = [
   'test/versions/',
 ]
 
-/** For `npm run test:fallback`. The MongoDB adapter has no fallback, and the two excluded files test the pipeline itself. */
-export const FALLBACK_SUITES = [
-  ...DRIVER_SUITES.filter((suite) => !suite.startsWith('test/mongodb/')),
-  '--exclude=src/databases/postgres/{opening,pg/pipeline}.test.ts',
-]
+/** For `npm run test:fallback`. The excluded file tests the pipeline itself. */
+export const FALLBACK_SUITES = [...DRIVER_SUITES, '--exclude=src/databases/postgres/pg/pipeline.test.ts']
 
 /** The log, consensus, the commit protocol and the client, also as real processes. */
 const CORE_SUITES = [

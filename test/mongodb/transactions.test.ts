@@ -22,6 +22,9 @@ import { both, connectMongodb, Shops } from './shop.support.ts'
 const shops = new Shops()
 afterAll(() => shops.close())
 
+/** Without internals, parallel first operations race, and may abort their transaction. */
+const hasGate = process.env.CONCORDAT_DRIVER_INTERNALS !== 'off'
+
 function collectWarnings(): readonly string[] {
   const warnings: string[] = []
   const listener = ({ name, message }: Error): void => void (name === 'ConcordatWarning' && warnings.push(message))
@@ -45,16 +48,21 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     expect([[...concerns], warnings, emitted]).toEqual([['majority true'], [], []])
   })
 
-  test('the first operations may run in parallel', async () => {
+  test('the first operations may run in parallel, and without internals are still atomic', async () => {
     const { concordat, order, orders, collection, stay, state } = await shops.open()
     const ids = Array.from({ length: 8 }, (_, id) => id)
-    await concordat.transaction(() => Promise.all(ids.flatMap((id) => [order(id), stay(id)])))
+    const booking = concordat.transaction(() => Promise.allSettled(ids.flatMap((id) => [order(id), stay(id)])))
+    const kept = await booking.then(
+      () => ids,
+      (error) => (hasGate ? Promise.reject(error) : []),
+    )
     await concordat.transaction(async (tx) => {
       const session = await tx.enlist(orders)
+      if (!hasGate) await collection.findOne({}, { session })
       const reads = [1, 2].map((_id) => collection.find({ _id }, { session }).toArray())
-      expect(await Promise.all(reads)).toEqual([[{ _id: 1 }], [{ _id: 2 }]])
+      expect((await Promise.all(reads)).flat()).toEqual(kept.slice(1, 3).map((_id) => ({ _id })))
     })
-    expect(await state()).toEqual(both(...ids))
+    expect(await state()).toEqual(both(...kept))
   })
 
   test('parallel first operations end, and stay atomic, if the driver refuses the very first', async () => {
@@ -98,7 +106,7 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
   test('a cursor that outlives its transaction reads no more, but it and the client can be closed', async () => {
     const { concordat, order, orders, collection, client } = await shops.open({ resources: [] })
     const { session, cursors } = await concordat.transaction(async (tx) => {
-      await Promise.all([1, 2, 3].map(order))
+      for (const id of [1, 2, 3]) await order(id)
       const session = await tx.enlist(orders)
       const cursors = [1, 2, 3].map(() => collection.find({}, { session, batchSize: 1 }))
       for (const cursor of cursors) await cursor.next()
@@ -307,9 +315,10 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
 
   // This file also runs with the oldest versions, and so with Mongoose 8. The seed is fixed, because in 8.3 a save after
   // `bulkSave` of an array can throw a VersionError, also without Concordat.
-  test('P10: generated programs of Mongoose are atomic with this version of it', { timeout: 1_800_000 }, () =>
-    checkPrograms(shops, 'mongooseDatabase', fc.sample(program, { seed: 0, numRuns: 15 })),
-  )
+  test('P10: generated programs of Mongoose are atomic with this version of it', { timeout: 1_800_000 }, () => {
+    const usable = program.filter(({ steps }) => hasGate || steps.every(([, save]) => !/parallel|populate/.test(save)))
+    return checkPrograms(shops, 'mongooseDatabase', fc.sample(usable, { seed: 0, numRuns: 15 }))
+  })
 
   test('examples/orm/mongoose.ts commits and rolls back an order with its charge', async () => {
     const { ordersUrl, hotelsUrl, hotels } = await shops.open({ resources: [] })
