@@ -1,9 +1,9 @@
-import type { Pool } from 'mysql2/promise'
+import { createPool, type Pool } from 'mysql2/promise'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 import { Concordat, type TransactionOptions } from '../../src/client/index.ts'
-import type { MysqlDatabase } from '../../src/databases/mysql/index.ts'
+import { type MysqlDatabase, mysql } from '../../src/databases/mysql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { SagaJournal } from '../../src/workflows/saga/journal/saga-journal.ts'
 import { sagaTables } from '../../src/workflows/saga/journal/tables.ts'
@@ -16,6 +16,7 @@ const SHARE = 'SELECT * FROM guests WHERE id = 1 LOCK IN SHARE MODE'
 const TAKE_ROW = 'SELECT * FROM guests WHERE id = 1 FOR UPDATE NOWAIT'
 const TAKE_GAP = 'INSERT INTO guests VALUES (5)'
 const WRITE = 'INSERT INTO audit VALUES (1)'
+const NO_CHANGE = 'UPDATE guests SET id = 1 WHERE id = 1'
 
 const SETUPS = [
   { product: 'MariaDB', witness: true },
@@ -117,10 +118,16 @@ describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
     ])('%s is held until the other database has committed', (_name, steps, take) => expectGuard(steps, take))
 
     if (product === 'MySQL') {
-      test.each(['UPDATE guests SET id = 1 WHERE id = 1', 'UPDATE audit SET n = 1', 'DELETE FROM guests WHERE id = 5'])(
-        'so is a lock before %j, which changes no row',
-        (write) => expectGuard([SHARE, write]),
-      )
+      describe.each([
+        NO_CHANGE,
+        'UPDATE audit SET n = 1',
+        'DELETE FROM guests WHERE id = 5',
+        'INSERT IGNORE INTO guests VALUES (1)',
+        'INSERT INTO guests VALUES (1) ON DUPLICATE KEY UPDATE id = id',
+      ])('if %j changes no row', (write) => {
+        test('so is a lock before it', () => expectGuard([SHARE, write]))
+        test('so is a lock after it', () => expectGuard([write, SHARE]))
+      })
 
       test.each([
         ['UPDATE guests SET id = 2 WHERE id = 9', [1, 2]],
@@ -130,6 +137,44 @@ describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
         await expectGuard([SHARE, write])
         const rows = await guests.direct('SELECT id FROM guests ORDER BY id')
         expect([rows.map(({ id }) => id), warnings()]).toEqual([ids, []])
+      })
+    }
+
+    if (product === 'MySQL' && !witness) {
+      test.each([WRITE, 'UPDATE guests SET id = 2 WHERE id = 9', 'DELETE FROM guests WHERE id = 9'])(
+        'the server is not asked whether %j has changed a row',
+        async (write) => {
+          const asked = () => guests.direct("SHOW GLOBAL STATUS LIKE 'Com_show_engine_status'")
+          const before = await asked()
+          await book([write, SHARE])
+          expect(await asked()).toEqual(before)
+        },
+      )
+
+      test('so is an exclusive lock after a write that was rolled back', () =>
+        expectGuard(['SAVEPOINT a', WRITE, 'ROLLBACK TO SAVEPOINT a', TAKE_ROW]))
+
+      test('a hidden write to a MyISAM table does not prevent the commit', async () => {
+        await guests.direct('CREATE TABLE legacy (n int) ENGINE = MyISAM')
+        await guests.direct('CREATE FUNCTION logged() RETURNS int BEGIN INSERT INTO legacy VALUES (1); RETURN 1; END')
+        await expectGuard(['SELECT logged()', TAKE_ROW])
+        expect([await count(guests, 'legacy'), logged]).toEqual([1, []])
+      })
+
+      test('without PROCESS, a branch that begins with a write and changes no row is prepared, with one warning', async () => {
+        const warnings = watchWarnings()
+        await guests.direct('CREATE USER modest')
+        await guests.direct('GRANT ALL ON app.* TO modest')
+        await guests.direct('GRANT XA_RECOVER_ADMIN ON *.* TO modest')
+        const pool = createPool(guests.url.replace('root', 'modest'))
+        onTestFinished(() => pool.end())
+        const modest = mysql(pool, { name: 'guests', witness })
+        const [write, lock] = [() => modest.query(NO_CHANGE), () => modest.query(SHARE)]
+        await expectGuard([lock, write])
+        await book([write, lock])
+        await book([write, lock])
+        expect(coordinators.commits.map(({ branches }) => branches.length)).toEqual([1, 2, 2])
+        expect(warnings()).toEqual([expect.stringMatching(/"guests".*PROCESS/)])
       })
     }
 
@@ -183,6 +228,7 @@ describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
     test.each([
       ['in the locking statement', ['SELECT audited() FROM guests WHERE id = 1 LOCK IN SHARE MODE']],
       ['behind a view, before the lock', ['SELECT * FROM audited_view', SHARE]],
+      ['in an UPDATE that reports no change', ['UPDATE guests SET id = audited() WHERE id = 1', SHARE]],
     ])('a branch in which a function wrote %s is prepared, and follows the decision', async (_name, steps) => {
       watchWarnings()
       await book(steps)

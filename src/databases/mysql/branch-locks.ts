@@ -1,9 +1,11 @@
 import type { IsolationLevel, UnpreparedLocks } from '../sql/index.ts'
 import { LEADING } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
+import { isDenied } from './errors.ts'
 import { NO_GUARD, SHOW_SETTINGS } from './own-statements.ts'
 import { isMariadb } from './setup-check.ts'
 import type { Run } from './shapes.ts'
+import { hasUndoLog } from './undo-log.ts'
 
 // XA PREPARE releases locks, as measured with MariaDB 10.11 and MySQL 9.7:
 //
@@ -15,6 +17,7 @@ import type { Run } from './shapes.ts'
 // stays unprepared.
 
 const WRITE = new RegExp(`${LEADING}(?:insert|update|delete|replace)\\b`, 'i')
+const ROLLBACK = new RegExp(`${LEADING}rollback\\b`, 'i')
 const SHARE_LOCK = /\bin\s+share\s+mode\b|\bfor\s+share\b/i
 const LOCK = new RegExp(`${SHARE_LOCK.source}|\\bfor\\s+update\\b`, 'i')
 
@@ -31,6 +34,7 @@ export class ServerLocks {
   readonly #resource: string
   readonly #isSerializableByDefault: boolean
   #hasWarned = false
+  #hidesUndoLog = false
 
   private constructor(resource: string, onMariadb: boolean, isSerializableByDefault: boolean) {
     this.#resource = resource
@@ -48,12 +52,21 @@ export class ServerLocks {
     return isolation === undefined ? this.#isSerializableByDefault : isolation === 'serializable'
   }
 
+  /** Never rejects. A missing privilege is remembered, because each refusal costs a session. */
+  async hasUndoLog(run: Run): Promise<boolean | undefined> {
+    if (this.isMariadb || this.#hidesUndoLog) return undefined
+    return hasUndoLog(run).catch((error: unknown) => {
+      this.#hidesUndoLog ||= isDenied(error)
+      return undefined
+    })
+  }
+
   warnOfRelease(): void {
     if (this.#hasWarned) return
     this.#hasWarned = true
     const problem = this.isMariadb
       ? `MariaDB releases share locks at XA PREPARE, before the other databases commit, so they do not guard rows there. Lock with FOR UPDATE, or set isolation: { ${this.#resource}: 'serializable' }.`
-      : 'MySQL releases the locks of a branch that changed no row at XA PREPARE, before the other databases commit, so they do not guard rows there. Update the locked row, or enable witness rows.'
+      : 'MySQL releases the locks of a branch that changed no row at XA PREPARE, before the other databases commit, so they do not guard rows there. Update the locked row, enable witness rows, or grant the user PROCESS and restart the application.'
     process.emitWarning(`database "${this.#resource}": ${problem} See docs/concepts/isolation.md.`, {
       type: 'ConcordatWarning',
     })
@@ -62,7 +75,7 @@ export class ServerLocks {
 
 interface Parts {
   readonly server: ServerLocks
-  readonly held: Pick<MysqlPooledSession<unknown>, 'run' | 'lost'>
+  readonly held: Pick<MysqlPooledSession<unknown>, 'run' | 'lost' | 'reportedChanges'>
   readonly isSerializable: boolean
   readonly hasWitness: boolean
 }
@@ -72,22 +85,28 @@ export class BranchLocks implements UnpreparedLocks {
   readonly #server: ServerLocks
   readonly #held: Parts['held']
   readonly #isAtRisk: boolean
-  /** The counters before the first statement. */
+  /** The session's reported changes that precede the branch, or that it may have undone. */
+  #earlierChanges: number
+  /** The counters before the first statement, unless that is a write. */
   #before: Promise<string | undefined> | undefined
   #hasLock = false
   #hasShareLock = false
-  /** Whether a statement was evidently a write. This only saves round trips: the counters decide. */
+  /** Whether a statement was evidently a write. This only saves round trips: the server decides. */
   #hasWrite = false
+  #hasChange = false
 
   constructor({ server, held, isSerializable, hasWitness }: Parts) {
     this.#server = server
     this.#held = held
+    this.#earlierChanges = held.reportedChanges
     this.#isAtRisk = server.isMariadb ? !isSerializable : !hasWitness
   }
 
   get areLostAtPrepare(): boolean {
-    // In MySQL, a write that changes no row keeps no lock. The counters reveal that if they were read before it.
-    return this.#hasLock && (!this.#hasWrite || (!this.#server.isMariadb && this.#before !== undefined))
+    if (!this.#hasLock) return false
+    if (this.#server.isMariadb) return !this.#hasWrite
+    // In MySQL, a write that changes no row keeps no lock.
+    return !this.#hasChange && this.#held.reportedChanges === this.#earlierChanges
   }
 
   get lost(): Error | undefined {
@@ -104,18 +123,28 @@ export class BranchLocks implements UnpreparedLocks {
       this.#hasWrite ||= WRITE.test(text)
       this.#hasLock ||= LOCK.test(text)
       this.#hasShareLock ||= SHARE_LOCK.test(text)
+      if (ROLLBACK.test(text)) this.#earlierChanges = this.#held.reportedChanges
     }
     if (!this.#hasWrite) this.#before ??= this.#counters()
   }
 
+  /** Call it for a change that the server's answer does not report. */
+  noteChange(): void {
+    this.#hasChange = true
+  }
+
   async wroteNothing(): Promise<boolean> {
     const before = await this.#before
-    return before !== undefined && before === (await this.#counters())
+    if (before !== undefined && before === (await this.#counters())) return true
+    // The counters are cheaper and need no privilege, but they also count attempts, such as that of an INSERT IGNORE.
+    const hasChange = await this.#server.hasUndoLog(this.#held.run)
+    if (hasChange === true) this.noteChange()
+    return hasChange === false
   }
 
   /** Call it when the branch is prepared after all. */
   warnIfReleased(): void {
-    if (this.#server.isMariadb ? this.#hasShareLock : this.#hasLock && !this.#hasWrite) this.#server.warnOfRelease()
+    if (this.#server.isMariadb ? this.#hasShareLock : this.areLostAtPrepare) this.#server.warnOfRelease()
   }
 
   async #counters(): Promise<string | undefined> {

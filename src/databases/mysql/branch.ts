@@ -155,6 +155,7 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   reserveKey(held: MysqlPooledSession<unknown>, table: string, row: KeyRow): Promise<Reservation> {
+    this.#own.locks.noteChange()
     return reserveKey(held, this.#own, table, row)
   }
 

@@ -43,6 +43,8 @@ export interface MysqlPooledSession<Client> extends ApplicationSession {
   readonly allowsMultipleStatements: boolean
   /** Changes with the session's SQL mode. */
   readonly syntax: Syntax
+  /** See `SessionStatus`. */
+  readonly reportedChanges: number
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
@@ -152,6 +154,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   get syntax(): Syntax {
     return this.#watched.status.syntax
+  }
+
+  get reportedChanges(): number {
+    return this.#watched.status.reportedChanges
   }
 
   get id(): string | undefined {

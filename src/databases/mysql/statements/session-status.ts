@@ -8,11 +8,16 @@ const MAY_LOCK_TABLES = /^(?:lock|flush|execute)\b/i
 const USE = /^use\b/i
 export const CREATES_TEMPORARY = /\bcreate\s+(?:or\s+replace\s+)?temporary\b/i
 const CHANGES_TABLES = /^(?:alter|rename|create)\b/i
+/** Their affected rows are changed rows. An upsert also counts the rows that it has only found. */
+const COUNTS_CHANGES = /^(?:delete|replace|insert(?!.*\bduplicate\b))\b/is
 
 /** An OK packet: the result of a statement without rows. */
 export interface OkPacket {
   readonly serverStatus: number
   readonly warningStatus: number
+  readonly affectedRows?: number
+  /** Only for an UPDATE. */
+  readonly changedRows?: number
 }
 
 export function isOkPacket(result: unknown): result is OkPacket {
@@ -44,9 +49,12 @@ export class SessionStatus {
   mayHaveTemporaryTables = false
   /** Differs between two sessions of a pool if their default databases do. */
   databaseKey = ''
+  /** The number of answers that reported a changed row. No answer reports those of triggers and functions. */
+  reportedChanges = 0
   readonly #onTableChange: () => void
   #defaultAutocommit: boolean | undefined
   #isJustReset = false
+  #countsChanges = false
 
   constructor(onTableChange: () => void) {
     this.#onTableChange = onTableChange
@@ -59,7 +67,9 @@ export class SessionStatus {
 
   sent(sql: string): void {
     if (this.hasAutocommit !== true) this.isInTransaction ||= undefined
+    this.#countsChanges = true
     for (const statement of splitStatements(sql, this.syntax)) {
+      this.#countsChanges &&= COUNTS_CHANGES.test(statement)
       if (isPlain(statement)) continue
       this.forget()
       if (MAY_LOCK_TABLES.test(statement)) this.mayHoldTableLocks = true
@@ -70,6 +80,7 @@ export class SessionStatus {
   }
 
   answered(packet: OkPacket): void {
+    if (this.#countsChanges ? packet.affectedRows : packet.changedRows) this.reportedChanges += 1
     const flags = packet.serverStatus
     this.syntax.hasBackslashEscapes = (flags & Flag.noBackslashEscapes) === 0
     if ((flags & Flag.moreResults) !== 0) return
