@@ -64,10 +64,7 @@ export async function innodbBlocking(run: Run, isMariadb: boolean): Promise<Inno
   }
 }
 
-/**
- * Sessions that wait for a metadata lock. Without an optional plug-in or instrument, neither server says which sessions
- * they wait for.
- */
+/** Sessions that wait for a metadata lock. Neither server says which prepared branch holds one. */
 export async function metadataWaiters(run: Run): Promise<readonly number[]> {
   const rows = await run(
     "SELECT id AS id FROM information_schema.processlist WHERE state LIKE 'Waiting for % metadata lock' ORDER BY id",

@@ -1,6 +1,6 @@
 import type { LockView, LockWait } from '../sql/index.ts'
 import { isDenied } from './errors.ts'
-import { allInnodbWaits } from './lock-waits.ts'
+import { allMysqlWaits } from './lock-waits.ts'
 import { NO_LIMIT, PLAIN_ROLLBACK } from './own-statements.ts'
 import type { Run } from './shapes.ts'
 
@@ -47,7 +47,7 @@ async function waitsIn(slot: number, run: Run, onMariadb: boolean): Promise<read
   const marked = await run(
     `SELECT 1 FROM information_schema.innodb_trx WHERE trx_query LIKE '%concordat slot ${slot}.%' LIMIT 1`,
   ).finally(() => run(PLAIN_ROLLBACK))
-  return marked.length === 0 ? undefined : allInnodbWaits(run, onMariadb)
+  return marked.length === 0 ? undefined : allMysqlWaits(run, onMariadb)
 }
 
 function wordsIn(statement: string): readonly number[] {

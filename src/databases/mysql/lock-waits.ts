@@ -1,5 +1,6 @@
 import { type LockWait, sessionNumbers } from '../sql/index.ts'
 import { MARIADB_WAITS, mariadbWaitsIn } from './mariadb-lock-waits.ts'
+import { metadataLockWaits } from './metadata-lock-waits.ts'
 import { isMariadb } from './setup-check.ts'
 import type { Run } from './shapes.ts'
 
@@ -12,17 +13,16 @@ const MYSQL = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS
   WHERE r.trx_wait_started IS NOT NULL`
 
 /**
- * Which connections wait for a row lock, and for which other connections. Includes all connections, because a foreign
+ * Which connections wait for a lock, and for which other connections. Includes all connections, because a foreign
  * one may be between two of ours. Needs PROCESS.
  *
- * A session may also wait for a metadata lock (during ALTER TABLE); neither server says for whose, without an optional
- * plug-in or instrument.
+ * MariaDB's waits for metadata locks are missing: it shows their holders only with an optional plug-in or instrument.
  */
 export async function mysqlLockWaits(run: Run, sessions: readonly string[]): Promise<readonly LockWait[]> {
-  return sessionNumbers(sessions).length === 0 ? [] : allInnodbWaits(run, await isMariadb(run))
+  return sessionNumbers(sessions).length === 0 ? [] : allMysqlWaits(run, await isMariadb(run))
 }
 
-export async function allInnodbWaits(run: Run, onMariadb: boolean): Promise<readonly LockWait[]> {
+export async function allMysqlWaits(run: Run, onMariadb: boolean): Promise<readonly LockWait[]> {
   if (onMariadb) return mariadbWaitsIn(await run(MARIADB_WAITS))
   const found = new Map<string, { session: string; wait: string; blockers: Set<string>; isForPrepared?: true }>()
   for (const row of await run(MYSQL)) {
@@ -33,7 +33,8 @@ export async function allInnodbWaits(run: Run, onMariadb: boolean): Promise<read
     else known.blockers.add(blocker)
     found.set(session, known)
   }
-  return [...found.values()].map((each) => ({ ...each, blockers: [...each.blockers] }))
+  const forRows = [...found.values()].map((each) => ({ ...each, blockers: [...each.blockers] }))
+  return [...forRows, ...(await metadataLockWaits(run)).filter(({ session }) => !found.has(session))]
 }
 
 /**

@@ -278,6 +278,7 @@ test('on MySQL the waits are those of performance_schema, and a session that is 
   const run = async (sql: string): Promise<readonly Record<string, unknown>[]> => {
     asked.push(sql)
     if (sql.includes('VERSION()')) return [{ version: '8.0.36' }]
+    if (sql.includes('processlist')) return []
     return [
       { session: 7, blocker: 8, wait: '1/2/3' },
       { session: 7, blocker: 9, wait: '1/2/3' },
