@@ -7,7 +7,7 @@ import { describeEach, has, needsOf, tagsOf } from '../../../lab/support/base/ta
 import { PRODUCTS, type Product } from '../../../lab/support/databases/products.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { mysql, mysqlFromUrl } from '../mysql/index.ts'
-import { mysqlLockWaits } from '../mysql/lock-waits.ts'
+import { mysqlLockWaits } from '../mysql/waits/lock-waits.ts'
 import { postgres, postgresFromUrl } from '../postgres/index.ts'
 import { type LockWait, sessionNumbers } from './lock-waits.ts'
 import type { BranchSession, Resource } from './resource.ts'

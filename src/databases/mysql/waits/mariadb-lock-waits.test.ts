@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import type { Row } from '../shapes.ts'
 import { mariadbWaitsIn } from './mariadb-lock-waits.ts'
-import type { Row } from './shapes.ts'
 
-// Real servers are in ../lock-waits.test.ts. Whether a reader has one lock on a row or several differs between versions.
+// Real servers are in ../../sql/lock-waits.test.ts. Whether a reader has one lock on a row or several differs between versions.
 
 const WRITER = { kind: 'transaction', id: 7, requested: '7:5:3:2', session: 99, wait: 'w', locks: 2, table_locks: 1 }
 

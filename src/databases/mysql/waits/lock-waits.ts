@@ -1,8 +1,8 @@
-import { type LockWait, sessionNumbers } from '../sql/index.ts'
+import { type LockWait, sessionNumbers } from '../../sql/index.ts'
+import { isMariadb } from '../setup-check.ts'
+import type { Run } from '../shapes.ts'
 import { MARIADB_WAITS, mariadbWaitsIn } from './mariadb-lock-waits.ts'
 import { metadataLockWaits } from './metadata-lock-waits.ts'
-import { isMariadb } from './setup-check.ts'
-import type { Run } from './shapes.ts'
 
 /** A wait appears just before InnoDB records its start time, and can't be identified until then. */
 const MYSQL = `SELECT r.trx_mysql_thread_id AS session, b.trx_mysql_thread_id AS blocker,

@@ -1,6 +1,6 @@
-import type { LockWait } from '../sql/index.ts'
-import { NO_LIMIT } from './own-statements.ts'
-import type { Row } from './shapes.ts'
+import type { LockWait } from '../../sql/index.ts'
+import { NO_LIMIT } from '../own-statements.ts'
+import type { Row } from '../shapes.ts'
 
 // MariaDB gives a transaction its id at its first write or exclusive lock. Until then it is a **reader**, and all
 // readers have the id 0, also in `innodb_lock_waits`. This file names a reader only where the counts of locks prove

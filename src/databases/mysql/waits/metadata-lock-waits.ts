@@ -1,7 +1,7 @@
-import type { LockWait } from '../sql/index.ts'
-import { isDenied } from './errors.ts'
-import { NO_LIMIT } from './own-statements.ts'
-import type { Row, Run } from './shapes.ts'
+import type { LockWait } from '../../sql/index.ts'
+import { isDenied } from '../errors.ts'
+import { NO_LIMIT } from '../own-statements.ts'
+import type { Row, Run } from '../shapes.ts'
 
 // MySQL lists the holders and waiters of metadata locks, but not which blocks which, so this file applies the server's rules (sql/mdl.cc).
 // `sys.schema_table_lock_waits` ignores them and blames every holder, which would abort transactions that are in no deadlock.
