@@ -123,7 +123,7 @@ describe.each(['a coordinator', 'a deciding database'])('with %s', (mode) => {
     const options = { resources: [flights.resource, hotels.resource], timeoutMs: 240_000 }
     concordat =
       mode === 'a coordinator'
-        ? await Concordat.embedded({ dataDir, ...options })
+        ? await Concordat.embedded({ data: dataDir, ...options })
         : new Concordat({ decideIn: flights.resource, create: true, ...options })
     return () => concordat.close().finally(() => rmSync(dataDir, { recursive: true, force: true }))
   })
