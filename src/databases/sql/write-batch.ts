@@ -4,7 +4,7 @@ import { type Clock, systemClock, toError } from '../../base/index.ts'
 import { detached } from './ambient/context.ts'
 
 /** With fewer sessions in use, a CPU is often idle while the writes are held. */
-export const SESSIONS_MIN = 12
+export const SESSIONS_MIN = 6
 
 /**
  * Below this rate, batches save little. Either the process has time to spare, or other work keeps its event loop busy. Then a held write
