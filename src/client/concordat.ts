@@ -397,6 +397,11 @@ export class Concordat {
     return this.close()
   }
 
+  /** @internal The longest `timeoutMs` that `transaction()` accepts, for the defaults of sagas. */
+  get timeoutMaxMs(): number {
+    return this.#timeoutLimitMs - 1
+  }
+
   /** @internal The option `strict`, for sagas and messages. */
   get isStrict(): boolean {
     return this.#settings.strict

@@ -1,6 +1,7 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
 import { Concordat, DECIDING_CLUSTER, namedClusterOf } from '../../src/client/index.ts'
+import { Refused, sagas } from '../../src/exports/saga.ts'
 import { connect, type Database, type Driver, isPostgres } from '../deciding-database/deployment.support.ts'
 import { Relay } from '../deciding-database/relay.support.ts'
 import { ages, idsIn } from '../deciding-database/scenes.support.ts'
@@ -200,6 +201,21 @@ test('a list refuses a timeout that is not below keepMs, which a single deciding
   onTestFinished(() => Promise.all([list.close(), single.close()]).then(() => {}))
   expect(await failure(list.transaction({ timeoutMs: 30_000 }, () => expect.unreachable()))).toMatchObject(refusal)
   expect([await list.transaction(() => 1), await single.transaction({ timeoutMs: 60_000 }, () => 2)]).toEqual([1, 2])
+})
+
+test('a saga compensates with a list whose keepMs is below the default timeout of its transactions', async () => {
+  const shard = await servers.shard('pg', 'a')
+  const concordat = new Concordat({ decideIn: [shard.resource], create: true, keepMs: 30_000, timeoutMs: 20_000 })
+  const trips = sagas(concordat, { database: shard.resource, create: true })
+  onTestFinished(() => trips.close().then(() => concordat.close()))
+  const trip = trips.define('trip', async (saga) => {
+    const compensate = () => shard.book(2)
+    await saga.step('seat', async () => void (await shard.book(1)), { compensate, timeoutMs: 20_000 })
+    throw new Refused('no room')
+  })
+  await trips.start()
+  await trip.begin('one', {})
+  await expect.poll(() => idsIn(shard)).toEqual([1, 2])
 })
 
 function keyOf(name: string): number {

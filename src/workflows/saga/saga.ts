@@ -10,7 +10,7 @@ export interface StepLimits {
   readonly attempts?: number
   /**
    * The timeout of one attempt, in ms. Default 30,000. It also applies to the compensation of a call. That of a step,
-   * and a confirmation, always have 30,000.
+   * and a confirmation, always have the default. With a list in `decideIn`, the default stays below `keepMs`.
    */
   readonly timeoutMs?: number
 }

@@ -2,6 +2,7 @@ import { toError } from '../../../base/index.ts'
 import type { Transaction } from '../../../client/index.ts'
 import { escapeIn, outside } from '../../../databases/sql/index.ts'
 import { callApplication } from '../../sql-tables/index.ts'
+import { defaultTimeoutMs } from '../default-timeout.ts'
 import { NotWritten, Refused } from '../errors.ts'
 import { KEYS_NOTE, type StepNote } from '../journal/notes.ts'
 import type { StepRow, StepState } from '../journal/saga-rows.ts'
@@ -212,7 +213,7 @@ export class StepRunner {
   /** Runs `work`, which returns the receipts that it has written. Resolves when every participant has committed. */
   async #transaction(
     point: string,
-    { timeoutMs = ATTEMPT_MS }: StepLimits,
+    { timeoutMs = defaultTimeoutMs(this.#parts.concordat, ATTEMPT_MS) }: StepLimits,
     work: (tx: Transaction) => Promise<readonly StepRow[]>,
   ): Promise<void> {
     const { concordat, journal, onPoint } = this.#parts

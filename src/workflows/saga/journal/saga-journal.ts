@@ -2,6 +2,7 @@ import { beforePrepare, type Concordat, type Transaction } from '../../../client
 import type { Resource, Send } from '../../../databases/sql/index.ts'
 import { outside } from '../../../databases/sql/index.ts'
 import { ApplicationTables, isDenied } from '../../sql-tables/index.ts'
+import { defaultTimeoutMs } from '../default-timeout.ts'
 import { NotWritten, SagaTablesError, SagaValueError } from '../errors.ts'
 import { CleanUp } from './clean-up.ts'
 import { CodeRegistry } from './code-registry.ts'
@@ -31,6 +32,8 @@ import { OPEN, type SagaTables, SESSION, sagaTables, TABLES_VERSION, WAKE } from
 export const RECHECK_MS = 60_000
 const PROBE_MS = 5_000
 
+type Transactions = Pick<Concordat, 'transaction'> & { readonly timeoutMaxMs?: number }
+
 /**
  * The saga tables in the application's database.
  *
@@ -45,12 +48,12 @@ export class SagaJournal extends ApplicationTables {
   readonly events: EventTable
   readonly operations: Operations
   readonly overrides: OverrideTable
-  readonly #concordat: Pick<Concordat, 'transaction'>
+  readonly #concordat: Transactions
   readonly #resource: Resource<unknown>
   readonly #tables: SagaTables
   readonly #sql: ReturnType<typeof frequentStatements>
 
-  constructor(concordat: Pick<Concordat, 'transaction'>, resource: Resource<unknown>, table: string) {
+  constructor(concordat: Transactions, resource: Resource<unknown>, table: string) {
     const tables = sagaTables(resource.kind, table)
     super(concordat, resource, {
       what: 'sagas',
@@ -100,7 +103,8 @@ export class SagaJournal extends ApplicationTables {
   /** Probes the database with a single attempt to read the saga. */
   isReachable({ name, id }: Owned): Promise<boolean> {
     const read = async (tx: Transaction): Promise<unknown> => this.find(await this.sendIn(tx), name, id)
-    return outside(() => this.#concordat.transaction({ attempts: 1, timeoutMs: PROBE_MS, isolation: {} }, read)).then(
+    const timeoutMs = defaultTimeoutMs(this.#concordat, PROBE_MS)
+    return outside(() => this.#concordat.transaction({ attempts: 1, timeoutMs, isolation: {} }, read)).then(
       () => true,
       () => false,
     )
