@@ -118,7 +118,8 @@ export class CallAdmission {
       return { kind: 'joined', joined }
     }
     // Without a report, because the first call may still be running or have sent its report.
-    const message = 'this call was already received; if a proxy repeats requests, turn that off'
+    const message =
+      'this call was already received; if a proxy repeats requests, turn that off. If a handler calls its own process, use a function call instead'
     return this.#refuse(409, 'JOIN_REPEATED', message, undefined)
   }
 

@@ -50,7 +50,8 @@ const ATTEMPTS = 5
  * const bookings = inbox(concordat, { database: flights, name: 'bookings', create: true })
  *
  * async function onMessage(id: string, seat: number, guest: string): Promise<void> {
- *   await bookings.once(id, () => flights.query('insert into seats values ($1, $2)', [seat, guest]))
+ *   const book = () => flights.query('insert into seats values ($1, $2)', [seat, guest])
+ *   await concordat.transaction(() => bookings.once(id, book))
  * }
  */
 export function inbox(concordat: Concordat, options: InboxOptions): Inbox {
