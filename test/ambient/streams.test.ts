@@ -1,9 +1,12 @@
 // @module-tag slow
 // @module-tag mariadb
+import { randomUUID } from 'node:crypto'
 import { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 import { setTimeout } from 'node:timers/promises'
 import mysql2 from 'mysql2'
 import pg from 'pg'
+import copy from 'pg-copy-streams'
 import Cursor from 'pg-cursor'
 import QueryStream from 'pg-query-stream'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -21,10 +24,12 @@ beforeAll(async () => {
 afterAll(() => world?.close())
 
 const SERIES = 'SELECT generate_series(1, 500)'
+const COPY_OUT = "COPY (SELECT repeat('x', 1000) FROM generate_series(1, 1000)) TO STDOUT"
+const LOAD = "LOAD DATA LOCAL INFILE 'rows' INTO TABLE notes"
 
 function open(strict: boolean) {
-  const flights = postgres(new pg.Pool({ connectionString: world.firstUrl, max: 20 }), { name: 'flights' })
-  const hotels = mysql(mysql2.createPool({ uri: world.eastUrl! }), { name: 'hotels' })
+  const flights = postgres(new pg.Pool({ connectionString: world.firstUrl, max: 40 }), { name: 'flights' })
+  const hotels = mysql(mysql2.createPool({ uri: world.eastUrl!, connectionLimit: 20 }), { name: 'hotels' })
   // No timeout ends a stalled transaction before its test fails.
   const concordat = new Concordat({
     decideIn: flights,
@@ -50,6 +55,26 @@ function open(strict: boolean) {
   async function* stream() {
     yield* (await client()).query(new QueryStream(SERIES))
   }
+  async function* copyOut() {
+    yield* (await client()).query(copy.to(COPY_OUT))
+  }
+  const copyIn = async (lines: AsyncIterable<Buffer>) =>
+    pipeline(lines, (await client()).query(copy.from('COPY notes FROM STDIN')))
+  const load = (lines: AsyncIterable<Buffer>) =>
+    hotels.pool.promise().query({ sql: LOAD, infileStreamFactory: () => Readable.from(lines) })
+  /** Pauses the connection during `work`, at the first row of a query. */
+  async function paused(work: () => Promise<unknown>) {
+    const connection = (await currentTransaction()!.enlist(hotels)) as unknown as mysql2.Connection
+    await new Promise((resolve, reject) => {
+      const query = connection.query('SELECT seq FROM seq_1_to_500').on('error', reject)
+      query
+        .on('end', () => resolve(undefined))
+        .once('result', () => {
+          connection.pause()
+          work().then(() => connection.resume(), reject)
+        })
+    })
+  }
   const readers: { rows: () => AsyncIterable<unknown>; send: () => Promise<unknown> }[] = [
     { rows: cursor, send: () => flights.query('SELECT 1') },
     { rows: stream, send: () => flights.query('SELECT 1') },
@@ -59,20 +84,39 @@ function open(strict: boolean) {
       send: () => hotels.pool.promise().query('SELECT 1'),
     },
   ]
-  return { concordat, flights, hotels, client, readers }
+  return { concordat, flights, hotels, client, readers, stream, copyOut, copyIn, load, paused }
+}
+
+async function* lineAfter(work: () => Promise<unknown>) {
+  await work()
+  yield Buffer.from(`line ${randomUUID().slice(0, 8)}\n`)
 }
 
 test('under strict, a statement that is awaited inside a stream aborts the transaction without a retry', async () => {
-  const { concordat, flights, client, readers } = open(true)
-  const works = readers.map(({ rows, send }) => async () => {
+  const { concordat, flights, hotels, client, readers, copyOut, copyIn, load, paused } = open(true)
+  const works = readers.map(({ rows, send }) => async (): Promise<unknown> => {
     for await (const _ of rows()) await send()
+    return undefined
   })
   works.push(async () => {
     ;(await client()).query(new Cursor(SERIES))
     await flights.query('SELECT 1')
   })
+  const [inFlights, inHotels] = [() => flights.query('SELECT 1'), () => hotels.pool.promise().query('SELECT 1')]
+  works.push(
+    async () => {
+      for await (const _ of copyOut()) await inFlights()
+    },
+    () => copyIn(lineAfter(inFlights)),
+    () => load(lineAfter(inHotels)),
+    () => paused(inHotels),
+    async () => {
+      ;(await hotels.pool.promise().getConnection()).pause()
+      await inHotels()
+    },
+  )
   let attempts = 0
-  const run = (work: () => Promise<void>) =>
+  const run = (work: () => Promise<unknown>) =>
     concordat.transaction({ attempts: 2 }, () =>
       flights.query('INSERT INTO notes VALUES ($1)', [`stalled ${++attempts}`]).then(work),
     )
@@ -81,10 +125,10 @@ test('under strict, a statement that is awaited inside a stream aborts the trans
   expect([attempts, await world.notes('stalled')]).toEqual([works.length, []])
 })
 
-test('a slow reader that blocks nothing, a slow query and a stream that has ended are not refused', async () => {
-  const { concordat, flights, client, readers } = open(true)
+test('a slow stream that blocks nothing or makes progress, a slow query and a stream that has ended are not refused', async () => {
+  const { concordat, flights, hotels, client, readers, stream, copyOut, copyIn, load, paused } = open(true)
   const linger = () => setTimeout(5_500)
-  const works = readers.flatMap(({ rows, send }) => [
+  const works: (() => Promise<unknown>)[] = readers.flatMap(({ rows, send }) => [
     async () => {
       const slow = linger()
       for await (const _ of rows()) await slow
@@ -99,6 +143,35 @@ test('a slow reader that blocks nothing, a slow query and a stream that has ende
     const slow = (await client()).query(new Cursor('SELECT pg_sleep(5.5)'))
     await Promise.all([slow.read(2), flights.query('SELECT 1')])
   })
+  const [inFlights, inHotels] = [() => flights.query('SELECT 1'), () => hotels.pool.promise().query('SELECT 1')]
+  async function* trickle() {
+    for (let line = 0; line < 55; line++) yield* lineAfter(() => setTimeout(100))
+  }
+  works.push(
+    async () => {
+      const session = await client()
+      const cursors = [1, 2, 3].map(() => session.query(new Cursor(SERIES)))
+      for await (const _ of trickle()) await cursors[0]!.read(1)
+      for (const cursor of cursors) await cursor.read(1_000)
+    },
+    async () => {
+      const [rows, steps] = [stream(), trickle()]
+      await rows.next()
+      const waiting = inFlights()
+      for await (const _ of rows) await steps.next()
+      await waiting
+    },
+    async () => {
+      const slow = (await client()).query(copy.to('COPY (SELECT pg_sleep(5.5)) TO STDOUT'))
+      await Promise.all([slow.toArray(), inFlights()])
+    },
+    () => Readable.from(copyOut()).toArray().then(inFlights).then(linger),
+    () => Promise.all([copyIn(trickle()), client().then(inFlights)]),
+    () => Promise.all([load(trickle()), inHotels()]),
+    () => copyIn(lineAfter(linger)),
+    () => load(lineAfter(linger)),
+    () => paused(linger),
+  )
   await expect(Promise.all(works.map((work) => concordat.transaction(work)))).resolves.toHaveLength(works.length)
 })
 
@@ -121,8 +194,7 @@ test("P10: under strict, a statement's infileStreamFactory works in its transact
     await flights.query("INSERT INTO notes VALUES ('loaded from')")
     yield Buffer.from('loaded into\n')
   }
-  const sql = "LOAD DATA LOCAL INFILE 'rows' INTO TABLE notes"
-  const load = () => hotels.pool.promise().query({ sql, infileStreamFactory: () => Readable.from(lines()) })
+  const load = () => hotels.pool.promise().query({ sql: LOAD, infileStreamFactory: () => Readable.from(lines()) })
   await expect(concordat.transaction(() => load().then(() => Promise.reject(new Error('sold out'))))).rejects.toThrow(
     'sold out',
   )

@@ -176,7 +176,6 @@ class CallbackCall {
     // The driver reports a lost connection to callbacks, but not to streams, which would never end.
     core.on('error', reject)
     pending?.runIn(core)
-    pending?.watch.sentIn(senderOf(core).queue)
     try {
       const source = this.#start(core)
       if (source === undefined) reject(new TypeError(`a wrapper of ${this.#method}() did not return its command`))

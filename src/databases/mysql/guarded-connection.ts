@@ -81,7 +81,9 @@ function withPromises(wrapper: object, gate: () => MysqlGate, own: Own): object 
     (...args: unknown[]): Promise<unknown> =>
       gate().run(mysqlCall(method, args))
   Object.defineProperty(wrapper, LENDABLE, { get: () => gate().lendable })
-  return Object.assign(wrapper, own, { query: statement('query'), execute: statement('execute') })
+  // The wrapper's own would call the prototype's methods, which `watchPauses` does not see.
+  const flow = { pause: () => gate().lendable.client.pause(), resume: () => gate().lendable.client.resume() }
+  return Object.assign(wrapper, own, flow, { query: statement('query'), execute: statement('execute') })
 }
 
 function prepared(gate: () => MysqlGate, given: unknown, statement: PreparedStatement | undefined): object | undefined {

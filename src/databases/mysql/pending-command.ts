@@ -1,12 +1,10 @@
 import { EventEmitter } from 'node:events'
 import { Readable, type ReadableOptions } from 'node:stream'
-import { StreamWatch } from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 
 /** What a callback method returns in a branch, with the interface of mysql2's `Query`. The driver creates its own only when it sends it. */
 export class PendingCommand extends EventEmitter {
   sql: string | undefined
-  readonly watch = new StreamWatch()
   #connection: CoreConnectionShape | undefined
   #isPaused = false
 
@@ -44,14 +42,12 @@ export class PendingCommand extends EventEmitter {
 
   #pause(): void {
     this.#isPaused = true
-    this.watch.setPaused(this.#connection !== undefined)
     this.#connection?.pause()
   }
 
   #resume(): void {
     if (!this.#isPaused) return
     this.#isPaused = false
-    this.watch.setPaused(false)
     this.#connection?.resume()
   }
 }

@@ -13,6 +13,7 @@ import { type HoldWrites, writeBatching } from './internals.ts'
 import { Killer, type SessionIdentity } from './killer.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { isOkPacket, SessionStatus } from './statements/session-status.ts'
+import { watchPauses } from './statements/stalled-streams.ts'
 import { commandsOf, sqlOf } from './statements/statement-text.ts'
 import { TableEngines } from './statements/table-engines.ts'
 
@@ -63,6 +64,7 @@ export class WatchedSession {
     this.pool = pool
     const status = new SessionStatus(() => pool.engines.forget())
     this.status = status
+    watchPauses(connection, () => this.watch.branch?.queue)
     this.watch = ConnectionWatch.start(connection, pool.core, {
       syntax: status.syntax,
       methods: METHODS,

@@ -10,6 +10,7 @@ import { Errno, errnoOf, failsOnlyStatement, isStillRunning } from '../errors.ts
 import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
+import { watchInfile } from './stalled-streams.ts'
 import { isPlain } from './statement-text.ts'
 import { kindOf, type TableEngines, wroteOnlyTemporary } from './table-engines.ts'
 import { type Target, writtenTables } from './written-tables.ts'
@@ -64,7 +65,7 @@ export class StatementSender {
   constructor(parts: Parts) {
     this.#parts = parts
     this.queue = parts.queue
-    this.pass = parts.pass
+    this.pass = (method, args) => parts.pass(method, watchInfile(args, parts.queue))
   }
 
   split(sql: string | undefined): readonly string[] {

@@ -4,7 +4,6 @@ import {
   type Call,
   ConnectionWatch,
   callbackOf,
-  intercept,
   keepContext,
   LENDABLE,
   type Lendable,
@@ -12,7 +11,6 @@ import {
   POSTGRES_SYNTAX,
   refuseCall,
   type StatementGate,
-  StreamWatch,
   sessionGate,
   snapshot,
   view,
@@ -25,6 +23,7 @@ import { queueMembers, watchSuperCalls } from './internals.ts'
 import { PgPipeline } from './pipeline.ts'
 import { setsIsoDates } from './prisma-watch.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
+import { watchStream } from './stalled-streams.ts'
 
 type PgResults = PgResultShape | PgResultShape[]
 type PgGate = StatementGate<PgClientShape>
@@ -50,7 +49,6 @@ interface Config {
   /** pg-query-stream has its statement here. */
   readonly cursor?: Config
   close?: Method
-  read?: Method
 }
 
 /**
@@ -154,7 +152,7 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
   // A COPY stream reads the socket itself, so its events come from no handler.
   keepContext(config, ambientTransaction()?.isStrict === true ? [...HANDLERS, 'emit'] : HANDLERS)
   const cursor = config.cursor ?? config
-  const watch = watchCursor(config, cursor)
+  const noteTurn = watchStream(config, cursor, queue)
   const handleError = config.handleError.bind(config)
   const { close } = cursor
   let [isSent, isClosed] = [false, false]
@@ -177,7 +175,7 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
       complete?.(message, connection)
     }
     queue.work.hasStreamed = true
-    watch?.sentIn(queue)
+    noteTurn?.()
     passQuery(client, 'application', config)
     isSent = true
   }
@@ -187,23 +185,6 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
     (error) => handleError(error, client.connection),
   )
   return config
-}
-
-/** A cursor waits for its reader until the first `read`, and after each batch. */
-function watchCursor(config: PgSubmittableShape, cursor: Config): StreamWatch | undefined {
-  if (cursor.read === undefined || cursor.close === undefined || !('handlePortalSuspended' in config)) return undefined
-  const watch = new StreamWatch()
-  const follow = (target: object, method: string, isPaused: boolean): unknown =>
-    intercept(target, method, (_args, call) => {
-      watch.setPaused(isPaused)
-      return call()
-    })
-  watch.setPaused(true)
-  follow(config, 'handlePortalSuspended', true)
-  follow(config, 'handleReadyForQuery', false)
-  follow(config, 'handleError', false)
-  follow(cursor, 'read', false)
-  return watch
 }
 
 export function commandsOf(result: unknown): readonly string[] {

@@ -5,40 +5,50 @@ import { warnOnce } from '../warn-once.ts'
 import { ambientTransaction } from './context.ts'
 
 const STALL_MS = 5_000
+const CHECK_MS = 250
 
 /**
- * A cursor or a stream occupies its branch's connection. If its reader awaits another statement in that branch, neither can continue,
- * and a retry after the timeout would hang again. A slow reader looks the same, so the transaction aborts only under `strict`.
+ * A cursor or a stream occupies its branch's connection. If its reader or writer awaits another statement in that branch, neither can
+ * continue, and a retry after the timeout would hang again. A slow one looks the same, so the transaction aborts only under `strict`.
  */
 export class StreamWatch {
   readonly #tx = ambientTransaction()
+  readonly #queue: StatementQueue
+  readonly #isBlocking: () => boolean
   #isPaused = false
-  /** The database in which a statement has followed the stream. */
-  #blocked: string | undefined
+  #stalledMs = 0
   #timer: Timer | undefined
 
-  /** Call it during the stream's turn. */
-  sentIn(queue: StatementQueue): void {
-    const stop = queue.observe(() => {
-      stop()
-      this.#blocked = queue.resource
-      this.setPaused(this.#isPaused)
-    })
+  /** @param isBlocking whether a statement waits for the stream. The default suits a stream that the queue counts as running */
+  constructor(queue: StatementQueue, isBlocking = () => queue.statements > (queue.underWay ?? Infinity)) {
+    this.#queue = queue
+    this.#isBlocking = isBlocking
   }
 
-  /** @param isPaused whether the stream waits for its reader */
-  setPaused(isPaused: boolean): void {
-    this.#isPaused = isPaused
+  /** Call it when the stream occupies the connection. */
+  start(): void {
+    this.#timer ??= systemClock.every(CHECK_MS, () => this.#check())
+  }
+
+  stop(): void {
     if (this.#timer !== undefined) systemClock.cancel(this.#timer)
-    const mayStall = isPaused && this.#blocked !== undefined
-    this.#timer = mayStall ? systemClock.after(STALL_MS, () => this.#report()) : undefined
+    this.#timer = undefined
   }
 
-  #report(): void {
-    if (this.#tx?.transaction === undefined) return
+  /** @param isPaused whether the stream now waits for the application, and not for the server */
+  progressed(isPaused = this.#isPaused): void {
+    this.#isPaused = isPaused
+    this.#stalledMs = 0
+  }
+
+  #check(): void {
+    if (this.#tx?.transaction === undefined) return this.stop()
+    this.#stalledMs = this.#isPaused && this.#isBlocking() ? this.#stalledMs + CHECK_MS : 0
+    if (this.#stalledMs <= STALL_MS) return
+    this.stop()
     const message =
-      `a statement in "${this.#blocked}" waits for a cursor or a stream that was not read for ${STALL_MS} ms. ` +
-      'Read it to its end, or close it, before you await another statement in that database.'
+      `a statement in "${this.#queue.resource}" waits for a cursor, a stream or a paused connection that was not read or written for ` +
+      `${STALL_MS} ms. Finish, close or resume it before you await another statement in that database.`
     if (this.#tx.isStrict === true) this.#tx.interrupt?.(new UnsafeCallError(message))
     else warnOnce(message)
   }

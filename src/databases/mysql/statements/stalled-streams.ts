@@ -1,0 +1,39 @@
+import { intercept, type Method, type StatementQueue, StreamWatch } from '../../sql/index.ts'
+
+/** Watches each pause of a connection in a branch, whether the application or a full stream has caused it. */
+export function watchPauses(connection: object, queueOf: () => StatementQueue | undefined): void {
+  let watch: StreamWatch | undefined
+  intercept(connection, 'pause', (_args, pause) => {
+    const queue = queueOf()
+    // Without a running statement, a pause blocks the very next one.
+    watch ??= queue && new StreamWatch(queue, queue.isBusy ? undefined : () => queue.isBusy)
+    watch?.progressed(true)
+    watch?.start()
+    return pause()
+  })
+  intercept(connection, 'resume', (_args, resume) => {
+    watch?.stop()
+    watch = undefined
+    return resume()
+  })
+}
+
+/** The arguments of a call, with a watch on the source of its LOAD DATA. */
+export function watchInfile(args: readonly unknown[], queue: StatementQueue): readonly unknown[] {
+  const statement = args[0] as { readonly infileStreamFactory?: Method } | undefined
+  const factory = statement?.infileStreamFactory
+  if (!factory || statement.constructor !== Object) return args
+  const watch = new StreamWatch(queue)
+  const infileStreamFactory = (path: string): object => {
+    const source: object = factory(path)
+    watch.progressed(true)
+    watch.start()
+    intercept(source, 'emit', ([event], emit) => {
+      if (event === 'data') watch.progressed()
+      else if (event === 'end' || event === 'error') watch.stop()
+      return emit()
+    })
+    return source
+  }
+  return args.with(0, { ...statement, infileStreamFactory })
+}
