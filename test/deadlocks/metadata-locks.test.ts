@@ -28,6 +28,7 @@ beforeAll(async () => {
     await direct('CREATE TABLE t (n int)')
     await direct('INSERT INTO t VALUES (0)')
   }
+  await hotels.direct('CREATE TABLE u AS SELECT 0 AS n')
 })
 afterAll(async () => {
   await Promise.all([flights?.close(), hotels?.close()])
@@ -51,7 +52,7 @@ async function holder(...statements: readonly string[]): Promise<{ id: string; s
 async function waiter(sql: string): Promise<string> {
   const { id, session } = await holder()
   session.query(sql).catch(() => {})
-  await until('the statement waits', async () => /metadata lock|User lock/.test(String(await stateOf(id))))
+  await until('the statement waits', async () => /Waiting for .* lock|User lock/.test(String(await stateOf(id))))
   return id
 }
 
@@ -89,6 +90,19 @@ test('callers of GET_LOCK() wait for its holder, and not for each other', async 
   const { id } = await holder(GET_LOCK)
   const [first, second] = [await waiter(GET_LOCK), await waiter(GET_LOCK)]
   await expect.poll(() => blockers()).toEqual({ [first]: [id], [second]: [id] })
+})
+
+test('the global read lock waits for running writes, and later writes wait only for it', async () => {
+  const { id } = await holder(GET_LOCK)
+  const running = await waiter(`UPDATE t SET n = (${GET_LOCK})`)
+  const [backup, writer] = [await waiter('FLUSH TABLES WITH READ LOCK'), await waiter(WRITE)]
+  await expect.poll(() => blockers()).toEqual({ [running]: [id], [backup]: [running], [writer]: [backup] })
+})
+
+test('a change of a schema waits for a migration in it', async () => {
+  const { id } = await holder('BEGIN', READ)
+  const [migration, change] = [await waiter(ALTER), await waiter('ALTER DATABASE app CHARACTER SET utf8mb4')]
+  await expect.poll(() => blockers()).toEqual({ [migration]: [id], [change]: [migration] })
 })
 
 test('a session is not blamed for the locks of a branch that it has prepared', async () => {
@@ -144,6 +158,17 @@ describe.each(['a coordinator', 'a deciding database'])('with %s', (mode) => {
       return ending.catch((error: { reason?: string }) => error.reason ?? error)
     }
   }
+
+  test.each([
+    ['a migration', READ],
+    ['GET_LOCK()', GET_LOCK],
+  ])('a cycle through %s and a row lock within MySQL has one victim', async (_name, sql) => {
+    const [metadata, row] = [() => hotels.query(sql), () => hotels.query('UPDATE u SET n = n + 1')]
+    const ring = [await begin(metadata, row), await begin(row, metadata)]
+    if (sql === READ) await waiter(ALTER)
+    const endings = await Promise.all(ring.map((resume) => resume()))
+    expect(endings.sort()).toEqual(['committed', 'deadlock'])
+  })
 
   test.each([
     ['a migration', 'MySQL', READ],

@@ -60,8 +60,8 @@ const NOTHING: WaitSnapshot = { databases: new Map(), stores: new Map() }
 /**
  * Finds transactions that wait for each other in different participants, and asks the youngest to abort.
  *
- * It does nothing until applications report that transactions have waited for a while in at least two participants.
- * Then it asks those databases which session waits for which, and asks applications and joined services about unknown
+ * It does nothing until applications report that transactions have waited for a while in at least two participants, or in one that
+ * `missesCycles`. Then it asks those databases which session waits for which, and asks applications and joined services about unknown
  * sessions. A cycle counts as a deadlock when
  * 1. consecutive snapshots contain each of its waits, and
  * 2. after the last one, every transaction in it was reported again with the same statement.
@@ -133,7 +133,11 @@ export class DeadlockDetector {
 
   async #takeSnapshot(): Promise<void> {
     const begunMs = this.#nowMs()
-    const byParticipant = sessionsToQuery(this.#reported().values(), this.#parts.owners?.hasJoinedServices === true)
+    const byParticipant = sessionsToQuery(
+      this.#reported().values(),
+      this.#parts.owners?.hasJoinedServices === true,
+      this.#lockWaits,
+    )
     const after = this.#suspects.report
     this.#isTakingSnapshot = true
     const databases = byParticipant === undefined ? undefined : await this.#lockWaits.ask(byParticipant)
@@ -239,6 +243,7 @@ function isWaiting({ transaction }: ReportedTransaction): boolean {
 function sessionsToQuery(
   reported: Iterable<ReportedTransaction>,
   hasJoinedServices: boolean,
+  databases: LockWaitClient,
 ): ReadonlyMap<string, readonly string[]> | undefined {
   const byParticipant = new Map<string, string[]>()
   let isAnyAborting = false
@@ -257,5 +262,6 @@ function sessionsToQuery(
       else sessions.push(session)
     }
   }
-  return byParticipant.size > 1 || isAnyAborting || (hasSeveralSessions && waits > 1) ? byParticipant : undefined
+  const mayMissCycle = hasSeveralSessions || [...byParticipant.keys()].some((name) => databases.missesCycles(name))
+  return byParticipant.size > 1 || isAnyAborting || (mayMissCycle && waits > 1) ? byParticipant : undefined
 }

@@ -33,6 +33,10 @@ export class LockWaitClient {
     )
   }
 
+  missesCycles(name: string): boolean {
+    return this.#sources.get(name)?.missesCycles?.() === true
+  }
+
   /** The waits in each database that can be asked. @param byDatabase the sessions to ask for, by the database's name */
   async ask(byDatabase: ReadonlyMap<string, readonly string[]>): Promise<ReadonlyMap<string, readonly LockWait[]>> {
     const found = await Promise.all(

@@ -57,7 +57,7 @@ import { keySchema } from './keys.ts'
 import { mysqlLockView } from './lock-view.ts'
 import { LOCKING_BRANCH, RestartFence } from './ordering/restart-fence.ts'
 import { mysqlServer } from './server.ts'
-import { surveyMysql } from './setup-check.ts'
+import { isMariadb, surveyMysql } from './setup-check.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './waits/lock-waits.ts'
 import { Witness } from './witness.ts'
@@ -191,6 +191,7 @@ export class MysqlResource<Client> implements Resource<Client> {
   readonly #blockers: BlockerSearch
   readonly #gate: PreparedSlotGate | undefined
   readonly #preparedMax: number | undefined
+  #isMariadb: boolean | undefined
   /** Once: the first branch surveys the server, in its own session before it begins. */
   readonly #survey = once(async (held: HeldSession<Client>) => {
     const findings = await surveyMysql(held.run)
@@ -232,7 +233,13 @@ export class MysqlResource<Client> implements Resource<Client> {
         ]),
     }
     this.lockWaits = {
-      list: (sessions) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => mysqlLockWaits(run, sessions)),
+      list: (sessions) =>
+        withSession(access, LOCK_QUERY_MS_MAX, async ({ run }) => {
+          this.#isMariadb ??= await isMariadb(run)
+          return mysqlLockWaits(run, sessions)
+        }),
+      // MariaDB misses them too, but a search would be futile, because it hides its metadata locks.
+      missesCycles: () => this.#isMariadb !== true,
       cancel: (wait) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => cancelMysqlWait(run, wait)),
       view: mysqlLockView((work) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => work(run))),
     }
@@ -270,6 +277,7 @@ export class MysqlResource<Client> implements Resource<Client> {
     const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
     return beginInSession(access, identity.txid, signal, async (held) => {
       const { hasServerSessionId, server, whyNotPrepare } = await this.#survey(held)
+      this.#isMariadb = server.isMariadb
       const witness = await this.#witness?.rowFor(held.run)
       if (options.ordering !== undefined) await this.#fence.pass(held, witness, hasServerSessionId)
       if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)

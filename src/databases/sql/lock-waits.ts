@@ -22,6 +22,9 @@ export interface LockWaitSource {
    */
   cancel(wait: LockWait): Promise<boolean>
 
+  /** Whether the server may miss a cycle among its own sessions. MySQL searches its row locks and its metadata locks separately. */
+  missesCycles?(): boolean
+
   /** If absent, only coordinators detect deadlocks in this database. */
   readonly view?: LockView
 }
@@ -38,6 +41,8 @@ export interface LockWait {
   readonly blockers: readonly string[]
   /** Present if it waits for a prepared branch that has no session. */
   readonly isForPrepared?: true
+  /** Present if it waits for one of MySQL's metadata locks. */
+  readonly isForMetadata?: true
 }
 
 /** Session ids are interpolated into SQL, so only positive integers are kept. */

@@ -4,7 +4,7 @@ import type { DatabaseBranch } from '../../branches/database-branch.ts'
 import { type Announcement, digestOf } from './notice.ts'
 import type { ServerWatch } from './server-watch.ts'
 import { reachable } from './victims.ts'
-import { idleBranches, isBlocking, type ServerOf, sessionOf, type Waiter } from './waiter.ts'
+import { idleBranches, isBlocking, isInMissedCycle, type ServerOf, sessionOf, type Waiter } from './waiter.ts'
 
 /**
  * What this process must say on each server. Only a transaction that waits and blocks others can close a cycle, so a queue for a hot row
@@ -19,7 +19,7 @@ export function announcementsOf(
 ): ReadonlyMap<ServerWatch, readonly Announcement[]> {
   const byTxid = new Map(waiters.map((waiter) => [waiter.tx.txid, waiter]))
   const announced = new Map<Waiter, readonly Waiter[]>()
-  for (const waiter of waiters.filter((each) => isBlocking(each, serverOf))) {
+  for (const waiter of waiters.filter((each) => isBlocking(each, serverOf) || isInMissedCycle(each, serverOf))) {
     const holders = statementsOf(waiter).length > 0 ? [] : stalledHolders(waiter.tx.txid, byTxid, holdersBefore)
     if (holders === undefined) continue
     announced.set(waiter, holders)

@@ -13,6 +13,7 @@ export interface Period {
 /** What was certainly true on one server at one time. */
 export interface ServerState {
   readonly announcements: readonly Announcement[]
+  readonly mayMissCycle?: boolean
   blockersOf(session: number): readonly number[]
 }
 
@@ -44,6 +45,8 @@ interface ObservedAnnouncement {
 export class Observations {
   /** The latest reading of the waits shows them at this time or later. */
   readMs = Number.NEGATIVE_INFINITY
+  /** Whether that reading had a wait for a metadata lock. Without one, the server finds its own cycles. */
+  mayMissCycle = false
   #waits: ReadonlyMap<number, ObservedWait> = new Map()
   #blockers: ReadonlySet<number> = new Set()
   readonly #announcements = new Map<string, ObservedAnnouncement>()
@@ -59,6 +62,7 @@ export class Observations {
     this.#waits = new Map(waits.map(observe))
     this.#blockers = new Set(waits.flatMap(({ blockers }) => blockers.map(Number)))
     this.readMs = fromMs
+    this.mayMissCycle = waits.some(({ isForMetadata }) => isForMetadata)
   }
 
   /** @param source keeps apart the notices that are numbered independently */
@@ -102,6 +106,7 @@ export class Observations {
     const waits = atMs <= this.readMs ? this.#waits : undefined
     return {
       announcements: proven.map(({ announcement }) => announcement),
+      mayMissCycle: this.mayMissCycle,
       blockersOf: (session) =>
         [...(waits?.get(session)?.blockers ?? [])].flatMap(([blocker, sinceMs]) => (sinceMs <= atMs ? [blocker] : [])),
     }

@@ -35,13 +35,18 @@ export function victimsOf(servers: readonly NamedState[]): Victims {
 
 /**
  * An edge leads through all waiting sessions to an idle one. A transaction that only queues in between is no part of the deadlock, and its
- * abort would not end it. Waits that lead to no idle session are a cycle within the server, which ends that itself.
+ * abort would not end it. Waits that lead to no idle session are a cycle within the server, which ends that itself. If it
+ * may miss one, an edge also ends at a session in such a cycle.
  */
 function edgesIn(server: NamedState, all: readonly NamedState[]): readonly WaitEdge[] {
   const { announcements, blockersOf } = server
   const owners = new Map(announcements.flatMap(({ txid, idle }) => idle.map((session) => [session, txid] as const)))
+  for (const { txid, waiting } of server.mayMissCycle ? announcements : [])
+    for (const session of waiting) if (isInCycle(session, server)) owners.set(session, txid)
   return announcements.flatMap(({ txid: waiter, waiting, waitsIn }) => {
-    const sessions = reachable(waiting, (session) => (owners.has(session) ? [] : blockersOf(session)))
+    const sessions = reachable(waiting.flatMap(blockersOf), (session) =>
+      owners.has(session) ? [] : blockersOf(session),
+    )
     const blockers = [...sessions].flatMap((session) => owners.get(session) ?? []).filter((txid) => txid !== waiter)
     // Each database of a server shows the waits in all of them.
     const { name } = [server, ...all].find(({ digest }) => waitsIn.includes(digest)) ?? server
@@ -71,6 +76,10 @@ function starvedAmong(edges: readonly WaitEdge[], holders: ReadonlyMap<Txid, rea
     const group = [...reached].filter((other) => causes.has(other))
     return group.every((other) => causes.get(other)!.has(txid)) && youngestOf(group) === txid ? [txid] : []
   })
+}
+
+export function isInCycle(session: number, { blockersOf }: ServerState): boolean {
+  return reachable(blockersOf(session), blockersOf).has(session)
 }
 
 /** Includes `first`. */

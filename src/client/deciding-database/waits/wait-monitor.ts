@@ -20,6 +20,8 @@ const LOOK_BACK_MS = [100, 200, 300, 450, 800, 1_600] as const
 const TRAIL_MS = 1_000
 /** A shorter wait does not earn a warning that it can't be examined. */
 const WARN_AFTER_MS = 5_000
+/** A cycle that its own server misses is rare, so a shorter wait does not cause a search for one. */
+const MISSED_AFTER_MS = 1_000
 
 export interface WaitMonitorParts {
   readonly settings: Pick<DecidingSettings, 'resources' | 'isList'>
@@ -55,8 +57,8 @@ export class WaitMonitor {
     // With one deciding database, its outage stops all transactions anyway.
     const limitsBlocked = settings.isList
     const waiters = limitsBlocked ? limitBlocked(all, this.#serverOf) : all
-    const suspects = deadlockDetection ? waiters.filter((waiter) => idleBranches(waiter).length > 0) : []
-    for (const suspect of suspects) this.#warnIfHidden(suspect)
+    const suspects = deadlockDetection ? waiters.filter((waiter) => this.#isSuspect(waiter)) : []
+    for (const suspect of suspects) if (idleBranches(suspect).length > 0) this.#warnIfHidden(suspect)
     const announcements = announcementsOf(deadlockDetection ? waiters : [], this.#serverOf, holdersBefore)
     const chased = reachable(announcements.keys(), (server) => this.#trailsFrom(server))
     const branches = (limitsBlocked ? all : suspects).flatMap(({ tx }) => databasesIn(tx.branches))
@@ -75,6 +77,15 @@ export class WaitMonitor {
   async close(): Promise<void> {
     const running = [...this.#servers.values()].flatMap((server) => server.stop() ?? [])
     if (running.length > 0) await waitAtMost(this.#parts.clock, DEFAULTS.backoffMaxMs, Promise.all(running))
+  }
+
+  #isSuspect(waiter: Waiter): boolean {
+    if (idleBranches(waiter).length > 0) return true
+    const beforeMs = this.#parts.clock.monotonicMs() - MISSED_AFTER_MS
+    return waiter.waits.some(
+      ({ branch, sinceMs }) =>
+        sinceMs <= beforeMs && !branch.isOpening && readerOf(branch.resource).lockWaits?.missesCycles?.(),
+    )
   }
 
   #abortVictims(suspects: readonly Waiter[], servers: readonly ServerWatch[]): void {

@@ -2,6 +2,7 @@ import type { ActiveTransaction } from '../../active-transaction.ts'
 import { databasesIn } from '../../branches/branch.ts'
 import type { DatabaseBranch } from '../../branches/database-branch.ts'
 import type { ServerWatch } from './server-watch.ts'
+import { isInCycle } from './victims.ts'
 
 /** A transaction whose callback has been waiting for a while. */
 export interface Waiter {
@@ -27,6 +28,14 @@ export function sessionOf({ session }: DatabaseBranch): number | undefined {
 /** The branches that may hold locks, and run no statement. */
 export function idleBranches({ tx }: Waiter): readonly DatabaseBranch[] {
   return databasesIn(tx.branches).filter(({ isOpening, isBusy }) => !isOpening && !isBusy)
+}
+
+/** Whether the transaction waits in a cycle within one server, which that server has missed. */
+export function isInMissedCycle({ waits }: Waiter, serverOf: ServerOf): boolean {
+  return waits.some(({ branch }) => {
+    const [session, seen] = [sessionOf(branch), serverOf(branch)?.observations]
+    return session !== undefined && seen?.mayMissCycle && isInCycle(session, seen.stateAt(seen.readMs))
+  })
 }
 
 /** Whether a session waits for a lock that the transaction holds in one database, while it waits itself in another. */

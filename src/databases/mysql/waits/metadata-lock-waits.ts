@@ -6,6 +6,8 @@ import type { Row, Run } from '../shapes.ts'
 // MySQL lists the holders and waiters of metadata locks, but not which blocks which, so this file applies the server's rules (sql/mdl.cc).
 // `sys.schema_table_lock_waits` ignores them and blames every holder, which would abort transactions that are in no deadlock.
 
+/** Only scopes, such as the server or a schema, are locked in this mode. Their other modes are S and X. */
+const IX = 'INTENTION_EXCLUSIVE'
 const S = 'SHARED'
 const SH = 'SHARED_HIGH_PRIO'
 const SR = 'SHARED_READ'
@@ -19,7 +21,8 @@ const X = 'EXCLUSIVE'
 
 /** By requested mode: the granted modes that conflict with it, and the pending ones that have priority, whenever they were requested. */
 const BLOCKED_BY: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
-  [S]: { GRANTED: [X], PENDING: [X] },
+  [IX]: { GRANTED: [S, X], PENDING: [S, X] },
+  [S]: { GRANTED: [IX, X], PENDING: [X] },
   [SH]: { GRANTED: [X] },
   [SR]: { GRANTED: [SNRW, X], PENDING: [SNRW, X] },
   [SW]: { GRANTED: [SRO, SNW, SNRW, X], PENDING: [SNW, SNRW, X] },
@@ -28,11 +31,11 @@ const BLOCKED_BY: Readonly<Record<string, Readonly<Record<string, readonly strin
   [SRO]: { GRANTED: [SW, SWLP, SNRW, X], PENDING: [SW, SNRW, X] },
   [SNW]: { GRANTED: [SW, SWLP, SU, SNW, SNRW, X], PENDING: [X] },
   [SNRW]: { GRANTED: [SR, SW, SWLP, SU, SRO, SNW, SNRW, X], PENDING: [X] },
-  [X]: { GRANTED: [S, SH, SR, SW, SWLP, SU, SRO, SNW, SNRW, X] },
+  [X]: { GRANTED: [IX, S, SH, SR, SW, SWLP, SU, SRO, SNW, SNRW, X] },
 }
 
 /** Needs only PROCESS. Such waits are rare, and a session is closed after each statement that lacks a privilege. */
-const ANY_WAITER = `SELECT 1 FROM information_schema.processlist WHERE state LIKE 'Waiting for % metadata lock' OR state = 'User lock' LIMIT 1`
+const ANY_WAITER = `SELECT 1 FROM information_schema.processlist WHERE state LIKE 'Waiting for % lock' OR state = 'User lock' LIMIT 1`
 
 /**
  * - XA PREPARE copies a branch's locks, in mdl.cc. The copies still name its session, which may run another transaction by now.
@@ -43,16 +46,22 @@ const LOCKS = `SELECT t.PROCESSLIST_ID AS session, l.LOCK_TYPE AS mode, l.LOCK_S
     CONCAT_WS('/', l.OWNER_EVENT_ID, l.OBJECT_INSTANCE_BEGIN) AS wait,
     IF(l.LOCK_STATUS = 'GRANTED', l.SOURCE NOT LIKE 'mdl.cc:%', @@max_write_lock_count >= 4294967295) AS may_block
   FROM performance_schema.metadata_locks l JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID
-  WHERE l.OBJECT_TYPE IN ('TABLE', 'FUNCTION', 'PROCEDURE', 'USER LEVEL LOCK') AND t.PROCESSLIST_ID IS NOT NULL ${NO_LIMIT}`
+  WHERE l.OBJECT_TYPE IN ('TABLE', 'FUNCTION', 'PROCEDURE', 'USER LEVEL LOCK', 'GLOBAL', 'COMMIT', 'BACKUP LOCK', 'SCHEMA', 'TABLESPACE')
+    AND t.PROCESSLIST_ID IS NOT NULL ${NO_LIMIT}`
 
-/** MySQL's waits for tables, routines and GET_LOCK(), each with the blockers that are certain. Empty if the user may not see them. */
+/** MySQL's waits for metadata locks, each with the blockers that are certain. Empty if the user may not see them. */
 export async function metadataLockWaits(run: Run): Promise<readonly LockWait[]> {
   if ((await run(ANY_WAITER)).length === 0) return []
   const locks = await run(LOCKS).catch((error: unknown) => (isDenied(error) ? [] : Promise.reject(error)))
   const requests = locks.filter(({ status }) => status === 'PENDING')
   return requests.map((request) => {
     const blockers = new Set(locks.filter((lock) => blocks(lock, request)).map(({ session }) => String(session)))
-    return { session: String(request.session), wait: String(request.wait), blockers: [...blockers] }
+    return {
+      session: String(request.session),
+      wait: String(request.wait),
+      blockers: [...blockers],
+      isForMetadata: true,
+    }
   })
 }
 
