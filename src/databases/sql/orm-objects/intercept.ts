@@ -28,8 +28,15 @@ export function observeMethod<Self>(owner: object, key: string, observer: (self:
   })
 }
 
-/** @param shape the `typeof` of members, by dotted path @returns the first path that `root` lacks */
+/**
+ * @param shape the `typeof` of members, by dotted path. With `any`, a member must only exist, and may be undefined
+ * @returns the first path that `root` lacks
+ */
 export function missingMember(root: unknown, shape: Readonly<Record<string, string>>): string | undefined {
-  const at = (path: string): unknown => path.split('.').reduce((owner, key) => Object(owner)[key], root)
-  return Object.keys(shape).find((path) => typeof at(path) !== shape[path])
+  return Object.keys(shape).find((path) => {
+    const keys = path.split('.')
+    const last = keys.pop()!
+    const owner = Object(keys.reduce((each, key) => Object(each)[key], root))
+    return shape[path] === 'any' ? !(last in owner) : typeof owner[last] !== shape[path]
+  })
 }
