@@ -1,4 +1,4 @@
-import type { OrmHooks } from '../../databases/sql/index.ts'
+import { type OrmHooks, Snapshot } from '../../databases/sql/index.ts'
 
 /** The parts of TypeORM's `EntityMetadata`. */
 export interface EntityMetadata extends Embedding {
@@ -82,11 +82,9 @@ function snapshot(hooks: OrmHooks, entity: object, metadata: EntityMetadata): vo
 }
 
 function snapshotProperties(hooks: OrmHooks, object: object, { embeddeds }: Embedding): void {
-  const properties = Object.getOwnPropertyDescriptors(object)
-  hooks.restoreOnFailure(() => {
-    for (const key of Reflect.ownKeys(object)) if (!Object.hasOwn(properties, key)) Reflect.deleteProperty(object, key)
-    Object.defineProperties(object, properties)
-  })
+  const shallow = new Snapshot(() => true)
+  shallow.properties(object)
+  hooks.restoreOnFailure(() => shallow.restore())
   for (const embedded of embeddeds) {
     const value: unknown = Reflect.get(object, embedded.propertyName)
     if (isObject(value)) snapshotProperties(hooks, value, embedded)

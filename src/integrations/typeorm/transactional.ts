@@ -1,19 +1,25 @@
-// Uses private members of typeorm-transactional. Tested with 0.5.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { toError } from '../../base/index.ts'
 import { afterCommit, afterRollback, runJoined } from '../../client/index.ts'
 import {
   type AmbientTransaction,
   ambientTransaction,
-  DriverMissingError,
   ISOLATION_LEVELS,
   LEVEL_OPTION,
   refuseUnsafe,
-  versionOf,
   warnOnce,
 } from '../../databases/sql/index.ts'
-import { keyOf, levelOf, showsLevel, type Wrapper } from './method-options.ts'
-import { asTransaction, type Runner } from './query-runners.ts'
+import { asTransaction, type Runner } from './internals.ts'
+import {
+  assertSupported,
+  HOOKS,
+  keyOf,
+  levelOf,
+  nameIn,
+  nameOf,
+  showsLevel,
+  type Wrapper,
+} from './transactional-internals.ts'
 
 /** What `initializeTransactionalContext()` returns. */
 export interface TransactionalContext {
@@ -25,15 +31,9 @@ export interface TransactionalContext {
   run<T>(callback: () => Promise<T>): Promise<T>
 }
 
-/** The property in which `addTransactionalDataSource` stores a name. With `/` and that name, the key of the open transaction. */
-const NAME = '@transactional/data-source'
-/** The key of the emitter of hooks. */
-const HOOKS = '@transactional/hook'
-
 interface Source {
   readonly isInitialized: boolean
   readonly options: { readonly type: string; readonly isolationLevel?: string }
-  readonly [NAME]?: string
   createQueryRunner(): Runner
 }
 
@@ -61,7 +61,7 @@ export function noteDataSource(source: Source, name: string): void {
 
 /** @throws UnsafeCallError if the library would run its hooks early, and make savepoints of independent transactions */
 export function assertTransactionalJoined(tx: AmbientTransaction, source: Source): void {
-  if (isJoined || source[NAME] === undefined) return
+  if (isJoined || nameOf(source) === undefined) return
   throw refuseUnsafe(
     tx,
     'this DataSource is used with typeorm-transactional; call joinTransactional(initializeTransactionalContext()) at startup',
@@ -80,13 +80,7 @@ export function assertTransactionalJoined(tx: AmbientTransaction, source: Source
  * joinTransactional(initializeTransactionalContext({ storageDriver: StorageDriver.AUTO }))
  */
 export function joinTransactional(context: TransactionalContext): void {
-  if (![context?.get, context?.set, context?.run].every((method) => typeof method === 'function'))
-    throw new DriverMissingError(
-      'joinTransactional() needs the result of initializeTransactionalContext() of typeorm-transactional 0.5.',
-    )
-  const version = versionOf('typeorm-transactional', context, context.constructor.name)
-  if (version !== undefined && !version.startsWith('0.5.'))
-    throw new DriverMissingError(`joinTransactional() supports typeorm-transactional 0.5, but got version ${version}.`)
+  assertSupported(context)
   if (joined.has(context)) return
   joined.add(context)
   isJoined = true
@@ -123,9 +117,9 @@ async function join<T>(tx: AmbientTransaction, context: TransactionalContext, wr
   const key = keyOf(context, wrapper)
   // Instead of joining, the wrapper is about to open a transaction.
   if (key === undefined) throw refuseLeaving(tx)
-  const source = [...sources.keys()].find((each) => key === `${NAME}/${each[NAME]}`)
+  const source = [...sources.keys()].find((each) => nameOf(each) === nameIn(key))
   if (source === undefined) {
-    const what = `the DataSource "${key.slice(NAME.length + 1)}" of typeorm-transactional is not a participant`
+    const what = `the DataSource "${nameIn(key)}" of typeorm-transactional is not a participant`
     throw refuseUnsafe(tx, `${what}; pass it to typeorm(), or call the method in outside()`)
   }
   const call = (): Promise<T> => callJoined(tx, source, context, wrapper)

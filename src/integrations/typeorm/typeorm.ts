@@ -7,11 +7,10 @@ import {
   type Method,
   type Resource,
   refuseUnsafe,
-  versionOf,
 } from '../../databases/sql/index.ts'
 import { noteLoads, noteSave, refuseOlder } from './entity-origins.ts'
 import { type Entities, type EntityMetadata, isObject, reachedFrom, restoreOnFailure } from './entity-snapshots.ts'
-import { permitLocks, type Runner, withDeferredEvents } from './query-runners.ts'
+import { assertSupported, CHANGING, permitLocks, type Runner, withDeferredEvents } from './internals.ts'
 import { assertTransactionalJoined, noteDataSource } from './transactional.ts'
 
 /** A `DataSource` of TypeORM 0.3 or 1. */
@@ -25,7 +24,7 @@ export interface TypeOrmDataSource {
 /** The options of `postgres()` or `mysql()`. */
 export type TypeOrmOptions = PostgresOptions | MysqlOptions
 
-/** With the private members that this folder uses. Tested with 0.3 and 1.1. */
+/** These members are in TypeORM's public typings. */
 interface Source extends TypeOrmDataSource {
   /** The pool is `master` for PostgreSQL, and `pool` for MySQL. */
   readonly driver: { master?: object; pool?: object; readonly poolCluster?: object }
@@ -39,9 +38,7 @@ interface Source extends TypeOrmDataSource {
   getMetadata(target: unknown): EntityMetadata
 }
 
-/** The methods of an `EntityManager` that change the entities they get. Query builders store generated values with `merge`. */
-const CHANGING = ['save', 'remove', 'softRemove', 'recover', 'insert', 'upsert', 'merge']
-/** Those of them that write the values of the entities. */
+/** The methods of `CHANGING` that write the values of the entities. */
 const SAVING = ['save', 'insert', 'upsert']
 
 const participants = new WeakMap<object, Resource<unknown>>()
@@ -67,8 +64,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
     if (known.name === options?.name) return known
     throw new InvalidOptionsError('name', `"${known.name}", the name that this DataSource has already`, options?.name)
   }
-  assertVersion(source)
-  assertShape(source, key)
+  assertSupported(source, key)
   const { driver } = source
   const resource: Resource<unknown> = (key === 'master' ? postgres : mysql)(driver[key] as never, options)
   const { pool } = resource as unknown as { readonly pool: object }
@@ -108,26 +104,6 @@ function poolKeyOf(source: Source): 'master' | 'pool' {
   throw new DriverMissingError(
     'typeorm() does not support `replication` with MySQL. Pass a DataSource for the primary.',
   )
-}
-
-/** A bundle has no version, and relies on `assertShape`. */
-function assertVersion(source: Source): void {
-  const version = versionOf('typeorm', source, 'DataSource')
-  if (version !== undefined && !/^(?:0\.3|1)\./.test(version))
-    throw new DriverMissingError(`typeorm() supports TypeORM 0.3 and 1, but got version ${version}.`)
-}
-
-/** Without these members the protections would fail silently, so there is no fallback. */
-function assertShape(source: Source, key: 'master' | 'pool'): void {
-  const runner = source.createQueryRunner()
-  const isKnown =
-    typeof source.driver[key] === 'object' &&
-    typeof runner.broadcaster?.broadcast === 'function' &&
-    runner.transactionDepth === 0 &&
-    runner.isReleased === false &&
-    'executeEntitiesAndRawResults' in source.createQueryBuilder() &&
-    CHANGING.every((method) => method in source.manager)
-  if (!isKnown) throw new DriverMissingError('typeorm() supports TypeORM 0.3 and 1, but got another version.')
 }
 
 function protectManagers(source: Source): void {

@@ -1,12 +1,35 @@
-// typeorm-transactional 0.5 keeps the options of a method in a closure. These dry runs learn them from the calls that it makes.
+// Every private member of typeorm-transactional that Concordat uses. Tested with 0.5.
+// The library keeps the options of a method in a closure, so dry runs learn them from the calls that it makes.
+import { DriverMissingError, versionOf } from '../../databases/sql/index.ts'
 
 /** What the library passes to `context.run`. Up to the call of the method or of `dataSource.transaction`, it is synchronous. */
 export type Wrapper<T> = () => Promise<T>
+
+/** The property in which `addTransactionalDataSource` stores a name. With `/` and that name, the key of the open transaction. */
+const NAME = '@transactional/data-source'
+/** The key of the emitter of hooks. */
+export const HOOKS = '@transactional/hook'
 
 const STOP = new Error('end of a dry run')
 const NEVER = new Promise<never>(() => {})
 /** The function of the library that opens a transaction. */
 const OPENER = 'runWithNewTransaction'
+
+/** Nothing leads from the context to the keys above, so they rely on the version. */
+export function assertSupported(context: object): void {
+  if (!['get', 'set', 'run'].every((method) => typeof Object(context)[method] === 'function'))
+    throw new DriverMissingError(
+      'joinTransactional() needs the result of initializeTransactionalContext() of typeorm-transactional 0.5.',
+    )
+  const version = versionOf('typeorm-transactional', context, context.constructor.name)
+  if (version !== undefined && !version.startsWith('0.5.'))
+    throw new DriverMissingError(`joinTransactional() supports typeorm-transactional 0.5, but got version ${version}.`)
+}
+
+/** Undefined if the DataSource is not used with the library. */
+export const nameOf = (source: object): string | undefined => Reflect.get(source, NAME)
+/** The name of the DataSource in a result of `keyOf`. */
+export const nameIn = (key: string): string => key.slice(NAME.length + 1)
 
 /** The key with which a wrapper asks for the current transaction. Undefined if its first step is to set a value instead. */
 export function keyOf(context: object, wrapper: Wrapper<unknown>): string | undefined {

@@ -1,5 +1,13 @@
-// The private members of TypeORM's query runners that Concordat uses. Tested with 0.3 and 1.1.
-import { type AmbientTransaction, ambientTransaction, LENDABLE, type Method } from '../../databases/sql/index.ts'
+// Every private member of TypeORM that Concordat uses. Tested with 0.3 and 1.1.
+import {
+  type AmbientTransaction,
+  ambientTransaction,
+  DriverMissingError,
+  LENDABLE,
+  type Method,
+  missingMember,
+  versionOf,
+} from '../../databases/sql/index.ts'
 
 export interface Runner {
   readonly broadcaster: { broadcast(event: string, ...args: unknown[]): Promise<void> }
@@ -14,11 +22,42 @@ export interface Runner {
   release(): Promise<void>
 }
 
+interface Source {
+  createQueryBuilder(): object
+  createQueryRunner(): Runner
+}
+
+/** The methods of an `EntityManager` that change the entities they get. Query builders store generated values with `merge`. */
+export const CHANGING = ['save', 'remove', 'softRemove', 'recover', 'insert', 'upsert', 'merge']
+
+/** `databaseConnection` and its promise exist only once a runner connects, so they rely on the version. */
+const SHAPE = {
+  'runner.broadcaster.broadcast': 'function',
+  'runner.manager.connection': 'object',
+  'runner.transactionDepth': 'number',
+  'runner.isTransactionActive': 'boolean',
+  'runner.isReleased': 'boolean',
+  'builder.executeEntitiesAndRawResults': 'function',
+  ...Object.fromEntries(CHANGING.map((method) => [`source.manager.${method}`, 'function'])),
+}
+
 /** The participants, and the prototype of the query builders of each copy of TypeORM. */
 const permitted = new WeakSet<object>()
 
+/** Without these members the protections would fail silently, so there is no fallback. A bundle has no version. */
+export function assertSupported(source: Source, poolKey: string): void {
+  const unsupported = (got: string): Error =>
+    new DriverMissingError(`typeorm() supports TypeORM 0.3 and 1, but got ${got}.`)
+  const version = versionOf('typeorm', source, 'DataSource')
+  if (version !== undefined && !/^(?:0\.3|1)\./.test(version)) throw unsupported(`version ${version}`)
+  const [runner, builder] = [source.createQueryRunner(), source.createQueryBuilder()]
+  const shape = { ...SHAPE, [`source.driver.${poolKey}`]: 'object' }
+  const missing = missingMember({ source, runner, builder }, shape)
+  if (missing !== undefined) throw unsupported(`another version, without ${missing}`)
+}
+
 /** TypeORM refuses a pessimistic lock outside of its own transactions. A branch holds the lock just as well. */
-export function permitLocks(source: { createQueryBuilder(): object }): void {
+export function permitLocks(source: Source): void {
   permitted.add(source)
   // Builders clone themselves with their constructor, so a subclass for one DataSource would not reach them all.
   const prototype: { executeEntitiesAndRawResults: Method } = Object.getPrototypeOf(source.createQueryBuilder())
