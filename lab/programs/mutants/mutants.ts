@@ -262,7 +262,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
     cell: 'pg/sequelize/deciding/on',
     hazard: 'failure',
     check: 'lost-write',
-    edits: [edit(`${SQL}/sequelize/protections.ts`, '  restoreInstances(library.Model.prototype)', '')],
+    edits: [edit(`${SQL}/sequelize/internals.ts`, '  restoreInstances(library.Model.prototype)', '')],
   },
   {
     name: 'a commit after a refused query of Sequelize',
@@ -349,7 +349,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
       first?.kind === 'outside' &&
       flatten(first.body).some((each) => 'via' in each && each.via === 'pool'),
     check: 'leaked-connection',
-    edits: [edit(`${SQL}/sequelize/sequelize.ts`, '!watched.has(connection)', 'false')],
+    edits: [edit(`${SQL}/orm-objects/pool-over.ts`, '!watched.has(connection)', 'false')],
   },
   {
     name: 'a connection of postgres.js 3 that is lost before its first statement',

@@ -127,6 +127,7 @@ export type { CommitOrdering, OrderedBranch, OrderingRequest } from './ordering/
 export { FENCE, FENCED, GLOBALLY_SERIALIZABLE } from './ordering/commit-ordering.ts'
 export { flatten, isSameContent } from './orm-objects/content.ts'
 export { interceptMethods, missingMember, observeMethod } from './orm-objects/intercept.ts'
+export { poolOver } from './orm-objects/pool-over.ts'
 export { Restorer } from './orm-objects/restorer.ts'
 export { isMutable, Snapshot } from './orm-objects/snapshot.ts'
 export {
@@ -175,8 +176,8 @@ export type {
 } from './resource.ts'
 export { ISOLATION_LEVELS } from './resource.ts'
 export { databaseCodesOf, isFromDatabase, isRetryable, sayRetryable } from './retryable.ts'
-export type { SequelizeShape } from './sequelize/sequelize.ts'
-export { isSequelize, overSequelize, poolOver } from './sequelize/sequelize.ts'
+export type { SequelizeShape } from './sequelize/internals.ts'
+export { isSequelize, overSequelize } from './sequelize/sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
 export { beginInSession } from './session-request.ts'

@@ -73,8 +73,8 @@ function overKnex(connection: Connection, database: Database, wrap: Wrap): Wrapp
   const release = client.releaseConnection.bind(client)
   const resource = wrap(
     poolOver(database, {
-      lib: client.driver,
-      config: { pool: { max: client.pool.max } },
+      driver: client.driver,
+      connectionsMax: client.pool.max,
       getConnection: client.acquireConnection.bind(client),
       releaseConnection: release,
       close: () => connection.close(),

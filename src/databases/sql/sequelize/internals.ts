@@ -1,13 +1,37 @@
+// Every private member of Sequelize that a participant uses. Tested with 6.37.
 import type { AmbientTransaction } from '../ambient/ambient-transaction.ts'
 import { ambientTransaction } from '../ambient/context.ts'
-import { interceptMethods, observeMethod } from '../orm-objects/intercept.ts'
+import { interceptMethods, missingMember, observeMethod } from '../orm-objects/intercept.ts'
+import type { Connection, ConnectionSource } from '../orm-objects/pool-over.ts'
 import { Restorer } from '../orm-objects/restorer.ts'
 import { isMutable, Snapshot } from '../orm-objects/snapshot.ts'
+import { unsupportedPool } from '../supported-pools.ts'
+import type { SqlKind } from '../tables/dialect.ts'
+
+/** A `Sequelize` instance of version 6. */
+export interface SequelizeShape {
+  getDialect(): string
+  getQueryInterface(): unknown
+  readonly connectionManager: object
+}
 
 /** The class `Sequelize`. */
 interface Library {
-  readonly Model: { readonly prototype: object }
-  readonly Transaction: { readonly prototype: object }
+  /** Unlike the package's manifest, this is also there in a bundle. */
+  readonly version?: unknown
+  readonly Model: new () => object
+  readonly Transaction: new (sequelize: object) => object
+}
+
+interface Connections extends Omit<ConnectionSource, 'driver' | 'connectionsMax'> {
+  connect(config: object): Promise<Connection>
+}
+
+/** Every statement and transaction of Sequelize takes its connection from here. */
+interface ConnectionManager extends Connections {
+  readonly lib: ConnectionSource['driver']
+  readonly config: { readonly pool: { readonly max: number } }
+  readonly dialect: { supports: { readonly EXCEPTION?: boolean } }
 }
 
 interface Instance {
@@ -33,10 +57,24 @@ interface CreateOptions {
   lock?: unknown
 }
 
-/** The private members that this file uses, from the class `Sequelize`. */
-export const LIBRARY_SHAPE: Readonly<Record<string, string>> = {
+/** A transaction has `finished` only once it ends, and an instance has `includeNames` only with includes. They rely on the version. */
+const SHAPE = {
+  'connectionManager.getConnection': 'function',
+  'connectionManager.releaseConnection': 'function',
+  'connectionManager.destroyConnection': 'function',
+  'connectionManager.connect': 'function',
+  'connectionManager.config.pool': 'object',
+  'connectionManager.dialect.supports': 'object',
   'Model.prototype._initValues': 'function',
-  'Transaction.prototype.prepareEnvironment': 'function',
+  'instance._previousDataValues': 'object',
+  'instance._changed': 'object',
+  'instance._options': 'object',
+  'transaction.prepareEnvironment': 'function',
+  'transaction.sequelize': 'object',
+  'transaction.options': 'object',
+  'transaction.parent': 'any',
+  'transaction.id': 'string',
+  'transaction.name': 'string',
 }
 
 const INSTANCE_STATE = ['dataValues', '_previousDataValues', '_changed', 'isNewRecord']
@@ -48,8 +86,64 @@ const participants = new WeakSet<object>()
 const owners = new WeakMap<Transaction, AmbientTransaction>()
 let savepoints = 0
 
+/** Sequelize has no public way to lend a connection, so there is no fallback. */
+export function assertSupported(database: SqlKind, sequelize: SequelizeShape): void {
+  const { version, Model, Transaction } = sequelize.constructor as unknown as Library
+  if (typeof version === 'string' && !version.startsWith('6.'))
+    throw unsupportedPool(database, `another version of Sequelize (${version})`)
+  const dialect = sequelize.getDialect()
+  const advice =
+    dialect === 'mariadb' ? "That one uses the package mariadb; dialect: 'mysql' works with MariaDB too." : undefined
+  if (dialect !== database)
+    throw unsupportedPool(database, `a Sequelize instance with the dialect "${dialect}"`, advice)
+  const { connectionManager } = sequelize
+  const missing = missingMember(
+    {
+      connectionManager,
+      Model,
+      instance: Model && sampleOf(Model),
+      transaction: Transaction && new Transaction(sequelize),
+    },
+    { ...SHAPE, [`connectionManager.lib.${database === 'postgres' ? 'Pool' : 'createPool'}`]: 'function' },
+  )
+  if (missing !== undefined) throw unsupportedPool(database, `another version of Sequelize, without ${missing}`)
+}
+
+/** Defining a model would run the application's hooks. So this skips the steps of the constructor that need a definition. */
+function sampleOf(Model: Library['Model']): object {
+  class Sample extends Model {
+    static readonly _overwrittenAttributesChecked = true
+    _initValues(): void {}
+  }
+  return new Sample()
+}
+
+/** Sequelize's own connections. A later `overrideConnections` does not affect the result. */
+export function connectionsOf(sequelize: SequelizeShape): Connections & ConnectionSource {
+  const manager = sequelize.connectionManager as ConnectionManager
+  return {
+    driver: manager.lib,
+    connectionsMax: manager.config.pool.max,
+    connect: manager.connect.bind(manager),
+    getConnection: manager.getConnection.bind(manager),
+    releaseConnection: manager.releaseConnection.bind(manager),
+    destroyConnection: manager.destroyConnection.bind(manager),
+    close: () => manager.close(),
+  }
+}
+
+export function overrideConnections(
+  { connectionManager: manager }: SequelizeShape,
+  overrides: Partial<Connections>,
+): void {
+  // Also in the prototype, because programs reopen a closed manager by deleting its own `getConnection`.
+  Object.setPrototypeOf(manager, Object.assign(Object.create(Object.getPrototypeOf(manager)), overrides))
+  Object.assign(manager, overrides)
+}
+
 /** Makes the instances and transactions of `sequelize` follow the outcome of the surrounding transaction. */
-export function protect(sequelize: object): void {
+export function protect(sequelize: SequelizeShape): void {
+  withoutTemporaryFunctions(sequelize.connectionManager as ConnectionManager)
   participants.add(sequelize)
   const library = sequelize.constructor as unknown as Library
   if (adapted.has(library.Model)) return
@@ -151,4 +245,18 @@ function nameUniquely(transaction: Transaction): void {
 
 function isRolledBack({ finished, parent }: Transaction): boolean {
   return finished === 'rollback' || (parent ? isRolledBack(parent) : false)
+}
+
+/**
+ * `findOrCreate` would insert through a temporary function, and PostgreSQL can't prepare a transaction that has created
+ * one.
+ */
+function withoutTemporaryFunctions({ dialect }: ConnectionManager): void {
+  if (dialect.supports.EXCEPTION !== true) return
+  dialect.supports = {
+    ...dialect.supports,
+    get EXCEPTION() {
+      return ambientTransaction() === undefined
+    },
+  }
 }
