@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { isSameContent } from '../../src/databases/sql/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
-import { contentOf } from '../../src/integrations/mikro-orm/unit-of-work.ts'
+import { contentOf } from '../../src/integrations/mikro-orm/internals.ts'
 
 class Money {}
 class Tag {}

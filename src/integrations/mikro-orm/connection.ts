@@ -1,4 +1,4 @@
-// The private members of MikroORM's connection that Concordat uses. Tested with 6.6 (Knex) and 7.2 (Kysely).
+// MikroORM 6 connects through Knex, and 7 through Kysely. The private members of Knex that Concordat uses are in `overKnex`.
 import { type MysqlOptions, mysql } from '../../databases/mysql/index.ts'
 import { type PostgresOptions, postgres } from '../../databases/postgres/index.ts'
 import {
@@ -8,7 +8,9 @@ import {
   poolOver,
   type Resource,
   refuseUnsafe,
+  type SqlKind,
 } from '../../databases/sql/index.ts'
+import { assertShape, unsupportedVersion } from './internals.ts'
 
 export interface Driver {
   readonly config: { get(key: string): unknown }
@@ -22,15 +24,19 @@ interface Broadcaster {
   dispatchEvent(event: string, transaction: unknown): Promise<void>
 }
 
-type Database = 'postgres' | 'mysql'
 type Pool = Record<'connect' | 'getConnection' | 'end', Method>
 type Wrapped = Resource<unknown> & { readonly pool: Pool }
 type Wrap = (pool: object) => Wrapped
 
-const DATABASES: Readonly<Record<string, Database>> = { PostgreSqlConnection: 'postgres', MySqlConnection: 'mysql' }
+const DATABASES: Readonly<Record<string, SqlKind>> = { PostgreSqlConnection: 'postgres', MySqlConnection: 'mysql' }
 
-export function unsupportedVersion(got = 'another version'): DriverMissingError {
-  return new DriverMissingError(`mikroOrm() supports MikroORM 6, and 7 from 7.2, but got ${got}.`)
+/** Only a broken connection has `__knex__disposed`, so it relies on the version of Knex, which MikroORM pins. */
+const KNEX_SHAPE = {
+  'pool.max': 'number',
+  driver: 'any',
+  acquireConnection: 'function',
+  releaseConnection: 'function',
+  destroyRawConnection: 'function',
 }
 
 /** Makes the driver take its connections from a wrapped pool. They keep MikroORM's type parsers and the application's settings. */
@@ -56,7 +62,7 @@ export async function wrapConnection(driver: Driver, options: PostgresOptions | 
   return resource
 }
 
-function databaseOf(connection: object): Database {
+function databaseOf(connection: object): SqlKind {
   for (let each = Object.getPrototypeOf(connection); each !== null; each = Object.getPrototypeOf(each)) {
     const { name } = each.constructor
     if (Object.hasOwn(DATABASES, name)) return DATABASES[name]!
@@ -67,9 +73,9 @@ function databaseOf(connection: object): Database {
 }
 
 /** Knex keeps its own pool, and branches use its connections. */
-function overKnex(connection: Connection, database: Database, wrap: Wrap): Wrapped {
+function overKnex(connection: Connection, database: SqlKind, wrap: Wrap): Wrapped {
   const { client } = connection.getKnex!()
-  if (typeof client?.pool?.max !== 'number' || client.driver === undefined) throw unsupportedVersion()
+  assertShape(client, KNEX_SHAPE)
   const release = client.releaseConnection.bind(client)
   const resource = wrap(
     poolOver(database, {
@@ -97,15 +103,14 @@ function overKnex(connection: Connection, database: Database, wrap: Wrap): Wrapp
 }
 
 /** Kysely's pool can't be replaced. So MikroORM creates a second one, and the first only forwards to it. */
-async function overKysely(driver: Driver, connection: Connection, database: Database, wrap: Wrap): Promise<Wrapped> {
-  if (!connection.getClient || !connection.getNativeClient || !connection.createKyselyDialect)
-    throw unsupportedVersion()
+async function overKysely(driver: Driver, connection: Connection, database: SqlKind, wrap: Wrap): Promise<Wrapped> {
+  assertShape(connection, { getClient: 'function', getNativeClient: 'function', createKyselyDialect: 'function' })
   if (database === 'mysql' && typeof driver.config.get('password') === 'function')
     throw new DriverMissingError('mikroOrm() does not support a function as the password of MySQL in MikroORM 7.')
-  const first: Pool = await connection.getNativeClient()
+  const first: Pool = await connection.getNativeClient!()
   const given = driver.config.get('driverOptions')
-  await connection.createKyselyDialect(typeof given === 'function' ? given() : given)
-  const second: Pool = await connection.getNativeClient()
+  await connection.createKyselyDialect!(typeof given === 'function' ? given() : given)
+  const second: Pool = await connection.getNativeClient!()
   if (second === first) throw unsupportedVersion()
   const resource = wrap(second)
   const end = (pool: Pool): Promise<unknown> => new Promise((resolve) => pool.end(resolve))

@@ -1,10 +1,10 @@
-import { Module } from 'node:module'
 import { InvalidOptionsError } from '../../base/index.ts'
 import type { MysqlOptions } from '../../databases/mysql/index.ts'
 import type { PostgresOptions } from '../../databases/postgres/index.ts'
 import { DriverMissingError, type Resource } from '../../databases/sql/index.ts'
-import { type Driver, unsupportedVersion, wrapConnection } from './connection.ts'
-import { type Manager, protectManagers } from './unit-of-work.ts'
+import { type Driver, wrapConnection } from './connection.ts'
+import { assertSupported, type Manager } from './internals.ts'
+import { protectManagers } from './unit-of-work.ts'
 
 /** An instance of MikroORM 6 or 7. */
 export interface MikroOrmInstance {
@@ -42,26 +42,9 @@ export async function mikroOrm(orm: MikroOrmInstance, options: MikroOrmOptions):
   throw new InvalidOptionsError('name', `"${known.name}", the name that this instance has already`, options.name)
 }
 
-/**
- * An instance has no version, and `versionOf` can't see an ES module such as MikroORM 7. So this resolves the package as the application
- * would, and checks that `orm` is of that copy.
- */
-function untestedVersionOf(orm: object): string | undefined {
-  for (const from of [process.argv[1], `${process.cwd()}/`]) {
-    try {
-      const load = Module.createRequire(from!)
-      const { version } = load('@mikro-orm/core/package.json') as { readonly version: string }
-      if (!/^[67]\./.test(version) && orm instanceof load('@mikro-orm/core').MikroORM) return version
-    } catch {
-      // A bundle has no package, and relies on the shape checks.
-    }
-  }
-  return undefined
-}
-
 async function join(orm: MikroOrmInstance, options: MikroOrmOptions): Promise<Resource<unknown>> {
-  const untested = untestedVersionOf(orm)
-  if (untested !== undefined) throw unsupportedVersion(`version ${untested}`)
-  protectManagers(orm.em as unknown as Manager)
+  const root = orm.em as unknown as Manager
+  assertSupported(orm, root)
+  protectManagers(root)
   return wrapConnection(orm.em.getDriver() as Driver, options)
 }

@@ -1,48 +1,24 @@
-// The private members of MikroORM's unit of work that Concordat uses. Tested with 6.6 and 7.2.
 import { isDeepStrictEqual } from 'node:util'
 import {
   type AmbientTransaction,
   ambientTransaction,
-  flatten,
   isSameContent,
   refuseUnsafe,
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
-import { unsupportedVersion } from './connection.ts'
-
-interface Entity {
-  /** A reference and an embeddable have this too. */
-  readonly __meta: {
-    readonly embeddable?: boolean
-    readonly props: readonly { readonly name: string; readonly getter?: boolean; readonly setter?: boolean }[]
-  }
-  readonly __helper: {
-    readonly __em: Manager
-    readonly __initialized: boolean
-    readonly __originalEntityData?: Record<string, unknown>
-  }
-}
-
-interface UnitOfWork {
-  getIdentityMap(): Iterable<Entity> & { delete(entity: Entity): void }
-  getPersistStack(): Set<Entity>
-  getRemoveStack(): Set<Entity>
-  getOrphanRemoveStack(): Set<Entity>
-  getChangeSets(): readonly { readonly entity: Entity }[]
-  getCollectionUpdates(): readonly { readonly owner: Entity }[]
-}
-
-export interface Manager {
-  readonly global: boolean
-  readonly config: { get(key: string): unknown }
-  getContext(validate?: boolean): Manager
-  getUnitOfWork(useContext: false): UnitOfWork
-  getComparator(): { prepareEntity(entity: Entity): Record<string, unknown> }
-  getEventManager(): { registerSubscriber(subscriber: object): void }
-  flush(): Promise<void>
-  refresh(entity: Entity, options?: unknown): Promise<unknown>
-  transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown>
-}
+import {
+  contentOf,
+  contextOf,
+  type Entity,
+  isInitialized,
+  isNew,
+  type Manager,
+  managerOf,
+  observingUses,
+  propertiesOf,
+  storedValuesOf,
+  type UnitOfWork,
+} from './internals.ts'
 
 /**
  * An attempt's use of an `EntityManager`. A unit of work believes that what it has flushed is stored, and flushes the changes of all of
@@ -73,14 +49,6 @@ const drafts = new WeakMap<Entity, { readonly txid: string; readonly content: re
 const flushesOutside = new WeakMap<Manager, number>()
 
 const LEAVING = ['requires_new', 'not_supported', 'never']
-const READERS = [
-  'getIdentityMap',
-  'getPersistStack',
-  'getRemoveStack',
-  'getOrphanRemoveStack',
-  'getChangeSets',
-  'getCollectionUpdates',
-]
 
 const SHARED =
   'an EntityManager of MikroORM is shared between a transaction and other work, and would flush the changes of both; ' +
@@ -97,18 +65,9 @@ const STALE =
 
 /** Protects the global `EntityManager` and its future forks, which MikroORM creates with the same constructor. */
 export function protectManagers(root: Manager): void {
-  if (!READERS.every((method) => method in root.getUnitOfWork(false))) throw unsupportedVersion()
-  const Base = root.constructor as new () => Manager
-  class EntityManager extends Base {
-    // MikroORM validates the context in each method that uses the identity map. So does its constructor, before there is one.
-    override getContext(validate = true): Manager {
-      const em = super.getContext(validate)
-      if (validate && this.getUnitOfWork(false) !== undefined) claim(em)
-      return em
-    }
-
+  class EntityManager extends observingUses(root, claim) {
     override async flush(): Promise<void> {
-      const em = this.getContext()
+      const em = contextOf(this, true)
       if (ambientTransaction() !== undefined) return super.flush()
       if (uses.get(em)?.tx.transaction !== undefined) throw new UnsafeCallError(SHARED)
       if (hasStaleChanges(em)) throw new UnsafeCallError(STALE)
@@ -122,7 +81,7 @@ export function protectManagers(root: Manager): void {
 
     override async refresh(entity: Entity, options?: unknown): Promise<unknown> {
       const result = await super.refresh(entity, options)
-      if (!isRemoved(this.getContext(false), entity)) unflushed.delete(entity)
+      if (!isRemoved(contextOf(this, false), entity)) unflushed.delete(entity)
       return result
     }
 
@@ -132,7 +91,7 @@ export function protectManagers(root: Manager): void {
       if (tx !== undefined && LEAVING.includes(propagation))
         throw refuseUnsafe(tx, `the propagation ${propagation} of MikroORM would leave the transaction; use outside()`)
       // The fork starts with this one's entities, and hands its own back.
-      const em = this.getContext(false)
+      const em = contextOf(this, false)
       if (!em.global || em.config.get('allowGlobalContext')) claim(em)
       return super.transactional(work, options)
     }
@@ -157,12 +116,12 @@ function claim(em: Manager): Use | undefined {
   const entities = freshEntitiesOf(em, tx)
   // An attempt that failed before it called the EntityManager may have changed an entity too.
   const isFirstUse = (entity: Entity): boolean =>
-    uses.get(entity.__helper.__em)?.tx !== tx && drafts.get(entity)?.txid !== tx.txid
+    uses.get(managerOf(entity))?.tx !== tx && drafts.get(entity)?.txid !== tx.txid
   const isSuspect = (entity: Entity): boolean => isFirstUse(entity) && isDirty(em, entity)
   if (tx.attempt?.isRepeat === true && entities.some(isSuspect)) throw refuseUnsafe(tx, STALE)
   for (const entity of entities.filter(isNew).filter(isFirstUse))
     drafts.set(entity, { txid: tx.txid, content: contentOf(entity) })
-  const older = new Map(entities.map((entity) => [entity, entity.__helper.__initialized]))
+  const older = new Map(entities.map((entity) => [entity, isInitialized(entity)]))
   const use: Use = { tx, scope: tx.scope, older, flushed: new Set() }
   uses.set(em, use)
   tx.hooks.restoreOnFailure(() => invalidate(em, use))
@@ -184,7 +143,6 @@ function noteFlush(em: Manager): void {
 
 function freshEntitiesOf(em: Manager, tx: AmbientTransaction): readonly Entity[] {
   const entities = collectionsOf(em).flatMap((collection) => [...collection])
-  if (entities.some(({ __helper }) => typeof __helper?.__initialized !== 'boolean')) throw unsupportedVersion()
   if (entities.some((entity) => stale.has(entity))) throw refuseUnsafe(tx, STALE)
   return entities
 }
@@ -211,28 +169,14 @@ function invalidate(em: Manager, use: Use): void {
   for (const entity of flushed) stale.add(entity)
   for (const [entity, wasInitialized] of older) {
     if (isRemoved(em, entity) || isDirty(em, entity)) unflushed.add(entity)
-    if (unflushed.has(entity) || entity.__helper.__initialized !== wasInitialized) stale.add(entity)
+    if (unflushed.has(entity) || isInitialized(entity) !== wasInitialized) stale.add(entity)
   }
   for (const collection of collectionsOf(em)) {
     for (const entity of [...collection].filter((each) => !older.has(each))) {
       collection.delete(entity)
-      if (entity.__helper.__originalEntityData !== undefined) detach(entity)
+      if (storedValuesOf(entity) !== undefined) detach(entity)
     }
   }
-}
-
-function isNew({ __helper }: Entity): boolean {
-  return __helper.__initialized && __helper.__originalEntityData === undefined
-}
-
-/** Other entities count by identity. MikroORM's own snapshot needs their keys, and calls the application's getters. */
-export function contentOf(entity: Entity): readonly unknown[] {
-  const stored = entity.__meta.props.filter(({ getter, setter }) => !getter || setter)
-  return stored.flatMap(({ name }) => flatten(Reflect.get(entity, name), membersOf))
-}
-
-function membersOf(value: Partial<Entity> & { getItems?(checks: false): unknown[] }): unknown[] | undefined {
-  return '__helper' in value && value.__meta?.embeddable !== true ? [] : value.getItems?.(false)
 }
 
 function differsFromDraft(entity: Entity): boolean {
@@ -242,8 +186,8 @@ function differsFromDraft(entity: Entity): boolean {
 
 function isDirty(em: Manager, entity: Entity): boolean {
   if (isNew(entity)) return differsFromDraft(entity)
-  const { __initialized, __originalEntityData: stored } = entity.__helper
-  if (!__initialized || stored === undefined) return false
+  const stored = storedValuesOf(entity)
+  if (!isInitialized(entity) || stored === undefined) return false
   const hasChangedCollection = Object.values(entity).some((value) => value?.isDirty?.() === true)
   const values = Object.entries(em.getComparator().prepareEntity(entity))
   return hasChangedCollection || values.some(([key, value]) => !isDeepStrictEqual(value ?? null, stored[key] ?? null))
@@ -252,7 +196,7 @@ function isDirty(em: Manager, entity: Entity): boolean {
 /** No flush looks at a detached entity, so an assignment to one that the callback has kept would be lost. */
 function detach(entity: Entity): void {
   stale.add(entity)
-  for (const { name } of entity.__meta.props) {
+  for (const { name } of propertiesOf(entity)) {
     const own = Object.getOwnPropertyDescriptor(entity, name)
     if (own?.configurable !== true) continue
     let value: unknown = own.value

@@ -1,0 +1,123 @@
+// Every private member of MikroORM that Concordat uses. Tested with 6.6 and 7.2.
+import { Module } from 'node:module'
+import { DriverMissingError, flatten, missingMember } from '../../databases/sql/index.ts'
+
+export interface Entity {
+  /** A reference and an embeddable have this too. */
+  readonly __meta: {
+    readonly embeddable?: boolean
+    readonly props: readonly { readonly name: string; readonly getter?: boolean; readonly setter?: boolean }[]
+  }
+  readonly __helper: {
+    readonly __em: Manager
+    readonly __initialized: boolean
+    readonly __originalEntityData?: Record<string, unknown>
+  }
+}
+
+export interface UnitOfWork {
+  getIdentityMap(): Iterable<Entity> & { delete(entity: Entity): void }
+  getPersistStack(): Set<Entity>
+  getRemoveStack(): Set<Entity>
+  getOrphanRemoveStack(): Set<Entity>
+  getChangeSets(): readonly { readonly entity: Entity }[]
+  getCollectionUpdates(): readonly { readonly owner: Entity }[]
+}
+
+export interface Manager {
+  readonly global: boolean
+  readonly config: { get(key: string): unknown }
+  getContext(validate?: boolean): Manager
+  getUnitOfWork(useContext: false): UnitOfWork
+  getComparator(): { prepareEntity(entity: Entity): Record<string, unknown> }
+  getEventManager(): { registerSubscriber(subscriber: object): void }
+  getMetadata(): Iterable<{ readonly prototype?: object }>
+  flush(): Promise<void>
+  refresh(entity: Entity, options?: unknown): Promise<unknown>
+  transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown>
+}
+
+const MANAGER_SHAPE = {
+  'em.getContext': 'function',
+  'unitOfWork.getIdentityMap': 'function',
+  'unitOfWork.getPersistStack': 'function',
+  'unitOfWork.getRemoveStack': 'function',
+  'unitOfWork.getOrphanRemoveStack': 'function',
+  'unitOfWork.getChangeSets': 'function',
+  'unitOfWork.getCollectionUpdates': 'function',
+}
+/** Only a stored entity has `__em` and `__originalEntityData`, so they rely on the version. */
+const ENTITY_SHAPE = { '__meta.props': 'object', '__helper.__initialized': 'boolean' }
+
+export function assertSupported(orm: object, em: Manager): void {
+  const untested = untestedVersionOf(orm)
+  if (untested !== undefined) throw unsupportedVersion(`version ${untested}`)
+  assertShape({ em, unitOfWork: em.getUnitOfWork(false) }, MANAGER_SHAPE)
+  const prototype = [...em.getMetadata()].find((each) => each.prototype)?.prototype
+  if (prototype !== undefined) assertShape(Object.create(prototype), ENTITY_SHAPE)
+}
+
+export function assertShape(root: unknown, shape: Readonly<Record<string, string>>): void {
+  const missing = missingMember(root, shape)
+  if (missing !== undefined) throw unsupportedVersion(`another version, without ${missing}`)
+}
+
+export function unsupportedVersion(got = 'another version'): DriverMissingError {
+  return new DriverMissingError(`mikroOrm() supports MikroORM 6, and 7 from 7.2, but got ${got}.`)
+}
+
+/**
+ * An instance has no version, and `versionOf` can't see an ES module such as MikroORM 7. So this resolves the package as the application
+ * would, and checks that `orm` is of that copy.
+ */
+function untestedVersionOf(orm: object): string | undefined {
+  for (const from of [process.argv[1], `${process.cwd()}/`]) {
+    try {
+      const load = Module.createRequire(from!)
+      const { version } = load('@mikro-orm/core/package.json') as { readonly version: string }
+      if (!/^[67]\./.test(version) && orm instanceof load('@mikro-orm/core').MikroORM) return version
+    } catch {
+      // A bundle has no package, and relies on the shape checks.
+    }
+  }
+  return undefined
+}
+
+/** A subclass of the class of `root` that reports each use of an identity map. */
+export function observingUses(root: Manager, onUse: (em: Manager) => void): new () => Manager {
+  return class extends (root.constructor as new () => Manager) {
+    // MikroORM validates the context in each method that uses the identity map. So does its constructor, before there is one.
+    override getContext(validate = true): Manager {
+      const em = super.getContext(validate)
+      if (validate && this.getUnitOfWork(false) !== undefined) onUse(em)
+      return em
+    }
+  }
+}
+
+/** The `EntityManager` that does the work of `em` in this async context. */
+export const contextOf = (em: Manager, isUse: boolean): Manager => em.getContext(isUse)
+export const managerOf = (entity: Entity): Manager => entity.__helper.__em
+export const propertiesOf = (entity: Entity): readonly { readonly name: string }[] => entity.__meta.props
+export const storedValuesOf = (entity: Entity): Record<string, unknown> | undefined =>
+  entity.__helper.__originalEntityData
+
+/** An instance may have had no entities to check at startup. */
+export function isInitialized({ __helper }: Entity): boolean {
+  if (typeof __helper?.__initialized !== 'boolean') throw unsupportedVersion()
+  return __helper.__initialized
+}
+
+export function isNew(entity: Entity): boolean {
+  return isInitialized(entity) && storedValuesOf(entity) === undefined
+}
+
+/** Other entities count by identity. MikroORM's own snapshot needs their keys, and calls the application's getters. */
+export function contentOf(entity: Entity): readonly unknown[] {
+  const stored = entity.__meta.props.filter(({ getter, setter }) => !getter || setter)
+  return stored.flatMap(({ name }) => flatten(Reflect.get(entity, name), membersOf))
+}
+
+function membersOf(value: Partial<Entity> & { getItems?(checks: false): unknown[] }): unknown[] | undefined {
+  return '__helper' in value && value.__meta?.embeddable !== true ? [] : value.getItems?.(false)
+}
