@@ -1,7 +1,6 @@
 import { BranchStatementRefusedError } from '../sql/index.ts'
 import type { MongoSessionShape } from './driver.ts'
-import { isDocumentsKey } from './mongoose-documents.ts'
-import { IS_BRANCH_SESSION, SavedDocuments } from './mongoose-library.ts'
+import { IS_BRANCH_SESSION, isDocumentsKey, SavedDocuments } from './mongoose-internals.ts'
 
 export interface SessionGuard {
   /** Called before each operation, and again just before its command is sent. @throws if the branch accepts no more */

@@ -22,7 +22,7 @@ import { MongodbDecisionStore } from './decision-store.ts'
 import { commandIn, type Document, type MongoClientShape, type MongoSessionShape } from './driver.ts'
 import { installGates } from './internals.ts'
 import { MongodbKeyStore } from './keys.ts'
-import { trackLoadedMongoose } from './mongoose-library.ts'
+import { trackLoadedMongoose } from './mongoose-internals.ts'
 import { assertReplicaSet, explainAccess, hello, problemOf } from './server.ts'
 
 /** Options of `mongodb()`. */

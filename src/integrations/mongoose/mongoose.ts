@@ -1,11 +1,12 @@
 import { toError } from '../../base/index.ts'
 import {
+  assertSupportedMongoose,
+  interceptCollections,
   type MongoClientShape,
   type MongodbDatabase,
   type MongodbOptions,
   type MongooseLibrary,
   type MongoSessionShape,
-  missingInMongoose,
   mongodb,
   trackDocuments,
 } from '../../databases/mongodb/index.ts'
@@ -55,7 +56,10 @@ export function mongooseDatabase<Session extends MongoSessionShape>(
   options: MongodbOptions,
 ): MongodbDatabase<Session> {
   const own = Object(connection).connection ?? connection
-  const library = libraryOf(own)
+  const library: MongooseLibrary | undefined = own?.base
+  if (library === undefined || typeof own.getClient !== 'function')
+    throw new DriverMissingError('mongooseDatabase() needs a connection of Mongoose, or the mongoose module')
+  assertSupportedMongoose(library)
   const client = (own as MongooseConnectionShape<Session>).getClient()
   if (!client)
     throw new DriverMissingError(
@@ -72,19 +76,6 @@ export function mongooseDatabase<Session extends MongoSessionShape>(
   return database
 }
 
-/** Mongoose has no public way to do this for models that exist already, so there is no fallback. */
-function libraryOf(connection: unknown): MongooseLibrary {
-  const { base, getClient } = Object(connection) as { readonly base?: MongooseLibrary; readonly getClient?: unknown }
-  if (base === undefined || typeof getClient !== 'function')
-    throw new DriverMissingError('mongooseDatabase() needs a connection of Mongoose, or the mongoose module')
-  const missing = missingInMongoose(base)
-  if (/^[89]\./.test(base.version) && missing === undefined) return base
-  throw new DriverMissingError(
-    `mongooseDatabase() needs Mongoose 8 or 9, but got ${base.version}${missing ? `, without ${missing}` : ''}. ` +
-      'Use mongodb(connection.getClient()), and pass the session to every operation',
-  )
-}
-
 function participantOf(
   connection: MongooseConnectionShape | undefined,
 ): MongodbDatabase<MongoSessionShape> | undefined {
@@ -98,17 +89,12 @@ function participantOf(
   )
 }
 
-function joinOperations({ Collection, Connection }: MongooseLibrary): void {
-  // Every operation of a model gets the driver's collection here.
-  interceptMethods<{ readonly conn: MongooseConnectionShape }>(
-    Collection.prototype,
-    ['_getCollection'],
-    ({ conn }, call) => {
-      const [collection, tx, database] = [call(), ambientTransaction(), participantOf(conn)]
-      return collection && tx && database ? joinedCollection(collection, tx, database) : collection
-    },
-  )
-  const { prototype } = Connection
+function joinOperations(library: MongooseLibrary): void {
+  interceptCollections<{ readonly conn: MongooseConnectionShape }>(library, ({ conn }, call) => {
+    const [collection, tx, database] = [call(), ambientTransaction(), participantOf(conn)]
+    return collection && tx && database ? joinedCollection(collection, tx, database) : collection
+  })
+  const { prototype } = library.Connection
   interceptMethods<MongooseConnectionShape>(
     prototype,
     'bulkWrite' in prototype ? ['bulkWrite'] : [],

@@ -1,18 +1,19 @@
+// Every private member of Mongoose that Concordat uses. Tested with 8.3 and 9.13.
 import { Module } from 'node:module'
 import {
   ambientTransaction,
+  DriverMissingError,
   interceptMethods,
   isMutable,
   mayUseInternals,
   missingMember,
   observeMethod,
+  Restorer,
   refuseUnsafe,
+  Snapshot,
 } from '../sql/index.ts'
-import { type MongooseDocument, mongooseDocuments, topLevelOf } from './mongoose-documents.ts'
 
-interface Class {
-  readonly prototype: object
-}
+type Class = new (...args: unknown[]) => object
 
 /** The module. */
 export interface MongooseLibrary {
@@ -21,14 +22,57 @@ export interface MongooseLibrary {
   readonly Connection: Class
   readonly Document: Class
   readonly Model: Class
+  readonly Schema: Class
 }
 
-/** The private members that Concordat uses, from the module. */
-const LIBRARY_SHAPE: Readonly<Record<string, string>> = {
+/** A document of Mongoose 8 or 9, with the private members that hold its state. */
+interface MongooseDocument {
+  readonly $__: { readonly activePaths: object }
+  readonly $isSubdocument?: boolean
+  /** The connection. A subdocument has none. */
+  readonly db?: { readonly base?: { readonly Document: object }; getClient(): object }
+  $session(): unknown
+  $isDeleted(value: boolean): void
+  $parent(): MongooseDocument | undefined
+}
+
+/** A proxy around the plain array `__array`. */
+interface MongooseArray {
+  readonly __array: unknown[]
+  $atomics(): unknown
+}
+
+const DOCUMENT_STATE = ['_doc', '$isNew', '__index']
+const INTERNAL_STATE = [
+  'activePaths',
+  'version',
+  'isDeleted',
+  'inserting',
+  'savedState',
+  'primitiveAtomics',
+  'removedSubdocs',
+  'populated',
+]
+
+const LIBRARY_SHAPE = {
   'Collection.prototype._getCollection': 'function',
   'Document.prototype.$__buildDoc': 'function',
   'Document.prototype.$set': 'function',
+  'Document.prototype.$get': 'function',
   'Model.prototype.$save': 'function',
+}
+/** Only a save or a removal creates `savedState`, `removedSubdocs` and the session's map, so they rely on the version. */
+const DOCUMENT_SHAPE = {
+  $isNew: 'boolean',
+  '$__.activePaths': 'object',
+  '$__.isDeleted': 'boolean',
+  '$__.version': 'any',
+  '$__.inserting': 'any',
+  '$__.primitiveAtomics': 'any',
+  '$__.populated': 'any',
+  '_doc.list.$atomics': 'function',
+  '_doc.list.__array.0.$isSubdocument': 'boolean',
+  '_doc.list.__array.0.__index': 'number',
 }
 
 const MAIN_FILE = /[\\/]mongoose[\\/]index\.js$/
@@ -39,10 +83,45 @@ const adapted = new WeakSet<object>()
 const clients = new WeakMap<object, 'explicit' | 'implicit'>()
 /** Documents that a failed attempt has saved, and that could not be restored. */
 const stale = new WeakSet<MongooseDocument>()
+/** Takes top-level documents, and restores them with their subdocuments, arrays and maps. */
+const mongooseDocuments = new Restorer<MongooseDocument>((document) =>
+  captureDocument(document, new Snapshot(captureSpecial)),
+)
 
 /** The first private member that `library` lacks. */
-export function missingInMongoose(library: MongooseLibrary): string | undefined {
-  return missingMember(library, LIBRARY_SHAPE) ?? (getterKey(library) ? undefined : 'the getter of paths')
+function missingIn(library: MongooseLibrary): string | undefined {
+  const missing = missingMember(library, LIBRARY_SHAPE) ?? (getterKey(library) ? undefined : 'the getter of paths')
+  if (missing !== undefined) return missing
+  try {
+    // Unlike a model, this runs none of the application's plugins.
+    const sample = new library.Document(
+      { list: [{}] },
+      new library.Schema({ list: [{ n: Number }] }),
+    ) as MongooseDocument
+    sample.$isDeleted(true)
+    return missingMember(sample, DOCUMENT_SHAPE)
+  } catch {
+    return 'the constructor Document(values, schema)'
+  }
+}
+
+/** Mongoose has no public way to give a session to models that exist already, so there is no fallback. */
+export function assertSupportedMongoose(library: MongooseLibrary): void {
+  const isTested = /^[89]\./.test(library.version)
+  const missing = isTested ? missingIn(library) : undefined
+  if (isTested && missing === undefined) return
+  throw new DriverMissingError(
+    `mongooseDatabase() needs Mongoose 8 or 9, but got ${library.version}${missing ? `, without ${missing}` : ''}. ` +
+      'Use mongodb(connection.getClient()), and pass the session to every operation',
+  )
+}
+
+/** Intercepts the call with which every operation of a model gets the driver's collection. */
+export function interceptCollections<Self>(
+  { Collection }: MongooseLibrary,
+  interceptor: (self: Self, call: () => unknown) => unknown,
+): void {
+  interceptMethods(Collection.prototype, ['_getCollection'], interceptor)
 }
 
 /** From now on, the documents of `client` are restored when an attempt fails. */
@@ -59,7 +138,7 @@ export function trackLoadedMongoose(client: object): void {
   for (const [path, loaded] of Object.entries(Module.createRequire(process.execPath).cache ?? {})) {
     const library = MAIN_FILE.test(path) ? (loaded?.exports as MongooseLibrary) : undefined
     if (library === undefined || !mayUseInternals(library.version, [8, 0, 99], [9, 0, 99])) continue
-    if (missingInMongoose(library) === undefined) trackDocuments(library, client, 'explicit')
+    if (missingIn(library) === undefined) trackDocuments(library, client, 'explicit')
   }
 }
 
@@ -139,4 +218,34 @@ function interceptSaves({ Model }: MongooseLibrary): void {
   interceptMethods(Model, ['insertMany', 'bulkSave'], (_, call, [documents, options]) =>
     saves(documents, Object(options).session, call),
   )
+}
+
+function topLevelOf(document: MongooseDocument): MongooseDocument {
+  const parent = document.$isSubdocument ? document.$parent() : undefined
+  return parent ? topLevelOf(parent) : document
+}
+
+/** Whether `key` is the one under which Mongoose's own `transaction()` keeps a map of documents on the session. */
+export function isDocumentsKey(key: PropertyKey): boolean {
+  return typeof key === 'symbol' && key.description === 'mongoose#ClientSession#newDocuments'
+}
+
+function captureDocument(document: MongooseDocument, snapshot: Snapshot): Snapshot {
+  snapshot.properties(document.$__.activePaths)
+  return snapshot.members(document, DOCUMENT_STATE).members(document.$__, INTERNAL_STATE)
+}
+
+/** A populated document is saved by itself, so it is kept by reference. */
+function captureSpecial(value: object, snapshot: Snapshot): boolean {
+  const { $isSubdocument, __array } = value as Partial<MongooseDocument & MongooseArray>
+  if ($isSubdocument === true) captureDocument(value as MongooseDocument, snapshot)
+  else if (Array.isArray(value) && __array !== undefined) captureArray(value as unknown as MongooseArray, snapshot)
+  else return false
+  return true
+}
+
+/** The pending operations of an array, such as `$push`, are under a private symbol, which `$atomics()` reads. */
+function captureArray(array: MongooseArray, snapshot: Snapshot): void {
+  const key = array.$atomics.call(new Proxy({}, { get: (_, read) => read })) as symbol
+  snapshot.members(array, [key]).value(array.__array)
 }
