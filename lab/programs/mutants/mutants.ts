@@ -569,6 +569,6 @@ export const MUTANTS: readonly ProgramMutant[] = [
     cell: 'pg/prisma/deciding/on',
     hazard: 'missing',
     check: 'lost-write',
-    edits: [edit('src/integrations/prisma/batches.ts', '() => sendAll(requests)', '() => batchLoader(requests)')],
+    edits: [edit('src/integrations/prisma/internals.ts', '() => sendAll(requests)', '() => batchLoader(requests)')],
   },
 ]

@@ -1,13 +1,23 @@
 // Every private member of Prisma that Concordat uses. Prisma has no public way to separate its batches.
-import { DriverMissingError, type Method } from '../../databases/sql/index.ts'
+import { AsyncResource } from 'node:async_hooks'
+import { toError } from '../../base/index.ts'
+import {
+  type AmbientTransaction,
+  ambience,
+  ambientTransaction,
+  checkSentQuery,
+  DriverMissingError,
+  type Method,
+  UnsafeCallError,
+} from '../../databases/sql/index.ts'
 
 /** One call of the application, as it waits for its batch. */
-export interface Request {
+interface Request {
   readonly transaction?: { readonly kind: 'batch' | 'itx' }
 }
 
 /** The functions through which Prisma's data loader groups and sends requests. */
-export interface Loaders {
+interface Loaders {
   /** Called in the caller's context. Requests with the same key form a batch, and one without a key is sent at once. */
   batchBy(request: Request): string | undefined
   singleLoader(request: Request): Promise<unknown>
@@ -19,7 +29,7 @@ export interface Engine extends Record<'start' | 'request' | 'requestBatch', Met
   transaction(action: 'start' | 'commit' | 'rollback', headers: unknown, options: object): Promise<unknown>
 }
 
-export const ENGINE_METHODS = ['start', 'request', 'requestBatch', 'transaction'] as const
+const ENGINE_METHODS = ['start', 'request', 'requestBatch', 'transaction'] as const
 
 /** What the application passes as `adapter`. */
 export interface AdapterFactory {
@@ -44,10 +54,10 @@ export interface AdapterTransaction {
 }
 
 /** What a query method returns. It sends its query when it is first awaited, and then keeps the result. */
-export type LazyQuery = Record<'then' | 'catch' | 'finally', Method>
+type LazyQuery = Record<'then' | 'catch' | 'finally', Method>
 
 /** The client from which the extended ones inherit. Those of interactive transactions have a factory of their own. */
-export interface RootClient {
+interface RootClient {
   _createPrismaPromise(...args: unknown[]): LazyQuery
 }
 
@@ -69,6 +79,22 @@ interface Internals {
   readonly factory: AdapterFactory
   readonly root: RootClient
 }
+
+interface Caller {
+  readonly context: AsyncResource
+  readonly tx: AmbientTransaction | undefined
+}
+
+const MIXED =
+  'the queries of one $transaction([…]) belong to different transactions, because a Prisma extension runs some of them in outside() or ' +
+  'in another transaction. Send those queries separately.'
+
+/** A txid would not do: a service that joins a transaction of its own process has the same one. */
+const numbers = new WeakMap<AmbientTransaction, number>()
+let lastNumber = 0
+
+const TIMER_MS_MAX = 2 ** 31 - 1
+const AWAITING = ['then', 'catch', 'finally'] as const
 
 /** A client shares these objects with every client that `$extends` makes of it. @throws DriverMissingError */
 export function internalsOf(given: unknown): Internals {
@@ -100,4 +126,99 @@ export function internalsOf(given: unknown): Internals {
 
 function unsupported(got: string): DriverMissingError {
   return new DriverMissingError(`protectPrisma() needs a client of Prisma ${TESTED_MAJOR}, but got ${got}.`)
+}
+
+/**
+ * Prisma queues `$transaction([…])`, `findUnique()` and all queries of interactive transactions, and sends the whole queue in the async
+ * context of the tick's first caller. After this call:
+ *
+ * 1. Only requests of the same transaction, or of none, share a batch.
+ * 2. A batch is sent in the context of its own first request.
+ * 3. A `$transaction([…])` is never split.
+ * 4. Each query of an interactive transaction is sent, or fails. Prisma stops at a batch's first error, and resolves the rest with undefined.
+ */
+export function separateBatches(loaders: Loaders): void {
+  const { batchBy, singleLoader, batchLoader } = loaders
+  const callers = new WeakMap<Request, Caller>()
+  const asCallerOf = (request: Request, send: () => Promise<unknown>): Promise<unknown> =>
+    callers.get(request)?.context.runInAsyncScope(send) ?? send()
+
+  const sendAll = async (requests: readonly Request[]): Promise<unknown> => {
+    const results = await batchLoader(requests)
+    if (requests[0]!.transaction?.kind !== 'itx' || !Array.isArray(results)) return results
+    const error: unknown = results.at(-1)
+    // Outside of a branch, a deadlock in MySQL has ended the transaction, and further queries would commit by themselves.
+    for (const skipped of requests.slice(results.length))
+      results.push(ambientTransaction() === undefined ? error : await singleLoader(skipped).catch(toError))
+    return results
+  }
+
+  loaders.batchBy = (request) => {
+    const key = batchBy(request)
+    if (!key) return key
+    callers.set(request, { context: new AsyncResource('concordat.prisma'), tx: ambientTransaction() })
+    return request.transaction?.kind === 'batch' ? key : key + contextSuffix()
+  }
+  loaders.singleLoader = (request) => asCallerOf(request, () => singleLoader(request))
+  loaders.batchLoader = (requests) => {
+    const transactions = new Set(requests.map((request) => callers.get(request)?.tx))
+    if (transactions.size === 1) return asCallerOf(requests[0]!, () => sendAll(requests))
+    const error = new UnsafeCallError(MIXED)
+    for (const tx of transactions) tx?.abortWith?.(error)
+    return Promise.reject(error)
+  }
+}
+
+function contextSuffix(): string {
+  const found = ambience()
+  if (found === undefined) return ''
+  if (found === 'outside') return ' outside'
+  if (!numbers.has(found)) numbers.set(found, ++lastNumber)
+  return ` in ${numbers.get(found)}`
+}
+
+/** P10: a retry may await a query that was made before `transaction()`. Prisma would repeat the result of the failed attempt. */
+export function resendAfterFailure(root: RootClient): void {
+  const create = root._createPrismaPromise
+  root._createPrismaPromise = (...args) => {
+    const madeIn = ambientTransaction()
+    let query = create(...args)
+    let sent: { readonly tx: AmbientTransaction | undefined } | undefined
+    const current = (): LazyQuery => {
+      const verdict = checkSentQuery(madeIn, sent?.tx)
+      if (verdict === 'resend') [query, sent] = [create(...args), undefined]
+      else if (verdict !== undefined) return Promise.reject(verdict)
+      sent ??= { tx: ambientTransaction() }
+      return query
+    }
+    const result = { ...query }
+    for (const method of AWAITING) result[method] = (...handlers) => current()[method](...handlers)
+    return result
+  }
+}
+
+export function noteUse(engine: Engine, users: Set<Engine>): void {
+  for (const key of ENGINE_METHODS) {
+    const method = (engine[key] as Method).bind(engine)
+    engine[key] = (...args: unknown[]) => {
+      users.add(engine)
+      return method(...args)
+    }
+  }
+}
+
+/** In a transaction, Prisma's own one waits for the branch's session and for its turn there. The deadline limits that, as for any query. */
+export function liftMaxWait(engine: Engine): void {
+  const transaction = engine.transaction.bind(engine)
+  engine.transaction = (action, headers, options) => {
+    const waits = action === 'start' && ambientTransaction() !== undefined
+    return transaction(action, headers, waits ? { ...options, maxWait: TIMER_MS_MAX } : options)
+  }
+}
+
+/** Without `externalPool` or `client`, an adapter seems to have another pool, and is refused. */
+export const externalPoolOf = (factory: AdapterFactory): object => factory.externalPool ?? {}
+
+export async function replacePool(adapter: Adapter, replace: (pool?: object) => Promise<object>): Promise<void> {
+  adapter.client = await replace(adapter.client)
 }

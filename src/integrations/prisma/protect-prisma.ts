@@ -1,15 +1,18 @@
 import { PRISMA_WATCH, type PrismaWatch } from '../../databases/postgres/index.ts'
-import { ambientTransaction, DriverMissingError, type Method } from '../../databases/sql/index.ts'
-import { separateBatches } from './batches.ts'
+import { ambientTransaction, DriverMissingError } from '../../databases/sql/index.ts'
 import {
   type Adapter,
   type AdapterFactory,
   type AdapterTransaction,
-  ENGINE_METHODS,
   type Engine,
+  externalPoolOf,
   internalsOf,
+  liftMaxWait,
+  noteUse,
+  replacePool,
+  resendAfterFailure,
+  separateBatches,
 } from './internals.ts'
-import { resendAfterFailure } from './lazy-queries.ts'
 import { ACTIVATE, type MariadbPool } from './mariadb-pool.ts'
 
 /** A `PrismaClient`, an instance of a subclass, or a result of `$extends`. */
@@ -23,8 +26,6 @@ const PROTECTED = Symbol.for('concordat.prisma.1')
 
 /** The key under which a factory has the engines of the protected clients that have been used. */
 const USERS = Symbol.for('concordat.prismaUsers.1')
-
-const TIMER_MS_MAX = 2 ** 31 - 1
 
 const ADAPTERS = 'new PrismaPg(flights.pool) or new PrismaMariaDb(mariadbPool(hotels))'
 
@@ -48,7 +49,7 @@ export function protectPrisma<Client extends PrismaClientShape>(client: Client):
     factory.connect = connectProtected(factory, checkedConnect(factory))
   })
   once(engine, () => {
-    noteUse(engine, factory)
+    noteUse(engine, usersOf(factory))
     liftMaxWait(engine)
     resendAfterFailure(root)
   })
@@ -65,17 +66,6 @@ function once(target: object, change: () => void): void {
 function usersOf(factory: AdapterFactory): Set<Engine> {
   if (!(USERS in factory)) Object.defineProperty(factory, USERS, { value: new Set() })
   return Reflect.get(factory, USERS)
-}
-
-function noteUse(engine: Engine, factory: AdapterFactory): void {
-  const users = usersOf(factory)
-  for (const key of ENGINE_METHODS) {
-    const method = (engine[key] as Method).bind(engine)
-    engine[key] = (...args: unknown[]) => {
-      users.add(engine)
-      return method(...args)
-    }
-  }
 }
 
 /**
@@ -101,30 +91,23 @@ function connectProtected(factory: AdapterFactory, checked: () => Promise<Adapte
   }
 }
 
-/** In a transaction, Prisma's own one waits for the branch's session and for its turn there. The deadline limits that, as for any query. */
-function liftMaxWait(engine: Engine): void {
-  const transaction = engine.transaction.bind(engine)
-  engine.transaction = (action, headers, options) => {
-    const waits = action === 'start' && ambientTransaction() !== undefined
-    return transaction(action, headers, waits ? { ...options, maxWait: TIMER_MS_MAX } : options)
-  }
-}
-
 /** With any other pool, the client's writes would commit by themselves. */
 function checkedConnect(factory: AdapterFactory): () => Promise<Adapter> {
   const connect = factory.connect.bind(factory)
   if (factory.adapterName === '@prisma/adapter-pg') {
-    const watch = Reflect.get(factory.externalPool ?? {}, PRISMA_WATCH) as PrismaWatch | undefined
+    const watch = Reflect.get(externalPoolOf(factory), PRISMA_WATCH) as PrismaWatch | undefined
     if (watch !== undefined) return () => watch.trust(connect)
     throw wrongAdapter('one over another pool. PrismaPg also ignores a pool from a second copy of pg: see "npm ls pg"')
   }
   if (factory.adapterName !== '@prisma/adapter-mariadb') throw wrongAdapter(factory.adapterName)
   return async () => {
     const adapter = await connect()
-    const activate = (adapter.client as Partial<MariadbPool> | undefined)?.[ACTIVATE]
     try {
-      if (activate === undefined) throw wrongAdapter('one without mariadbPool() of concordat/prisma')
-      adapter.client = await activate()
+      await replacePool(adapter, (pool?: Partial<MariadbPool>) => {
+        const activate = pool?.[ACTIVATE]
+        if (activate === undefined) throw wrongAdapter('one without mariadbPool() of concordat/prisma')
+        return activate()
+      })
       return adapter
     } catch (error) {
       await adapter.dispose()
