@@ -15,7 +15,7 @@ const DOOMING = [
 
 export function failWork(
   interpreter: Interpreter,
-  operation: Of<'once' | 'method' | 'entity' | 'doomed' | 'missing'>,
+  operation: Of<'once' | 'method' | 'entity' | 'doomed' | 'missing' | 'unmarked' | 'shadowed'>,
   context: Context,
 ): Promise<unknown> {
   switch (operation.kind) {
@@ -29,6 +29,10 @@ export function failWork(
       return doomed(interpreter, operation.side, context)
     case 'missing':
       return missing(interpreter, operation.side, context)
+    case 'unmarked':
+      return unmarked(interpreter, operation.side, context)
+    case 'shadowed':
+      return shadowed(interpreter, operation.side, context)
   }
 }
 
@@ -80,6 +84,29 @@ async function entity(interpreter: Interpreter, { side, isLate }: Of<'entity'>, 
   }
   void interpreter.track(afterwards())
   throw new PlannedError()
+}
+
+async function unmarked(interpreter: Interpreter, side: Side, context: Context): Promise<never> {
+  const { databases, concordat, currentTransaction, outside } = interpreter.app
+  const { orm } = databases[side]
+  const cart = await outside(orm.newCart!)
+  // Concordat cannot detect an unmarked change by a callback that has outlived its attempt.
+  if (currentTransaction() !== undefined) cart.rows.push(undoneRow(interpreter, side, context))
+  const checkOut = async (): Promise<void> => {
+    for (const row of cart.rows) await orm.insert(row, 'query')
+  }
+  void interpreter.track(untilEnd(interpreter).then(() => outside(() => concordat.transaction(checkOut))))
+  throw new PlannedError()
+}
+
+async function shadowed(interpreter: Interpreter, side: Side, context: Context): Promise<void> {
+  const { databases, nestedMethod } = interpreter.app
+  const { pool } = databases[side]
+  await pool.sql('savepoint shadowed')
+  context.tx!.afterCommit(() => pool.insert(undoneRow(interpreter, side, context), 'query'))
+  await nestedMethod(async () => pool.sql('savepoint shadowed'))
+  await pool.sql('rollback to savepoint shadowed')
+  await pool.sql('release savepoint shadowed')
 }
 
 /** A handler that the callback has started begins a transaction while the commit runs, which then fails. */

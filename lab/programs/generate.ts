@@ -114,6 +114,13 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return isStrict && !hasProxy
     case 'entity':
       return isStrict && (orm === 'sequelize' || orm === 'mikro-orm')
+    case 'unmarked':
+      return isStrict && orm === 'sequelize'
+    // MySQL deletes the earlier savepoint of the same name.
+    case 'shadowed':
+      return server === 'postgres'
+    case 'infile':
+      return isStrict && server !== 'postgres'
     case 'missing':
       return orm === 'prisma'
     case 'doomed':
@@ -275,8 +282,14 @@ class ProgramGenerator {
       case 'close-callback':
       case 'self-wait':
       case 'doomed':
+      case 'unmarked':
       case 'missing':
         return [{ kind: hazard, side }]
+      // A savepoint in plain SQL also undoes parallel writes, as it does without Concordat.
+      case 'shadowed':
+        return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side }]
+      case 'infile':
+        return [{ kind: hazard }]
       case 'once': {
         const rest = random.pick(['nothing', 'elsewhere', 'late', 'late-elsewhere'] as const)
         return [{ kind: hazard, side: rest.endsWith('elsewhere') ? 'a' : side, rest }]

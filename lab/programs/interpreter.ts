@@ -122,6 +122,8 @@ export class Interpreter {
       case 'entity':
       case 'doomed':
       case 'missing':
+      case 'unmarked':
+      case 'shadowed':
         return failWork(this, operation, context)
       default:
         return makeMistake(this, operation, context)

@@ -30,7 +30,7 @@ const INNODB = {
 const START: Readonly<Record<SqlServer, (servers: LocalServers) => Promise<LocalServer>>> = {
   postgres: (servers) => servers.startPostgres({ settings: { fsync: 'off', full_page_writes: 'off' } }),
   mariadb: (servers) => servers.startMariadb({ settings: INNODB }),
-  mysql: (servers) => servers.startMysql({ settings: INNODB }),
+  mysql: (servers) => servers.startMysql({ settings: { ...INNODB, local_infile: '1' } }),
 }
 
 interface Worker {

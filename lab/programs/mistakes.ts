@@ -8,7 +8,15 @@ import { isRefusal, PlannedError, permitAbort, type Reply, replied, type Write }
 type Of<Kind> = Extract<Operation, { kind: Kind }>
 
 type Mistake = Of<
-  'cursor-callback' | 'close-callback' | 'unended' | 'inner' | 'straggler' | 'premade' | 'unsent' | 'self-wait'
+  | 'cursor-callback'
+  | 'close-callback'
+  | 'unended'
+  | 'inner'
+  | 'straggler'
+  | 'premade'
+  | 'unsent'
+  | 'self-wait'
+  | 'infile'
 >
 
 /** The lazy writes that were made before `transaction()`. */
@@ -20,6 +28,8 @@ export function makeMistake(interpreter: Interpreter, operation: Mistake, contex
       return cursorCallback(interpreter, operation.side, context)
     case 'close-callback':
       return closeCallback(interpreter, operation.side, context)
+    case 'infile':
+      return infile(interpreter, context)
     case 'unended':
       return unended(interpreter, operation.side, context)
     case 'inner':
@@ -64,6 +74,12 @@ function closeCallback(interpreter: Interpreter, side: Side, context: Context): 
   const write = (): Promise<void> =>
     interpreter.track(insert(interpreter, interpreter.app.databases[side].pool, side, context))
   return interpreter.through({ side, via: 'borrowed' }, context, (client) => client.closeCursor!(write))
+}
+
+function infile(interpreter: Interpreter, context: Context): Promise<unknown> {
+  const { a, b } = interpreter.app.databases
+  const write = (): Promise<void> => interpreter.track(insert(interpreter, b.pool, 'b', context))
+  return replied((reply) => a.pool.load!(interpreter.newRow('a', reply, context), write))
 }
 
 function unended(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {

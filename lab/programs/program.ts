@@ -35,6 +35,9 @@ export const HAZARDS = [
   'entity',
   'doomed',
   'missing',
+  'unmarked',
+  'shadowed',
+  'infile',
   'self-wait',
   'network',
   'idle',
@@ -115,6 +118,12 @@ export type Operation =
   | { readonly kind: 'doomed'; readonly side: Side }
   /** In a transaction of Prisma, writes beside the deletion of a missing record, and catches the error of that. */
   | { readonly kind: 'missing'; readonly side: Side }
+  /** Changes a JSON value of an ORM's object in place, and fails the attempt. A later transaction writes what that value contains. */
+  | { readonly kind: 'unmarked'; readonly side: Side }
+  /** Registers a commit hook that writes, and rolls it back to a savepoint whose name a nested method has reused. */
+  | { readonly kind: 'shadowed'; readonly side: Side }
+  /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
+  | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */
   | { readonly kind: 'send'; readonly side: Side; readonly isLoose: boolean }
   | Nested

@@ -571,4 +571,25 @@ export const MUTANTS: readonly ProgramMutant[] = [
     check: 'lost-write',
     edits: [edit('src/integrations/prisma/internals.ts', '() => sendAll(requests)', '() => batchLoader(requests)')],
   },
+  {
+    name: 'an unmarked change of a JSON value that a failed attempt leaves',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'unmarked',
+    check: 'surviving-write',
+    edits: [edit(`${SQL}/orm-objects/restorer.ts`, 'this.#checkSuspect(value)', '')],
+  },
+  {
+    name: 'a commit hook that was rolled back to a savepoint whose name a nested method reused',
+    cell: PG,
+    hazard: 'shadowed',
+    check: 'surviving-write',
+    edits: [edit('src/client/nested-scopes.ts', 'database.queue.work.savepoint =', 'void')],
+  },
+  {
+    name: 'a write from the source of a LOAD DATA under strict',
+    cell: MARIADB,
+    hazard: 'infile',
+    check: 'surviving-write',
+    edits: [edit('src/databases/mysql/statements/statement-arguments.ts', '= inCallerContext(', '= (')],
+  },
 ]

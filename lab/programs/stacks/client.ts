@@ -27,6 +27,10 @@ export interface Client {
   closeCursor?: ((closed: () => Promise<void>) => Promise<unknown>) | undefined
   /** Reads `CURSOR_SQL`, and awaits `each` for every row. */
   cursor?: ((each: () => Promise<void>, hasCallback: boolean) => Promise<unknown>) | undefined
+  /** Inserts a row with LOAD DATA, from a stream that first awaits `onRead`. */
+  load?: ((row: Row, onRead: () => Promise<void>) => Promise<unknown>) | undefined
+  /** Creates an object of the ORM whose attribute `rows` is a JSON value. */
+  newCart?: (() => { readonly rows: Row[] }) | undefined
   /** Creates an unsaved object of the ORM. */
   newEntity?: (() => Entity) | undefined
   /** The library's own API for a transaction or, on the handle of one, for a savepoint. */

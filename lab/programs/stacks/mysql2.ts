@@ -1,9 +1,11 @@
+import { Readable } from 'node:stream'
 import mysql2 from 'mysql2'
 import type { Style } from '../program.ts'
 import { type Client, CURSOR_SQL, type Driver, fromCallback, insertSql, type Row, type Untyped } from './client.ts'
 import { addHelpers, insertByHelper, whileWrapped } from './patches.ts'
 
 const INSERT = 'insert into bookings values (?, ?)'
+const LOAD = "load data local infile 'rows' into table bookings"
 
 /** Calls a method of the promise API or of the callback API. */
 type Call = (target: Untyped, method: string, ...args: unknown[]) => Promise<Untyped>
@@ -56,6 +58,15 @@ function clientOf(call: Call, target: Untyped, core: Untyped, isConnection: bool
     handle: target,
     insert,
     sql: (text) => call(target, 'query', text),
+    load({ id, who }, onRead) {
+      async function* lines(): AsyncGenerator<Buffer> {
+        await onRead()
+        yield Buffer.from(`${id}\t${who}\n`)
+      }
+      // mysql2 removes its own listener when it loses the connection.
+      const infileStreamFactory = (): Readable => Readable.from(lines()).on('error', () => {})
+      return call(target, 'query', { sql: LOAD, infileStreamFactory })
+    },
     async cursor(each) {
       for await (const _ of core.query(CURSOR_SQL).stream()) await each()
     },

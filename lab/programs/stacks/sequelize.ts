@@ -12,6 +12,8 @@ export async function sequelize(instance: Untyped): Promise<Client> {
   const Guest = instance.define('Guest', { who: { type: 'TEXT', primaryKey: true } }, { timestamps: false })
   Guest.hasMany(Booking, { foreignKey: 'who', constraints: false })
   Guest.beforeUpdate((_: unknown, { row, transaction }: Untyped) => Booking.create(row, { transaction }))
+  // Carts have no table either.
+  const Cart = instance.define('Cart', { rows: { type: 'JSON' } })
   const guestOf = ({ who }: Row): Untyped => Guest.build({ who }, { isNewRecord: false, raw: true })
 
   /** Instances whose save was rolled back. A later attempt or program saves them again, under its own id. */
@@ -56,6 +58,7 @@ export async function sequelize(instance: Untyped): Promise<Client> {
   const clientOf = (transaction?: Untyped): Client => ({
     handle: transaction,
     newEntity,
+    newCart: () => Cart.build({ rows: [] }),
     insert: (row, style) => idioms[style]?.(row, { transaction }) ?? Booking.create(row, { transaction }),
     sql: (text) => instance.query(text, { transaction }),
     // Outside of Concordat's transactions, Sequelize 6 names its third level like the second. The program then sets a savepoint itself.
