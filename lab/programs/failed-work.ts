@@ -87,11 +87,10 @@ async function entity(interpreter: Interpreter, { side, isLate }: Of<'entity'>, 
 }
 
 async function unmarked(interpreter: Interpreter, side: Side, context: Context): Promise<never> {
-  const { databases, concordat, currentTransaction, outside } = interpreter.app
+  const { databases, concordat, outside } = interpreter.app
   const { orm } = databases[side]
   const cart = await outside(orm.newCart!)
-  // Concordat cannot detect an unmarked change by a callback that has outlived its attempt.
-  if (currentTransaction() !== undefined) cart.rows.push(undoneRow(interpreter, side, context))
+  cart.rows.push(undoneRow(interpreter, side, context))
   const checkOut = async (): Promise<void> => {
     for (const row of cart.rows) await orm.insert(row, 'query')
   }

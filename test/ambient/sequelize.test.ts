@@ -297,6 +297,22 @@ describe('Sequelize', { tags: ['slow'] }, () => {
     await expect(strict.transaction(() => undone().catch(() => account.data))).rejects.toThrow('changed in place')
   })
 
+  test('code that outlives a failed attempt may read a JSON value, but its change there is refused later', async () => {
+    const { sequelize, Account } = await open('postgres')
+    await using strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })
+    const account = await Account.create({ data: { n: 0 } })
+    let late!: ReturnType<typeof AsyncLocalStorage.snapshot>
+    const fail = () => {
+      late = AsyncLocalStorage.snapshot()
+      throw CONFLICT
+    }
+    await expect(strict.transaction({ attempts: 1 }, fail)).rejects.toBe(CONFLICT)
+    await late(() => account.data.n)
+    expect(await strict.transaction(() => account.data.n)).toBe(0)
+    await late(() => ++account.data.n)
+    await expect(strict.transaction(() => account.data.n)).rejects.toThrow('changed in place')
+  })
+
   test("a retry may read a JSON value with another request's marked change", async () => {
     const { sequelize, Account } = await open('postgres')
     await using strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })

@@ -49,6 +49,7 @@ export class Restorer<T extends object> {
   readonly #marks = new WeakMap<T, number>()
   /** The values of rule 5, with their earlier content. */
   readonly #suspects = new WeakMap<object, Content>()
+  readonly #lateReads = new WeakSet<object>()
   readonly #late = new WeakSet<T>()
   readonly #building = new Set<T>()
 
@@ -65,6 +66,7 @@ export class Restorer<T extends object> {
   /** Call this before the application gets a value that it can change in place. */
   reads(object: T, value: object): void {
     this.#checkSuspect(value)
+    if (this.#isLate(object)) this.#watchLateRead(value)
     for (const { isChanged, values } of this.#entries(object))
       if (!isChanged && !values.has(value)) values.set(value, contentOf(value))
   }
@@ -121,15 +123,34 @@ export class Restorer<T extends object> {
     else warnOnce(UNMARKED)
   }
 
-  /** The ORM itself changes an object that it builds or is still saving. */
+  /** Late code may read. If it changes the value in place, rule 5 applies. A change after this tick may be another request's. */
+  #watchLateRead(value: object): void {
+    if (this.#lateReads.has(value)) return
+    this.#lateReads.add(value)
+    const before = contentOf(value)
+    queueMicrotask(() => {
+      this.#lateReads.delete(value)
+      this.#suspectIfChanged(value, before)
+    })
+  }
+
+  #suspectIfChanged(value: object, before: Content): void {
+    if (!isSameContent(before, contentOf(value))) this.#suspects.set(value, before)
+  }
+
   #checkLate(object: T): void {
     const tx = ambientTransaction()
     tx?.checkScope?.()
-    if (tx?.hasFailed !== true || tx.hooks !== undefined) return
-    const saved = [...(this.#attempts.get(tx)?.saves.values() ?? [])]
-    if (this.#building.has(object) || this.#late.has(object) || saved.includes(object)) return
-    const refusal = refuseLateWork(tx, "an ORM's object was changed")
+    const refusal = this.#isLate(object) ? refuseLateWork(tx, "an ORM's object was changed") : undefined
     if (refusal !== undefined) throw refusal
+  }
+
+  /** Whether the caller has outlived a failed attempt. The ORM itself changes an object that it builds or is still saving. */
+  #isLate(object: T): boolean {
+    const tx = ambientTransaction()
+    if (tx?.hasFailed !== true || tx.hooks !== undefined) return false
+    const saved = [...(this.#attempts.get(tx)?.saves.values() ?? [])]
+    return !this.#building.has(object) && !this.#late.has(object) && !saved.includes(object)
   }
 
   /** The object's state before the attempt first used it, and before the nested method around this call did. */
@@ -164,8 +185,7 @@ export class Restorer<T extends object> {
       entry.snapshot.restore()
       this.marks(object)
     } else if (entry.marks === this.#marks.get(object)) {
-      for (const [value, before] of entry.values)
-        if (!isSameContent(before, contentOf(value))) this.#suspects.set(value, before)
+      for (const [value, before] of entry.values) this.#suspectIfChanged(value, before)
     }
   }
 
