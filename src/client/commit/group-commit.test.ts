@@ -21,8 +21,8 @@ async function timesOf(prepareMs: readonly number[]): Promise<number[]> {
 test.each([
   ['one or two transactions never wait', [20, 21], [20, 21]],
   ['a group leaves as soon as no other transaction is in PREPARE', [20, 21, 22], [22, 22, 22]],
-  ['a quick PREPARE is followed by no wait', [1, 3, 4], [1, 3, 4]],
-  ['a group waits for half as long as its first PREPARE took', [4, 5, 900], [6, 6, 900]],
+  ['a quick PREPARE is followed by a short wait', [1, 3, 4], [2, 3, 4]],
+  ['a group waits for as long as its first PREPARE took', [4, 5, 900], [8, 8, 900]],
   ['databases that hang delay other transactions by 5 ms at most', [100, 30_000, 30_000], [105, 30_000, 30_000]],
   ['a refusal is passed on at once, and is not waited for any longer', [20, -21, -22], [22, -21, -22]],
 ])('%s', async (_name, prepareMs, expected) => {

@@ -14,7 +14,7 @@ interface Group {
  * Lets transactions that are prepared at nearly the same time ask for their decisions together, as `commit_delay` does in PostgreSQL.
  * They then share one message, one log entry and one durable write on each coordinator.
  *
- * The first of a group waits only while others are in PREPARE, and for at most half as long as its own PREPARE took. Transactions that
+ * The first of a group waits only while others are in PREPARE, and for at most as long as its own PREPARE took. Transactions that
  * queue for the same row are never in PREPARE together, so they do not wait for each other.
  */
 export class GroupCommit {
@@ -49,7 +49,7 @@ export class GroupCommit {
   }
 
   #open(prepareMs: number): Group | undefined {
-    const waitMs = Math.min(WAIT_MS_MAX, Math.floor(prepareMs / 2))
+    const waitMs = Math.min(WAIT_MS_MAX, Math.ceil(prepareMs))
     if (waitMs === 0 || this.#preparing < SIBLINGS_MIN) return undefined
     const { promise, resolve } = deferred()
     return { promise, resolve, timer: this.#clock.after(waitMs, () => this.#release()) }
