@@ -79,10 +79,11 @@ async function compareWithout(run: Run): Promise<string> {
   const whole = await buildEdited(run.directory, [])
   const rows: string[][] = []
   for (const scenario of scenarios) {
-    const { mode, callers, hasMariadb } = scenario
+    const { mode, callers, hasMariadb, driver } = scenario
     const group = removed.filter((each) => each.scenario === scenario)
-    const builds = [whole]
-    for (const { edits } of group) builds.push(await buildEdited(run.directory, edits))
+    const paths = [whole]
+    for (const { edits } of group) paths.push(await buildEdited(run.directory, edits))
+    const builds = paths.map((path) => `${path},DRIVER=${driver}`)
     const comparison = { ...effort, builds, modes: [mode], levels: [callers], seconds, hasMariadb }
     const [, ...results] = await inRun(run, (part) => compareBuilds(part, comparison))
     for (const [index, { ratio }] of results.entries()) {

@@ -7,6 +7,7 @@ export interface Scenario {
   readonly mode: Mode
   readonly callers: number
   readonly hasMariadb: boolean
+  readonly driver: 'pg' | 'postgres'
 }
 
 export interface Optimization {
@@ -16,12 +17,11 @@ export interface Optimization {
   readonly edits: readonly Edit[]
 }
 
-const SINGLE: Scenario = { title: 'one database', mode: 'single', callers: 32, hasMariadb: false }
+const SINGLE: Scenario = { title: 'one database', mode: 'single', callers: 32, hasMariadb: false, driver: 'pg' }
 const DECIDING: Scenario = { ...SINGLE, title: 'deciding database', mode: 'deciding' }
 const MARIADB: Scenario = { ...DECIDING, title: 'MariaDB', hasMariadb: true }
-const EMBEDDED: Scenario = { ...SINGLE, title: 'embedded coordinator', mode: 'embedded' }
-const FLEET: Scenario = { ...SINGLE, title: 'fleet', mode: 'fleet' }
-const QUIET_FLEET: Scenario = { ...FLEET, title: 'fleet, 8 callers', callers: 8 }
+const EMBEDDED: Scenario = { ...SINGLE, title: 'embedded, postgres.js', mode: 'embedded', driver: 'postgres' }
+const FLEET: Scenario = { ...SINGLE, title: 'fleet, 8 callers', mode: 'fleet', callers: 8 }
 
 export const OPTIMIZATIONS: readonly Optimization[] = [
   {
@@ -134,7 +134,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
   {
     id: 'coordinator-batching',
     title: 'Batching coordinator writes',
-    scenario: QUIET_FLEET,
+    scenario: FLEET,
     edits: [
       edit('src/client/connection/coordinator-connections.ts', 'gathersWrites: true', 'gathersWrites: false'),
       edit(
