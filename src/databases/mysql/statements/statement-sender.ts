@@ -52,7 +52,6 @@ interface Parts {
  */
 export class StatementSender {
   readonly queue: StatementQueue
-  readonly pass: Parts['pass']
   /** A statement that still runs after its turn. It never rejects. */
   stream: Promise<void> | undefined
   readonly #parts: Parts
@@ -65,7 +64,10 @@ export class StatementSender {
   constructor(parts: Parts) {
     this.#parts = parts
     this.queue = parts.queue
-    this.pass = (method, args) => parts.pass(method, watchInfile(args, parts.queue))
+  }
+
+  pass(method: string, args: readonly unknown[]): unknown {
+    return this.#parts.pass(method, watchInfile(args, this.queue))
   }
 
   split(sql: string | undefined): readonly string[] {
