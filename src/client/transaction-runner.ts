@@ -106,7 +106,7 @@ export class TransactionRunner {
           this.#end(tx, ambient)
           const hooks = tx.takeHooks()
           if (hooks !== undefined) await this.#runHooks(hooks, ending, tx.txid)
-          if (this.#isIdle) for (const resolve of this.#whenIdle.splice(0)) resolve()
+          if (this.#isIdle()) for (const resolve of this.#whenIdle.splice(0)) resolve()
         }
         const pauseMs = backoffMs(attempt, random())
         if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
@@ -209,12 +209,12 @@ export class TransactionRunner {
     }
   }
 
-  get #isIdle(): boolean {
+  #isIdle(): boolean {
     return this.#running.size === 0 && this.#inHooks === 0
   }
 
   #idle(): Promise<void> {
-    if (this.#isIdle) return Promise.resolve()
+    if (this.#isIdle()) return Promise.resolve()
     return new Promise((resolve) => this.#whenIdle.push(resolve))
   }
 }

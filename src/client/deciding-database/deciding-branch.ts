@@ -119,7 +119,7 @@ export class DecidingBranch {
     // The issuer may have met another server since the claim.
     if (!isClaimed) return Promise.reject(this.#refused('otherServer'))
     this.#deferred = deferredRows.allows(ageMs) ? store.deferCommitRow?.(session, row) : undefined
-    if (this.#insertsLate) deferredRows.add(txid, ignore)
+    if (this.#insertsLate()) deferredRows.add(txid, ignore)
     if (this.#deferred === undefined) return this.#insert(session, row)
     deferredRows.add(txid, () => {
       this.#lateInsert = this.#insert(session, row)
@@ -131,17 +131,17 @@ export class DecidingBranch {
 
   /** Whether the other branches must wait for the row, because a stall could leave them prepared without it. */
   get votesFirst(): boolean {
-    return this.#insertsLate && this.#client.deferredRows.hasStalledInVote
+    return this.#insertsLate() && this.#client.deferredRows.hasStalledInVote
   }
 
   /** MySQL needs a round trip before the insert. */
-  get #insertsLate(): boolean {
+  #insertsLate(): boolean {
     return this.branch.resource.kind === 'mysql'
   }
 
   /** @returns the insert of a deferred row, if that has begun. It must succeed before `commit` */
   endVote(): Promise<void> | undefined {
-    if (this.#deferred !== undefined || this.#insertsLate) this.#client.deferredRows.delete(this.#tx.txid)
+    if (this.#deferred !== undefined || this.#insertsLate()) this.#client.deferredRows.delete(this.#tx.txid)
     return this.#lateInsert
   }
 

@@ -56,7 +56,7 @@ export class PreparedSlotGate {
    */
   admit(count: () => Promise<PreparedSlots>, signal?: Cancellable): Promise<void> | undefined {
     const isKnown = this.#seen !== undefined && this.#isKnown(this.#options.freshMs)
-    return isKnown && this.#isOpen ? undefined : this.#admitLater(count, signal)
+    return isKnown && this.#isOpen() ? undefined : this.#admitLater(count, signal)
   }
 
   async #admitLater(count: () => Promise<PreparedSlots>, signal: Cancellable | undefined): Promise<void> {
@@ -65,9 +65,9 @@ export class PreparedSlotGate {
     for (;;) {
       // Callers that arrive during the first count wait for it.
       if (this.#seen === undefined && this.#counting !== undefined) await this.#counting.catch(() => {})
-      const isKnown = this.#isKnown(this.#isOpen ? freshMs : closedMs)
+      const isKnown = this.#isKnown(this.#isOpen() ? freshMs : closedMs)
       if (!isKnown) await this.#refresh(count)
-      if (this.#isOpen) return
+      if (this.#isOpen()) return
       if (signal?.aborted || this.#clock.monotonicMs() >= untilMs) throw this.#refusal()
       await sleep(this.#clock, closedMs)
     }
@@ -98,7 +98,7 @@ export class PreparedSlotGate {
     this.#own--
   }
 
-  get #isOpen(): boolean {
+  #isOpen(): boolean {
     return this.#seen === undefined || this.#seen.used + this.#own < this.#seen.limit
   }
 

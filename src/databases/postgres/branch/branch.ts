@@ -82,12 +82,12 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   prepare(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const prepare = () => (this.#mustPrepare ? this.#prepareNow(held) : this.#prepareUnlessRead(held))
+    const prepare = () => (this.#mustPrepare() ? this.#prepareNow(held) : this.#prepareUnlessRead(held))
     return this.#sender.inTransaction(held, prepare, async (cause) => aborted(cause))
   }
 
   async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
-    if (this.#mustPrepare) return false
+    if (this.#mustPrepare()) return false
     const sender = this.#sender
     const ask = async () => sender.identify(await sender.send(held, [IDENTIFY])).xid === undefined
     return sender.inTransaction(held, ask, async () => false)
@@ -149,7 +149,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return isKnown ? end(prepared.sync) : readProbe(session).then(end)
   }
 
-  get #mustPrepare(): boolean {
+  #mustPrepare(): boolean {
     const { mayHaveWritten, affectsOthers } = this.#parts.queue.work
     return mayHaveWritten || affectsOthers || this.#sender.hasOwnWrites
   }

@@ -152,11 +152,11 @@ class PgSession<Client> implements DriverSession<Client> {
   get pipeline(): PgPipeline | undefined {
     // P1: nothing waits for a stream, and a wrapper of `query` may still hold it. A PREPARE that overtook it would leave it to commit by itself.
     if (this.#lost !== undefined || this.#queue?.work.hasStreamed === true) return undefined
-    return this.#pipeline
+    return this.#pipeline()
   }
 
   /** Not in the constructor: a new client is handed out before it has all of its members. */
-  get #pipeline(): PgPipeline | undefined {
+  #pipeline(): PgPipeline | undefined {
     this.#attached ??= PgPipeline.of(this.#client, this.#pool)
     return this.#attached
   }
@@ -175,7 +175,7 @@ class PgSession<Client> implements DriverSession<Client> {
   readonly run: Run = (sql) => {
     return new Promise((resolve, reject) => {
       // The session is closed, as `pool.query` does after an error.
-      if (mayLackSync.delete(this.#client) && this.#pipeline?.isIdle !== true)
+      if (mayLackSync.delete(this.#client) && this.#pipeline()?.isIdle !== true)
         this.#lost ??= new Error('the session is not ready after a failed query')
       if (this.#lost !== undefined) return reject(this.#lost)
       const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }
@@ -197,7 +197,7 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 
   wasTerminatedInTransaction(error: unknown): boolean {
-    return isTermination(error) && this.#pipeline?.isInTransaction === true
+    return isTermination(error) && this.#pipeline()?.isInTransaction === true
   }
 
   release(): void {
@@ -215,7 +215,7 @@ class PgSession<Client> implements DriverSession<Client> {
     this.#isDiscarded = true
     this.#use.end()
     const [client, lost] = [this.#client, this.#lost]
-    const unanswered = this.#pipeline?.unanswered ?? this.#unanswered
+    const unanswered = this.#pipeline()?.unanswered ?? this.#unanswered
     const isBusy = unanswered !== undefined || mayBeBusy(client)
     this.#lost ??= new Error('the session was closed')
     const close = (): void => {

@@ -132,7 +132,7 @@ export class PgPipeline implements Pipeline {
     return new Promise((resolve, reject) => {
       const first = statements[0]!
       const columns = columnsByText.get(first.text)
-      const bytes = encodeStatements(statements, this.#reusable, {
+      const bytes = encodeStatements(statements, this.#reusable(), {
         described: columns ? undefined : first,
         syncs: true,
       })
@@ -145,7 +145,7 @@ export class PgPipeline implements Pipeline {
   }
 
   precede<T>(text: string, query: () => T, ended: Prelude): T {
-    const bytes = encodeStatements([{ text }], this.#reusable, { described: undefined, syncs: false })
+    const bytes = encodeStatements([{ text }], this.#reusable(), { described: undefined, syncs: false })
     this.#prelude = ended
     this.#stream.cork()
     try {
@@ -156,7 +156,7 @@ export class PgPipeline implements Pipeline {
     }
   }
 
-  get #reusable(): Set<string> | undefined {
+  #reusable(): Set<string> | undefined {
     return unreliablePools.has(this.#pool) ? undefined : this.#prepared
   }
 
