@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url'
-import pg from 'pg'
+import type pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { quiet } from '../../lab/support/saga/application.ts'
 import { sleep, systemClock } from '../../src/base/index.ts'
@@ -8,6 +8,7 @@ import { postgres } from '../../src/databases/postgres/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Refused, Sagas } from '../../src/workflows/saga/index.ts'
 import { Signal } from '../../src/workflows/saga/signal.ts'
+import { Relay } from '../deciding-database/relay.support.ts'
 import { testFolder, testPool } from '../support/fixtures.support.ts'
 import { program } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -33,18 +34,10 @@ async function application(...resources: ReturnType<typeof postgres<pg.Pool>>[])
 }
 
 test('S20: a compensation waits for the prepared branch of its step', { tags: ['slow'] }, async () => {
-  const released = new Signal()
-  class SlowClient extends pg.Client {
-    override query(...given: never[]): never {
-      const send = () => (super.query as (...given: never[]) => unknown)(...given)
-      const isHeld = JSON.stringify(given[0]).includes('COMMIT PREPARED')
-      return (isHeld ? released.fired.then(send) : send()) as never
-    }
-  }
+  const relay = await Relay.before(await createDatabase('s20b'))
+  const holding = relay.hold('COMMIT PREPARED')
   const flights = postgres(testPool({ connectionString: await createDatabase('s20a') }), { name: 'flights' })
-  const hotels = postgres(testPool({ connectionString: await createDatabase('s20b'), Client: SlowClient }), {
-    name: 'hotels',
-  })
+  const hotels = postgres(testPool({ connectionString: relay.url }), { name: 'hotels' })
   await hotels.query('create table nights (guest text)')
   const trips = await application(flights, hotels)
   const trip = trips.define('trip', async (saga, _: object) => {
@@ -55,9 +48,10 @@ test('S20: a compensation waits for the prepared branch of its step', { tags: ['
   })
   await trips.start()
   const ended = trip.run('1', {}, { waitMs: Number.POSITIVE_INFINITY }).catch(({ code }) => code)
+  const held = await holding
   // Longer than a transaction waits for phase two.
   await sleep(systemClock, 7_000)
-  released.fire()
+  await held.deliver()
   expect(await ended).toBe('SAGA_COMPENSATED')
   expect((await hotels.query('select * from nights')).rows).toEqual([])
 })

@@ -2,7 +2,7 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
-import { makeGid, parseClusterId } from '../../base/index.ts'
+import { makeGid, parseClusterId, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { Resource } from '../sql/resource.ts'
 import { type PostgresSession, postgres, postgresFromUrl } from './index.ts'
@@ -22,6 +22,7 @@ beforeAll(async () => {
     CREATE FUNCTION become(who text) RETURNS void LANGUAGE plpgsql AS $$ BEGIN EXECUTE format('SET LOCAL ROLE %I', who); END $$;
     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO fired VALUES (current_user); RETURN NULL; END $$;
     CREATE CONSTRAINT TRIGGER late AFTER INSERT ON t DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note();
+    CREATE TABLE once (k int UNIQUE DEFERRABLE INITIALLY DEFERRED); GRANT ALL ON once TO public;
   `)
 })
 // What an earlier test left prepared must not keep this one waiting.
@@ -105,6 +106,49 @@ describe.each(Object.keys(drivers))('over %s', (driver) => {
     await branch.handOver()
     expect(await (await resolverOf('app')).commit(identity)).toEqual({ kind: 'done' })
     expect(await all('SELECT who FROM t')).toEqual(['tenant'])
+  })
+})
+
+describe('a pipelined branch', () => {
+  /** Its clock is frozen, so that only the first branch sends the periodic probes. */
+  async function afterFirstBranch(sql: string) {
+    const pool = poolOf('app')
+    onTestFinished(() => pool.end())
+    const resource = postgres(pool, { name: 'flights', clock: { ...systemClock, monotonicMs: () => 0 } })
+    const begin = async (text: string) => {
+      const identity = newIdentity()
+      const branch = await resource.begin(identity, { mayDeferBegin: true })
+      await branch.session.query(text)
+      await branch.session.query('INSERT INTO t DEFAULT VALUES')
+      return { identity, branch, vote: await branch.prepare() }
+    }
+    await (await begin('SELECT 1')).branch.abort()
+    return begin(sql)
+  }
+
+  test.each([
+    'SET LOCAL ROLE tenant',
+    "SELECT become('tenant')",
+    "INSERT INTO t SELECT 'none' FROM become('tenant') WHERE random() > 1",
+  ])('belongs to the user of its pool after %s, and its last triggers run before that', async (sql) => {
+    const { branch } = await afterFirstBranch(sql)
+    expect(await all('SELECT owner FROM pg_prepared_xacts')).toEqual(['app'])
+    expect(await branch.commit()).toEqual({ kind: 'done' })
+    expect([await all('SELECT who FROM t'), await all('SELECT who FROM fired')]).toEqual([['tenant'], ['tenant']])
+  })
+
+  test('belongs to that user also where set_config is revoked', async () => {
+    await admin.query('REVOKE EXECUTE ON FUNCTION set_config FROM public')
+    onTestFinished(async () => void (await admin.query('GRANT EXECUTE ON FUNCTION set_config TO public')))
+    const { branch } = await afterFirstBranch("SELECT become('tenant')")
+    expect(await all('SELECT owner FROM pg_prepared_xacts')).toEqual(['app'])
+    await branch.abort()
+  })
+
+  test('votes to abort if a deferred constraint fails', async () => {
+    const { vote } = await afterFirstBranch('INSERT INTO once VALUES (1), (1)')
+    expect(vote).toMatchObject({ kind: 'abort', cause: { code: '23505' } })
+    expect(await all('SELECT gid FROM pg_prepared_xacts')).toEqual([])
   })
 })
 

@@ -44,6 +44,8 @@ export interface ServerProfile {
   readonly hasServerSessionId: boolean
   /** The role that the pool's sessions have outside of branches; `none` is the user that logged in. */
   readonly role: string
+  /** Whether every role may call `set_config`. Some databases revoke that, so that no query can change its role. */
+  readonly maySetConfig: boolean
   /** Whether the pool's sessions have `standard_conforming_strings` off. */
   readonly hasBackslashEscapes: boolean
   /** See WITH_POSITION and WITH_START_TIME. */
@@ -60,14 +62,16 @@ export const CHECK_CONNECTION = `set_config('${CONNECTION_CHECK[0]}', '${CONNECT
 const TRY_CHECK = `SELECT ${CHECK_CONNECTION} AS checks WHERE current_setting('${CONNECTION_CHECK[0]}', true) IS NOT NULL`
 
 const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role,
-  current_setting('standard_conforming_strings') AS standard`
+  current_setting('standard_conforming_strings') AS standard,
+  has_function_privilege('public', 'pg_catalog.set_config(text, text, boolean)', 'execute') AS may_set`
 
 export async function readServerProfile(resource: string, session: DriverSession<unknown>): Promise<ServerProfile> {
   const { run } = session
-  const { id, role, standard } = (await run(SESSION)).rows[0] ?? {}
+  const { id, role, standard, may_set } = (await run(SESSION)).rows[0] ?? {}
   const known = {
     hasServerSessionId: hasServerSessionId(session, id),
     role: String(role),
+    maySetConfig: may_set === true,
     hasBackslashEscapes: standard === 'off',
     checksConnection: (await firstRowIfAllowed(run, TRY_CHECK)) !== undefined,
   }

@@ -22,6 +22,7 @@ const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
 export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
   (SELECT count(*) FROM pg_prepared_xact())::int AS used`
 
+const FIRE_TRIGGERS: OwnStatement = { text: 'SET CONSTRAINTS ALL IMMEDIATE' }
 const COMMIT: OwnStatement = { text: 'COMMIT' }
 
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
@@ -35,7 +36,7 @@ export class BranchStatements {
   readonly probes: ProbeSchedule
   /** Ends the SELECT before a PREPARE. */
   readonly #beforePrepare: string
-  readonly #identify: OwnStatement
+  readonly #identifyAndResetRole: OwnStatement
   /**
    * Continues the probe before a COMMIT. That is never cancelled, but its deferred constraints may wait for a lock. Unlike a cancel
    * request, the check spares a wait for a standby.
@@ -56,8 +57,12 @@ export class BranchStatements {
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     this.#beforePrepare = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
     this.#check = profile.checksConnection ? `, ${CHECK_CONNECTION} AS checks` : ''
-    this.#identify = { text: `${IDENTIFY.text}${this.#beforePrepare}` }
-    this.#resetRole = [{ text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = ${literal(profile.role)}` }]
+    const role = literal(profile.role)
+    const reset = `CASE WHEN current_setting('role') <> ${role} THEN set_config('role', ${role}, true) END AS role`
+    this.#identifyAndResetRole = {
+      text: `SELECT pg_current_xact_id_if_assigned() AS xid, ${reset}${this.#beforePrepare}`,
+    }
+    this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${role}` }]
   }
 
   /**
@@ -68,14 +73,14 @@ export class BranchStatements {
    */
   prepare(gid: Gid, assignsXid: boolean, countsSlots: boolean, probes: boolean): readonly OwnStatement[] {
     const more = `${countsSlots ? `, ${SLOTS}` : ''}${probes ? `, ${PROBE.beforePrepare}` : ''}`
-    const identify =
-      assignsXid || more !== ''
-        ? { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#beforePrepare}` }
-        : this.#identify
-    const statements = [identify, ...this.#resetRole]
-    if (this.witness !== undefined) statements.push({ text: this.witness.insertion(gid), isUnnamed: true })
-    statements.push({ text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true })
-    return statements
+    const identify = { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#beforePrepare}` }
+    const witness = this.witness === undefined ? [] : [{ text: this.witness.insertion(gid), isUnnamed: true }]
+    return [identify, ...this.#resetRole, ...witness, prepareAs(gid)]
+  }
+
+  /** The same for a branch without a marker that needs nothing more. It avoids a SET, and its second statement has the row. */
+  prepareShort(gid: Gid): readonly OwnStatement[] {
+    return [FIRE_TRIGGERS, this.#identifyAndResetRole, prepareAs(gid)]
   }
 
   /** A one-phase commit. @param identifies whether to select what `IDENTIFY` does */
@@ -114,6 +119,10 @@ export class BranchStatements {
     if (this.#insertions?.table !== table) this.#insertions = commitRowInsertions(table)
     return this.#insertions
   }
+}
+
+function prepareAs(gid: Gid): OwnStatement {
+  return { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }
 }
 
 function valuesOf({ txid, others, witnessed, server }: CommitRow): readonly string[] {

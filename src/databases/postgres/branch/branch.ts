@@ -143,7 +143,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   finish(session: DriverSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
     const prepared = this.#prepared
-    const end = (sync: unknown) => endPrepared(session, verb, this.#sender.gid, this.#parts.access.resource, sync)
+    const pipeline = this.#parts.opening && session.pipeline
+    const end = (sync: unknown) =>
+      endPrepared(session, verb, this.#sender.gid, this.#parts.access.resource, sync, pipeline)
     // Another session may have another level of messages, which matters only if there is a standby.
     const isKnown = prepared !== undefined && (prepared.session === session || prepared.sync === null)
     return isKnown ? end(prepared.sync) : readProbe(session).then(end)
@@ -165,20 +167,27 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const { statements, queue, access, slots, slotsOf, ordered } = this.#parts
-    const sender = this.#sender
+    const { statements, access, slots, slotsOf } = this.#parts
     const countsSlots = slots?.isDue === true
-    const assignsXid = queue.work.affectsOthers || this.#hasPromisedWitness || ordered !== undefined
-    const prepare = sender.ending(
-      statements.prepare(sender.gid, assignsXid, countsSlots, statements.probes.isDue(held)),
-    )
     const { cancelledWaits } = held
-    return withCrashPoints('prepare', sender.gid, access.resource, () => sender.send(held, prepare)).then((reply) => {
+    const send = () => this.#sendPrepare(held, countsSlots)
+    return withCrashPoints('prepare', this.#sender.gid, access.resource, send).then((reply) => {
       if (countsSlots && reply.rows[0] !== undefined) slots.update(slotsOf(reply.rows[0]))
       const sync = statements.probes.note(reply.rows[0])
       this.#prepared = { session: held, sync }
       return confirmWait(held, cancelledWaits, sync)?.then(() => this.#voteOf(held, reply)) ?? this.#voteOf(held, reply)
     })
+  }
+
+  #sendPrepare(held: DriverSession<unknown>, countsSlots: boolean): Promise<PostgresResult> {
+    const { statements, queue, opening, ordered } = this.#parts
+    const sender = this.#sender
+    const assignsXid = queue.work.affectsOthers || this.#hasPromisedWitness || ordered !== undefined
+    const probes = statements.probes.isDue(held)
+    const needsMore = assignsXid || countsSlots || probes || sender.hasOwnWrites || statements.witness !== undefined
+    if (!needsMore && statements.profile.maySetConfig && opening?.isIntact === true)
+      return held.pipeline!.run(statements.prepareShort(sender.gid), 1)
+    return sender.send(held, sender.ending(statements.prepare(sender.gid, assignsXid, countsSlots, probes)))
   }
 
   #voteOf(held: DriverSession<unknown>, reply: PostgresResult): PrepareResult | Promise<PrepareResult> {

@@ -1,7 +1,7 @@
 import type { Gid } from '../../../base/index.ts'
 import type { PhaseTwoVerb, SettleResult } from '../../sql/index.ts'
 import { phaseTwoStep, withCrashPoints } from '../../sql/index.ts'
-import { type DriverSession, literal, type Run } from '../driver.ts'
+import { type DriverSession, literal, type Pipeline, type Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf, standbyError } from '../errors.ts'
 import { confirmWait } from '../standby-wait.ts'
 
@@ -12,6 +12,7 @@ const DONE: SettleResult = { kind: 'done' }
  *
  * @param resource the name under which the coordinators know the database
  * @param sync the session's probe; see standby-wait.ts
+ * @param pipeline the session's, if it is a direct one
  * @throws what the driver threw when the answer is neither success, 42704 (unknown) nor 55000 (busy)
  */
 export function endPrepared(
@@ -20,11 +21,14 @@ export function endPrepared(
   gid: Gid,
   resource: string,
   sync: unknown,
+  pipeline?: Pipeline,
 ): Promise<SettleResult> {
   const { run, cancelledWaits } = session
   const done = () => confirmWait(session, cancelledWaits, sync)?.then(() => DONE) ?? DONE
   // A gid has only [A-Za-z0-9_-]: it needs no escaping. The statement takes no parameters.
-  const end = () => withCrashPoints(phaseTwoStep(verb), gid, resource, () => run(`${verb} PREPARED '${gid}'`))
+  const text = `${verb} PREPARED '${gid}'`
+  const send = () => (pipeline?.isIdle === true ? pipeline.run([{ text, isUnnamed: true }]) : run(text))
+  const end = () => withCrashPoints(phaseTwoStep(verb), gid, resource, send)
   return end().then(done, (error) =>
     sqlStateOf(error) === '42501' ? asOwner(run, gid, end, error).then(done, refused) : refused(error),
   )

@@ -41,6 +41,10 @@ export function encodeStatements(
   prepared: Set<string> | undefined,
   { described, syncs }: { readonly described: OwnStatement | undefined; readonly syncs: boolean },
 ): Buffer {
+  const first = statements[0]!
+  // The simple protocol needs one message instead of five, and ends with a ReadyForQuery too.
+  if (syncs && statements.length === 1 && first.isUnnamed === true && first.values === undefined)
+    return Buffer.from(message('Q', `${utf8(first.text)}\0`), 'latin1')
   let bytes = ''
   for (const statement of statements) {
     const { text, values, isUnnamed } = statement

@@ -42,7 +42,9 @@ interface Batch {
   readonly resolve: (result: PostgresResult) => void
   readonly reject: (error: unknown) => void
   /** Only its rows are returned. */
-  readonly first: OwnStatement
+  readonly main: OwnStatement
+  /** How many statements before it are not complete; negative once it is. */
+  ahead: number
   /** Enforces the client's `query_timeout`. */
   readonly timer: Timer | undefined
   readonly rows: Row[]
@@ -128,17 +130,17 @@ export class PgPipeline implements Pipeline {
     return this.ends === this.#endsInTransaction
   }
 
-  run(statements: readonly OwnStatement[]): Promise<PostgresResult> {
+  run(statements: readonly OwnStatement[], ahead = 0): Promise<PostgresResult> {
     return new Promise((resolve, reject) => {
-      const first = statements[0]!
-      const columns = columnsByText.get(first.text)
+      const main = statements[ahead]!
+      const columns = columnsByText.get(main.text)
       const bytes = encodeStatements(statements, this.#reusable(), {
-        described: columns ? undefined : first,
+        described: columns ? undefined : main,
         syncs: true,
       })
       this.unanswered = statements.at(-1)!.text
       const timer = this.#startQueryTimeout(reject)
-      this.#batch = { resolve, reject, first, timer, rows: [], columns: columns ?? [], command: undefined }
+      this.#batch = { resolve, reject, main, ahead, timer, rows: [], columns: columns ?? [], command: undefined }
       writeBatch.hold(this.#stream)
       this.#stream.write(bytes)
     })
@@ -239,13 +241,14 @@ export class PgPipeline implements Pipeline {
       case 'noData':
       case 'rowDescription':
         batch.columns = (message as { fields?: readonly Column[] }).fields ?? []
-        if (batch.first.isUnnamed !== true) columnsByText.set(batch.first.text, batch.columns)
+        if (batch.main.isUnnamed !== true) columnsByText.set(batch.main.text, batch.columns)
         return true
       case 'dataRow':
-        if (batch.command === undefined) batch.rows.push(rowOf(batch.columns, message))
+        if (batch.ahead === 0) batch.rows.push(rowOf(batch.columns, message))
         return true
       case 'commandComplete':
         batch.command = (message as { text: string }).text
+        batch.ahead -= 1
         return true
       case 'errorMessage':
         this.#forgetPrepared(message)
