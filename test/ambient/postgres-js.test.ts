@@ -242,6 +242,19 @@ describe.each([
     expect(notes).toEqual(['ended', 'finish', 'read'])
   })
 
+  test('a statement inside the loop over a COPY fails, and the branch releases its locks', async () => {
+    const { sql } = open(driver)
+    // Version 3 refuses the statement, and version 4 queues it.
+    const failing = world.concordat.transaction({ timeoutMs: 2_000 }, async () => {
+      await sql`INSERT INTO notes VALUES ('a')`
+      for await (const _ of await sql`COPY (SELECT generate_series(1, 300000)) TO STDOUT`.readable())
+        await sql`SELECT 1`
+    })
+    await expect(failing).rejects.toMatchObject({ code: expect.stringMatching(/COPY_IN_PROGRESS|TXN_ABORTED/) })
+    // Less than the 30 seconds after which any rollback is given up.
+    await open(driver).pool.unsafe("SET LOCAL lock_timeout = '20s'; TRUNCATE notes")
+  })
+
   test('P10: a COMMIT is refused however the query was built', async () => {
     const { sql, pool } = open(driver)
     const write = "INSERT INTO notes VALUES ('a')"

@@ -49,7 +49,10 @@ export class BranchSql {
     this.running = query
     try {
       result = await query
-      if (result instanceof Stream) this.#copy = inThisContext(result)
+      if (result instanceof Stream) {
+        this.#copy = inThisContext(result)
+        this.queue.work.hasStreamed = true
+      }
       if (result instanceof Readable && isVersion3(this.sql)) resumeAfter(result)
       return result
     } finally {
