@@ -1,6 +1,7 @@
 // @module-tag slow
 // @module-tag mariadb
 import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout } from 'node:timers/promises'
@@ -173,6 +174,43 @@ test('a slow stream that blocks nothing or makes progress, a slow query and a st
     () => paused(linger),
   )
   await expect(Promise.all(works.map((work) => concordat.transaction(work)))).resolves.toHaveLength(works.length)
+})
+
+test('a LOAD DATA that waits for the server is not refused', async () => {
+  const { concordat, hotels } = open(true)
+  const pool = hotels.pool.promise()
+  await pool.query('CREATE TABLE gate (id int PRIMARY KEY, note longtext)')
+  const holder = await pool.getConnection()
+  await holder.query('BEGIN')
+  await holder.query('INSERT INTO gate VALUES (0, NULL)')
+  // More than the sockets can buffer.
+  const lines = Array.from({ length: 400 }, (_, id) => Buffer.from(`${id}\t${'x'.repeat(50_000)}\n`))
+  const load = { sql: "LOAD DATA LOCAL INFILE 'rows' INTO TABLE gate", infileStreamFactory: () => Readable.from(lines) }
+  const loading = concordat.transaction(async () => {
+    await pool.query('SET innodb_lock_wait_timeout = 1000')
+    await Promise.all([pool.query(load), pool.query('SELECT 1')])
+  })
+  const unlock = () => holder.query('ROLLBACK').finally(() => holder.release())
+  await Promise.all([loading, setTimeout(7_000).then(unlock)])
+  expect((await pool.query('SELECT count(*) AS count FROM gate'))[0]).toEqual([{ count: 400 }])
+})
+
+test('a COPY stream that is read after its transaction was aborted ends without an uncaught error', async () => {
+  const { concordat, client } = open(true)
+  const controller = new AbortController()
+  const opened = deferred<Readable>()
+  const aborted = concordat.transaction({ signal: controller.signal }, async () => {
+    const rows = (await client()).query(copy.to('COPY (SELECT generate_series(1, 300000)) TO STDOUT'))
+    await once(rows, 'readable')
+    opened.resolve(rows)
+    await once(rows, 'error')
+  })
+  const rows = await opened.promise
+  const failed = once(rows, 'error')
+  controller.abort()
+  await Promise.all([failure(aborted), failed])
+  // Without the rest of its rows, it must not end as if it were complete.
+  await expect(rows.toArray()).rejects.toMatchObject({ code: 'ERR_STREAM_PREMATURE_CLOSE' })
 })
 
 test('without strict, a reader that keeps a statement waiting causes a warning, and may continue', async () => {

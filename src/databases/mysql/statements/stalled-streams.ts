@@ -30,6 +30,8 @@ export function watchInfile(args: readonly unknown[], queue: StatementQueue): re
     watch.start()
     intercept(source, 'emit', ([event], emit) => {
       if (event === 'data') watch.progressed()
+      // The driver pauses the source while the server does not read.
+      else if (event === 'pause' || event === 'resume') watch.progressed(event === 'resume')
       else if (event === 'end' || event === 'error') watch.stop()
       return emit()
     })

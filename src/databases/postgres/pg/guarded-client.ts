@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream'
 import {
   ambientTransaction,
   bindCallback,
@@ -168,6 +169,8 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
     config.handleError = (error, connection) => {
       queue.work.poison(error)
       handleError(error, connection)
+      // pg-copy-streams has dropped its buffers, and a further read would throw outside of the application's code.
+      if (config === cursor && config instanceof Readable) config.destroy()
     }
     const complete = config.handleCommandComplete?.bind(config)
     config.handleCommandComplete = (message, connection) => {
