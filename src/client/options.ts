@@ -78,7 +78,7 @@ export interface OutcomeOptions {
   /**
    * When the question aborts a transaction that has no decision, and answers `aborted`.
    *
-   * - `ifPrepared`, the default: if it has a prepared branch.
+   * - `ifPrepared`, the default: if this `Concordat` requested its commit. Without a fleet, also if it has a prepared branch.
    * - `never`: the question has no effect on the transaction.
    * - `always`: only for a transaction that writes to several databases. One in a single database commits without a decision.
    */
