@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout } from 'node:timers/promises'
 import { drizzle } from 'drizzle-orm/postgres-js'
@@ -553,6 +554,26 @@ describe.each([
 })
 
 describe('what only postgres.js 4 has', () => {
+  test('under strict, a statement waits behind a COPY only while that is read', { tags: ['slow'] }, async () => {
+    const copying = (work: (rows: Readable, send: () => Promise<unknown>) => Promise<unknown>, count = 300_000) => {
+      const { sql } = open(postgresJs4)
+      const copy = `COPY (SELECT repeat('x', 20) FROM generate_series(1, ${count})) TO STDOUT`
+      return strict.transaction({ timeoutMs: 600_000 }, async () =>
+        work(await sql.unsafe(copy).readable(), async () => sql`SELECT 1`),
+      )
+    }
+    const stalled = copying(async (rows, send) => {
+      for await (const _ of rows) await send()
+    })
+    const steady = copying(async (rows, send) => {
+      const waiting = send()
+      for (let count = 0; count < 55; count++) await setTimeout(100).then(() => rows.read(1))
+      await Promise.all([rows.toArray(), waiting])
+    })
+    const over = copying((_, send) => send().then(() => setTimeout(5_500)), 10)
+    await Promise.all([expect(stalled).rejects.toMatchObject(UNSAFE), steady, over])
+  })
+
   test('a batch and joined fragments are part of the transaction', async () => {
     const { sql } = open(postgresJs4)
     const notes = await notesOf(async () => {

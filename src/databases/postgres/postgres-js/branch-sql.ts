@@ -5,6 +5,7 @@ import type { Run } from '../driver.ts'
 import { mayHideEnd } from '../statement-rules.ts'
 import { resumeAfter } from './internals.ts'
 import { isVersion3, type JsQueryShape, type JsReservedShape } from './shapes.ts'
+import { watchCopy } from './stalled-copy.ts'
 
 /** The code of the driver's error for a statement during a COPY. */
 const COPY_IN_PROGRESS = 'COPY_IN_PROGRESS'
@@ -53,7 +54,10 @@ export class BranchSql {
         this.#copy = inThisContext(result)
         this.queue.work.hasStreamed = true
       }
-      if (result instanceof Readable && isVersion3(this.sql)) resumeAfter(result)
+      if (result instanceof Readable) {
+        if (isVersion3(this.sql)) resumeAfter(result)
+        else watchCopy(result, this.queue)
+      }
       return result
     } finally {
       if (!(result instanceof Stream)) this.running = undefined
