@@ -24,6 +24,7 @@ export class MissingPublisher {
   readonly #parts: MissingPublisherParts
   #timer: Timer | undefined
   #quietUntilMs = 0
+  #watchCount = 0
   #isStopped = false
 
   constructor(parts: MissingPublisherParts) {
@@ -32,6 +33,7 @@ export class MissingPublisher {
 
   /** Called when a message was stored, and when its transaction has committed. */
   watch(): void {
+    this.#watchCount += 1
     if (this.#timer === undefined) this.#schedule(undefined)
   }
 
@@ -45,10 +47,12 @@ export class MissingPublisher {
     if (this.#isStopped) return
     const { clock } = this.#parts
     this.#timer = clock.after(Math.max(CHECK_MS, this.#quietUntilMs - clock.monotonicMs()), async () => {
+      const watchCount = this.#watchCount
       // The application may have closed its pool. Other database errors surface in the application's own calls.
       const waiting = await this.#check(oldest).catch(() => undefined)
       this.#timer = undefined
-      if (waiting !== undefined) this.#schedule(waiting)
+      // The check may have missed a message that committed meanwhile.
+      if (waiting !== undefined || watchCount !== this.#watchCount) this.#schedule(waiting)
     })
   }
 
