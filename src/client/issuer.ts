@@ -156,8 +156,7 @@ export class Issuer {
 const FOREIGN: Refusal = {
   kind: 'refused',
   code: 'TXN_FOREIGN',
-  message:
-    'the coordinators’ log was replaced, or the deciding database restarted, after this transaction began; begin a new transaction',
+  message: 'the coordinators’ log was replaced after this transaction began; begin a new transaction',
   retryable: false,
   leader: undefined,
 }

@@ -1,6 +1,6 @@
 import { assert, type BranchId, type Clock, type ClusterId, type Timer, type Txid, whenAll } from '../base/index.ts'
 import { type AnyResource, Cancellation } from '../databases/sql/index.ts'
-import { refusedAbort } from './commit/abort-errors.ts'
+import { lostClaimAbort, refusedAbort } from './commit/abort-errors.ts'
 import type { Decider } from './deciding-database/decider.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
 import type { SharedIssuer } from './deciding-database/shared-issuer.ts'
@@ -256,6 +256,7 @@ export abstract class TransactionLifecycle {
 
   async #claim(timeoutMs: number): Promise<void> {
     const refusal = await this.#issuer?.claim(this.txid, timeoutMs)
+    if (refusal?.code === 'TXN_FOREIGN' && this.decideIn !== undefined) throw lostClaimAbort(this.txid, this.decideIn)
     if (refusal !== undefined) throw refusedAbort(this.txid, refusal)
   }
 

@@ -142,31 +142,38 @@ eachDriver()('%s decides', (driver) => {
     ])
   })
 
-  test('D17: a replica whose connections move to a copy commits nothing there that the original has claimed', async () => {
-    const { app, server } = await start(driver)
-    const first = new ReplicaProcess(app)
-    await first.book(1)
-    const copy = new Deployment(driver, await copyOf(server, app.flightsUrl, 'copy'), app.hotelsUrl)
-    const relay = await Relay.before(app.flightsUrl)
-    const moving = new ReplicaProcess(app, { urls: { flights: relay.url } })
-    await moving.transaction([['flights', 'SELECT 1']])
-    // The transaction is claimed in the original, and then waits in `hotels` until the connections have moved.
-    await app.hotels.query(`BEGIN; INSERT INTO bookings (id) VALUES (2); PREPARE TRANSACTION 'gate'`)
-    const result = moving.book(2)
-    await expect.poll(() => lockWaitsIn(app.hotels)).toBe(1)
-    await moving.transaction([['flights', 'SELECT 1']])
-    relay.moveTo(copy.flightsUrl)
-    relay.cutAll()
-    await expect.poll(() => moving.ask({ kind: 'query', statement: ['flights', 'SELECT 1'] })).toBeUndefined()
-    await app.hotels.query(`ROLLBACK PREPARED 'gate'`)
-    const refusal = await failure<Failure>(result)
-    expect(refusal).toMatchObject({ retryable: true, message: expect.stringContaining('leads to another server') })
-    expect(await first.outcome(refusal.txid!)).toBe('aborted')
+  test.each(['its commit row', 'a later claim'])(
+    'D17: a replica whose connections move to a copy commits nothing there that the original has claimed, noticed by %s',
+    async (noticedBy) => {
+      const { app, server } = await start(driver)
+      const first = new ReplicaProcess(app)
+      await first.book(1)
+      const copy = new Deployment(driver, await copyOf(server, app.flightsUrl, 'copy'), app.hotelsUrl)
+      const relay = await Relay.before(app.flightsUrl)
+      const moving = new ReplicaProcess(app, { urls: { flights: relay.url } })
+      await moving.transaction([['flights', 'SELECT 1']])
+      // The transaction is claimed in the original, and then waits in `hotels` until the connections have moved.
+      await app.hotels.query(`BEGIN; INSERT INTO bookings (id) VALUES (2); PREPARE TRANSACTION 'gate'`)
+      const result = moving.book(2)
+      await expect.poll(() => lockWaitsIn(app.hotels)).toBe(1)
+      await moving.transaction([['flights', 'SELECT 1']])
+      relay.moveTo(copy.flightsUrl)
+      relay.cutAll()
+      await expect.poll(() => moving.ask({ kind: 'query', statement: ['flights', 'SELECT 1'] })).toBeUndefined()
+      if (noticedBy === 'a later claim') {
+        await claimsEnd(app.flights)
+        await moving.transaction([['flights', 'SELECT 1']], { attempts: 10 })
+      }
+      await app.hotels.query(`ROLLBACK PREPARED 'gate'`)
+      const refusal = await failure<Failure>(result)
+      expect(refusal).toMatchObject({ retryable: true, message: expect.stringContaining('leads to another server') })
+      expect(await first.outcome(refusal.txid!)).toBe('aborted')
 
-    const moved = await moving.book(3, { attempts: 10 })
-    expect([await moving.outcome(moved), await first.outcome(moved)]).toEqual(['committed', 'unknown'])
-    await expectSettled(copy, [1, 3])
-  })
+      const moved = await moving.book(3, { attempts: 10 })
+      expect([await moving.outcome(moved), await first.outcome(moved)]).toEqual(['committed', 'unknown'])
+      await expectSettled(copy, [1, 3])
+    },
+  )
 
   test.each(['read committed', 'serializable'] as const)(
     'D17: at %s, a replica that lost the answer to COMMIT does not take the outcome from a copy',

@@ -52,6 +52,12 @@ export function refusedAbort(txid: Txid, refusal: Refusal): TransactionAbortedEr
   })
 }
 
+/** P9: the deciding database is not in the state in which it recorded the claim of the txid. */
+export function lostClaimAbort(txid: Txid, participant: string): TransactionAbortedError {
+  const what = `"${participant}" has restarted, leads to another server, or has new decision tables since the transaction began`
+  return new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
+}
+
 /** A retry would hit these reasons again. The coordinators' other reasons are retryable. */
 const PERMANENT: ReadonlySet<TransactionAbortReason> = new Set<TransactionAbortReason>(['requested', 'votedAbort'])
 

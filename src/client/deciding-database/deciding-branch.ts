@@ -11,7 +11,7 @@ import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
 import type { OnePhaseResult } from '../branches/session-branch.ts'
-import { votedAbort } from '../commit/abort-errors.ts'
+import { lostClaimAbort, votedAbort } from '../commit/abort-errors.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { needsCoordinators, TransactionAbortedError, UnsupportedTransactionError } from '../errors.ts'
 import { tenantOf } from '../tenants/tenant.ts'
@@ -217,9 +217,7 @@ export class DecidingBranch {
       return new TransactionAbortedError(what, { txid, reason: 'presumed', retryable: true })
     }
     issuer?.retire()
-    const participant = this.branch.resource.name
-    const what = `"${participant}" has restarted, leads to another server, or has new decision tables since the transaction began`
-    return new TransactionAbortedError(what, { txid, reason: 'unavailable', participant, retryable: true })
+    return lostClaimAbort(txid, this.branch.resource.name)
   }
 }
 
