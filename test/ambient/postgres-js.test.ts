@@ -574,6 +574,24 @@ describe('what only postgres.js 4 has', () => {
     await Promise.all([expect(stalled).rejects.toMatchObject(UNSAFE), steady, over])
   })
 
+  test('under strict, a statement is refused behind a COPY whose first packet fills the buffer', {
+    tags: ['slow'],
+  }, async () => {
+    const { sql } = open(postgresJs4)
+    const unread = strict.transaction({ timeoutMs: 600_000 }, async () => {
+      await sql`SELECT 1`
+      // A blocked event loop lets the server's packets accumulate.
+      const blocker = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200), 0)
+      const copy = "COPY (SELECT repeat('x', 100) FROM generate_series(1, 20000)) TO STDOUT"
+      await sql
+        .unsafe(copy)
+        .readable()
+        .finally(() => clearInterval(blocker))
+      await sql`SELECT 1`
+    })
+    await expect(unread).rejects.toMatchObject(UNSAFE)
+  })
+
   test('a batch and joined fragments are part of the transaction', async () => {
     const { sql } = open(postgresJs4)
     const notes = await notesOf(async () => {

@@ -7,7 +7,8 @@ export function watchCopy(rows: Readable, queue: StatementQueue): void {
   // With an empty buffer, the stream waits for the server.
   const watch = new StreamWatch(queue, () => queue.statements > turn && rows.readableLength > 0)
   watch.progressed(true)
-  // A short COPY may be over already, and then blocks nothing.
+  // A short COPY may be over already, and then blocks nothing. With a full buffer, the driver has paused before its end.
+  if (rows.readableLength >= rows.readableHighWaterMark) watch.start()
   intercept(rows, 'push', ([chunk], push) => {
     if (chunk === null || rows.destroyed) watch.stop()
     else watch.start()
