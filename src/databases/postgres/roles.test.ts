@@ -123,7 +123,7 @@ describe('a pipelined branch', () => {
       return { identity, branch, vote: await branch.prepare() }
     }
     await (await begin('SELECT 1')).branch.abort()
-    return begin(sql)
+    return { ...(await begin(sql)), begin }
   }
 
   test.each([
@@ -143,6 +143,17 @@ describe('a pipelined branch', () => {
     const { branch } = await afterFirstBranch("SELECT become('tenant')")
     expect(await all('SELECT owner FROM pg_prepared_xacts')).toEqual(['app'])
     await branch.abort()
+  })
+
+  test('prepares again after set_config is revoked from a running application', async () => {
+    const { branch, begin } = await afterFirstBranch('SELECT 1')
+    await branch.abort()
+    await admin.query('REVOKE EXECUTE ON FUNCTION set_config FROM public')
+    onTestFinished(async () => void (await admin.query('GRANT EXECUTE ON FUNCTION set_config TO public')))
+    await (await begin('SELECT 1')).branch.abort()
+    const next = await begin('SELECT 1')
+    await next.branch.abort()
+    expect(next.vote).toMatchObject({ kind: 'commit' })
   })
 
   test('votes to abort if a deferred constraint fails', async () => {

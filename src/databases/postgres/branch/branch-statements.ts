@@ -2,6 +2,7 @@ import type { Clock, Gid } from '../../../base/index.ts'
 import { type CommitRow, formatNames, type StatementRules } from '../../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions } from '../decisions.ts'
 import { literal, type OwnStatement } from '../driver.ts'
+import { sqlStateOf } from '../errors.ts'
 import { CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
 import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { postgresRules } from '../statement-rules.ts'
@@ -34,6 +35,8 @@ export class BranchStatements {
   readonly cachesPosition: boolean
   /** If a method gets `probes`, its SELECT also has a probe; see standby-wait.ts. */
   readonly probes: ProbeSchedule
+  /** Whether the user may call `set_config`, which `prepareShort` needs. */
+  maySetConfig: boolean
   /** Ends the SELECT before a PREPARE. */
   readonly #beforePrepare: string
   readonly #identifyAndResetRole: OwnStatement
@@ -52,6 +55,7 @@ export class BranchStatements {
   constructor(profile: ServerProfile, witness: PostgresWitness | undefined, clock: Clock) {
     this.probes = new ProbeSchedule(clock)
     this.profile = profile
+    this.maySetConfig = profile.maySetConfig
     this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
@@ -81,6 +85,11 @@ export class BranchStatements {
   /** The same for a branch without a marker that needs nothing more. It avoids a SET, and its second statement has the row. */
   prepareShort(gid: Gid): readonly OwnStatement[] {
     return [FIRE_TRIGGERS, this.#identifyAndResetRole, prepareAs(gid)]
+  }
+
+  /** Call it when PREPARE was refused: a privilege may have been revoked since the profile was read. */
+  noteRefusal(refusal: unknown): void {
+    if (sqlStateOf(refusal) === '42501' && String(refusal).includes('set_config')) this.maySetConfig = false
   }
 
   /** A one-phase commit. @param identifies whether to select what `IDENTIFY` does */

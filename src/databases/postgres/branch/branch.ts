@@ -107,6 +107,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   explainPrepare(refusal: unknown): Error {
+    this.#parts.statements.noteRefusal(refusal)
     return explainPrepare(this.#parts.access.resource, this.#sender.gid, refusal)
   }
 
@@ -185,7 +186,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const assignsXid = queue.work.affectsOthers || this.#hasPromisedWitness || ordered !== undefined
     const probes = statements.probes.isDue(held)
     const needsMore = assignsXid || countsSlots || probes || sender.hasOwnWrites || statements.witness !== undefined
-    if (!needsMore && statements.profile.maySetConfig && opening?.isIntact === true)
+    if (!needsMore && statements.maySetConfig && opening?.isIntact === true)
       return held.pipeline!.run(statements.prepareShort(sender.gid), 1)
     return sender.send(held, sender.ending(statements.prepare(sender.gid, assignsXid, countsSlots, probes)))
   }
