@@ -4,7 +4,7 @@ import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { FakeFleet } from '../../lab/support/client/fake-coordinators.ts'
 import { type MemoryBranch, MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
-import { deferred, silentLogger } from '../base/index.ts'
+import { deferred, silentLogger, sleep, systemClock } from '../base/index.ts'
 import { BranchEscapedError, BranchOutcomeUnknownError } from '../databases/sql/index.ts'
 import { joining } from '../participant/joining/index.ts'
 import { Concordat, type Transaction } from './index.ts'
@@ -97,6 +97,24 @@ test('P10: an escape that a one-phase commit finds is reported', () =>
     const cause = new BranchEscapedError(branch.gid)
     branch.onCommitOnePhase = () => Promise.reject(new BranchOutcomeUnknownError(branch.gid, { cause }))
   }, {}))
+
+test.each([
+  ['an open', () => Promise.reject(conflict)],
+  ['a prepared', (tx: Transaction) => tx.enlist(hotels)],
+])('P10: a retry waits for the slow rollback of %s MySQL branch, which may reveal an escape', async (_, end) => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+  const mysql = Object.defineProperty(new MemoryResource('flights'), 'kind', { value: 'mysql' })
+  const ended = expectEscape(async (tx) => {
+    const branch = await tx.enlist(mysql)
+    branch.abort = async () => {
+      await sleep(systemClock, 12_000)
+      escapeNow(branch)
+      return { kind: 'done' }
+    }
+    await end(tx)
+  }, {})
+  await Promise.all([ended, vi.advanceTimersByTimeAsync(60_000).finally(() => vi.useRealTimers())])
+})
 
 test('an escape that only a repeated rollback finds is logged, and changes the outcome', async () => {
   let txid = ''

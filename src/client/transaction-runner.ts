@@ -11,7 +11,7 @@ import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import { databasesIn } from './branches/branch.ts'
 import type { Committer } from './commit/committer.ts'
-import { type Escapes, escapesOf } from './commit/escapes.ts'
+import { type Escapes, escapesOf, revealingRollbacks } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
 import { StatementWatch, type StatementWatchParts } from './deciding-database/statement-watch.ts'
@@ -118,6 +118,7 @@ export class TransactionRunner {
           if (isOver()) throw failure
         }
         await pause(clock, pauseMs, signal)
+        await this.#ruleOutEscape(tx, failure, dueMs, signal)
         if (signal?.aborted === true || this.#isClosing) throw failure
         leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))
       }
@@ -171,6 +172,20 @@ export class TransactionRunner {
     ambient.release()
     tx.dispose()
     this.#running.delete(tx.txid)
+  }
+
+  /** P10: a retry would repeat escaped work. @throws BranchEscapedError; `failure` if the rollback does not end in time */
+  async #ruleOutEscape(tx: ActiveTransaction, failure: unknown, dueMs: number, signal?: AbortSignal): Promise<void> {
+    const { clock, escapes } = this.#parts
+    const rollbacks = revealingRollbacks(tx)
+    let isOver = rollbacks.length === 0
+    if (!isOver) {
+      const over = Promise.allSettled(rollbacks).then(() => {
+        isOver = true
+      })
+      await pause(clock, Math.max(1, dueMs - clock.monotonicMs()), signal, over)
+    }
+    if (!isOver || escapesOf(tx).length > 0) throw escapes.errorOf(tx, failure)
   }
 
   async #runHooks(hooks: Hooks, ending: Ending, txid: Txid): Promise<void> {

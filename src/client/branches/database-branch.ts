@@ -47,6 +47,8 @@ export class DatabaseBranch implements SessionBranch {
   session: BranchSession<unknown> | undefined
   /** Whether it has written messages to an outbox. */
   hasMessages = false
+  /** The latest attempt to roll it back. */
+  rollback: Promise<unknown> | undefined
   #client: Promise<unknown> | undefined
   #state: BranchProgress = { kind: 'open' }
   #escaped: BranchEscapedError | undefined
@@ -236,7 +238,7 @@ export class DatabaseBranch implements SessionBranch {
     this.#apply('rollBack')
     const session = await this.opening.catch(() => undefined)
     // If this fails, the session is lost, and the database rolls the branch back.
-    await session?.abort().catch(() => {})
+    if (session !== undefined) await this.#abort(session).catch(() => {})
     this.noteEscape()
     this.#apply('finished')
   }
@@ -259,7 +261,7 @@ export class DatabaseBranch implements SessionBranch {
         failed,
       )
     }
-    return this.#inSession((session) => (decision === 'commit' ? session.commit() : session.abort())).then(
+    return this.#inSession((session) => (decision === 'commit' ? session.commit() : this.#abort(session))).then(
       answered,
       failed,
     )
@@ -268,6 +270,12 @@ export class DatabaseBranch implements SessionBranch {
   /** Leaves phase two to the resolver. In MariaDB the resolver can't end a branch while its session lives. */
   async handOver(): Promise<void> {
     await (await this.opening).handOver()
+  }
+
+  #abort(session: BranchSession<unknown>): Promise<SettleResult> {
+    const rollback = session.abort()
+    this.rollback = rollback
+    return rollback
   }
 
   #apply(event: ProgressEvent): void {

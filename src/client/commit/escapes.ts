@@ -40,6 +40,14 @@ export function escapesOf({ branches, calls }: ActiveTransaction): readonly Bran
   return [...databasesIn(branches).flatMap(({ escaped }) => escaped ?? []), ...(calls?.escapes ?? [])]
 }
 
+/**
+ * The rollbacks that a retry must wait for, even if the caller's wait is over. InnoDB undoes a transaction row by row, and only then reports
+ * what it could not undo. In the other databases, a slow rollback means that the server is unreachable.
+ */
+export function revealingRollbacks({ branches }: ActiveTransaction): readonly Promise<unknown>[] {
+  return databasesIn(branches).flatMap(({ resource, rollback }) => (resource.kind === 'mysql' && rollback) || [])
+}
+
 /** Reports an escape that no caller may receive. Without a logger it becomes a process warning. */
 export function logEscape(logger: Logger, txid: Txid, err: BranchEscapedError): void {
   const message = `${err.code}: ${err.message}`
