@@ -34,6 +34,9 @@ function countingPool(connectionString) {
 
 /** The lowest counts of many transfers: others include work that depends on time, such as claims and scans. */
 async function lowestCounts(concordat, ...databases) {
+  // The clock is frozen, because on a slow machine every transfer would send probes, and the commit row separately.
+  const nowMs = performance.now()
+  performance.now = () => nowMs
   const all = []
   while (all.length < TRANSFERS) {
     counts = { promises: 0, timers: 0, writes: 0, statements: 0 }
@@ -42,6 +45,7 @@ async function lowestCounts(concordat, ...databases) {
     })
     all.push({ ...counts })
   }
+  delete performance.now
   await concordat.close()
   return Object.fromEntries(Object.keys(counts).map((key) => [key, Math.min(...all.map((each) => each[key]))]))
 }
@@ -59,10 +63,7 @@ const result = {
   fleet: await lowestCounts(new Concordat({ coordinators }), ...resources),
   embedded: await lowestCounts(await Concordat.embedded({ dataDir, resources }), ...resources),
   oneDatabase: await lowestCounts(new Concordat({ decideIn: left, resources: [left] }), left),
+  deciding: await lowestCounts(new Concordat({ decideIn: left, resources, create: true }), ...resources),
 }
-// Time stands still, because a slow machine would make the client send the commit row separately.
-const nowMs = performance.now()
-performance.now = () => nowMs
-result.deciding = await lowestCounts(new Concordat({ decideIn: left, resources, create: true }), ...resources)
 console.log(JSON.stringify(result))
 await Promise.all(pools.map((pool) => pool.end()))
