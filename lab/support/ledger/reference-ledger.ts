@@ -27,6 +27,7 @@ interface ReferenceTransaction {
 export class ReferenceLedger {
   readonly #all = new Map<Txid, ReferenceTransaction>()
   #watermarkMs = 0
+  #lostBeforeMs = 0
   #guard: { fromMs: number; beforeMs: number } | undefined
   readonly #book: ReferenceSettlement[] = []
 
@@ -65,6 +66,10 @@ export class ReferenceLedger {
     const known = this.#all.get(txid)
     if (known?.outcome !== undefined) return false
     return (known !== undefined && !known.completed) || txidTimeMs(txid) >= this.#guard.fromMs
+  }
+
+  isVoteLost(txid: Txid): boolean {
+    return this.knowledge(txid).kind === 'preparing' && txidTimeMs(txid) < this.#lostBeforeMs
   }
 
   /** Orders of operators as lines `txid branch action standing`; `!` marks those that need an operator. */
@@ -135,9 +140,9 @@ export class ReferenceLedger {
 
   #setGuard(beforeMs: number): string[] {
     if (beforeMs === 0) {
-      const waiting = this.open.filter((txid) => this.isGuarded(txid))
+      this.#lostBeforeMs = Math.max(this.#lostBeforeMs, this.#guard?.beforeMs ?? 0)
       this.#guard = undefined
-      return waiting.map((txid) => `askVotes ${txid} ${names(this.#all.get(txid)?.branches ?? [])}`)
+      return []
     }
     const guard = {
       fromMs: this.#guard?.fromMs ?? this.#watermarkMs,

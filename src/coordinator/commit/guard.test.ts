@@ -1,8 +1,9 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { settle } from '../../../lab/support/base/virtual-clock.ts'
 import { CLUSTER, LOCAL, MIXED, newTxid, TestCoordinator } from '../../../lab/support/coordinator/coordinator.ts'
 import { FakeDatabase } from '../../../lab/support/coordinator/fake-database.ts'
 import { MemoryLog, payload } from '../../../lab/support/coordinator/memory-log.ts'
+import type { Txid } from '../../base/index.ts'
 import type { LedgerCommand } from '../ledger/index.ts'
 import { Resolver } from '../resolver/resolver.ts'
 import { remoteDatabase } from './remote-participant.ts'
@@ -103,28 +104,55 @@ test('an operator decides single transactions of the lost part, also when the wa
   expect([...flights.prepared.keys()]).toEqual([gid])
 })
 
-test('P1: silence of a participant does not abort what was preparing when the log broke off', async () => {
-  const txid = newTxid()
-  const log = new MemoryLog(
-    [
-      { kind: 'prepared', txid, timeoutMs: 1_000, branches: MIXED } as const,
-      { kind: 'guard', beforeMs: GAP_MS, reason: 'a backup was restored' } as const,
-    ].map(payload),
-  )
-  const bench = new TestCoordinator({}, log)
-  await bench.coordinator.start()
-  log.lead(2)
-  await settle()
-  await lift(bench)
-  await bench.clock.advance(60_000)
-  expect(bench.participants.take()).toContain('prepare mail')
-  expect(bench.inquire(txid).word).toBe('nothing')
-  await settle()
-  expect(bench.coordinator.knowledge(txid).kind).toBe('preparing')
-  bench.vote(txid, 1)
-  bench.vote(txid, 2)
-  await settle()
-  expect(bench.coordinator.knowledge(txid).kind).toBe('committed')
+describe.each([0, GAP_MS - 1])('a transaction that was voting at the end of the log (watermark %i)', (watermarkMs) => {
+  async function lifted() {
+    const txid = newTxid(GAP_MS - 60_000)
+    const records: LedgerCommand[] = [
+      { kind: 'prepared', txid, timeoutMs: 1_000, branches: MIXED },
+      { kind: 'watermark', beforeMs: watermarkMs },
+      { kind: 'guard', beforeMs: GAP_MS, reason: 'a backup was restored' },
+    ]
+    const bench = new TestCoordinator({}, new MemoryLog(records.map(payload)))
+    await bench.coordinator.start()
+    bench.log.lead(2)
+    await settle()
+    await lift(bench)
+    return { bench, txid }
+  }
+
+  const EVENTS = Object.entries<(bench: TestCoordinator, txid: Txid) => unknown>({
+    silence: (bench) => bench.clock.advance(60_000),
+    // A participant that has committed and forgotten its branch votes like this.
+    abortVote: (bench, txid) => bench.vote(txid, 1, 'abort'),
+    // The branch that had already voted may have been rolled back.
+    commitVotes: (bench, txid) => [bench.vote(txid, 1), bench.vote(txid, 2)],
+    abortRequest: (bench, txid) => bench.abort(txid),
+    commitRequest: (bench, txid) => bench.commit(txid, MIXED),
+    inquiry: (bench, txid) => bench.inquire(txid),
+    election: ({ log }) => [log.follow(), log.lead(3)],
+  })
+
+  test.each(EVENTS)('P2: stays unknown after the guard is lifted, despite %s and any other event', async (_, first) => {
+    for (const [name, second] of EVENTS.filter(([, each]) => each !== first)) {
+      const { bench, txid } = await lifted()
+      for (const event of [first, second]) {
+        await event(bench, txid)
+        await settle()
+      }
+      const answer = bench.inquire(txid)
+      await settle()
+      expect([answer.word, bench.participants.take()], name).toEqual(['unknown', []])
+      expect(bench.coordinator.needsOperator(txid)).toBe(true)
+    }
+  })
+
+  test('is not reported as open after the guard is lifted, and an operator can abort it', async () => {
+    const { bench, txid } = await lifted()
+    expect([bench.coordinator.status().preparingCount, bench.coordinator.list({ limit: 1 })]).toEqual([0, []])
+    const answer = bench.inquire(txid, true, { isOrdered: true })
+    await settle()
+    expect(answer.word).toMatch(/^aborted/)
+  })
 })
 
 test('only a leader lifts the guard, and one that loses its place does not claim to have done it', async () => {

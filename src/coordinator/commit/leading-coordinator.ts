@@ -78,7 +78,7 @@ export interface LeadingCoordinatorParts {
  * Invariants:
  * 1. P3: it answers with an outcome only from the ledger, so only after the record was applied.
  * 2. A txid has at most one `PendingDecision`, and that has at most one proposed decision record.
- * 3. Every transaction that is `preparing` in the ledger is open, and its votes are being collected.
+ * 3. Every transaction that is `preparing` in the ledger is open and collects votes, unless its decision may be lost.
  * 4. P9: it proposes no record about a transaction that was begun against another log.
  */
 export class LeadingCoordinator {
@@ -400,10 +400,7 @@ export class LeadingCoordinator {
     if (this.#open.has(txid)) return
     const open = this.#newOpen(txid, branches, undefined)
     // No replica reads a clock, so the log does not contain the remaining time, and the recorded timeout starts again.
-    // If a lost part of the log may have committed the transaction, only a participant's vote may abort it, not a
-    // timeout.
-    const hasNoDeadline = this.#parts.ledger.isLost(txid)
-    open.round = new VoteRound(this.#roundParts, txid, timeoutMs, branches, hasNoDeadline)
+    open.round = new VoteRound(this.#roundParts, txid, timeoutMs, branches)
     open.accepted()
   }
 

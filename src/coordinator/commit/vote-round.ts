@@ -31,32 +31,20 @@ export class VoteRound {
   readonly #timeoutMs: number
   readonly #branches: Map<BranchId, BranchRecord>
   readonly #missing: Map<BranchId, BranchRecord>
-  readonly #hasNoDeadline: boolean
   #attempts = 0
   #started = false
   #ended = false
-  readonly #deadline: Timer | undefined
+  readonly #deadline: Timer
   #resend: Timer | undefined
 
-  /**
-   * The time for the votes begins now, but PREPARE is sent only after `start`.
-   *
-   * @param hasNoDeadline whether to wait for every vote without a deadline
-   */
-  constructor(
-    parts: VoteRoundParts,
-    txid: Txid,
-    timeoutMs: number,
-    branches: readonly BranchRecord[],
-    hasNoDeadline = false,
-  ) {
+  /** The time for the votes begins now, but PREPARE is sent only after `start`. */
+  constructor(parts: VoteRoundParts, txid: Txid, timeoutMs: number, branches: readonly BranchRecord[]) {
     this.#parts = parts
     this.#txid = txid
     this.#timeoutMs = timeoutMs
     this.#branches = new Map(branches.map((record) => [record.branch, record]))
     this.#missing = new Map(branches.filter(({ vote }) => vote === undefined).map((record) => [record.branch, record]))
-    this.#hasNoDeadline = hasNoDeadline
-    if (!hasNoDeadline) this.#deadline = parts.clock.after(timeoutMs, () => this.#expire())
+    this.#deadline = parts.clock.after(timeoutMs, () => this.#expire())
   }
 
   /** Whether the verdict is still open. */
@@ -97,7 +85,6 @@ export class VoteRound {
 
   /** Ends the round with `abort` if it lacks a vote of this participant, which has left permanently. */
   gone(participant: string): void {
-    if (this.#hasNoDeadline) return
     for (const record of this.#missing.values()) {
       if (record.participant === participant) return this.abort('unreachable', participant)
     }

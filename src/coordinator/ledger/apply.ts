@@ -56,7 +56,7 @@ export function applyCommand(state: LedgerState, command: LedgerCommand, effects
       applyWatermark(state, command.beforeMs)
       break
     case 'guard':
-      applyGuard(state, command.beforeMs, effects)
+      applyGuard(state, command.beforeMs)
       break
     case 'settle':
       beginSettlement(state, command)

@@ -46,13 +46,14 @@ describe('a ledger that knows of its own gap', () => {
     expect(ledger.pending()).toMatchObject([{ kind: 'decided', txid }])
   })
 
-  test('takes up again what was preparing only when the guard is lifted', () => {
+  test('does not resume the vote of a preparing transaction, even when it is lifted', () => {
     const ledger = ledgerAfter(prepared(txid), guard(1))
     expect(ledger.pending()).toEqual([])
     expect(apply(ledger, commit(txid))).toEqual([{ kind: 'refused', txid, reason: 'guarded' }])
     expect(apply(ledger, aborted(txid))).toEqual([{ kind: 'refused', txid, reason: 'guarded' }])
-    expect(apply(ledger, LIFTED)).toMatchObject([{ kind: 'askVotes', txid }])
-    expect(ledger.pending()).toMatchObject([{ kind: 'askVotes', txid }])
+    expect(apply(ledger, LIFTED)).toEqual([])
+    expect(ledger.pending()).toEqual([])
+    // The record of a leader of an earlier release, which resumed the vote.
     expect(apply(ledger, commit(txid))).toMatchObject([{ kind: 'decided', outcome: COMMITTED }])
   })
 

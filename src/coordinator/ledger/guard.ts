@@ -1,5 +1,3 @@
-import type { LedgerEffect } from './commands.ts'
-import { isGuarded } from './knowledge.ts'
 import { resetOwnership } from './ownership.ts'
 import type { LedgerState } from './state.ts'
 
@@ -12,11 +10,14 @@ import type { LedgerState } from './state.ts'
 // the log does not know is never presumed aborted (`isLost`), because its caller would then repeat work that may be
 // done. Only an operator decides such a transaction.
 //
-// This rule applies to the leader only. All replicas apply the same records as before, so replicas of different
+// The same holds for a transaction that was collecting votes at the end of the log. New votes would prove nothing: a
+// participant that has committed and forgotten its branch votes abort, and one that voted earlier may have rolled back.
+//
+// These rules apply to the leader only. All replicas apply the same records as before, so replicas of different
 // releases agree.
 
-/** Sets or widens the guard. 0 lifts it, and then votes are asked for again. */
-export function applyGuard(state: LedgerState, beforeMs: number, effects: LedgerEffect[]): void {
+/** Sets or widens the guard. 0 lifts it. */
+export function applyGuard(state: LedgerState, beforeMs: number): void {
   const { guard } = state
   if (beforeMs > 0) {
     resetOwnership(state, beforeMs)
@@ -26,11 +27,9 @@ export function applyGuard(state: LedgerState, beforeMs: number, effects: Ledger
     if (widest > fromMs) state.guard = { fromMs, beforeMs: widest }
     return
   }
-  const waiting = [...state.open.values()].filter(({ txid }) => isGuarded(state, txid))
   if (guard !== undefined) {
     const { fromMs, beforeMs: untilMs } = state.lost ?? guard
     state.lost = { fromMs: Math.min(guard.fromMs, fromMs), beforeMs: Math.max(guard.beforeMs, untilMs) }
   }
   state.guard = undefined
-  for (const { txid, timeoutMs, branches } of waiting) effects.push({ kind: 'askVotes', txid, timeoutMs, branches })
 }

@@ -1,6 +1,6 @@
 import { type Txid, txidTimeMs } from '../../base/index.ts'
 import type { Knowledge, Outcome } from '../../protocol/transaction.ts'
-import type { LogIdentity } from './commands.ts'
+import type { Guard, LogIdentity } from './commands.ts'
 import { owns } from './ownership.ts'
 import type { LedgerState } from './state.ts'
 
@@ -25,30 +25,26 @@ export function isBehindWatermark(state: LedgerState, txid: Txid): boolean {
   return state.watermarkMs > 0 && txidTimeMs(txid) < state.watermarkMs
 }
 
-/**
- * True when a lost part of the log may contain the decision of `txid`. This includes a transaction that was preparing
- * at the end of the surviving log, however old it is.
- */
+/** True when a lost part of the log may contain the decision of `txid`, and its guard is still set. */
 export function isGuarded(state: LedgerState, txid: Txid): boolean {
-  const { guard } = state
-  if (guard === undefined) return false
-  const madeMs = txidTimeMs(txid)
-  if (madeMs >= guard.beforeMs) return false
-  const open = state.open.get(txid)
-  if (open !== undefined) return open.outcome === undefined
-  // Transactions that were older than the watermark of that time were aborted, or committed and acknowledged, so
-  // nothing of them was lost.
-  return madeMs >= guard.fromMs && pastDecision(state, txid) === undefined
+  return isUndecidedIn(state, state.guard, txid)
 }
 
 /** True when a lost part of the log may contain the decision of `txid`, and an operator has lifted the guard since. */
 export function isLost(state: LedgerState, txid: Txid): boolean {
-  const { lost } = state
-  if (lost === undefined) return false
+  return isUndecidedIn(state, state.lost, txid)
+}
+
+/** This includes a transaction that was preparing at the end of the surviving log, however old it is. */
+function isUndecidedIn(state: LedgerState, span: Guard | undefined, txid: Txid): boolean {
+  if (span === undefined) return false
   const madeMs = txidTimeMs(txid)
-  if (madeMs < lost.fromMs || madeMs >= lost.beforeMs) return false
+  if (madeMs >= span.beforeMs) return false
   const open = state.open.get(txid)
-  return open === undefined ? pastDecision(state, txid) === undefined : open.outcome === undefined
+  if (open !== undefined) return open.outcome === undefined
+  // Transactions that were older than the watermark of that time were aborted, or committed and acknowledged, so
+  // nothing of them was lost.
+  return madeMs >= span.fromMs && pastDecision(state, txid) === undefined
 }
 
 /** True when this log has no record of `txid`, and another log may have one (P9). */

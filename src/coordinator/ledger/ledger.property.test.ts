@@ -107,7 +107,7 @@ test('P7: over any log, what is decided and not completed is told by a new leade
         if (effect.kind === 'askVotes' || effect.kind === 'decided') open.set(effect.txid, line(effect))
         if (effect.kind === 'completed') open.delete(effect.txid)
       }
-      for (const txid of TXIDS) if (ledger.isGuarded(txid)) open.delete(txid)
+      for (const txid of TXIDS) if (ledger.isGuarded(txid) || ledger.isLost(txid)) open.delete(txid)
       expect(ledger.pending().map(line).sort()).toEqual([...open.values()].sort())
     }),
     RUNS,
@@ -197,7 +197,7 @@ function expectSame(ledger: Ledger, reference: ReferenceLedger): void {
       .pending()
       .flatMap((effect) => ('txid' in effect ? [effect.txid] : []))
       .sort(),
-  ).toEqual(reference.open.filter((txid) => !reference.isGuarded(txid)).sort())
+  ).toEqual(reference.open.filter((txid) => !reference.isGuarded(txid) && !reference.isVoteLost(txid)).sort())
   expect(ledger.finishedCount).toBe(reference.finishedCount)
   expect(bookOf(ledger)).toEqual(reference.book)
   for (const txid of TXIDS) {

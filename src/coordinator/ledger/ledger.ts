@@ -45,7 +45,7 @@ export class Ledger {
     const effects: LedgerEffect[] = []
     for (const { txid, timeoutMs, outcome, branches } of this.#state.open.values()) {
       if (outcome === undefined) {
-        if (!isGuarded(this.#state, txid)) effects.push({ kind: 'askVotes', txid, timeoutMs, branches })
+        if (!this.isGuarded(txid) && !this.isLost(txid)) effects.push({ kind: 'askVotes', txid, timeoutMs, branches })
       } else effects.push({ kind: 'decided', txid, outcome, branches: phaseTwoBranches(branches) })
     }
     return effects
@@ -62,6 +62,7 @@ export class Ledger {
    */
   answer(txid: Txid): Knowledge {
     const known = this.knowledge(txid)
+    if (known.kind === 'preparing' && this.isLost(txid)) return { kind: 'unknown' }
     return known.kind === 'forgotten' && (this.isLost(txid) || this.isForeign(txid)) ? { kind: 'unknown' } : known
   }
 
@@ -172,9 +173,10 @@ export class Ledger {
     return this.#state.open.size
   }
 
-  /** Open transactions without a decision. */
+  /** Open transactions without a decision, except lost ones, for which nothing waits. */
   get preparingCount(): number {
-    return this.#state.preparingCount
+    const { preparingCount, lost, open } = this.#state
+    return preparingCount - (lost === undefined ? 0 : [...open.keys()].filter((txid) => this.isLost(txid)).length)
   }
 
   /** Open transactions with a decision that not every branch has acknowledged. */

@@ -1,6 +1,7 @@
 import type { Txid } from '../../base/index.ts'
 import type { Outcome, TransactionView } from '../../protocol/transaction.ts'
 import { isMixed } from './heuristics.ts'
+import { isLost } from './knowledge.ts'
 import type { LedgerState, NotedTransaction, OpenTransaction } from './state.ts'
 
 /** Options of `Ledger.list`. */
@@ -29,6 +30,7 @@ export function listViews(state: LedgerState, filter: ListFilter): TransactionVi
   const views: TransactionView[] = []
   for (const open of state.open.values()) {
     if (views.length >= filter.limit) return views
+    if (isLost(state, open.txid)) continue
     if (filter.state === undefined || filter.state === stateOfOpen(open)) views.push(viewOfOpen(open))
   }
   if (filter.state !== undefined && filter.state !== 'completed') return views

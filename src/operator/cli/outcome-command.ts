@@ -18,7 +18,7 @@ const MEANING: Readonly<Record<string, string>> = {
   committed: 'committed',
   preparing: 'preparing. Votes are still missing; it is decided at its deadline at the latest',
   unknown:
-    'unknown. No coordinator has a record of it: it has not asked for a decision, or has used a single database, which commits without one. If it used several, --settle aborts it for good',
+    'unknown. No coordinator has a record of it: it has not asked for a decision, or has used a single database, which commits without one. If it used several, --settle aborts it for good. After a restore or a forced recovery, first check that it did not commit',
   forgotten: 'forgotten. It ended long ago, either aborted or committed on every branch',
 }
 
