@@ -6,6 +6,7 @@ import { type IssuerId, issueTxid, systemClock } from '../../src/base/index.ts'
 import { Concordat, DECIDING_CLUSTER, type DecidingDatabaseOptions } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Finding } from '../../src/operator/doctor/index.ts'
+import { startConsole } from '../gateway/shop.support.ts'
 import { testPool } from '../support/fixtures.support.ts'
 import { concordat as command, LONG_TIMEOUT } from '../support/program.support.ts'
 import { connect, type Database, type Driver, Servers } from './deployment.support.ts'
@@ -227,6 +228,21 @@ describe('a missing witness row is no damage', () => {
       {},
     ])
   })
+})
+
+test('the console finds the proof of a commit in the table of --witness', async () => {
+  const urls = await newUrls()
+  const { book, concordat, flights, hotels, insert } = replica(urls, { witness: 'proofs' })
+  const [txid] = await book(1)
+  await concordat.close()
+  await flights.query('DELETE FROM concordat_decision')
+  const gid = `cdt_${DECIDING_CLUSTER}_${txid}_2`
+  await hotels.query(`BEGIN; ${insert()}; PREPARE TRANSACTION '${gid}'`)
+  onTestFinished(async () => void (await hotels.query(`ROLLBACK PREPARED '${gid}'`)))
+  const { ask } = await startConsole(...flagsOf(urls), '--witness', 'proofs')
+  await expect
+    .poll(async () => JSON.stringify(await ask('in-doubt')))
+    .toContain('Another of its branches has committed')
 })
 
 test('a key that row-level security hides is not taken for a new one', async () => {

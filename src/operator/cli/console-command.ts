@@ -85,13 +85,13 @@ async function serve(given: readonly string[], flags: ConsoleFlags): Promise<voi
     import('../direct-databases/index.ts'),
     import('../gateway/index.ts').then(({ loadConsole }) => loadConsole()),
   ])
-  const { coordinators, decideIn, resources = [], tenants = false, table, synchronousFailover = false } = flags
+  const { coordinators, decideIn, resources = [], tenants = false, table, witness, synchronousFailover = false } = flags
   const urls = readUrlArguments(given, decideIn === undefined ? [] : readNamedUrls(decideIn, resources))
   // The process list would show the passwords in the URLs for as long as the console runs.
   process.title = 'concordat console'
   const stopped = stopRequest()
   const { link, close } = await serveConsole({
-    ...{ urls, tenants, table, synchronousFailover },
+    ...{ urls, tenants, table, witness, synchronousFailover },
     fleet: coordinators && { addresses: coordinators, ask: askOptions(flags) },
     port: flags.port ?? 0,
     name: operatorName(flags),

@@ -61,7 +61,10 @@ export function fleetSource(observer: FleetObserver): TransactionSource {
 }
 
 /** If none of `urls` is deciding, the only one with a decision table is. */
-export type DecidingSourceOptions = Pick<DeploymentOptions, 'urls' | 'tenants' | 'table' | 'synchronousFailover'>
+export type DecidingSourceOptions = Pick<
+  DeploymentOptions,
+  'urls' | 'tenants' | 'table' | 'witness' | 'synchronousFailover'
+>
 
 const ANSWER_MS_MAX = 3_000
 
@@ -161,9 +164,16 @@ export class DecidingSource implements TransactionSource {
   }
 
   async #open({ deciding, table }: DecisionTables): Promise<DecidingObserver> {
-    const { tenants, synchronousFailover } = this.#options
+    const { tenants, witness, synchronousFailover } = this.#options
     const urls = this.#options.urls.map((each) => ({ ...each, isDeciding: deciding.includes(each.name) }))
-    const deployment = await Deployment.open({ urls, tenants, table, synchronousFailover, waitMs: ANSWER_MS_MAX })
+    const deployment = await Deployment.open({
+      urls,
+      tenants,
+      table,
+      witness,
+      synchronousFailover,
+      waitMs: ANSWER_MS_MAX,
+    })
     return new DecidingObserver(deployment, (name) => this.#databases.connectionTo(name), this.#clock)
   }
 }
