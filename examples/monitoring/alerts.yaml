@@ -48,7 +48,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A transaction did not end alike in all databases
-          description: "`concordat list --state heuristic` shows it. Correct the data, then acknowledge it."
+          description: "`concordat list --state heuristic` or `concordat settle` shows it. Correct the data, then acknowledge it."
       - alert: ConcordatDatabaseUnseen
         expr: |
           min by (job, participant) (concordat_participant_up) == 0

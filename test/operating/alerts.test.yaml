@@ -53,7 +53,7 @@ tests:
           - exp_labels: { job: trips, severity: critical }
             exp_annotations:
               summary: A transaction did not end alike in all databases
-              description: "`concordat list --state heuristic` shows it. Correct the data, then acknowledge it."
+              description: "`concordat list --state heuristic` or `concordat settle` shows it. Correct the data, then acknowledge it."
       - eval_time: 10m
         alertname: ConcordatDatabaseUnseen
         exp_alerts:
