@@ -61,7 +61,7 @@ export interface LocalParticipant {
   /** The open branches. The endpoint asks the coordinators about those that receive no decision. */
   inDoubt(): Iterable<OpenBranchState>
   /**
-   * The branches that voted commit and have not ended, for operators. `unvoted`: those that are overdue without a vote.
+   * The branches that voted commit and have not ended, for operators. `unvoted`: those that are overdue without such a vote.
    */
   held(): { readonly count: number; readonly branches: readonly HeldBranch[]; readonly unvoted?: readonly HeldBranch[] }
 }

@@ -341,3 +341,11 @@ test('operators see an overdue branch without a vote apart from those that voted
   await mail.clock.advance(120_000)
   expect(mail.manager.held()).toMatchObject({ count: 0, branches: [], unvoted: [{ txid: TXID, branch: BRANCH }] })
 })
+
+test('operators see an overdue branch that voted abort among those that can’t commit', async () => {
+  mail.onPrepare = () => 'abort'
+  await mail.voted()
+  mail.knowledge = { kind: 'unknown' }
+  await mail.clock.advance(120_000)
+  expect(mail.manager.held()).toMatchObject({ count: 0, branches: [], unvoted: [{ txid: TXID, branch: BRANCH }] })
+})

@@ -142,7 +142,9 @@ export class BranchManager implements LocalParticipant {
     const held = all.filter(({ phase, vote }) => phase === 'ending' || (phase === 'voted' && vote !== 'abort'))
     // An overdue branch normally ends within seconds. If it stays, it is an orphan.
     const nowMs = this.#parts.clock.monotonicMs()
-    const overdue = all.filter(({ phase, dueMs }) => phase === 'joined' && dueMs <= nowMs)
+    const overdue = all.filter(
+      ({ phase, vote, dueMs }) => (phase === 'joined' || (phase === 'voted' && vote === 'abort')) && dueMs <= nowMs,
+    )
     // The journal stores no times, and only the service's database knows the locks.
     const list = (branches: readonly OpenBranch[]) =>
       branches
