@@ -155,6 +155,25 @@ describe.each([0, GAP_MS - 1])('a transaction that was voting at the end of the 
   })
 })
 
+test('under the guard, an override reaches an HTTP service whose transaction was voting', async () => {
+  const txid = newTxid()
+  const evidence = '{"resource":"mail","ageMs":1}'
+  const records: LedgerCommand[] = [
+    { kind: 'prepared', txid, timeoutMs: 1_000, branches: MIXED },
+    { kind: 'guard', beforeMs: GAP_MS, reason: 'a backup was restored' },
+    { kind: 'settle', txid, branch: 1 as never, action: 'commit', by: 'Ann', reason: 'checked', evidence, atMs: 1 },
+  ]
+  const { coordinator, log, clock } = new TestCoordinator({}, new MemoryLog(records.map(payload)))
+  await coordinator.start()
+  log.lead(2)
+  const mail = new FakeDatabase()
+  const gid = mail.prepare(txid, 1)
+  const { ended: _, ...service } = remoteDatabase({ name: 'mail', inDoubt: mail })
+  new Resolver({ coordinator, clusterId: CLUSTER, participants: [service], clock, seed: 1 }).start()
+  await clock.advance(30_000)
+  expect(mail.done).toEqual([`commit ${gid}`])
+})
+
 test('only a leader lifts the guard, and one that loses its place does not claim to have done it', async () => {
   const { bench } = await guarded()
   bench.log.held = true

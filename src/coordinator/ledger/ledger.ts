@@ -62,7 +62,7 @@ export class Ledger {
    */
   answer(txid: Txid): Knowledge {
     const known = this.knowledge(txid)
-    if (known.kind === 'preparing' && this.isLost(txid)) return { kind: 'unknown' }
+    if (known.kind === 'preparing' && (this.isGuarded(txid) || this.isLost(txid))) return { kind: 'unknown' }
     return known.kind === 'forgotten' && (this.isLost(txid) || this.isForeign(txid)) ? { kind: 'unknown' } : known
   }
 

@@ -72,7 +72,8 @@ export class BranchForcer {
     const branches = surveyed.branches.filter(({ endedBy, isListed }) => endedBy === 'coordinators' && isListed)
     const unseen = surveyed.unseen.filter(({ resource }) => this.#isDatabase(resource))
     const found = branches.find((each) => each.branch === branch)
-    const known = (): KnownDecision => settleLog.known(txid, surveyed.branches)
+    const ended = coordinator.needsOperator(txid) ? await settleLog.endedOf(txid, surveyed.branches, waitMs) : []
+    const known = (): KnownDecision => settleLog.known(txid, surveyed.branches, ended)
     assertMeant(known(), action, mean)
     const isExceptional = standingOf(known(), action) !== 'asDecided'
     const approved = (): string => `${from}${isExceptional ? requireApproval() : ''}`

@@ -9,19 +9,23 @@ import {
   TestCoordinator,
 } from '../../../../lab/support/coordinator/coordinator.ts'
 import { FakeDatabase } from '../../../../lab/support/coordinator/fake-database.ts'
-import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid } from '../../../base/index.ts'
+import { MemoryLog, payload } from '../../../../lab/support/coordinator/memory-log.ts'
+import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid, txidTimeMs } from '../../../base/index.ts'
 import type { Resource } from '../../../databases/sql/index.ts'
 import type { FeatureSupport } from '../../admin-api/feature-probe.ts'
 import { REQUEST_SCHEMAS } from '../../admin-api/schemas/request-schemas.ts'
 import { remoteDatabase } from '../../commit/index.ts'
+import type { LedgerCommand } from '../../ledger/index.ts'
 import { inDoubtSourceOf } from '../../participants/in-doubt-source.ts'
 import { InDoubtSurvey } from '../in-doubt/in-doubt-survey.ts'
 import { BranchForcer } from './branch-forcer.ts'
 import { SettleHandler } from './settle-handler.ts'
 
 /** A leader with two databases, and its handler. */
-async function handler(support: readonly FeatureSupport[] = []) {
-  const bench = await TestCoordinator.leading()
+async function handler(support: readonly FeatureSupport[] = [], records: readonly LedgerCommand[] = []) {
+  const bench = new TestCoordinator({}, new MemoryLog(records.map(payload)))
+  await bench.coordinator.start()
+  bench.log.lead()
   await settle()
   const [flights, hotels, mail] = [new FakeDatabase(), new FakeDatabase(), new FakeDatabase()]
   const resources = [resource('flights', flights), resource('hotels', hotels)]
@@ -283,3 +287,28 @@ test('P1: an orphan without a vote can’t be committed, and an order opposite t
   await expect(force(txid, 'commit', { branch: 1, mean })).rejects.toMatchObject(against)
   expect([flights.done.length, hotels.done, mail.done]).toEqual([1, [], []])
 })
+
+test.each([
+  ['committed', 'commit', 'abort'],
+  ['aborted', 'abort', 'commit'],
+] as const)(
+  'P1: under a guard, an override must follow a database’s proof that a sibling %s',
+  async (end, same, opposite) => {
+    const txid = newTxid()
+    const { flights, hotels, show, force } = await handler(
+      [],
+      [
+        { kind: 'prepared', txid, timeoutMs: 1_000, branches: [...LOCAL, branch(2, 'mail', 'service')] },
+        { kind: 'guard', beforeMs: txidTimeMs(txid) + 1, reason: 'a backup was restored' },
+      ],
+    )
+    const gid = flights.prepare(txid, 0)
+    hotels.witnessed = async () => []
+    hotels.evidenceOf.set(makeGid(CLUSTER, txid, 1 as BranchId), end)
+    const mean = 'withoutDecision'
+    await expect(force(txid, opposite, { mean })).rejects.toMatchObject({ code: 'SETTLE_AGAINST_DECISION' })
+    expect(await show({ txid })).toMatchObject({ decision: { kind: 'unknown' }, siblingsEnded: same })
+    await force(txid, same, { mean })
+    expect(flights.done).toEqual([`${same} ${gid}`])
+  },
+)

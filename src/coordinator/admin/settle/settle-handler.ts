@@ -1,6 +1,5 @@
-import { type ClusterId, ConcordatError, type Txid } from '../../../base/index.ts'
-import { databaseOf } from '../../../protocol/index.ts'
-import type { EndedBranch, InDoubtBranch, SettleAnswer, SettlementsAnswer } from '../../admin-api/index.ts'
+import { type ClusterId, ConcordatError } from '../../../base/index.ts'
+import type { SettleAnswer, SettlementsAnswer } from '../../admin-api/index.ts'
 import { NothingToAcknowledgeError, standingOf } from '../../admin-api/index.ts'
 import type { AdminParameters } from '../../admin-api/schemas/index.ts'
 import { assertLeading } from '../assert-leading.ts'
@@ -28,7 +27,8 @@ export class SettleHandler {
     const { branches, unseen } = await inDoubt.branchesOf(txid, waitMs)
     if (cluster !== settleLog.clusterOf(txid, branches)) assertOwnCluster(cluster, clusterId)
     const transaction = coordinator.transaction(txid) ?? null
-    const known = settleLog.known(txid, branches)
+    const ended = await settleLog.endedOf(txid, branches, waitMs)
+    const known = settleLog.known(txid, branches, ended)
     return {
       cluster: clusterId,
       node,
@@ -38,7 +38,7 @@ export class SettleHandler {
       siblingsEnded: known.siblingsEnded,
       transaction,
       prepared: branches,
-      ended: await this.#endedOf(txid, branches, waitMs),
+      ended,
       unseen,
       forcing: { commit: standingOf(known, 'commit'), abort: standingOf(known, 'abort') },
       settlements: coordinator.settlements.filter((each) => each.txid === txid),
@@ -61,26 +61,6 @@ export class SettleHandler {
     await settleLog.assertSupported()
     await settleLog.record({ kind: 'acknowledged', txid, by: `${by} (${from})`, reason, atMs: clock.wallMs() })
     return { settlements: coordinator.settlements.filter((each) => each.txid === txid) }
-  }
-
-  /** Branches that are no longer prepared, with the evidence of their databases. */
-  async #endedOf(txid: Txid, prepared: readonly InDoubtBranch[], ms: number): Promise<readonly EndedBranch[]> {
-    const { coordinator, resources, settleLog } = this.#parts
-    const gone = (coordinator.transaction(txid)?.branches ?? []).filter(
-      (record) =>
-        databaseOf(record) !== undefined &&
-        record.vote !== 'readOnly' &&
-        prepared.every((each) => each.branch !== record.branch),
-    )
-    const asked = gone.map(async (record): Promise<EndedBranch[]> => {
-      const { branch } = record
-      const resource = resources.find(({ name }) => name === databaseOf(record))
-      if (resource === undefined) return []
-      // A database that does not answer has no evidence for now.
-      const evidence = await settleLog.evidenceOf(resource, txid, branch, ms).catch(() => 'none' as const)
-      return [{ branch, resource: resource.name, evidence }]
-    })
-    return (await Promise.all(asked)).flat()
   }
 }
 

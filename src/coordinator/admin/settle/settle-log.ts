@@ -1,8 +1,8 @@
 import { type BranchId, type Clock, type ClusterId, parseGid, type Txid } from '../../../base/index.ts'
 import type { DecisionLog } from '../../../consensus/decision-log/index.ts'
 import type { Evidence, Resource } from '../../../databases/sql/index.ts'
-import type { Decision, Settlement } from '../../../protocol/index.ts'
-import type { FeatureSupport, InDoubtBranch, KnownDecision } from '../../admin-api/index.ts'
+import { type Decision, databaseOf, type Settlement } from '../../../protocol/index.ts'
+import type { EndedBranch, FeatureSupport, InDoubtBranch, KnownDecision } from '../../admin-api/index.ts'
 import { SettleMixedVersionsError, SettleNotRecordedError } from '../../admin-api/index.ts'
 import type { Coordinator, OperatorRecord } from '../../commit/index.ts'
 import type { InDoubtSurvey } from '../in-doubt/in-doubt-survey.ts'
@@ -34,22 +34,43 @@ export class SettleLog {
   }
 
   /** @param prepared the transaction's branches in doubt */
-  known(txid: Txid, prepared: readonly InDoubtBranch[]): KnownDecision {
+  known(txid: Txid, prepared: readonly InDoubtBranch[], ended: readonly EndedBranch[] = []): KnownDecision {
     const { coordinator, clusterId } = this.#parts
     const isOwn = this.clusterOf(txid, prepared) === clusterId
     const guarded = !isOwn || coordinator.needsOperator(txid)
     const decision = isOwn ? coordinator.knowledge(txid) : ({ kind: 'unknown' } as const)
-    return { txid, decision, guarded, siblingsEnded: guarded ? this.#siblingsEnded(txid, prepared) : undefined }
+    return { txid, decision, guarded, siblingsEnded: guarded ? this.#siblingsEnded(txid, prepared, ended) : undefined }
   }
 
   /**
    * Evidence of a commit takes precedence, because even a committed transaction may have had a branch that never voted.
    */
-  #siblingsEnded(txid: Txid, prepared: readonly InDoubtBranch[]): Decision | undefined {
+  #siblingsEnded(txid: Txid, prepared: readonly InDoubtBranch[], ended: readonly EndedBranch[]): Decision | undefined {
     const ends = this.#parts.coordinator.settlements.filter((each) => each.txid === txid).map(({ found }) => found)
+    ends.push(...ended.map(({ evidence }) => evidence))
     if (ends.includes('committed') || prepared.some(({ committedSiblings = [] }) => committedSiblings.length > 0))
       return 'commit'
     return ends.includes('aborted') || prepared.some(({ isPromised }) => isPromised === false) ? 'abort' : undefined
+  }
+
+  /** Branches that are no longer prepared, with the evidence of their databases. */
+  async endedOf(txid: Txid, prepared: readonly InDoubtBranch[], ms: number): Promise<readonly EndedBranch[]> {
+    const { coordinator, resources } = this.#parts
+    const gone = (coordinator.transaction(txid)?.branches ?? []).filter(
+      (record) =>
+        databaseOf(record) !== undefined &&
+        record.vote !== 'readOnly' &&
+        prepared.every((each) => each.branch !== record.branch),
+    )
+    const asked = gone.map(async (record): Promise<EndedBranch[]> => {
+      const { branch } = record
+      const resource = resources.find(({ name }) => name === databaseOf(record))
+      if (resource === undefined) return []
+      // A database that does not answer has no evidence for now.
+      const evidence = await this.evidenceOf(resource, txid, branch, ms).catch(() => 'none' as const)
+      return [{ branch, resource: resource.name, evidence }]
+    })
+    return (await Promise.all(asked)).flat()
   }
 
   /** The cluster of a transaction: this one, unless its branches or an earlier override name another. */
