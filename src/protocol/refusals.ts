@@ -55,6 +55,6 @@ export function guardedRefusal(): Refusal {
   return refusal(
     'OUTCOME_PENDING',
     undefined,
-    'the decision on this transaction may have been in a part of the log that was lost, so it is not decided anew until an operator lifts the guard (concordat guard); ask again later with the same txid',
+    'the decision on this transaction may have been in a part of the log that was lost, so only an operator can decide it (see concordat guard)',
   )
 }

@@ -40,7 +40,7 @@ export interface NodeStatus {
    */
   readonly deadlocks?: { readonly found: number; readonly waiting: number }
   /**
-   * Unknown transactions from this span (ms since 1970) stay undecided until an operator lifts the guard, because a
+   * Unknown transactions from this span (ms since 1970) can be decided only by an operator, because a
    * part of the log was lost.
    */
   readonly guard: { readonly fromMs: number; readonly beforeMs: number } | undefined

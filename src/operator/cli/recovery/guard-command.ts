@@ -39,13 +39,13 @@ function print({ guard }: LeaderQuestions['guard']['answer']): void {
   const from = guard.fromMs === 0 ? 'the beginning' : new Date(guard.fromMs).toISOString()
   printLines([
     bold(`Guarded: transactions begun from ${from} to ${new Date(guard.beforeMs).toISOString()}`),
-    'that are missing in this log. A part of the log was lost, perhaps with their decisions, so the coordinators decide',
+    'that this log has not decided. A part of the log was lost, perhaps with their decisions, so the coordinators decide',
     'nothing about them: prepared branches keep their locks, and outcome() throws CoordinatorUnavailableError',
     'for them, or returns "unknown" if it is given waitMs.',
     '\nWhat to do:',
     '  1. Run concordat in-doubt. It marks the affected branches with (guarded). The resolver finishes all others.',
     '  2. Settle each guarded transaction. If one of its branches committed, or its application saw "committed", commit',
-    '     the rest. If one was rolled back, roll back the rest. If all are still prepared, choose one outcome for all:',
+    '     the rest. If one was rolled back, roll back the rest. If all are still prepared, roll them all back:',
     '       concordat settle TXID --branch N --commit --without-decision --reason "how you know"',
     '  3. Lift the guard: concordat guard lift --reason "what you found"',
   ])

@@ -108,7 +108,7 @@ function printDamage(report: DirectoryReport): void {
     '  - If a majority of the others runs: start this node. It rejoins without a vote, fetches the missing entries,',
     '    and votes again when it has caught up.',
     '  - If the majority is lost for good: run this on every surviving node, and use --force-new-cluster on the one',
-    '    with the highest last entry. Or restore a backup (concordat restore).',
+    '    whose last entry has the highest term, and then the highest index. Or restore a backup (concordat restore).',
   ])
 }
 
@@ -140,7 +140,7 @@ function printRisk({ last, committed, members, nodeId, logDamage, doubtful }: Di
     ...(logDamage !== undefined || doubtful
       ? ['  - This node lost part of its own log: the decisions in it are lost too.']
       : []),
-    '  - Earlier transactions that are missing in this log stay in doubt until you settle them (see concordat guard).',
+    '  - Earlier transactions that this log has not decided stay in doubt until you settle them (see concordat guard).',
     '  - Every other node id is retired. Those nodes must never run again: together they could still decide transactions.',
   ]
   for (const line of ['', ...lines.map(red), '']) printStderr(line)
