@@ -665,3 +665,39 @@ describe("the work of once() that fails in a driver's transaction", () => {
     expect(await notes()).toEqual([])
   })
 })
+
+describe.each(['enlisted', 'borrowed'])('a savepoint in SQL on the %s client', (via) => {
+  type Sender = { query(text: string, values?: string[]): Promise<unknown> }
+  function rollBack(strict: boolean, work: (client: Sender, plain: Sender) => Promise<unknown>) {
+    const { database, transaction } = open(strict)
+    return transaction(async (tx) => {
+      const client: Sender = await (via === 'enlisted' ? tx.enlist(database) : database.pool.connect())
+      await client.query('SAVEPOINT outermost')
+      await database.query(INSERT, ['before'])
+      await client.query('SAVEPOINT s')
+      await client.query(INSERT, ['own'])
+      await work(client, database)
+      await client.query('ROLLBACK TO s; RELEASE outermost')
+    })
+  }
+
+  test.each(["INSERT INTO notes VALUES ('other')", 'SAVEPOINT s'])(
+    "P10: under strict, its rollback aborts after another sender's %s",
+    async (text) => {
+      await expect(rollBack(true, (_, plain) => plain.query(text))).rejects.toMatchObject({ cause: UNSAFE })
+      expect(await notes()).toEqual([])
+    },
+  )
+
+  test("may undo its own nested method, beside another sender's read", async () => {
+    await rollBack(true, (client, plain) =>
+      plain.query('SELECT 1').then(() => runNested(() => client.query(INSERT, ['nested']))),
+    )
+    expect(await notes()).toEqual(['before'])
+  })
+
+  test("may undo another sender's write without strict", async () => {
+    await rollBack(false, (_, plain) => plain.query(INSERT, ['other']))
+    expect(await notes()).toEqual(['before'])
+  })
+})

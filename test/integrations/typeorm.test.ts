@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import type * as TypeOrm from 'typeorm'
 import type * as Library from 'typeorm-transactional'
@@ -323,6 +324,41 @@ describe('typeorm-transactional', tagsOf('postgres'), () => {
       expect(events.splice(0)).toEqual(expected.toSpliced(-1, 0, 'end'))
       expect(expected).toHaveLength(7)
     }
+  })
+
+  test.for(['separate', 'shared'])(
+    "P10: a savepoint must not undo a parallel method's write (%s query runner)",
+    async (runner) => {
+      const both = () => {
+        const parallel = AsyncResource.bind(() => runInTransaction(() => add('parallel')))
+        return runInTransaction(() => source.manager.transaction(() => parallel().then(fail)).catch(() => {}))
+      }
+      const work = runner === 'shared' ? () => runInTransaction(both) : both
+      await expect(transact(work)).rejects.toMatchObject({ cause: refusal('also undid') })
+    },
+  )
+
+  test("P10: nor may one that is set with the method's query runner", async () => {
+    const work = () => {
+      const parallel = AsyncResource.bind(() => add('parallel'))
+      return runInTransaction(async () => {
+        await source.manager.queryRunner!.startTransaction()
+        await parallel()
+        await source.manager.queryRunner!.rollbackTransaction()
+      })
+    }
+    await expect(transact(work)).rejects.toMatchObject({ cause: refusal('also undid') })
+  })
+
+  test('a savepoint undoes the work of its own callback, whichever sender that uses', async () => {
+    const work = async () => {
+      await runNested(() => runInTransaction(() => add('own')))
+      await source.transaction((manager) => manager.insert(Order, { name: 'own' }))
+      await source.manager.transaction(() => add('own'))
+      await fail()
+    }
+    await transact(() => runInTransaction(() => expect(source.manager.transaction(work)).rejects.toThrow('sold out')))
+    expect(await has('own')).toBe(false)
   })
 
   test('a method can use savepoints, the outbox and outside()', async () => {

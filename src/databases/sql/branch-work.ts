@@ -1,5 +1,6 @@
 import { toError } from '../../base/index.ts'
 import { ambientTransaction } from './ambient/context.ts'
+import { SavepointOwners } from './ambient/savepoint-owners.ts'
 import { nextSavepoint, type Savepoint, type SavepointEvent } from './ambient/savepoints.ts'
 import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
@@ -81,6 +82,8 @@ export class BranchWork {
   hasStreamed = false
   /** The innermost open savepoint. */
   savepoint: Savepoint | undefined
+  /** Undefined until the first savepoint. */
+  owners: SavepointOwners | undefined
 
   constructor(rules: StatementRules) {
     this.#rules = rules
@@ -148,7 +151,7 @@ export class BranchWork {
    * @param text the SQL, if it is known
    * @param isOfScope see `Statement`
    */
-  succeeded(commands: readonly string[], text: string | undefined, isOfScope = false): void {
+  succeeded(commands: readonly string[], text: string | undefined, isOfScope = false, sender?: unknown): void {
     if (commands.length === 0 || !commands.every((tag) => READING_COMMANDS.has(tag))) this.#mayHaveWritten = true
     if (commands.includes('ROLLBACK')) this.rollbacks += 1
     if (text === undefined || !commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) return
@@ -159,7 +162,11 @@ export class BranchWork {
       const verb = SAVEPOINT_STATEMENT.exec(statement)?.groups?.verb?.toLowerCase()
       if (verb === undefined) continue
       const kind = verb === 'rollback' ? 'rollbackTo' : (verb as 'savepoint' | 'release')
-      this.savepoint = nextSavepoint(this.savepoint, { kind, name: savepointEvent(statement).name }, hasParallelWork)
+      const event: SavepointEvent = { kind, name: savepointEvent(statement).name }
+      this.savepoint = nextSavepoint(this.savepoint, event, hasParallelWork)
+      this.owners ??= new SavepointOwners()
+      const lostWork = this.owners.noteEvent(event, sender)
+      if (lostWork !== undefined) this.poison(lostWork)
     }
   }
 

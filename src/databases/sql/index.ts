@@ -29,6 +29,7 @@ export { announceUse, PoolWatch, type RunStatement } from './ambient/pool-watch.
 export type { Method, Own } from './ambient/proxies.ts'
 export { facade, view } from './ambient/proxies.ts'
 export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './ambient/raw-pool.ts'
+export { owningSavepoints } from './ambient/savepoint-owners.ts'
 export { type Savepoint, withOuter } from './ambient/savepoints.ts'
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
 export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/statement-gate.ts'

@@ -177,6 +177,7 @@ export class StatementQueue {
       if (this.#nested !== undefined && sender !== this.#nested.owner && !isOfScope && !isPlainRead(text))
         this.#nested.afterGuest = new Set()
       if (this.#observers !== undefined) for (const observer of this.#observers) observer(text, isOfScope)
+      if (!isOfScope) this.work.owners?.noteStatement(text, sender)
       isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
       this.#succeeded(commandsOf(result), text, sender, isOfScope)
@@ -305,7 +306,7 @@ export class StatementQueue {
   }
 
   #succeeded(commands: readonly string[], text: string | undefined, sender: Sender, isOfScope = false): void {
-    this.work.succeeded(commands, text, isOfScope)
+    this.work.succeeded(commands, text, isOfScope, sender)
     const escaped = this.checkServer(commands, text)
     if (escaped !== undefined) throw escaped
     const nested = this.#nested

@@ -6,6 +6,7 @@ import {
   ambientTransaction,
   ISOLATION_LEVELS,
   LEVEL_OPTION,
+  owningSavepoints,
   refuseUnsafe,
   warnOnce,
 } from '../../databases/sql/index.ts'
@@ -127,7 +128,7 @@ async function join<T>(tx: AmbientTransaction, context: TransactionalContext, wr
 
   const runner = source.createQueryRunner()
   const around = [{ key, tx, scope: tx.scope, runner }, ...(methods.getStore() ?? [])]
-  const work = (): Promise<T> => methods.run(around, () => asTransaction(runner, call))
+  const work = (): Promise<T> => methods.run(around, () => owningSavepoints(() => asTransaction(runner, call)))
   // Only the rollback of what surrounds the method undoes its writes. Spring marks the transaction rollback-only likewise.
   if (tx.scope !== undefined) return runJoined('a method of typeorm-transactional', work)
   return work().catch((thrown) => {

@@ -5,6 +5,7 @@ import {
   ambientTransaction,
   DriverMissingError,
   type Method,
+  owningSavepoints,
   type Resource,
   refuseUnsafe,
 } from '../../databases/sql/index.ts'
@@ -128,6 +129,11 @@ function protectManagers(source: Source): void {
   protecting.update = function (this: unknown, ...args: unknown[]) {
     const refusal = refuseOlder(ambientTransaction(), [Object(args[2])])
     return refusal === undefined ? base.update!.apply(this, args) : Promise.reject(refusal)
+  }
+  protecting.transaction = function (this: { readonly queryRunner?: Runner }, ...args: unknown[]) {
+    const call = (): unknown => base.transaction!.apply(this, args)
+    const isSavepoint = this.queryRunner?.isTransactionActive === true && ambientTransaction() !== undefined
+    return isSavepoint ? owningSavepoints(call) : call()
   }
   const createEntityManager = source.createEntityManager.bind(source)
   source.createEntityManager = (runner) => Object.setPrototypeOf(createEntityManager(runner), protecting)
