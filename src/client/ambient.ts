@@ -40,6 +40,7 @@ interface UnderWay {
 
 /** A statement that its driver sends only when the application awaits it. */
 interface Unsent {
+  readonly kind: 'unsent' | 'unflushed'
   readonly participant: string
   /** Whether it became a part of another statement, so it is not sent by itself. */
   readonly isPart: () => boolean
@@ -152,8 +153,8 @@ export class Ambient implements AmbientTransaction {
     return this.#tx?.isolationOf(participant)
   }
 
-  unsent(participant: string, isPart: () => boolean): () => void {
-    const unsent = { participant, isPart, site: usualSite() }
+  unsent(participant: string, isPart: () => boolean, kind: Unsent['kind'] = 'unsent'): () => void {
+    const unsent = { kind, participant, isPart, site: usualSite() }
     this.#unsent ??= new Set()
     this.#unsent.add(unsent)
     return () => void this.#unsent?.delete(unsent)
@@ -200,8 +201,8 @@ export class Ambient implements AmbientTransaction {
   /** The first call that the callback did not await. */
   get unawaited(): Unawaited | undefined {
     if (this.running !== undefined) return this.running
-    for (const { participant, isPart, site } of this.#unsent ?? []) {
-      if (!isPart()) return { kind: 'unsent', participant, place: atPlace(neededSite(site)) }
+    for (const { kind, participant, isPart, site } of this.#unsent ?? []) {
+      if (!isPart()) return { kind, participant, place: atPlace(neededSite(site)) }
     }
     for (const { reason } of this.#unhandled ?? []) return rejected(reason)
     return undefined

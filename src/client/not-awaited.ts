@@ -6,10 +6,11 @@ export interface Unawaited {
   /**
    * - `running`: a statement still ran at the end.
    * - `unsent`: a statement was never sent, because its driver sends it only when it is awaited.
+   * - `unflushed`: an ORM has queued a write, and was not flushed.
    * - `rejected`: a promise was rejected, and no code handled it.
    * - `calling`: a call to a service had no answer.
    */
-  readonly kind: 'running' | 'unsent' | 'rejected' | 'calling'
+  readonly kind: 'running' | 'unsent' | 'unflushed' | 'rejected' | 'calling'
   /** The resource, when one is known. */
   readonly participant: string | undefined
   /** The file and line at which it began, in brackets; empty when they are unknown. */
@@ -31,6 +32,8 @@ export function whatWasLeft({ kind, participant, place = '', cause }: Unawaited)
       return `a statement was still running in "${participant}"${place}`
     case 'unsent':
       return `a statement for "${participant}" was made and never sent${place}`
+    case 'unflushed':
+      return `an EntityManager of "${participant}" still needed flush() or clear()`
     case 'rejected':
       return `a promise was rejected with "${cause?.message}"${place}, which no code had awaited`
     case 'calling':

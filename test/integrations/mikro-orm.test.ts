@@ -2,7 +2,7 @@ import * as onMysql from '@mikro-orm/mysql'
 import * as onPostgres from '@mikro-orm/postgresql'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
-import { runNested } from '../../src/client/index.ts'
+import { Concordat, runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
 import { fakePackage, ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
@@ -291,6 +291,72 @@ for (const server of SERVERS) {
         await abort(() => outside(method))
       }
       expect(await balances()).toEqual([70, 100])
+    })
+
+    test('P10: an EntityManager whose own transaction is open around the callback is refused', async () => {
+      const refused = (em: Manager) =>
+        expect(transact(() => em.persist(new Account()))).rejects.toMatchObject(refusal('began outside'))
+      await orm.em.fork().transactional(async (em) => {
+        await refused(em)
+        await refused(orm.em)
+        await em.transactional(refused)
+        await transact(() => debit(em.fork()))
+      })
+      const em = orm.em.fork()
+      await em.begin()
+      await refused(em).finally(() => em.commit())
+      await transact(() => debit(em))
+      expect(await balances()).toEqual([80, 100])
+    })
+
+    const openStrict = async () =>
+      new Concordat({ decideIn: await mikroOrm(orm, { name: `mikro-${server}` }), create: true, strict: true })
+
+    test('P10: under strict, a forgotten flush aborts the transaction', async () => {
+      await using strict = await openStrict()
+      const forgotten = { reason: 'notAwaited', message: expect.stringContaining('flush()') }
+      const em = orm.em.fork()
+      await expect(strict.transaction(async () => em.persist(new Account()))).rejects.toMatchObject(forgotten)
+      await expect(strict.transaction(async () => em.remove(em.getReference(Account, 1001)))).rejects.toMatchObject(
+        forgotten,
+      )
+      await em.flush()
+      expect(await balances()).toEqual([100, 100])
+    })
+
+    test('strict needs no flush for work that was written, discarded, or queued earlier', async () => {
+      await using strict = await openStrict()
+      const failing = async (em: Manager) => {
+        em.persist(new Account())
+        throw new Error('sold out')
+      }
+      const draft = (em: Manager, id: number) => em.create(Account, { ...new Account(), id })
+      const programs: ((em: Manager) => unknown)[] = [
+        (em) => em.persist(new Account()).clear(),
+        (em) => em.persist(draft(em, 2000)).transactional(() => {}),
+        (em) => em.insert(draft(em, 2001)),
+        (em) => em.insertMany([draft(em, 2002)]),
+        (em) => em.upsert(draft(em, 2003)),
+        (em) => em.remove(draft(em, 2004)),
+        (em) => em.remove(em.getReference(Account, 1002)).flush(),
+        (em) => expect(em.persist(draft(em, 1001)).flush()).rejects.toThrow(/duplicate/i),
+        (em) => em.transactional(failing).catch(() => {}),
+        (em) =>
+          em
+            .begin()
+            .then(() => failing(em))
+            .catch(() => em.rollback()),
+        (em) => runNested(() => failing(em)).catch(() => {}),
+        async (em) => Object.assign(await em.findOneOrFail(Account, 1001), { balance: 0 }),
+      ]
+      const refused: string[] = []
+      for (const program of programs)
+        await strict
+          .transaction(async () => program(orm.em.fork()))
+          .catch((error) => refused.push(`${program}: ${error}`))
+      expect(refused).toEqual([])
+      const em = orm.em.fork().persist(new Account())
+      await strict.transaction(async () => em.getReference(Account, 1001))
     })
 
     test('mikroOrm() says what is wrong with its argument', async () => {

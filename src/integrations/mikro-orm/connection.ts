@@ -2,6 +2,7 @@
 import { type MysqlOptions, mysql } from '../../databases/mysql/index.ts'
 import { type PostgresOptions, postgres } from '../../databases/postgres/index.ts'
 import {
+  type AmbientTransaction,
   ambientTransaction,
   DriverMissingError,
   type Method,
@@ -37,6 +38,14 @@ const KNEX_SHAPE = {
   acquireConnection: 'function',
   releaseConnection: 'function',
   destroyRawConnection: 'function',
+}
+
+/** The open transactions of MikroORM, each with the transaction in which it began. */
+const open = new WeakMap<object, AmbientTransaction | undefined>()
+
+/** Whether `context` is an open transaction of MikroORM that does not commit with `tx`. */
+export function isSeparate(context: object | undefined, tx: AmbientTransaction): boolean {
+  return context !== undefined && open.has(context) && open.get(context) !== tx
 }
 
 /** Makes the driver take its connections from a wrapped pool. They keep MikroORM's type parsers and the application's settings. */
@@ -135,12 +144,14 @@ function deferEvents(connection: Connection): void {
   const begin = connection.begin.bind(connection)
   connection.begin = async (options?: { readonly ctx?: unknown }) => {
     const context: object = await begin(options)
+    open.set(context, ambientTransaction())
     if (!options?.ctx) owners.set(context, ambientTransaction())
     return context
   }
   for (const method of ['commit', 'rollback'] as const) {
     const end = connection[method].bind(connection)
     connection[method] = (context: object, broadcaster: Broadcaster | undefined, ...rest: unknown[]) => {
+      open.delete(context)
       const tx = owners.get(context)
       if (tx === undefined || broadcaster === undefined) return end(context, broadcaster, ...rest)
       const later = (event: string) => () => broadcaster.dispatchEvent(event, context)

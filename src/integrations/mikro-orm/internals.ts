@@ -29,10 +29,12 @@ export interface Manager {
   readonly config: { get(key: string): unknown }
   getContext(validate?: boolean): Manager
   getUnitOfWork(useContext: false): UnitOfWork
+  getTransactionContext(): object | undefined
   getComparator(): { prepareEntity(entity: Entity): Record<string, unknown> }
   getEventManager(): { registerSubscriber(subscriber: object): void }
   getMetadata(): Iterable<{ readonly prototype?: object }>
   flush(): Promise<void>
+  rollback(): Promise<void>
   refresh(entity: Entity, options?: unknown): Promise<unknown>
   transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown>
 }

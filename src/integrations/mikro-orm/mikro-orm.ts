@@ -45,6 +45,6 @@ export async function mikroOrm(orm: MikroOrmInstance, options: MikroOrmOptions):
 async function join(orm: MikroOrmInstance, options: MikroOrmOptions): Promise<Resource<unknown>> {
   const root = orm.em as unknown as Manager
   assertSupported(orm, root)
-  protectManagers(root)
+  protectManagers(root, options.name)
   return wrapConnection(orm.em.getDriver() as Driver, options)
 }

@@ -6,6 +6,7 @@ import {
   refuseUnsafe,
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
+import { isSeparate } from './connection.ts'
 import {
   contentOf,
   contextOf,
@@ -29,6 +30,8 @@ import {
  * 3. Those, and older entities that it changed, are stale. No transaction may use a stale entity, and no flush may
  *    write what the attempt has left in one.
  * 4. Code that outlives a failed attempt can't use it.
+ * 5. A transaction can't use one that would flush in a separate transaction of MikroORM.
+ * 6. Under `strict`, a transaction does not commit while an insert or a removal that it has queued awaits a flush.
  */
 interface Use {
   readonly tx: AmbientTransaction
@@ -37,9 +40,13 @@ interface Use {
   /** The entities that it had before, and whether each was initialized. */
   readonly older: ReadonlyMap<Entity, boolean>
   readonly flushed: Set<Entity>
+  /** The queued entities that need no flush: those from before the attempt, or from before its last `em.rollback()`. */
+  exempt: ReadonlySet<Entity>
 }
 
 const uses = new WeakMap<Manager, Use>()
+/** The name of each participant, by the configuration that its forks share. */
+const names = new WeakMap<object, string>()
 const stale = new WeakSet<Entity>()
 /** The stale entities with changes of a failed attempt that no flush has taken yet. */
 const unflushed = new WeakSet<Entity>()
@@ -53,6 +60,9 @@ const LEAVING = ['requires_new', 'not_supported', 'never']
 const SHARED =
   'an EntityManager of MikroORM is shared between a transaction and other work, and would flush the changes of both; ' +
   'give each its own with em.fork()'
+const AROUND =
+  'an EntityManager of MikroORM is in a transaction that began outside of concordat.transaction(), so the two would not commit together; ' +
+  'call concordat.transaction() first and begin the other transaction inside it'
 const UNDONE =
   'the rollback of a nested method undid a flush of an EntityManager of MikroORM that other code of the transaction uses too; ' +
   'call em.fork() in the method'
@@ -64,7 +74,8 @@ const STALE =
   'call em.fork() in the callback, and load or create the entity there'
 
 /** Protects the global `EntityManager` and its future forks, which MikroORM creates with the same constructor. */
-export function protectManagers(root: Manager): void {
+export function protectManagers(root: Manager, name: string): void {
+  names.set(root.config, name)
   class EntityManager extends observingUses(root, claim) {
     override async flush(): Promise<void> {
       const em = contextOf(this, true)
@@ -77,6 +88,13 @@ export function protectManagers(root: Manager): void {
       } finally {
         flushesOutside.set(em, flushesOutside.get(em)! - 1)
       }
+    }
+
+    override rollback(): Promise<void> {
+      const em = contextOf(this, false)
+      const use = uses.get(em)
+      if (use !== undefined) use.exempt = new Set(queuedIn(em))
+      return super.rollback()
     }
 
     override async refresh(entity: Entity, options?: unknown): Promise<unknown> {
@@ -122,10 +140,27 @@ function claim(em: Manager): Use | undefined {
   for (const entity of entities.filter(isNew).filter(isFirstUse))
     drafts.set(entity, { txid: tx.txid, content: contentOf(entity) })
   const older = new Map(entities.map((entity) => [entity, isInitialized(entity)]))
-  const use: Use = { tx, scope: tx.scope, older, flushed: new Set() }
+  const use: Use = { tx, scope: tx.scope, older, flushed: new Set(), exempt: new Set(queuedIn(em)) }
   uses.set(em, use)
   tx.hooks.restoreOnFailure(() => invalidate(em, use))
+  if (isSeparate(em.getTransactionContext(), tx)) throw refuseUnsafe(tx, AROUND)
+  if (tx.isStrict === true) requireFlush(em, use)
   return use
+}
+
+/** A changed property does not count, because programs also change entities only to display them. */
+function requireFlush(em: Manager, use: Use): void {
+  // A transaction of MikroORM flushes by itself, unless it rolls back.
+  const isFlushed = (): boolean =>
+    em.getTransactionContext() !== undefined || queuedIn(em).every((entity) => use.exempt.has(entity))
+  use.tx.unsent?.(names.get(em.config)!, isFlushed, 'unflushed')
+}
+
+/** An entity stays in these stacks if a fork or `insert()` has written it. */
+function queuedIn(em: Manager): readonly Entity[] {
+  const work = em.getUnitOfWork(false)
+  const removed = [...work.getRemoveStack()].filter((entity) => !isNew(entity) && !stale.has(entity))
+  return [...[...work.getPersistStack()].filter(isNew), ...removed]
 }
 
 /** By now, the stacks also hold the entities that are reached by cascades. */

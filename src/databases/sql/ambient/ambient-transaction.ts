@@ -70,8 +70,9 @@ export interface AmbientTransaction {
   /**
    * Notes a statement that its driver sends only when it is awaited. The transaction does not commit unless the
    * returned function is called, or `isPart` says that the statement became a part of another one.
+   * @param kind `unflushed` for the writes that an ORM sends only when it flushes
    */
-  unsent?(participant: string, isPart: () => boolean): () => void
+  unsent?(participant: string, isPart: () => boolean, kind?: 'unflushed'): () => void
   /**
    * A promise that was created in the callback was rejected, and no code handles it.
    * @returns undefined if this does not concern the transaction; otherwise a function to call when the rejection is
