@@ -53,6 +53,30 @@ describe.each([
   [3, postgresJs3],
   [4, postgresJs4],
 ])('postgres.js %i', (_version, driver) => {
+  test('P10: a handle sends nothing after its own rollback, or that of an outer one', async () => {
+    const { sql } = open(driver)
+    const handles: postgresJs4.TransactionSql[] = []
+    const failing = async (handle: postgresJs4.TransactionSql) => {
+      await handle.savepoint(async (inner) => handles.push(handle, inner))
+      throw new Error('no upgrade')
+    }
+    const expectRefusals = async () => {
+      expect(handles).toHaveLength(2)
+      for (const handle of handles.splice(0)) {
+        await expect(handle`INSERT INTO notes VALUES ('late')`).rejects.toMatchObject(UNSAFE)
+        await expect(handle.savepoint(async () => {})).rejects.toMatchObject(UNSAFE)
+      }
+    }
+    const notes = await notesOf(async () => {
+      await sql.begin(failing).catch(expectRefusals)
+      await sql.begin(async (outer) => {
+        await outer.savepoint(failing).catch(expectRefusals)
+        await outer`INSERT INTO notes VALUES ('kept')`
+      })
+    })
+    expect(notes).toEqual(['kept'])
+  })
+
   test('tags, texts, files, fragments and nested transactions commit with the transaction, or not at all', async () => {
     const { sql } = open(driver)
     const notes = await notesOf(async () => {

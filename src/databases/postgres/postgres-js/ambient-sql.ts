@@ -24,11 +24,17 @@ import { tagged } from './tag-function.ts'
 
 type Lease = BorrowedConnection<BranchSql>
 
+/** The way of a handle's statements into the branch. */
+type Gate = Pick<Lease, 'tx' | 'lendable' | 'run'>
+
 /** Identifies the calls of `savepoint` in whose callbacks the code runs. */
 const enclosing = new AsyncLocalStorage<readonly object[]>()
 
 const UNDONE_PARALLEL_WORK =
   'the rollback of sql.savepoint() also undid a statement that ran in parallel; await the savepoint before you send others'
+
+const ROLLED_BACK =
+  'this handle belongs to a sql.begin() or sql.savepoint() that was rolled back; await all work inside its callback'
 
 interface Wrapped {
   readonly resource: string
@@ -112,7 +118,7 @@ function notify(): Promise<never> {
 }
 
 /** Sends everything through one lease. @param failed gets the error of each query that fails */
-function routeOver({ resource }: Wrapped, lease: Lease, failed?: (error: unknown) => void): Route {
+function routeOver({ resource }: Wrapped, lease: Gate, failed?: (error: unknown) => void): Route {
   return {
     run(call) {
       const result = lease.run(call)
@@ -144,7 +150,7 @@ async function nested(wrapped: Wrapped, lease: Lease, args: readonly unknown[]):
 }
 
 /** P10: parallel code shares the session, so the rollback would undo its statements too. Then the branch can only abort. */
-async function savepoint(wrapped: Wrapped, lease: Lease, args: readonly unknown[]): Promise<unknown> {
+async function savepoint(wrapped: Wrapped, lease: Gate, args: readonly unknown[]): Promise<unknown> {
   const run = (text: string): Promise<unknown> => lease.run({ text, send: (client) => sendText(client, text) })
   const work = isTemplate(args[0]) ? (sql: Method) => sql(...args) : (args.at(-1) as Method)
   const { queue } = lease.lendable
@@ -169,11 +175,15 @@ async function savepoint(wrapped: Wrapped, lease: Lease, args: readonly unknown[
  * Runs the callback of `begin` or `savepoint`. As in the driver, a query that fails undoes the scope even if its error
  * is caught.
  */
-async function inScope(wrapped: Wrapped, lease: Lease, work: Method, undo: () => Promise<unknown>): Promise<unknown> {
+async function inScope(wrapped: Wrapped, lease: Gate, work: Method, undo: () => Promise<unknown>): Promise<unknown> {
   const errors: unknown[] = []
-  const route = routeOver(wrapped, lease, (error) => errors.push(error))
+  let isUndone = false
+  // P10: code that outlives the rollback would commit the rest of its work with the branch. Inner handles pass this gate too.
+  const run: Gate['run'] = (call) => (isUndone ? Promise.reject(new UnsafeCallError(ROLLED_BACK)) : lease.run(call))
+  const gate: Gate = { tx: lease.tx, lendable: lease.lendable, run }
+  const route = routeOver(wrapped, gate, (error) => errors.push(error))
   const scope = wrapped.over(route, {
-    savepoint: (...args: unknown[]) => savepoint(wrapped, lease, args),
+    savepoint: (...args: unknown[]) => savepoint(wrapped, gate, args),
     begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
     notify,
     // Poisons the branch, so that the work can't commit if this error is caught.
@@ -186,6 +196,7 @@ async function inScope(wrapped: Wrapped, lease: Lease, work: Method, undo: () =>
     if (errors.length > 0) throw errors[0]
     return result
   } catch (error) {
+    isUndone = true
     // If this fails, the branch can only abort, and the caller needs the first error.
     await undo().catch((refusal: unknown) => lease.lendable.queue.work.poison(refusal))
     throw sqlStateOf(error) === '25P02' ? (errors[0] ?? error) : error
