@@ -435,3 +435,38 @@ test('a pool of an unsupported kind is refused by name, with what to do', async 
     expect(() => (wrap as typeof mysql)(given as never, { name: 'shop' })).toThrow(refusal)
   }
 })
+
+testEach(['pg', 'callbacks', 'promises'] as const, (driver) => (driver === 'pg' ? [] : ['mariadb']))(
+  'P10: a helper of a wrapped pool works in the transaction even if its `this` is the original pool (%s)',
+  async (driver) => {
+    const { pool, database } = world[driver]()
+    const insert = async (target: object, what: string, method = 'query'): Promise<unknown> => {
+      await new Promise(setImmediate)
+      const send = Reflect.get(target, method).bind(target, `INSERT INTO notes VALUES ('${driver} helper ${what}')`, [])
+      return driver === 'callbacks' ? promisify(send)() : send()
+    }
+    function Base(): object {
+      return pool
+    }
+    // Adds its fields to the existing pool.
+    class Helpers extends (Base as unknown as new () => object) {
+      readonly #what = 'field'
+      readonly arrow = () => insert(this, 'arrow')
+      readonly bound = insert.bind(undefined, this, 'bound', driver === 'pg' ? 'query' : 'execute')
+      readonly audit = () => outside(() => insert(this, 'audit'))
+      field() {
+        return insert(this, this.#what)
+      }
+      _underscore() {
+        return insert(this, 'underscore')
+      }
+    }
+    Object.setPrototypeOf(new Helpers(), Object.setPrototypeOf(Helpers.prototype, Object.getPrototypeOf(pool)))
+    const helpers = database.pool as unknown as Helpers
+    const work = () => Promise.all([helpers.arrow(), helpers.bound(), helpers.field(), helpers._underscore()])
+    await aborted(() => work().then(helpers.audit))
+    expect(await world.notes(`${driver} helper`)).toEqual([`${driver} helper audit`])
+    await transaction(work)
+    expect(await world.notes(`${driver} helper`)).toHaveLength(5)
+  },
+)

@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events'
 import { ambientTransaction, calledWithin } from './context.ts'
 import { noteHelperCall } from './late-work.ts'
+import { callRawHelper } from './pool-helpers.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: methods are handed through as they are
 export type Method = (...args: any[]) => any
@@ -22,6 +23,9 @@ const STATEFUL = /^(?:_|(?:end|pause|resume)$)/
 
 /** Private fields, also as compilers rewrite them. No proxy has those of its target. */
 const PRIVATE_FIELD = /\.#|__(?:classP|p)rivate|_class_private/
+
+/** An own method with such source may be an arrow function or a bound one, which ignores the `this` of its call. */
+const MAY_BE_BOUND = /\b(?:this|super)\b|\[native code\]/
 
 /**
  * A stand-in for `target`, equal in every respect (`instanceof` too) except for the properties in `own`. It never reveals `target`:
@@ -73,7 +77,8 @@ function member(target: object, key: PropertyKey, self: object): unknown {
   if (LISTENING.has(key)) return (event: unknown, listener: Method) => listen(target, key, self, event, listener)
   return (...args: unknown[]) => {
     if (!(key in EventEmitter.prototype)) noteHelperCall(ambientTransaction(), target)
-    const result: unknown = Reflect.apply(value, needsTarget(key, value) ? target : self, args)
+    const call = (): unknown => Reflect.apply(value, needsTarget(key, value) ? target : self, args)
+    const result = isRawHelper(target, key, value) ? callRawHelper(target, self, call) : call()
     return result === target ? self : result
   }
 }
@@ -90,6 +95,11 @@ function read(target: object, key: PropertyKey, self: object): unknown {
 /** If such a method sends a statement, `ConnectionWatch` or `watchRawPool` sees it. */
 function needsTarget(key: PropertyKey, method: object): boolean {
   return key in EventEmitter.prototype || STATEFUL.test(String(key)) || PRIVATE_FIELD.test(String(method))
+}
+
+function isRawHelper(target: object, key: PropertyKey, method: object): boolean {
+  if (key in EventEmitter.prototype) return false
+  return needsTarget(key, method) || (Object.hasOwn(target, key) && MAY_BE_BOUND.test(String(method)))
 }
 
 function listen(target: object, key: PropertyKey, self: object, event: unknown, listener: Method): object {

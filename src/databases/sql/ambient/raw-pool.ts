@@ -5,6 +5,7 @@ import { RawUse, refuseUnsafe } from './ambient-transaction.ts'
 import { callbackOf, withCallback } from './callbacks.ts'
 import { ambientTransaction, calledWithin, detached, surroundingTxid } from './context.ts'
 import { forgetHelperCalls, refuseLateWork } from './late-work.ts'
+import { helperPool, resources } from './pool-helpers.ts'
 import type { Method } from './proxies.ts'
 import { intercept, type TransactionTracker, trackerOf } from './transaction-tracker.ts'
 
@@ -13,7 +14,6 @@ interface Taken {
   release: Method
 }
 
-const resources = new WeakMap<object, string>()
 /** Marks the callback of a request that has been checked. mysql2 repeats a waiting request in the context of the code that closed a connection. */
 const CHECKED = Symbol('checked')
 
@@ -43,6 +43,8 @@ export function watchRawPool<Connection extends Taken>(
   const watching = function (this: unknown, ...args: unknown[]): unknown {
     const callback = callbackOf(args)
     if (callback !== undefined && CHECKED in callback) return detached(() => take.apply(this, args))
+    const wrapped = helperPool(pool) as Record<string, Method> | undefined
+    if (wrapped !== undefined) return wrapped[method]!(...args)
     const refusal = refuseRawPool(resource)
     if (refusal !== undefined) return withCallback(callback, () => Promise.reject(refusal))
     const tx = ambientTransaction()
