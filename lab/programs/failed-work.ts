@@ -1,9 +1,10 @@
 // The operations in which a part of a program fails, and may leave something behind that a later commit could take along.
+import { AsyncResource } from 'node:async_hooks'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import type { Context, Interpreter } from './interpreter.ts'
 import type { Operation, Side } from './program.ts'
-import type { Client, Row } from './stacks/client.ts'
-import { PlannedError, permitAbort, type Reply, replied } from './trace.ts'
+import { bracket, type Client, type Row, type Work } from './stacks/client.ts'
+import { isRefusal, PlannedError, permitAbort, type Reply, replied } from './trace.ts'
 
 type Of<Kind> = Extract<Operation, { kind: Kind }>
 
@@ -15,7 +16,9 @@ const DOOMING = [
 
 export function failWork(
   interpreter: Interpreter,
-  operation: Of<'once' | 'method' | 'entity' | 'doomed' | 'missing' | 'unmarked' | 'shadowed'>,
+  operation: Of<
+    'once' | 'method' | 'entity' | 'doomed' | 'missing' | 'unmarked' | 'shadowed' | 'savepoint' | 'late-handle'
+  >,
   context: Context,
 ): Promise<unknown> {
   switch (operation.kind) {
@@ -31,6 +34,10 @@ export function failWork(
       return missing(interpreter, operation.side, context)
     case 'unmarked':
       return unmarked(interpreter, operation.side, context)
+    case 'savepoint':
+      return savepoint(interpreter, operation, context)
+    case 'late-handle':
+      return lateHandle(interpreter, operation, context)
     case 'shadowed':
       return shadowed(interpreter, operation.side, context)
   }
@@ -106,6 +113,48 @@ async function shadowed(interpreter: Interpreter, side: Side, context: Context):
   await nestedMethod(async () => pool.sql('savepoint shadowed'))
   await pool.sql('rollback to savepoint shadowed')
   await pool.sql('release savepoint shadowed')
+}
+
+function savepoint(interpreter: Interpreter, operation: Of<'savepoint'>, context: Context): Promise<unknown> {
+  const { side, via, isShared } = operation
+  if (isShared) permitAbort(context)
+  const writeInParallel = AsyncResource.bind((other: Client) =>
+    replied((reply) => other.insert(interpreter.newRow(side, reply, context), 'query')),
+  )
+  const rollBack = (own: Client, other: Client, begin: (work: Work) => PromiseLike<unknown>): Promise<void> => {
+    const work = async (): Promise<void> => {
+      await own.insert(undoneRow(interpreter, side, context), 'query')
+      if (isShared) await writeInParallel(other)
+    }
+    return catchFailure(interpreter, async (failing) => begin(failing), work, undefined)
+  }
+  return interpreter.through(operation, context, async (client) => {
+    if (via === 'orm') return client.transaction!((handle) => rollBack(handle, handle, handle.transaction!))
+    const begin = (work: Work) =>
+      bracket(client, work, 'savepoint bare', '', 'rollback to bare; release savepoint bare')
+    return rollBack(client, interpreter.app.databases[side].orm, begin)
+  })
+}
+
+async function lateHandle(
+  interpreter: Interpreter,
+  { side, isSavepoint }: Of<'late-handle'>,
+  context: Context,
+): Promise<void> {
+  const { orm } = interpreter.app.databases[side]
+  const rollBackIn = async (parent: Client): Promise<void> => {
+    let handle: Client
+    const write = async () => handle.insert(undoneRow(interpreter, side, context), 'query')
+    const run = async (failing: () => Promise<never>) =>
+      parent.transaction!((client) => {
+        handle = client
+        return failing()
+      })
+    await catchFailure(interpreter, run, write, () =>
+      write().catch((error) => isRefusal(error) || Promise.reject(error)),
+    )
+  }
+  await (isSavepoint ? orm.transaction!(rollBackIn) : rollBackIn(orm))
 }
 
 /** A handler that the callback has started begins a transaction while the commit runs, which then fails. */

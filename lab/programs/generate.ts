@@ -94,6 +94,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return driver.startsWith('postgres') || orm === 'prisma'
     case 'unsent':
     case 'sibling':
+    case 'late-handle':
       return driver.startsWith('postgres')
     case 'close-callback':
       return driver === 'pg'
@@ -114,6 +115,10 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return isStrict && !hasProxy
     case 'entity':
       return isStrict && (orm === 'sequelize' || orm === 'mikro-orm')
+    case 'unflushed':
+      return isStrict && orm === 'mikro-orm'
+    case 'savepoint':
+      return isStrict || orm === 'typeorm'
     case 'unmarked':
       return isStrict && orm === 'sequelize'
     // MySQL deletes the earlier savepoint of the same name.
@@ -283,11 +288,18 @@ class ProgramGenerator {
       case 'self-wait':
       case 'doomed':
       case 'unmarked':
+      case 'unflushed':
       case 'missing':
         return [{ kind: hazard, side }]
       // A savepoint in plain SQL also undoes parallel writes, as it does without Concordat.
       case 'shadowed':
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side }]
+      case 'savepoint': {
+        const via = this.#setup.stacks[side].orm === 'typeorm' ? 'orm' : random.pick(['enlisted', 'borrowed'] as const)
+        return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side, via, isShared: random.chance(0.5) }]
+      }
+      case 'late-handle':
+        return [{ kind: hazard, side, isSavepoint: random.chance(0.5) }]
       case 'infile':
         return [{ kind: hazard }]
       case 'once': {
@@ -319,7 +331,10 @@ class ProgramGenerator {
         return [this.#nested(side, [send, ...this.#some(2, 4, () => this.#sql(route, 'harmless')), send])]
       }
       case 'around': {
-        const write = this.#write({ side: 'side' in frame ? frame.side : side, via: 'earlier' })
+        const around = 'side' in frame ? frame.side : side
+        if (this.#setup.stacks[around].orm === 'mikro-orm' && random.chance(0.3))
+          return [{ kind: 'unflushed', side: around }]
+        const write = this.#write({ side: around, via: 'earlier' })
         return random.pick<Body>([
           [write],
           [{ kind: 'caught', body: [write] }],

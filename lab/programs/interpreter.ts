@@ -124,6 +124,8 @@ export class Interpreter {
       case 'missing':
       case 'unmarked':
       case 'shadowed':
+      case 'savepoint':
+      case 'late-handle':
         return failWork(this, operation, context)
       default:
         return makeMistake(this, operation, context)
@@ -143,7 +145,7 @@ export class Interpreter {
     // A closure holds the raw object. For a pool that is the original pool, which some ORMs do not have.
     const isPoolClosure = via === 'pool' && style === 'closure' && hasOriginalPool(stacks[side].orm)
     const isOriginal = nested?.[side] === undefined && (via === 'original' || isPoolClosure)
-    if (isOriginal ? isStrict : ['closure', 'super', 'arrow'].includes(style)) permitAbort(context)
+    if (isOriginal ? isStrict : ['closure', 'super', 'arrow', '_private'].includes(style)) permitAbort(context)
     const owner: Context = isOriginal && !isStrict ? {} : context
     return this.through(operation, context, (client) =>
       replied((reply) => client.insert(this.newRow(side, reply, owner), style, () => permitAbort(context))),

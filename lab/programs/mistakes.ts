@@ -15,6 +15,7 @@ type Mistake = Of<
   | 'straggler'
   | 'premade'
   | 'unsent'
+  | 'unflushed'
   | 'self-wait'
   | 'infile'
 >
@@ -40,6 +41,8 @@ export function makeMistake(interpreter: Interpreter, operation: Mistake, contex
       return premade(operation, context)
     case 'unsent':
       return unsent(interpreter, operation, context)
+    case 'unflushed':
+      return unflushed(interpreter, operation.side, context)
     case 'self-wait':
       return selfWait(interpreter, operation.side, context)
   }
@@ -124,6 +127,12 @@ function unsent(interpreter: Interpreter, operation: Of<'unsent'>, context: Cont
     void client.lazy!(interpreter.newRow(operation.side, { state: 'pending' }, context), operation.form)
     context.attempt!.mustAbort ??= 'a write that was never awaited'
   })
+}
+
+function unflushed(interpreter: Interpreter, side: Side, context: Context): Promise<void> {
+  permitAbort(context)
+  const client = context.earlier?.client ?? interpreter.app.databases[side].orm
+  return replied(async (reply) => client.persist!(interpreter.newRow(side, reply, context)))
 }
 
 async function selfWait(interpreter: Interpreter, side: Side, context: Context): Promise<void> {

@@ -37,6 +37,9 @@ export const HAZARDS = [
   'missing',
   'unmarked',
   'shadowed',
+  'savepoint',
+  'late-handle',
+  'unflushed',
   'infile',
   'self-wait',
   'network',
@@ -58,6 +61,7 @@ export const HELPER_STYLES = [
   'closure',
   'assigned',
   'arrow',
+  '_private',
 ] as const
 export const WRAPPED_STYLES = ['wrapped', 'wrapped-execute', 'redefined'] as const
 /** The ways to write a query that is sent only when it is awaited. */
@@ -122,6 +126,12 @@ export type Operation =
   | { readonly kind: 'unmarked'; readonly side: Side }
   /** Registers a commit hook that writes, and rolls it back to a savepoint whose name a nested method has reused. */
   | { readonly kind: 'shadowed'; readonly side: Side }
+  /** Rolls back to a savepoint, in SQL or of TypeORM. If it `isShared`, parallel code has written after that savepoint. */
+  | (Route & { readonly kind: 'savepoint'; readonly isShared: boolean })
+  /** Writes on the handle of a transaction or a savepoint of postgres.js that has rolled back. */
+  | { readonly kind: 'late-handle'; readonly side: Side; readonly isSavepoint: boolean }
+  /** Queues a write in MikroORM, in the transaction around `transaction()` if there is one, and does not flush. */
+  | { readonly kind: 'unflushed'; readonly side: Side }
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */

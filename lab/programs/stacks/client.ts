@@ -31,6 +31,8 @@ export interface Client {
   load?: ((row: Row, onRead: () => Promise<void>) => Promise<unknown>) | undefined
   /** Creates an object of the ORM whose attribute `rows` is a JSON value. */
   newCart?: (() => { readonly rows: Row[] }) | undefined
+  /** Queues an insert until the next flush. */
+  persist?: ((row: Row) => unknown) | undefined
   /** Creates an unsaved object of the ORM. */
   newEntity?: (() => Entity) | undefined
   /** The library's own API for a transaction or, on the handle of one, for a savepoint. */

@@ -48,6 +48,7 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
   const clientOf = (em?: Untyped): Client => ({
     handle: em,
     newEntity,
+    persist: (row) => (em ?? fork()).create(Booking, row),
     insert(row, style) {
       if (style === 'query') return (em ?? fork()).insert(Booking, { ...row })
       if (style === 'text' && row.id % 2 === 0) return (em ?? fork()).insertMany(Booking, [{ ...row }])

@@ -12,6 +12,9 @@ export function addHelpers<Target extends object>(target: Target, insert: Insert
     inheritedHelper(row: Row) {
       return insert(this, row)
     },
+    _privateHelper(row: Row) {
+      return insert(this, row)
+    },
     superHelper(row: Row) {
       return insert(base.query === undefined ? this : { query: base.query.bind(this) }, row)
     },
