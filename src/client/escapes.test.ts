@@ -7,7 +7,7 @@ import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordina
 import { deferred, silentLogger, sleep, systemClock } from '../base/index.ts'
 import { BranchEscapedError, BranchOutcomeUnknownError } from '../databases/sql/index.ts'
 import { joining } from '../participant/joining/index.ts'
-import { Concordat, type Transaction } from './index.ts'
+import { Concordat, type Transaction, type TransactionOptions } from './index.ts'
 
 // Every order of an escape and another failure. The adapters' tests show that real servers report escapes in these ways.
 
@@ -98,13 +98,11 @@ test('P10: an escape that a one-phase commit finds is reported', () =>
     branch.onCommitOnePhase = () => Promise.reject(new BranchOutcomeUnknownError(branch.gid, { cause }))
   }, {}))
 
-test.each([
-  ['an open', () => Promise.reject(conflict)],
-  ['a prepared', (tx: Transaction) => tx.enlist(hotels)],
-])('P10: a retry waits for the slow rollback of %s MySQL branch, which may reveal an escape', async (_, end) => {
+/** Runs a transaction whose MySQL branch takes 12 s to roll back, and then reports an escape. */
+async function withSlowRollback(options: TransactionOptions, end: (tx: Transaction) => unknown) {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
   const mysql = Object.defineProperty(new MemoryResource('flights'), 'kind', { value: 'mysql' })
-  const ended = expectEscape(async (tx) => {
+  const ended = concordat.transaction(options, async (tx) => {
     const branch = await tx.enlist(mysql)
     branch.abort = async () => {
       await sleep(systemClock, 12_000)
@@ -112,8 +110,38 @@ test.each([
       return { kind: 'done' }
     }
     await end(tx)
-  }, {})
-  await Promise.all([ended, vi.advanceTimersByTimeAsync(60_000).finally(() => vi.useRealTimers())])
+  })
+  const error = ended.catch((thrown: unknown) => thrown)
+  await vi.advanceTimersByTimeAsync(60_000).finally(() => vi.useRealTimers())
+  return { error: await error, attempts: mysql.branches.length }
+}
+
+test.each([
+  ['an open', () => Promise.reject(conflict)],
+  ['a prepared', (tx: Transaction) => tx.enlist(hotels)],
+])('P10: an escape at the end of the slow rollback of %s MySQL branch is reported', async (_, end) => {
+  const hook = vi.fn()
+  for (const attempts of [1, 3]) {
+    const result = await withSlowRollback({ attempts }, (tx) => {
+      tx.afterRollback(hook)
+      return end(tx)
+    })
+    expect(result).toMatchObject({ error: { code: 'BRANCH_ESCAPED' }, attempts: 1 })
+  }
+  expect(hook).not.toHaveBeenCalled()
+})
+
+test.each([
+  ['the deadline', 8_000, 20_000],
+  ["the caller's signal", 20_000, 8_000],
+])('P10: %s ends the wait for a slow rollback, without a retry', async (_, timeoutMs, signalMs) => {
+  const caller = new AbortController()
+  const result = await withSlowRollback({ attempts: 3, timeoutMs, signal: caller.signal }, () => {
+    setTimeout(() => caller.abort(), signalMs)
+    throw conflict
+  })
+  expect(result).toEqual({ error: conflict, attempts: 1 })
+  expect(logger.error).toHaveBeenCalledOnce()
 })
 
 test('an escape that only a repeated rollback finds is logged, and changes the outcome', async () => {

@@ -97,7 +97,7 @@ export class TransactionRunner {
         let failure: unknown
         let ending: Ending = 'committed'
         try {
-          return await tracing.transaction(tx.txid, () => this.#runAndCommit(tx, ambient, callback))
+          return await tracing.transaction(tx.txid, () => this.#runAndCommit(tx, ambient, callback, signal))
         } catch (error) {
           failure = error
           ending = isRolledBack(tx, error) && escapesOf(tx).length === 0 ? 'rolledBack' : 'unknown'
@@ -118,7 +118,8 @@ export class TransactionRunner {
           if (isOver()) throw failure
         }
         await pause(clock, pauseMs, signal)
-        await this.#ruleOutEscape(tx, failure, dueMs, signal)
+        // A repeated rollback may have found an escape meanwhile.
+        if (escapesOf(tx).length > 0) throw this.#parts.escapes.errorOf(tx, failure)
         if (signal?.aborted === true || this.#isClosing) throw failure
         leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))
       }
@@ -174,28 +175,19 @@ export class TransactionRunner {
     this.#running.delete(tx.txid)
   }
 
-  /** P10: a retry would repeat escaped work. @throws BranchEscapedError; `failure` if the rollback does not end in time */
-  async #ruleOutEscape(tx: ActiveTransaction, failure: unknown, dueMs: number, signal?: AbortSignal): Promise<void> {
-    const { clock, escapes } = this.#parts
-    const rollbacks = revealingRollbacks(tx)
-    let isOver = rollbacks.length === 0
-    if (!isOver) {
-      const over = Promise.allSettled(rollbacks).then(() => {
-        isOver = true
-      })
-      await pause(clock, Math.max(1, dueMs - clock.monotonicMs()), signal, over)
-    }
-    if (!isOver || escapesOf(tx).length > 0) throw escapes.errorOf(tx, failure)
-  }
-
   async #runHooks(hooks: Hooks, ending: Ending, txid: Txid): Promise<void> {
     this.#inHooks += 1
     await hooks.run(ending, txid, this.#parts.logger)
     this.#inHooks -= 1
   }
 
-  async #runAndCommit<T>(tx: ActiveTransaction, ambient: Ambient, callback: TransactionCallback<T>): Promise<T> {
-    const { committer, escapes, outcomes } = this.#parts
+  async #runAndCommit<T>(
+    tx: ActiveTransaction,
+    ambient: Ambient,
+    callback: TransactionCallback<T>,
+    signal: AbortSignal | undefined,
+  ): Promise<T> {
+    const { clock, committer, escapes, outcomes } = this.#parts
     try {
       if (tx.abortCause !== undefined) throw tx.abortCause
       const value = await tx.unlessAborted(within(ambient, () => callback(tx)))
@@ -216,6 +208,9 @@ export class TransactionRunner {
       const namesRunningCall = error instanceof TransactionAbortedError && error.reason === 'notAwaited'
       ambient.close(namesRunningCall || tx.isBusy)
       await committer.rollBack(tx)
+      // P10: a retry would repeat escaped work. The deadline and the signal, which end this wait, also rule out a retry.
+      const rollbacks = revealingRollbacks(tx)
+      if (rollbacks.length > 0) await pause(clock, tx.remainingMs, signal, Promise.allSettled(rollbacks))
       if (tx.explaining !== undefined) await tx.explaining
       const failure = escapes.errorOf(tx, error)
       if (isRolledBack(tx, error)) outcomes.remember(tx.txid, { kind: 'aborted' })

@@ -41,7 +41,7 @@ export function escapesOf({ branches, calls }: ActiveTransaction): readonly Bran
 }
 
 /**
- * The rollbacks that a retry must wait for, even if the caller's wait is over. InnoDB undoes a transaction row by row, and only then reports
+ * The rollbacks that `errorOf` must wait for, even if they outlast `finishWaitMs`. InnoDB undoes a transaction row by row, and only then reports
  * what it could not undo. In the other databases, a slow rollback means that the server is unreachable.
  */
 export function revealingRollbacks({ branches }: ActiveTransaction): readonly Promise<unknown>[] {
