@@ -220,3 +220,42 @@ test('the first branch warns when connected coordinators could not end it', asyn
     .poll(() => warnings)
     .toEqual([expect.stringMatching(/"flights".* coordinator, .* GRANT other TO coordinator/)])
 })
+
+describe('a foreign table', () => {
+  beforeAll(async () => {
+    const { port, pathname } = new URL(server.url())
+    await admin.query(`
+      CREATE EXTENSION postgres_fdw;
+      CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '${port}', dbname '${pathname.slice(1)}');
+      CREATE USER MAPPING FOR public SERVER own OPTIONS (user 'app', password_required 'false');
+      CREATE TABLE shards (who text) PARTITION BY LIST (who);
+      CREATE FOREIGN TABLE far PARTITION OF shards DEFAULT SERVER own OPTIONS (table_name 'fired');
+      GRANT ALL ON shards, far TO public;
+      CREATE FUNCTION write_far() RETURNS void LANGUAGE sql AS $$ INSERT INTO shards VALUES ('Ann') $$`)
+  })
+
+  async function voteAfter({ resource, send }: Sent, sql: string, asksFirst = false): Promise<unknown> {
+    const branch = await resource.begin(newIdentity())
+    await send(branch.session, sql)
+    const isReadOnly = asksFirst ? await branch.isReadOnly?.() : undefined
+    return { isReadOnly, ...(await branch.prepare()) }
+  }
+
+  test.each(Object.keys(drivers))('P10: that a SELECT of %s has written is not committed by the vote', async (name) => {
+    const driver = drivers[name]!('app')
+    const refused = { kind: 'abort', cause: { code: 'BRANCH_NOT_PREPARABLE' } }
+    expect(await voteAfter(driver, "WITH made AS (INSERT INTO far VALUES ('Ann')) SELECT 1")).toMatchObject(refused)
+    expect(await voteAfter(driver, 'SELECT write_far()', true)).toMatchObject({ ...refused, isReadOnly: false })
+    expect(await voteAfter(driver, 'SELECT * FROM far', true)).toEqual({ kind: 'readOnly', isReadOnly: true })
+    expect(await all('SELECT who FROM fired')).toEqual([])
+  })
+
+  test.each(['SELECT ON pg_foreign_table', 'EXECUTE ON FUNCTION pg_lock_status'])(
+    'can be read without %s',
+    async (what) => {
+      await admin.query(`REVOKE ${what} FROM public`)
+      onTestFinished(async () => void (await admin.query(`GRANT ${what} TO public`)))
+      expect(await voteAfter(drivers.pg!('app'), 'SELECT * FROM far')).toEqual({ kind: 'readOnly' })
+    },
+  )
+})

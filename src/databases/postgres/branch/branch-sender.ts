@@ -3,7 +3,7 @@ import type { CompleteKeyRow, KeyRow, Reservation, StatementQueue } from '../../
 import { asOneString, type DriverSession, type OwnStatement, type PostgresResult } from '../driver.ts'
 import { reserveKey, resultStatement } from '../keys.ts'
 import type { PostgresOrderedBranch } from '../ordering/ordered-branch.ts'
-import type { BranchStatements } from './branch-statements.ts'
+import { type BranchStatements, IDENTIFY, IDENTIFY_FOREIGN_WRITER, IDENTIFY_READER } from './branch-statements.ts'
 import type { Opening } from './opening.ts'
 
 export interface SenderParts {
@@ -111,6 +111,15 @@ export class BranchSender {
       isOurs: this.marker === '' || branch === this.marker,
       place,
     }
+  }
+
+  /** Identifies a branch that has sent only SELECTs. It has an xid if they have written, also to a foreign table. */
+  async identifyReader(held: DriverSession<unknown>): Promise<Identity> {
+    const reply = await this.send(held, [this.#parts.statements.profile.seesForeignWrites ? IDENTIFY_READER : IDENTIFY])
+    const identity = this.identify(reply)
+    if (identity.xid !== undefined || reply.rows[0]?.has_foreign !== true) return identity
+    const writer = await this.send(held, [IDENTIFY_FOREIGN_WRITER])
+    return writer.rows.length === 0 ? identity : this.identify(writer)
   }
 
   async rollBack(held: DriverSession<unknown>): Promise<void> {

@@ -16,6 +16,20 @@ export const IDENTIFY: OwnStatement = { text: `SELECT pg_current_xact_id_if_assi
 /** Assigns an xid to a branch that wrote nothing, so that it can be prepared and its outcome determined later. */
 const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
 
+/** As `IDENTIFY`, and whether the database may have foreign tables. Reading that catalog would lock it until the branch ends. */
+export const IDENTIFY_READER: OwnStatement = {
+  text: `${IDENTIFY.text}, pg_relation_size('pg_catalog.pg_foreign_table', 'main') > 0 AS has_foreign`,
+}
+
+/**
+ * A write to a foreign table assigns no xid, and only its lock shows it. This has a row if there was one, and assigns the xid. It reads
+ * the locks of all sessions, so it is too slow for every branch.
+ */
+export const IDENTIFY_FOREIGN_WRITER: OwnStatement = {
+  text: `${IDENTIFY_ASSIGNED} FROM pg_catalog.pg_lock_status() JOIN pg_catalog.pg_foreign_table ON ftrelid = relation
+    WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'AccessExclusiveLock') LIMIT 1`,
+}
+
 /**
  * All databases of the server share its slots for prepared transactions. The view pg_prepared_xacts would lock pg_authid and pg_database
  * until the branch ends, and a VACUUM FULL that waits for those blocks every login.

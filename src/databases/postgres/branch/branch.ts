@@ -24,7 +24,6 @@ import { evidenceToken, findPrepared } from '../in-doubt.ts'
 import { confirmWait, readDurably, readProbe } from '../standby-wait.ts'
 import { CACHE_POSITION, UNKNOWN_POSITION } from '../wal-position.ts'
 import { BranchSender, type SenderParts } from './branch-sender.ts'
-import { IDENTIFY } from './branch-statements.ts'
 import { OnePhase } from './one-phase.ts'
 import { endPrepared } from './phase-two.ts'
 
@@ -89,7 +88,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
     if (this.#mustPrepare()) return false
     const sender = this.#sender
-    const ask = async () => sender.identify(await sender.send(held, [IDENTIFY])).xid === undefined
+    const ask = async () => (await sender.identifyReader(held)).xid === undefined
     return sender.inTransaction(held, ask, async () => false)
   }
 
@@ -160,7 +159,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   /** Only SELECTs so far: most of these branches end here with a plain COMMIT. */
   async #prepareUnlessRead(held: DriverSession<unknown>): Promise<PrepareResult> {
     const sender = this.#sender
-    const { xid, isOurs } = sender.identify(await sender.send(held, [IDENTIFY]))
+    const { xid, isOurs } = await sender.identifyReader(held)
     if (!isOurs) return aborted(this.#parts.queue.escape())
     if (xid !== undefined) return this.#prepareNow(held)
     const { command } = await held.run('COMMIT')
