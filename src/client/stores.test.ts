@@ -266,3 +266,15 @@ describe('plain calls within the callback', () => {
     expect(await stock.get('a')).toBeUndefined()
   })
 })
+
+test('P10: strict refuses a write in the branch of another transaction', async () => {
+  await using strict = Concordat.over(new ScriptedCoordinators(), { strict: true })
+  await concordat.transaction(async (tx) => {
+    const branch = await tx.enlist(stock)
+    await outside(() => strict.transaction(() => branch.get('a')))
+    const inner = outside(() => strict.transaction(() => branch.put('a', 1).catch(() => {})))
+    await expect(inner).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    await outside(() => branch.put('b', 2))
+  })
+  expect([await stock.get('a'), await stock.get('b')]).toEqual([undefined, 2])
+})

@@ -291,6 +291,24 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     expect(await state()).toEqual({ ...both(1, 2), orders: [1, 2, 7, 8] })
   })
 
+  test.each([true, false])(
+    'P10: a write with the session of another transaction is refused under strict, or causes a warning (strict: %s)',
+    async (strict) => {
+      // This version of the driver does not keep the async context.
+      if (packageVersion('mongodb').startsWith('6.0.')) return
+      const { book, state, collection, orders } = await shops.open({ strict })
+      const warnings = collectWarnings()
+      await book(1, async (tx) => {
+        const session = await tx.enlist(orders)
+        await outside(() => book(2, () => collection.findOne({}, { session })))
+        const inner = outside(() => book(3, () => collection.insertOne({ _id: 4 }, { session }).catch(() => {})))
+        await (strict ? expect(inner).rejects.toMatchObject({ code: 'UNSAFE_CALL' }) : inner)
+      })
+      expect(await state()).toEqual(strict ? both(1, 2) : { ...both(1, 2, 3), orders: [1, 2, 3, 4] })
+      expect(warnings).toEqual(strict ? [] : [expect.stringContaining('another transaction')])
+    },
+  )
+
   test('a second copy of the package may wrap the same client', async () => {
     const { book, state, client } = await shops.open()
     const copy = await import(new URL('../../src/databases/mongodb/command-monitor.ts?copy', import.meta.url).href)

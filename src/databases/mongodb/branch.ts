@@ -18,7 +18,7 @@ import {
   type Reservation,
   type SettleResult,
 } from '../sql/index.ts'
-import type { CommandMonitor } from './command-monitor.ts'
+import type { CommandListener, CommandMonitor } from './command-monitor.ts'
 import { insertCommitRow } from './decision-collections.ts'
 import {
   CODES,
@@ -73,7 +73,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
     this.#own.startTransaction(TRANSACTION)
     this.session = guardedSession(this.#own, { admit: () => this.#admit(), poison: (error) => this.#poison(error) })
     this.#gate = new FirstCommandGate(this.session)
-    this.#unwatch = monitor.watch(this.#own, () => {
+    const started: CommandListener = () => {
       const answered = deferred<void>()
       this.#running.add(answered.promise)
       return (failure) => {
@@ -81,7 +81,8 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
         this.#running.delete(answered.promise)
         answered.resolve()
       }
-    })
+    }
+    this.#unwatch = monitor.watch(this.#own, started, gid)
   }
 
   get isBusy(): boolean {

@@ -1,4 +1,5 @@
-import { ambientTransaction, atPlace, callSite, refuseUnsafe } from '../sql/index.ts'
+import type { Gid } from '../../base/index.ts'
+import { ambientTransaction, atPlace, callSite, refuseForeignWrite, refuseUnsafe } from '../sql/index.ts'
 import {
   type Document,
   forDriver,
@@ -46,7 +47,7 @@ export class CommandMonitor {
   readonly #losesContext: boolean
   readonly #ownTransactions: OwnTransactions
   /** By session id. */
-  readonly #listeners = new Map<string, CommandListener>()
+  readonly #listeners = new Map<string, { readonly listener: CommandListener; readonly gid: Gid | undefined }>()
   /** By request id. */
   readonly #running = new Map<number, ReturnType<CommandListener>>()
   readonly #warned = new Set<string>()
@@ -66,20 +67,26 @@ export class CommandMonitor {
     return Reflect.get(client, MONITOR)
   }
 
-  /** @returns a function that stops reporting new commands */
-  watch(session: MongoSessionShape, listener: CommandListener): () => void {
+  /**
+   * @param gid the session's branch. An older copy of this package passes none
+   * @returns a function that stops reporting new commands
+   */
+  watch(session: MongoSessionShape, listener: CommandListener, gid?: Gid): () => void {
     const id = idOf(session.id)
-    this.#listeners.set(id, listener)
-    return () => void (this.#listeners.get(id) === listener && this.#listeners.delete(id))
+    this.#listeners.set(id, { listener, gid })
+    return () => void (this.#listeners.get(id)?.listener === listener && this.#listeners.delete(id))
   }
 
   #started(event: CommandEvent): void {
     const tx = this.#losesContext && isWrite(event) ? ambientTransaction() : undefined
     if (tx?.isStrict)
       throw forDriver(refuseUnsafe(tx, 'the option strict needs version 6.4 or later of the mongodb driver'))
-    const listener = this.#listeners.size === 0 ? undefined : this.#listeners.get(idOf(event.command.lsid))
-    if (listener !== undefined) this.#running.set(event.requestId, listener())
-    else this.#checkWithoutSession(event)
+    const branch = this.#listeners.size === 0 ? undefined : this.#listeners.get(idOf(event.command.lsid))
+    if (branch === undefined) return this.#checkWithoutSession(event)
+    const refusal =
+      branch.gid && !this.#losesContext && isWrite(event) && refuseForeignWrite(this.#resource, branch.gid)
+    if (refusal) throw forDriver(refusal)
+    this.#running.set(event.requestId, branch.listener())
   }
 
   #take(requestId: number): ReturnType<CommandListener> | undefined {

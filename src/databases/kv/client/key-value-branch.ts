@@ -1,4 +1,5 @@
 import { type Txid, toError } from '../../../base/index.ts'
+import { refuseForeignWrite } from '../../sql/index.ts'
 import type { KvValue } from '../constraints/index.ts'
 import type { ScanOptions, ScanResult } from '../engine/branch.ts'
 import type { KvAnswer, KvStatement } from '../wire/index.ts'
@@ -110,6 +111,9 @@ export class KeyValueBranch {
 
   async #run(statement: KvStatement): Promise<KvAnswer> {
     this.#checkOpen()
+    const isWrite = statement.kind !== 'get' && statement.kind !== 'scan'
+    const refusal = isWrite ? refuseForeignWrite(this.#participant, this.txid) : undefined
+    if (refusal !== undefined) throw refusal
     this.#busy += 1
     this.#calls += 1
     try {
