@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -9,8 +10,9 @@ import type { Connection } from 'mysql2/promise'
 import { Sequelize } from 'sequelize'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { eachProduct } from '../../lab/support/databases/products.ts'
-import { deferred, type Gid, systemClock } from '../../src/base/index.ts'
+import { type Clock, deferred, type Gid, systemClock } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { LocalDatabase } from '../../src/databases/local/local-database.ts'
 import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
@@ -45,6 +47,11 @@ const BREAK = new Error('sold out')
 const UNSAFE = { code: 'UNSAFE_CALL' }
 const ESCAPED = { code: 'BRANCH_ESCAPED' }
 const ignore = (): void => {}
+
+/** It sends its first row at once, and its last one never. */
+const ENDLESS = `${"SELECT REPEAT('x', 100000) UNION ALL ".repeat(3)}SELECT SLEEP(100000)`
+/** An abort interrupts a statement at once, and never gives up on the server. */
+const PATIENT: Clock = { ...systemClock, after: (ms, task) => systemClock.after(ms < 1_000 ? 1 : NEVER_MS, task) }
 
 test('Sequelize is refused at startup if its version or its shape is unknown', () => {
   const url = 'mysql://127.0.0.1:1/unused'
@@ -423,12 +430,28 @@ eachProduct(
       const deadlock = (tx: Transaction) =>
         hotels.query('CALL writes()').then(async () => loseDeadlock(await tx.enlist(hotels)))
       expect(await errorOf(deadlock)).toMatchObject(ESCAPED)
+      if (product.detaches) await hotels.query('SET xa_detach_on_prepare = ON')
       const branch = await hotels.begin(newIdentity())
       await branch.session.query('CALL writes()')
       await branch.prepare()
       await branch.abort()
       expect(branch.poisonedBy).toMatchObject(ESCAPED)
     })
+
+    test.each(['closed', 'closed before PREPARE', 'not read any more'])(
+      'P10: so is a rollback behind a stream that is %s',
+      async (way) => {
+        const branch = await mysql(open().core, { name: 'hotels', clock: PATIENT }).begin(newIdentity())
+        await branch.session.promise().query('CALL writes()')
+        const rows = branch.session.query(ENDLESS).stream({ highWaterMark: 1 }).on('error', ignore)
+        await once(rows, 'readable')
+        if (way.startsWith('closed')) rows.destroy()
+        if (way.endsWith('PREPARE')) void branch.prepare()
+        await branch.abort()
+        expect(branch.poisonedBy).toMatchObject(ESCAPED)
+        await expect(rows.toArray()).rejects.toThrow()
+      },
+    )
   },
   ['MariaDB'],
 )

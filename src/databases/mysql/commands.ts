@@ -2,7 +2,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
 import { deferred } from '../../base/index.ts'
 import type { Call, StatementGate } from '../sql/index.ts'
-import { callbackOf, type Method, withCallback } from '../sql/index.ts'
+import { BranchEndedError, callbackOf, type Method, withCallback } from '../sql/index.ts'
 import { isQueryObject, swapCallback } from './internals.ts'
 import { PendingCommand } from './pending-command.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -122,11 +122,14 @@ class CallbackCall {
   #start(core: CoreConnectionShape, answer?: Method): EventEmitter | undefined {
     this.#answer = answer
     const args = answer === undefined || this.#diverted !== undefined ? this.#args : [...this.#args, answer]
-    const made = senderOf(core).pass(this.#method, args)
+    const sender = senderOf(core)
+    const made = sender.pass(this.#method, args)
     const source = this.#diverted ?? made
     if (!(source instanceof EventEmitter)) return undefined
     if (this.#command instanceof PendingCommand) this.#command.sql = sqlOf(made) ?? this.#command.sql
-    for (const event of ['fields', 'result']) source.on(event, (...values) => this.#emit(event, ...values))
+    // An abort drops the remaining rows, so that no reader pauses the connection before the rollback.
+    for (const event of ['fields', 'result'])
+      source.on(event, (...values) => sender.queue.isStopped || this.#emit(event, ...values))
     return source
   }
 
@@ -147,9 +150,7 @@ class CallbackCall {
     const command = this.#command
     if (statements.every((statement) => /^select\b/i.test(statement)))
       command.on('removeListener', (event) => {
-        if (event !== 'result' || command.listenerCount(event) > 0 || finish === undefined) return
-        sender.queue.work.hasStreamed = true
-        stopCounting()
+        if (event === 'result' && command.listenerCount(event) === 0) stopCounting()
       })
     const ended = (error?: unknown): void => {
       if (error !== undefined) sender.queue.work.poison(error)
@@ -166,7 +167,7 @@ class CallbackCall {
     }
     sender.stream = this.#read(core)
       .then((packets) => sender.succeeded(statements, packets), failed)
-      .then(() => ended(), ended)
+      .then(() => ended(sender.queue.isStopped ? new BranchEndedError(sender.queue.gid) : undefined), ended)
   }
 
   async #read(core: CoreConnectionShape): Promise<readonly OkPacket[]> {

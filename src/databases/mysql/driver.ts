@@ -171,6 +171,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     return this.#lost
   }
 
+  get stream(): Promise<void> | undefined {
+    return this.#sender?.stream
+  }
+
   get allowsMultipleStatements(): boolean {
     return this.#core.config?.multipleStatements === true
   }
@@ -220,6 +224,8 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   /** P10: only a rollback in the same session reports a write to a non-transactional table. */
   interrupt(): Promise<boolean> {
+    // A paused connection would not read the statement's end.
+    if (this.#sender?.queue.isStopped === true) this.#core.resume()
     this.#interruption ??= this.#kill('QUERY')
     return this.#interruption
   }

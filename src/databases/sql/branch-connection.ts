@@ -125,17 +125,25 @@ export class BranchConnection<Session extends PooledSession> {
 
   /** Rolls back although `running` may never end, as when it waits for a row lock. */
   async rollBackAfter(running: Promise<unknown>): Promise<void> {
-    const { gid, queue, access } = this.#parts
-    const endsWithin = async (ms: number): Promise<boolean> =>
-      (await waitAtMost(access.clock, ms, Promise.allSettled([running]))) !== undefined
-    if (await endsWithin(this.abortWaitMs)) return this.rollBack()
+    const { gid, queue } = this.#parts
+    if (await this.#endsWithin(this.abortWaitMs, running)) return this.rollBack()
     queue.stop(new BranchEndedError(gid))
-    if ((await this.#held?.interrupt?.()) === true && (await endsWithin(CANCEL_MS_MAX))) return this.rollBack()
+    if ((await this.#held?.interrupt?.()) === true && (await this.#endsWithin(CANCEL_MS_MAX, running)))
+      return this.rollBack()
     this.discard()
+  }
+
+  /** P10: ends a stream whose reader has gone, because only a rollback in the same session reports an escape. */
+  async stopStream(): Promise<void> {
+    const stream = this.#held?.stream
+    if (stream === undefined || (await this.#endsWithin(this.abortWaitMs, stream))) return
+    await this.#held?.interrupt?.()
+    if (!(await this.#endsWithin(BEHIND_STREAM_MS_MAX, stream))) this.discard()
   }
 
   /** Rolls an unprepared branch back. If that fails, the session is closed, and the server does it. */
   async rollBack(): Promise<void> {
+    if (this.#held?.stream !== undefined) await this.stopStream()
     const held = this.#held
     if (held === undefined) return
     const { queue, steps } = this.#parts
@@ -200,6 +208,10 @@ export class BranchConnection<Session extends PooledSession> {
       this.discard()
     }
     return { kind: 'unknown', cause }
+  }
+
+  async #endsWithin(ms: number, running: Promise<unknown>): Promise<boolean> {
+    return (await waitAtMost(this.#parts.access.clock, ms, Promise.allSettled([running]))) !== undefined
   }
 
   /** P8: a socket to a dead host reports nothing for many minutes, and would occupy its slot in the pool. */

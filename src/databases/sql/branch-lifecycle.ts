@@ -288,6 +288,7 @@ export class BranchLifecycle<Client, Session extends PooledSession>
    * session and locks forever. So a rollback closes the session, and the branch is looked up as after a lost connection.
    */
   async #finishAfter(vote: Promise<PrepareResult>, verb: PhaseTwoVerb): Promise<SettleResult> {
+    if (verb === 'ROLLBACK' && this.#connection.held?.stream !== undefined) await this.#connection.stopStream()
     if (verb === 'ROLLBACK' && (await waitAtMost(this.#parts.access.clock, PREPARE_WAIT_MS, vote)) === undefined)
       this.#conclude({ kind: 'unknown', cause: new Error(`no answer within ${PREPARE_WAIT_MS} ms`) })
     await vote

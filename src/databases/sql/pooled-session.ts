@@ -39,6 +39,8 @@ export interface PooledSession {
    * @returns whether the server has accepted the request. Never rejects
    */
   interrupt?(): Promise<boolean>
+  /** The end of a running stream that `interrupt` would stop. The queue does not wait for one whose reader has gone. */
+  readonly stream?: Promise<void> | undefined
   /**
    * Whether the server has reported that it terminated the session inside a transaction, and had completed no COMMIT before that. Ask
    * when a statement has failed with `error`, before the session is closed. False also if the driver hides the order of the replies.

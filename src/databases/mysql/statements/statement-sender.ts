@@ -38,8 +38,8 @@ interface Parts {
   readonly run: Run
   /** Calls the driver for the application. */
   readonly pass: (method: string, args: readonly unknown[]) => unknown
-  /** Stops the running statement. */
-  readonly interrupt: () => Promise<unknown>
+  /** Stops the running statement. @returns whether the server has accepted that */
+  readonly interrupt: () => Promise<boolean>
 }
 
 /**
@@ -95,9 +95,8 @@ export class StatementSender {
   async failed(statements: readonly string[], error: unknown): Promise<never> {
     if (isStillRunning(error)) {
       this.stop(error)
-      // The rollback may find the statement still running.
-      this.queue.work.hasStreamed = true
-      await this.#parts.interrupt()
+      // If it can't be stopped, the rollback may find it still running.
+      if (!(await this.#parts.interrupt())) this.queue.work.hasStreamed = true
     }
     const cannotCommit = statements.every(isPlain)
     if (errnoOf(error) === undefined || (cannotCommit && failsOnlyStatement(error))) throw error
