@@ -6,7 +6,7 @@ import { MYSQL_STATEMENTS } from '../mysql/branch.ts'
 import { PostgresSettings } from '../postgres/local-settings.ts'
 import { POSTGRES_STATEMENTS } from '../postgres/statement-rules.ts'
 import { changesSession, savepointEvent } from './branch-work.ts'
-import { LEADING, markStarts, START, statementHead } from './sql-text.ts'
+import { isPlainRead, LEADING, markStarts, START, statementHead } from './sql-text.ts'
 
 test('a statement is shown up to the first thing that may be a value', () => {
   expect(statementHead("update seats set taken_by = 'Ann' where id = 7")).toBe('update seats set taken_by = …')
@@ -80,4 +80,13 @@ test.each([
   }
   // Vitest can't interrupt synchronous code.
   expect(() => runInNewContext('classify()', { classify }, { timeout: 120_000 })).not.toThrow()
+})
+
+test.each([
+  'SELECT "a"."id" FROM "t" "a" WHERE ((("a"."id" = $1)) OR ((?))) LIMIT 1',
+  'SELECT COUNT(DISTINCT(?)) FROM t',
+  'SELECT a, (SELECT ?) FROM t WHERE (a, b) >= (1, 2) AND c = ( (3) )',
+])('parentheses leave a read plain, unless they call an unknown function: %s', (text) => {
+  const operands = ['1', 'f(1)', 'f (1)', '"f"(1)', 'f/* */(1)', 'f -- ,\n(1)', 'f # =\n(1)']
+  expect(operands.filter((operand) => isPlainRead(text.replace('?', operand)))).toEqual(['1'])
 })

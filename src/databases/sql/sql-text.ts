@@ -71,7 +71,7 @@ export function statementHead(text: string | null | undefined): string | undefin
 }
 
 const PLAIN_READ =
-  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|\((?<!\b(?:count|sum|min|max|avg|coalesce|lower|upper|now|cast|exists|any|select|from|join|on|as|in|where|and|or|not)\s*\()|;\s*\S))/i
+  /^\s*(?:select|show)\b(?![\s\S]*(?:\b(?:for|into|lock)\b|\((?<![(,=<>] *\()(?<!\b(?:distinct|count|sum|min|max|avg|coalesce|lower|upper|now|cast|exists|any|select|from|join|on|as|in|where|and|or|not)\s*\()|;\s*\S))/i
 
 /** Whether this is a query without locks or unknown functions, which a rollback does not affect. */
 export function isPlainRead(text = ''): boolean {
