@@ -135,6 +135,17 @@ describe('a connection of mysql2', { tags: ['mariadb'] }, () => {
     expect(await world.notes(`${way}:`)).toEqual([`${way}: stranger`])
   })
 
+  test('stays out of the original pool, even if a helper releases it there', async () => {
+    const { pool, database } = world.callbacks()
+    const run = world.concordat.transaction(async () => {
+      pool.releaseConnection(await take(database.pool))
+      await outside(() => database.pool.promise().query(insert('beside a helper')))
+      throw fail
+    })
+    await expect(run).rejects.toBe(fail)
+    expect(await world.notes('beside a helper')).toHaveLength(1)
+  })
+
   test('calls back in its transaction', async () => {
     const [{ database }, flights] = [world.callbacks(), world.pg().database]
     const run = world.concordat.transaction(async (tx) => {

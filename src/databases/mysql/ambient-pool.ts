@@ -10,6 +10,7 @@ import {
   callbackOf,
   callSite,
   facade,
+  intercept,
   LENDABLE,
   type Lender,
   type Loan,
@@ -72,7 +73,20 @@ function promisePool(pool: PromisePoolShape, core: CorePool, lender: MysqlLender
   return facade(pool, { query: statement('query'), execute: statement('execute'), getConnection, pool: core })
 }
 
+const guardedPools = new WeakSet<CorePool>()
+
+/** The pool would list a branch's connection as free, and give it to another caller. Its helpers bypass the wrapper. */
+function guardRelease(pool: CorePool): void {
+  if (guardedPools.has(pool)) return
+  guardedPools.add(pool)
+  intercept(pool, 'releaseConnection', (args, release) => {
+    const connection = args[0] as CoreConnectionShape & { readonly [LENDABLE]?: unknown }
+    return connection[LENDABLE] === undefined ? release() : connection.release()
+  })
+}
+
 function corePool(pool: CorePool, lender: MysqlLender): CorePool {
+  guardRelease(pool)
   const lend = lending(lentConnection)
   const own = {
     query: (...args: unknown[]): unknown => {
@@ -93,9 +107,7 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
       if (tx === undefined) return pool.getConnection(...bindCallback(args))
       return withCallback(callbackOf(args), async () => lend(await borrow(tx, lender)))
     },
-    // The pool would list a branch's connection as free, and give it to another caller.
-    releaseConnection: (connection: CoreConnectionShape & { readonly [LENDABLE]?: unknown }): unknown =>
-      connection[LENDABLE] === undefined ? pool.releaseConnection(connection) : connection.release(),
+    releaseConnection: (connection: CoreConnectionShape): unknown => pool.releaseConnection(connection),
     promise: (...args: unknown[]): unknown => promisePool(pool.promise(...args), self, lender),
     get config(): unknown {
       const { config } = pool
