@@ -128,13 +128,17 @@ describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
   })
 
   test('refuses another session, and what is not an open connection of a known version', async () => {
-    const { connection, Guest, concordat } = await open(shops)
+    const { ordersUrl, connection, Guest, concordat } = await open(shops)
     const session = await connection.startSession()
     const foreign = concordat.transaction(() => new Guest().save({ session }).catch(() => {}))
     await expect(foreign).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
     await session.endSession()
     const wrap = (given: unknown) => () => mongooseDatabase(given as never, { name: 'orders' })
     expect(wrap(mongoose)).toThrow('needs an open connection')
+    const opening = mongoose.createConnection(ordersUrl, { monitorCommands: true })
+    const opened = opening.asPromise().then(() => opening.close())
+    expect(wrap(opening)).toThrow('needs an open connection')
+    await opened
     expect(wrap(connection.getClient())).toThrow('needs a connection of Mongoose')
     expect(wrap({ getClient() {}, base: Object.create(mongoose, { version: { value: '7.8.0' } }) })).toThrow(
       'got 7.8.0',

@@ -61,7 +61,8 @@ export function mongooseDatabase<Session extends MongoSessionShape>(
     throw new DriverMissingError('mongooseDatabase() needs a connection of Mongoose, or the mongoose module')
   assertSupportedMongoose(library)
   const client = (own as MongooseConnectionShape<Session>).getClient()
-  if (!client)
+  // The client exists before the connection is open. Mongoose 8 would buffer writes until then, and send them outside the transaction.
+  if (!client || !own.db)
     throw new DriverMissingError(
       'mongooseDatabase() needs an open connection. Await mongoose.connect() or connection.asPromise() first',
     )
