@@ -309,6 +309,41 @@ for (const server of SERVERS) {
       expect(await balances()).toEqual([80, 100])
     })
 
+    test.for(
+      Object.entries<(em: Manager, account: Account) => unknown>({
+        insert: (em) => em.persist(new Account()),
+        removal: (em, account) => em.remove(account),
+        change: async (em) => Object.assign(await em.findOneOrFail(Account, 1002), { balance: 0 }),
+        upsert: (em) => em.upsert(Account, { ...new Account(), id: 2000 }),
+      }),
+    )("P10: a failed nested method can't leave its %s in the EntityManager of its caller", async ([, work]) => {
+      const after = (method: typeof work) =>
+        transact(async () => {
+          const em = orm.em.fork()
+          const account = await em.findOneOrFail(Account, 1001)
+          account.balance -= 10
+          await runNested(async () => {
+            await method(em, account)
+            throw new Error('sold out')
+          }).catch(() => {})
+          await em.flush()
+        })
+      await expect(after(work)).rejects.toThrow('nested method')
+      await after((em) => em.getReference(Account, 1002))
+      expect(await balances()).toEqual([90, 100])
+    })
+
+    test('P10: an aborted upsert does not stay in the identity map', async () => {
+      const [em, row] = [orm.em.fork(), { ...new Account(), id: 2000 }]
+      for (const upsert of [() => em.upsert(Account, { ...row }), () => em.upsertMany(Account, [{ ...row }])]) {
+        await abort(upsert)
+        expect(await em.findOne(Account, 2000)).toBeNull()
+      }
+      await em.findOneOrFail(Account, 1001)
+      await abort(() => em.upsert(Account, { ...row, id: 1001, balance: 0 }))
+      await expect(transact(() => debit(em))).rejects.toMatchObject(refusal('out of date'))
+    })
+
     const openStrict = async () =>
       new Concordat({ decideIn: await mikroOrm(orm, { name: `mikro-${server}` }), create: true, strict: true })
 

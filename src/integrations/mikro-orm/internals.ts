@@ -35,6 +35,8 @@ export interface Manager {
   getMetadata(): Iterable<{ readonly prototype?: object }>
   flush(): Promise<void>
   rollback(): Promise<void>
+  upsert(...args: unknown[]): Promise<Entity>
+  upsertMany(...args: unknown[]): Promise<Entity[]>
   refresh(entity: Entity, options?: unknown): Promise<unknown>
   transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown>
 }

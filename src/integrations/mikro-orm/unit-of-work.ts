@@ -40,8 +40,12 @@ interface Use {
   /** The entities that it had before, and whether each was initialized. */
   readonly older: ReadonlyMap<Entity, boolean>
   readonly flushed: Set<Entity>
+  /** The nested transactions that have used it, other than `scope`. */
+  readonly guests: WeakSet<object>
   /** The queued entities that need no flush: those from before the attempt, or from before its last `em.rollback()`. */
   exempt: ReadonlySet<Entity>
+  /** Why the rollback of a nested transaction has made it unusable. */
+  refusal?: Error
 }
 
 const uses = new WeakMap<Manager, Use>()
@@ -64,7 +68,7 @@ const AROUND =
   'an EntityManager of MikroORM is in a transaction that began outside of concordat.transaction(), so the two would not commit together; ' +
   'call concordat.transaction() first and begin the other transaction inside it'
 const UNDONE =
-  'the rollback of a nested method undid a flush of an EntityManager of MikroORM that other code of the transaction uses too; ' +
+  'a nested method was rolled back after it had changed or flushed an EntityManager of MikroORM that other code of the transaction uses too; ' +
   'call em.fork() in the method'
 const LATE =
   'an EntityManager of MikroORM was used by code whose transaction has already failed, and a later flush would commit that work; ' +
@@ -97,6 +101,14 @@ export function protectManagers(root: Manager, name: string): void {
       return super.rollback()
     }
 
+    override upsert(...args: unknown[]): Promise<Entity> {
+      return upserting(this, () => super.upsert(...args))
+    }
+
+    override upsertMany(...args: unknown[]): Promise<Entity[]> {
+      return upserting(this, () => super.upsertMany(...args))
+    }
+
     override async refresh(entity: Entity, options?: unknown): Promise<unknown> {
       const result = await super.refresh(entity, options)
       if (!isRemoved(contextOf(this, false), entity)) unflushed.delete(entity)
@@ -109,8 +121,7 @@ export function protectManagers(root: Manager, name: string): void {
       if (tx !== undefined && LEAVING.includes(propagation))
         throw refuseUnsafe(tx, `the propagation ${propagation} of MikroORM would leave the transaction; use outside()`)
       // The fork starts with this one's entities, and hands its own back.
-      const em = contextOf(this, false)
-      if (!em.global || em.config.get('allowGlobalContext')) claim(em)
+      claimContext(this)
       return super.transactional(work, options)
     }
   }
@@ -123,13 +134,31 @@ export function protectManagers(root: Manager, name: string): void {
   else subscribers.add(subscriber)
 }
 
+/** For the methods that MikroORM allows on the global `EntityManager`, which `observingUses` does not report. */
+function claimContext(self: Manager): Use | undefined {
+  const em = contextOf(self, false)
+  return !em.global || em.config.get('allowGlobalContext') ? claim(em) : undefined
+}
+
+/** An upsert writes at once, and puts its entities into the identity map. */
+async function upserting<T extends Entity | Entity[]>(self: Manager, upsert: () => Promise<T>): Promise<T> {
+  const use = claimContext(self)
+  const result = await upsert()
+  if (use !== undefined) noteWritten(use, [result].flat() as Entity[])
+  return result
+}
+
 function claim(em: Manager): Use | undefined {
   const tx = ambientTransaction()
   if (tx?.hasFailed === true) throw new UnsafeCallError(LATE)
   if (tx?.hooks === undefined) return undefined
   tx.checkScope?.()
   const last = uses.get(em)
-  if (last?.tx === tx) return last
+  if (last?.tx === tx) {
+    if (last.refusal !== undefined) throw last.refusal
+    watchGuest(em, last)
+    return last
+  }
   if (last?.tx.transaction !== undefined || flushesOutside.get(em)) throw refuseUnsafe(tx, SHARED)
   const entities = freshEntitiesOf(em, tx)
   // An attempt that failed before it called the EntityManager may have changed an entity too.
@@ -140,12 +169,40 @@ function claim(em: Manager): Use | undefined {
   for (const entity of entities.filter(isNew).filter(isFirstUse))
     drafts.set(entity, { txid: tx.txid, content: contentOf(entity) })
   const older = new Map(entities.map((entity) => [entity, isInitialized(entity)]))
-  const use: Use = { tx, scope: tx.scope, older, flushed: new Set(), exempt: new Set(queuedIn(em)) }
+  const use: Use = {
+    tx,
+    scope: tx.scope,
+    older,
+    flushed: new Set(),
+    guests: new WeakSet(),
+    exempt: new Set(queuedIn(em)),
+  }
   uses.set(em, use)
   tx.hooks.restoreOnFailure(() => invalidate(em, use))
   if (isSeparate(em.getTransactionContext(), tx)) throw refuseUnsafe(tx, AROUND)
   if (tx.isStrict === true) requireFlush(em, use)
   return use
+}
+
+/** The caller of a nested method would flush what the method leaves behind after its rollback. */
+function watchGuest(em: Manager, use: Use): void {
+  const { tx, scope, guests } = use
+  if (tx.scope === undefined || tx.scope === scope || guests.has(tx.scope)) return
+  guests.add(tx.scope)
+  const queued = new Set(queuedIn(em))
+  const before = new Map(changedIn(em).map((entity) => [entity, contentOf(entity)]))
+  const isUntouched = (entity: Entity): boolean => isSameContent(before.get(entity) ?? [], contentOf(entity))
+  tx.hooks?.restoreOnFailure(() => {
+    if (!queuedIn(em).every((entity) => queued.has(entity)) || !changedIn(em).every(isUntouched)) refuseUndone(use)
+  })
+}
+
+function refuseUndone(use: Use): void {
+  use.refusal = refuseUnsafe(use.tx, UNDONE)
+}
+
+function changedIn(em: Manager): readonly Entity[] {
+  return entitiesOf(em).filter((entity) => isNew(entity) || isDirty(em, entity))
 }
 
 /** A changed property does not count, because programs also change entities only to display them. */
@@ -167,29 +224,37 @@ function queuedIn(em: Manager): readonly Entity[] {
 function noteFlush(em: Manager): void {
   const use = claim(em)
   if (use === undefined) return
-  const { tx } = use
-  freshEntitiesOf(em, tx)
-  // The flush may include changes that the caller of the nested transaction made, and would not be repeated after a rollback.
-  if (tx.scope !== undefined && tx.scope !== use.scope) tx.hooks?.restoreOnFailure(() => refuseUnsafe(tx, UNDONE))
+  freshEntitiesOf(em, use.tx)
   const work = em.getUnitOfWork(false)
-  for (const { entity } of work.getChangeSets()) use.flushed.add(entity)
-  for (const { owner } of work.getCollectionUpdates()) use.flushed.add(owner)
+  const owners = work.getCollectionUpdates().map(({ owner }) => owner)
+  noteWritten(use, [...work.getChangeSets().map(({ entity }) => entity), ...owners])
+}
+
+function noteWritten(use: Use, entities: readonly Entity[]): void {
+  const { tx, scope, flushed } = use
+  // The write may include changes that the caller of the nested transaction made, and would not be repeated after a rollback.
+  if (tx.scope !== undefined && tx.scope !== scope) tx.hooks?.restoreOnFailure(() => refuseUndone(use))
+  for (const entity of entities) flushed.add(entity)
 }
 
 function freshEntitiesOf(em: Manager, tx: AmbientTransaction): readonly Entity[] {
-  const entities = collectionsOf(em).flatMap((collection) => [...collection])
+  const entities = entitiesOf(em)
   if (entities.some((entity) => stale.has(entity))) throw refuseUnsafe(tx, STALE)
   return entities
 }
 
 function hasStaleChanges(em: Manager): boolean {
-  const entities = collectionsOf(em).flatMap((collection) => [...collection])
+  const entities = entitiesOf(em)
   return entities.some((entity) => unflushed.has(entity) && (isRemoved(em, entity) || isDirty(em, entity)))
 }
 
 function isRemoved(em: Manager, entity: Entity): boolean {
   const work = em.getUnitOfWork(false)
   return work.getRemoveStack().has(entity) || work.getOrphanRemoveStack().has(entity)
+}
+
+function entitiesOf(em: Manager): readonly Entity[] {
+  return collectionsOf(em).flatMap((collection) => [...collection])
 }
 
 function collectionsOf(em: Manager): readonly ReturnType<UnitOfWork['getIdentityMap']>[] {
