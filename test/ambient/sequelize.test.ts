@@ -1,4 +1,4 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
@@ -67,6 +67,27 @@ const IDIOMS: Readonly<Record<string, (account: Untyped, owner: Untyped) => Prom
 }
 
 describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['slow', 'mariadb'] }, (dialect) => {
+  test('P10: an inner transaction may undo its own writes, but not a parallel one of the outer transaction', async () => {
+    const { sequelize, Owner } = await open(dialect)
+    const beside = (other: (transaction: Transaction) => Promise<unknown>) =>
+      world.concordat.transaction(() =>
+        sequelize.transaction(async (transaction) => {
+          const parallel = AsyncResource.bind(() => other(transaction))
+          const inner = sequelize.transaction({ transaction }, async () => {
+            await Owner.create({ name: 'undone' }, { transaction })
+            await parallel()
+            throw new Error('sold out')
+          })
+          await expect(inner).rejects.toThrow('sold out')
+          await Owner.create({ name: 'kept' }, { transaction })
+        }),
+      )
+    const write = beside((transaction) => Owner.create({ name: 'parallel' }, { transaction }))
+    await expect(write).rejects.toThrow('also undid')
+    await beside((transaction) => Owner.count({ transaction }))
+    expect(await Owner.findAll()).toMatchObject([{ name: 'kept' }])
+  })
+
   test('P10: a retried transaction stores what a single run stores, and a failed one leaves its instances as they were', async () => {
     const { Account, Owner } = await open(dialect)
     // MariaDB returns JSON as a string.

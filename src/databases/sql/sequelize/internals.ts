@@ -1,6 +1,7 @@
 // Every private member of Sequelize that a participant uses. Tested with 6.37.
 import type { AmbientTransaction } from '../ambient/ambient-transaction.ts'
 import { ambientTransaction } from '../ambient/context.ts'
+import { owningSavepoints } from '../ambient/savepoint-owners.ts'
 import { interceptMethods, missingMember, observeMethod } from '../orm-objects/intercept.ts'
 import type { Connection, ConnectionSource } from '../orm-objects/pool-over.ts'
 import { Restorer } from '../orm-objects/restorer.ts'
@@ -144,6 +145,7 @@ export function overrideConnections(
 /** Makes the instances and transactions of `sequelize` follow the outcome of the surrounding transaction. */
 export function protect(sequelize: SequelizeShape): void {
   withoutTemporaryFunctions(sequelize.connectionManager as ConnectionManager)
+  if (!participants.has(sequelize)) guardInnerTransactions(sequelize)
   participants.add(sequelize)
   const library = sequelize.constructor as unknown as Library
   if (adapted.has(library.Model)) return
@@ -151,6 +153,13 @@ export function protect(sequelize: SequelizeShape): void {
   restoreInstances(library.Model.prototype)
   adaptTransactions(library.Transaction.prototype)
   adaptFindOrCreate(library.Model)
+}
+
+/** An inner transaction is a savepoint on its parent's connection, so its rollback would also undo parallel writes there. */
+function guardInnerTransactions(sequelize: SequelizeShape): void {
+  interceptMethods(sequelize, ['transaction'], (_, call, [options, work]) =>
+    typeof work === 'function' && owners.has(Object(options).transaction) ? owningSavepoints(call) : call(),
+  )
 }
 
 function restoreInstances(model: object): void {
