@@ -32,7 +32,7 @@ export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './ambien
 export { owningSavepoints } from './ambient/savepoint-owners.ts'
 export { type Savepoint, withOuter } from './ambient/savepoints.ts'
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
-export { LENDABLE, type Lendable, refuseCall, sessionGate } from './ambient/statement-gate.ts'
+export { LENDABLE, type Lendable, refuseCall, refuseForeignWrite, sessionGate } from './ambient/statement-gate.ts'
 export { StreamWatch } from './ambient/stream-watch.ts'
 export {
   inTrackedScope,
@@ -197,5 +197,5 @@ export type { Frequent, Send, SqlResult, Value } from './tables/statement.ts'
 export { filled, frequent, numbered, textOf } from './tables/statement.ts'
 export { TableLocation } from './tables/table-location.ts'
 export { databaseOption, tableOptions } from './tables/table-options.ts'
-export { refuseForeignWrite, warnOfAbandonedWork, warnOnce } from './warn-once.ts'
+export { warnOfAbandonedWork, warnOnce } from './warn-once.ts'
 export { SessionUse, writeBatch } from './write-batch.ts'

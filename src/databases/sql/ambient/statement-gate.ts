@@ -1,3 +1,4 @@
+import type { Gid, Txid } from '../../../base/index.ts'
 import type { Sender, StatementQueue } from '../statement-queue.ts'
 import { warnOnce } from '../warn-once.ts'
 import { refuseUnsafe } from './ambient-transaction.ts'
@@ -105,6 +106,18 @@ export function refuseForeign(queue: StatementQueue, isAfterBegin: boolean): Err
   if (isAfterBegin && surroundingTxid() === undefined) return undefined
   const message = `this connection to "${queue.resource}" belongs to another transaction; take a new one, or begin a new transaction of the ORM`
   return isAfterBegin || tx.isStrict === true ? refuseUnsafe(tx, message) : void warnOnce(message)
+}
+
+/**
+ * As `refuseForeign`, for a participant without SQL.
+ *
+ * @param owner the branch that gets the write, or its transaction
+ */
+export function refuseForeignWrite(participant: string, owner: Gid | Txid): Error | undefined {
+  const tx = ambientTransaction()
+  if (tx?.transaction === undefined || owner.includes(tx.txid)) return undefined
+  const message = `this session of "${participant}" belongs to another transaction, so its write would not commit with this one; call tx.enlist() again`
+  return tx.isStrict === true ? refuseUnsafe(tx, message) : void warnOnce(message)
 }
 
 /**
