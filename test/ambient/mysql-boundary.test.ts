@@ -36,6 +36,10 @@ const SCHEMA = `
   CREATE PROCEDURE begins() START TRANSACTION;
   CREATE PROCEDURE commits() COMMIT;
   CREATE PROCEDURE commits_and_fails() BEGIN COMMIT; SELECT nonsense; END;
+  CREATE PROCEDURE books(fails bool) BEGIN
+    DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0;
+    START TRANSACTION; INSERT INTO t (id) VALUES (1); IF fails THEN ROLLBACK; ELSE COMMIT; END IF;
+  END;
   CREATE PROCEDURE hides() BEGIN DECLARE CONTINUE HANDLER FOR 1213 DO 0; UPDATE rivals SET n = n + 1 WHERE id = 2; END;
   CREATE PROCEDURE computes() BEGIN CREATE TEMPORARY TABLE sums (id int) ENGINE = MEMORY; INSERT INTO sums VALUES (1); END`
 
@@ -321,6 +325,17 @@ eachProduct(
       const error = await locally((client) => Promise.allSettled([client.query(sql), client.query(INSERT, [1])]))
       expect(error).toMatchObject(ESCAPED)
       expect(await ids()).toEqual([])
+    })
+
+    test("P10: a branch aborts if a procedure's handler has hidden the refusal of its ROLLBACK", async () => {
+      const { hotels } = open()
+      expect(await errorOf(() => hotels.execute('CALL books(?)', [true]))).toMatchObject({ cause: UNSAFE })
+      const branch = await hotels.begin(newIdentity())
+      await branch.session.query('CALL books(true)')
+      expect(await branch.prepare().finally(() => branch.abort())).toMatchObject({ kind: 'abort', cause: UNSAFE })
+      expect(await ids()).toEqual([])
+      expect(await errorOf(() => hotels.query('CALL books(false); SAVEPOINT s; ROLLBACK TO s'))).toBeUndefined()
+      expect(await ids()).toEqual([1])
     })
 
     test('P10: nothing is sent behind a stream that ends the XA transaction', async () => {

@@ -120,6 +120,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     const { whyNotPrepare, access, identity, isMariadb, hasServerSessionId } = this.#own
     if (whyNotPrepare !== undefined)
       return { kind: 'abort', cause: new ResourceMisconfiguredError(access.resource, whyNotPrepare) }
+    const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find())
+    if (hidden !== undefined) return { kind: 'abort', cause: hidden }
     const prepare = `XA PREPARE ${this.#xid}`
     // A proxy may take MariaDB's compound statement for the beginning of a transaction.
     if (held.allowsMultipleStatements || (isMariadb && hasServerSessionId)) {
@@ -164,6 +166,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async commitOnePhase(held: MysqlPooledSession<unknown>): Promise<undefined> {
+    const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find())
+    if (hidden !== undefined) throw new BranchAbortedError(this.#own.gid, { cause: hidden })
     const cause =
       this.#own.queue.work.mayHaveWritten && !this.#isDeciding ? await this.writeWitness(held, 'alone') : undefined
     if (cause !== undefined) throw new BranchAbortedError(this.#own.gid, { cause })

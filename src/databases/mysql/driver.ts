@@ -31,6 +31,7 @@ import type {
   Row,
   Run,
 } from './shapes.ts'
+import type { HiddenRollbacks } from './statements/hidden-rollbacks.ts'
 import { okPacketsIn } from './statements/session-status.ts'
 import { SENDER, StatementSender } from './statements/statement-sender.ts'
 import { type WatchedPool, WatchedSession, watchPool } from './watched-session.ts'
@@ -45,6 +46,8 @@ export interface MysqlPooledSession<Client> extends ApplicationSession {
   readonly syntax: Syntax
   /** See `SessionStatus`. */
   readonly reportedChanges: number
+  /** Defined once the transaction has called a procedure. */
+  readonly hiddenRollbacks: HiddenRollbacks | undefined
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
@@ -158,6 +161,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   get reportedChanges(): number {
     return this.#watched.status.reportedChanges
+  }
+
+  get hiddenRollbacks(): HiddenRollbacks | undefined {
+    return this.#sender?.hiddenRollbacks
   }
 
   get id(): string | undefined {

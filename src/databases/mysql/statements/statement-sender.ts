@@ -9,6 +9,7 @@ import {
 import { Errno, errnoOf, failsOnlyStatement, isStillRunning } from '../errors.ts'
 import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
+import { HiddenRollbacks } from './hidden-rollbacks.ts'
 import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
 import { watchInfile } from './stalled-streams.ts'
 import { isPlain } from './statement-text.ts'
@@ -54,6 +55,8 @@ export class StatementSender {
   readonly queue: StatementQueue
   /** A statement that still runs after its turn. It never rejects. */
   stream: Promise<void> | undefined
+  /** Undefined until the first CALL. */
+  hiddenRollbacks: HiddenRollbacks | undefined
   readonly #parts: Parts
   readonly #history: string[] = []
   #characters = 0
@@ -165,6 +168,7 @@ export class StatementSender {
   }
 
   #record(statements: readonly string[]): void {
+    this.hiddenRollbacks ??= HiddenRollbacks.before(statements, this.#parts.run)
     for (const statement of statements) {
       this.#characters += statement.length
       if (this.#characters <= HISTORY_CHARACTERS_MAX) this.#history.push(statement)

@@ -1,0 +1,43 @@
+import { toError } from '../../../base/index.ts'
+import { UnsafeCallError } from '../../sql/index.ts'
+import type { Run } from '../shapes.ts'
+
+const CALL = /^call\b/i
+
+/**
+ * P10: XA refuses a procedure's ROLLBACK. If a handler hides that error, the CALL succeeds with the writes that it meant to undo. Only the
+ * session's counter shows the attempt. It is compared at the end of the branch, because reading it would replace the CALL's warnings and
+ * its FOUND_ROWS().
+ */
+export class HiddenRollbacks {
+  readonly #run: Run
+  readonly #before: Promise<unknown>
+
+  private constructor(run: Run) {
+    this.#run = run
+    this.#before = this.#count()
+    // `find` reports the error, unless the branch aborts anyway.
+    this.#before.catch(() => {})
+  }
+
+  /** Call it just before the driver gets the statements. It keeps the order, so the counter is read first. */
+  static before(statements: readonly string[], run: Run): HiddenRollbacks | undefined {
+    return statements.some((statement) => CALL.test(statement)) ? new HiddenRollbacks(run) : undefined
+  }
+
+  /** @returns why the branch must not commit. Never rejects */
+  async find(): Promise<Error | undefined> {
+    try {
+      if ((await this.#before) === (await this.#count())) return undefined
+    } catch (error) {
+      return toError(error)
+    }
+    return new UnsafeCallError(
+      'a procedure tried to ROLLBACK, which an XA transaction does not allow; use SIGNAL or a savepoint in the procedure',
+    )
+  }
+
+  async #count(): Promise<unknown> {
+    return (await this.#run("SHOW SESSION STATUS LIKE 'Com_rollback'"))[0]?.Value
+  }
+}
