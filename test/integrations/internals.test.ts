@@ -51,6 +51,7 @@ function naming(path: string): RegExp {
 test.each([
   ...under('createQueryRunner.()', 'transactionDepth', 'isTransactionActive', 'isReleased'),
   ...under('createQueryRunner.()', 'broadcaster.broadcast', 'manager.connection'),
+  ...under('createQueryRunner.().broadcaster', 'broadcastBeforeInsertEvent', 'broadcastBeforeUpdateEvent'),
   'createQueryBuilder.().executeEntitiesAndRawResults',
   ...under('manager', 'save', 'remove', 'softRemove', 'recover', 'insert', 'upsert', 'merge'),
   'driver.master',

@@ -344,6 +344,28 @@ for (const server of SERVERS) {
       await expect(transact(() => debit(em))).rejects.toMatchObject(refusal('out of date'))
     })
 
+    test('P10: neither the identity map nor the result cache keeps a row that a nested method has undone', async () => {
+      await transact(async () => {
+        const em = orm.em.fork()
+        const find = () => em.findOne(Account, 2000, { cache: 600_000 })
+        await em.findOneOrFail(Account, 1001)
+        const nested = runNested(async () => {
+          await em.insert(Account, { ...new Account(), id: 2000 })
+          throw new Error(`found ${(await find())?.id}`)
+        })
+        await expect(nested).rejects.toThrow('found 2000')
+        expect(await find()).toBeNull()
+        await debit(em)
+      })
+    })
+
+    test('an upsert without the identity map may use the EntityManager of another transaction', async () => {
+      const em = orm.em.fork()
+      const upsert = () => em.upsert(Account, { ...new Account(), id: 2000 }, { disableIdentityMap: true })
+      await transact(() => debit(em).then(() => outside(() => transact(upsert))))
+      expect(await balances()).toEqual([90, 100, 100])
+    })
+
     const openStrict = async () =>
       new Concordat({ decideIn: await mikroOrm(orm, { name: `mikro-${server}` }), create: true, strict: true })
 

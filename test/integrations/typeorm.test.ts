@@ -95,6 +95,30 @@ for (const server of SERVERS) {
       expect(await names()).toEqual(['hash of secret'])
     })
 
+    test('the same holds for the values of a query builder or an update', async () => {
+      const hash = ({ entity }: { entity: unknown }) =>
+        void Object.assign(entity!, { name: `#${(entity as Order).name}` })
+      subscribe({ beforeInsert: hash, beforeUpdate: hash })
+      const [inserted, updated] = [{ name: 'first' }, { name: 'second' }]
+      await transact(() => orders.createQueryBuilder().insert().values(inserted).execute(), 1)
+      expect(await names()).toEqual(['#first'])
+      await transact(() => orders.update({ name: '#first' }, updated), 1)
+      expect(await names()).toEqual(['#second'])
+    })
+
+    test('P10: the result cache stores nothing that a transaction has read', async () => {
+      const cache = { connect() {}, disconnect() {}, getFromCache() {}, storeInCache: vi.fn() }
+      const { storeInCache } = cache
+      const caching = await open(server, { url: url(server), synchronize: false, cache: { provider: () => cache } })
+      onTestFinished(() => caching.destroy())
+      typeorm(caching, { name: `caching-${server}` })
+      const find = () => caching.manager.find(Order, { cache: 60_000 })
+      await abort(find)
+      expect(storeInCache).not.toHaveBeenCalled()
+      await abort(() => outside(find))
+      expect(storeInCache).toHaveBeenCalledOnce()
+    })
+
     const rename = (order: Order) => orders.save(Object.assign(order, { name: `${order.name}!` }))
     const OLDER_USES: Record<string, (older: Order, attempt: number) => unknown> = {
       'changes and saves it': rename,

@@ -26,7 +26,7 @@ export interface UnitOfWork {
 
 export interface Manager {
   readonly global: boolean
-  readonly config: { get(key: string): unknown }
+  readonly config: { get(key: string): unknown; getResultCacheAdapter(): object }
   getContext(validate?: boolean): Manager
   getUnitOfWork(useContext: false): UnitOfWork
   getTransactionContext(): object | undefined

@@ -4,6 +4,7 @@ import {
   ambientTransaction,
   isSameContent,
   refuseUnsafe,
+  skipCacheWrites,
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { isSeparate } from './connection.ts'
@@ -80,6 +81,7 @@ const STALE =
 /** Protects the global `EntityManager` and its future forks, which MikroORM creates with the same constructor. */
 export function protectManagers(root: Manager, name: string): void {
   names.set(root.config, name)
+  skipCacheWrites(root.config.getResultCacheAdapter(), 'set')
   class EntityManager extends observingUses(root, claim) {
     override async flush(): Promise<void> {
       const em = contextOf(this, true)
@@ -102,11 +104,11 @@ export function protectManagers(root: Manager, name: string): void {
     }
 
     override upsert(...args: unknown[]): Promise<Entity> {
-      return upserting(this, () => super.upsert(...args))
+      return upserting(this, args[2], () => super.upsert(...args))
     }
 
     override upsertMany(...args: unknown[]): Promise<Entity[]> {
-      return upserting(this, () => super.upsertMany(...args))
+      return upserting(this, args[2], () => super.upsertMany(...args))
     }
 
     override async refresh(entity: Entity, options?: unknown): Promise<unknown> {
@@ -141,7 +143,12 @@ function claimContext(self: Manager): Use | undefined {
 }
 
 /** An upsert writes at once, and puts its entities into the identity map. */
-async function upserting<T extends Entity | Entity[]>(self: Manager, upsert: () => Promise<T>): Promise<T> {
+async function upserting<T extends Entity | Entity[]>(
+  self: Manager,
+  options: unknown,
+  upsert: () => Promise<T>,
+): Promise<T> {
+  if (Object(options).disableIdentityMap ?? self.config.get('disableIdentityMap')) return upsert()
   const use = claimContext(self)
   const result = await upsert()
   if (use !== undefined) noteWritten(use, [result].flat() as Entity[])
@@ -189,11 +196,13 @@ function watchGuest(em: Manager, use: Use): void {
   const { tx, scope, guests } = use
   if (tx.scope === undefined || tx.scope === scope || guests.has(tx.scope)) return
   guests.add(tx.scope)
-  const queued = new Set(queuedIn(em))
+  const [older, queued] = [new Set(entitiesOf(em)), new Set(queuedIn(em))]
   const before = new Map(changedIn(em).map((entity) => [entity, contentOf(entity)]))
   const isUntouched = (entity: Entity): boolean => isSameContent(before.get(entity) ?? [], contentOf(entity))
   tx.hooks?.restoreOnFailure(() => {
     if (!queuedIn(em).every((entity) => queued.has(entity)) || !changedIn(em).every(isUntouched)) refuseUndone(use)
+    // It may have loaded rows that its rollback has undone.
+    detachAdded(em, older)
   })
 }
 
@@ -271,6 +280,10 @@ function invalidate(em: Manager, use: Use): void {
     if (isRemoved(em, entity) || isDirty(em, entity)) unflushed.add(entity)
     if (unflushed.has(entity) || isInitialized(entity) !== wasInitialized) stale.add(entity)
   }
+  detachAdded(em, older)
+}
+
+function detachAdded(em: Manager, older: { has(entity: Entity): boolean }): void {
   for (const collection of collectionsOf(em)) {
     for (const entity of [...collection].filter((each) => !older.has(each))) {
       collection.delete(entity)

@@ -3,6 +3,7 @@ import {
   type AmbientTransaction,
   ambientTransaction,
   DriverMissingError,
+  interceptMethods,
   LENDABLE,
   type Method,
   missingMember,
@@ -30,9 +31,12 @@ interface Source {
 /** The methods of an `EntityManager` that change the entities they get. Query builders store generated values with `merge`. */
 export const CHANGING = ['save', 'remove', 'softRemove', 'recover', 'insert', 'upsert', 'merge']
 
+const BEFORE_WRITE = ['broadcastBeforeInsertEvent', 'broadcastBeforeUpdateEvent']
+
 /** `databaseConnection` and its promise exist only once a runner connects, so they rely on the version. */
 const SHAPE = {
   'runner.broadcaster.broadcast': 'function',
+  ...Object.fromEntries(BEFORE_WRITE.map((method) => [`runner.broadcaster.${method}`, 'function'])),
   'runner.manager.connection': 'object',
   'runner.transactionDepth': 'number',
   'runner.isTransactionActive': 'boolean',
@@ -54,6 +58,14 @@ export function assertSupported(source: Source, poolKey: string): void {
   const shape = { ...SHAPE, [`source.driver.${poolKey}`]: 'object' }
   const missing = missingMember({ source, runner, builder }, shape)
   if (missing !== undefined) throw unsupported(`another version, without ${missing}`)
+}
+
+/** Reports the values of an insert or an update before listeners can change them. Those of a query builder pass no `EntityManager`. */
+export function beforeListeners(runner: Runner, observer: (values: unknown, metadata: unknown) => void): void {
+  interceptMethods(runner.broadcaster, BEFORE_WRITE, (_, call, [, metadata, values]) => {
+    observer(values, metadata)
+    return call()
+  })
 }
 
 /** TypeORM refuses a pessimistic lock outside of its own transactions. A branch holds the lock just as well. */

@@ -8,10 +8,18 @@ import {
   owningSavepoints,
   type Resource,
   refuseUnsafe,
+  skipCacheWrites,
 } from '../../databases/sql/index.ts'
 import { noteLoads, noteSave, refuseOlder } from './entity-origins.ts'
 import { type Entities, type EntityMetadata, isObject, reachedFrom, restoreOnFailure } from './entity-snapshots.ts'
-import { assertSupported, CHANGING, permitLocks, type Runner, withDeferredEvents } from './internals.ts'
+import {
+  assertSupported,
+  beforeListeners,
+  CHANGING,
+  permitLocks,
+  type Runner,
+  withDeferredEvents,
+} from './internals.ts'
 import { assertTransactionalJoined, noteDataSource } from './transactional.ts'
 
 /** A `DataSource` of TypeORM 0.3 or 1. */
@@ -30,6 +38,7 @@ interface Source extends TypeOrmDataSource {
   /** The pool is `master` for PostgreSQL, and `pool` for MySQL. */
   readonly driver: { master?: object; pool?: object; readonly poolCluster?: object }
   readonly manager: object
+  readonly queryResultCache?: object
   readonly subscribers: readonly { afterTransactionCommit?: unknown; afterTransactionRollback?: unknown }[]
   readonly entityMetadatas: readonly EntityMetadata[]
   createQueryBuilder(): object
@@ -79,6 +88,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
     if (tx !== undefined) assertTransactionalJoined(tx, source)
     // A replica has neither the transaction's writes nor its locks.
     const runner = createQueryRunner(tx === undefined ? mode : 'master')
+    beforeListeners(runner, restoreValues)
     const hasSubscriber = source.subscribers.some(
       (each) => each.afterTransactionCommit ?? each.afterTransactionRollback,
     )
@@ -87,6 +97,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
   protectManagers(source)
   noteLoads(source.entityMetadatas)
   permitLocks(source)
+  if (source.queryResultCache !== undefined) skipCacheWrites(source.queryResultCache, 'storeInCache')
   noteDataSource(source, resource.name)
   participants.set(source, resource)
   return resource
@@ -138,6 +149,11 @@ function protectManagers(source: Source): void {
   const createEntityManager = source.createEntityManager.bind(source)
   source.createEntityManager = (runner) => Object.setPrototypeOf(createEntityManager(runner), protecting)
   Object.setPrototypeOf(source.manager, protecting)
+}
+
+function restoreValues(values: unknown, metadata: unknown): void {
+  const hooks = ambientTransaction()?.hooks
+  if (hooks !== undefined && isObject(values)) restoreOnFailure(hooks, new Map([[values, metadata as EntityMetadata]]))
 }
 
 function entitiesIn(source: Source, args: readonly unknown[]): Entities {

@@ -1,4 +1,4 @@
-import { ambience } from '../ambient/context.ts'
+import { ambience, ambientTransaction } from '../ambient/context.ts'
 
 /** Replaces a call. `call` runs the original method, with the same arguments unless it gets others. */
 export type Interceptor<Self> = (self: Self, call: (args?: unknown[]) => unknown, args: unknown[]) => unknown
@@ -17,6 +17,11 @@ export function interceptMethods<Self>(
     }
     Reflect.set(owner, key, intercepted)
   }
+}
+
+/** P10: a result cache would keep the rows of an aborted transaction, and a retry would take them for stored ones. */
+export function skipCacheWrites(cache: object, method: string): void {
+  interceptMethods(cache, [method], (_, call) => (ambientTransaction() === undefined ? call() : Promise.resolve()))
 }
 
 /** Reports each call of a method, also outside of transactions. */
