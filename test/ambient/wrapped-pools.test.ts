@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { promisify } from 'node:util'
 import knex from 'knex'
 import { CompiledQuery, type DatabaseConnection, Kysely, MysqlDialect, PostgresDialect, sql } from 'kysely'
@@ -468,5 +469,24 @@ testEach(['pg', 'callbacks', 'promises'] as const, (driver) => (driver === 'pg' 
     expect(await world.notes(`${driver} helper`)).toEqual([`${driver} helper audit`])
     await transaction(work)
     expect(await world.notes(`${driver} helper`)).toHaveLength(5)
+  },
+)
+
+testEach(['pg', 'callbacks'] as const, (driver) => (driver === 'pg' ? [] : ['mariadb']))(
+  'P10: a helper that releases its raw connection does not give the branch to another request (%s)',
+  async (driver) => {
+    const { pool, database } = world[driver]()
+    const query = (text: string): Promise<unknown> => {
+      const send = Reflect.get(database.pool as object, 'query').bind(database.pool, text)
+      return driver === 'pg' ? send() : promisify(send)()
+    }
+    const acquired = once(pool, 'acquire')
+    await aborted(async () => {
+      await query('SELECT 1')
+      const [raw] = await acquired
+      raw.release()
+      await outside(() => query(`INSERT INTO notes VALUES ('${driver} after release')`))
+    })
+    expect(await world.notes(`${driver} after release`)).toHaveLength(1)
   },
 )

@@ -7,6 +7,7 @@ import {
   mayCancel,
   releaseAfter,
   SessionUse,
+  takeRelease,
   warnOfAbandonedWork,
 } from '../sql/index.ts'
 import { sendText } from './commands.ts'
@@ -122,6 +123,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   readonly #core: CoreConnectionShape
   readonly #watched: WatchedSession
   readonly #killer: Killer
+  readonly #release: CoreConnectionShape['release']
   readonly #clock: Clock
   readonly #use = new SessionUse()
   /** Concordat's latest statement, until the server has answered it. Empty if its text is unknown. */
@@ -143,6 +145,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     this.#core.on('error', this.#lose)
     this.#watched = WatchedSession.of(this.#core, pool)
     this.#watched.isHeld = true
+    this.#release = takeRelease(this.#core)
   }
 
   /** Whether `clean` has nothing to do. */
@@ -279,6 +282,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     this.#watched.watch.branch = undefined
     Reflect.set(this.#core, SENDER, undefined)
     this.#core.removeListener('error', this.#lose)
+    this.#core.release = this.#release
     this.#core.release()
   }
 

@@ -145,6 +145,7 @@ export {
   mayCancel,
   type PooledSession,
   releaseAfter,
+  takeRelease,
   withSession,
   withSessionTimeout,
 } from './pooled-session.ts'

@@ -245,3 +245,15 @@ export function withSessionTimeout<S extends Closable, T>(
     return new Error(`no answer within ${limitMs} ms`)
   })
 }
+
+/**
+ * P10: a helper that has the raw connection could release it, and the pool would give the open branch to another request. So its
+ * `release` does nothing until the session puts the result back.
+ */
+export function takeRelease<Connection extends { release(): void }>(connection: Connection): Connection['release'] {
+  const { release } = connection
+  connection.release = keep
+  return release
+}
+
+function keep(): void {}

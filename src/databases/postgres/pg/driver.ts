@@ -18,6 +18,7 @@ import {
   mayCancel,
   SessionUse,
   type StatementQueue,
+  takeRelease,
   warnOfAbandonedWork,
 } from '../../sql/index.ts'
 import { requestCancel } from '../cancel-request.ts'
@@ -81,6 +82,7 @@ function acquire<Client>(pool: PgPoolShape, clock: Clock, replaced = 0): Promise
 class PgSession<Client> implements DriverSession<Client> {
   readonly #client: PgClientShape
   readonly #pool: PgPoolShape
+  readonly #release: PgClientShape['release']
   readonly #clock: Clock
   readonly #watch: ConnectionWatch<PgClientShape>
   readonly #waits: { readonly count: number } | undefined
@@ -99,6 +101,7 @@ class PgSession<Client> implements DriverSession<Client> {
     this.#client = client
     this.#clock = clock
     this.#pool = pool
+    this.#release = takeRelease(client)
     this.#watch = ConnectionWatch.start(client, pool, PG_CLIENTS)
     // pg-native prints warnings, and does not pass them on.
     if (client.native === undefined) this.#waits = cancelledWaits.get(client) ?? countCancelledWaits(client)
@@ -205,6 +208,7 @@ class PgSession<Client> implements DriverSession<Client> {
     if (isReadOnly(this.#queue?.work.poisonedBy) || this.#queue?.hasFailedToOpen === true) return this.discard()
     this.#use.end()
     this.#watch.branch = undefined
+    this.#client.release = this.#release
     this.#client.release()
     // Only now has the pool attached its own listener again.
     this.#client.removeListener('error', this.#onError)
@@ -222,6 +226,7 @@ class PgSession<Client> implements DriverSession<Client> {
       if (isBusy) destroySocket(client)
       else this.#clock.after(CANCEL_MS_MAX, () => destroySocket(client))
       // Our listener stays on: a late error of a closed connection must not end the process.
+      client.release = this.#release
       client.release(lost ?? true)
     }
     if (!isBusy || !mayCancel(unanswered) || !canCancel(client)) return close()
