@@ -118,11 +118,11 @@ export async function openShop(driver: string) {
       expect(found.length).toBeGreaterThanOrEqual(3)
       return found.filter(({ level }) => level !== 'ok').map(({ what, message }) => `${what}: ${message}`)
     },
-    /** Makes everything that the journal has recorded so far an hour older. */
-    age: () =>
+    /** Makes the sagas, and the announcement of a version that no longer runs, an hour older. */
+    age: (version: number) =>
       admin(`UPDATE saga SET changed_ms = changed_ms - 3600000;
         UPDATE saga_event SET due_ms = due_ms - 3600000 WHERE state = 'awaited';
-        UPDATE saga_runner SET seen_ms = seen_ms - 3600000 WHERE id LIKE '#code%'`),
+        UPDATE saga_runner SET seen_ms = seen_ms - 3600000 WHERE id LIKE '#code%:${version}'`),
     /** Makes the pending messages, and the last lease, years old. */
     ageMessages: () =>
       admin(`UPDATE outbox SET id = CONCAT('0170', SUBSTR(id, 5)); UPDATE outbox_meta SET until_ms = 0`),

@@ -103,7 +103,7 @@ describeEach(
     await shop.afterTicks(3_000, 3)
     expect([await older.all.stranded(), await shop.doctor(), shop.logged(/version/)]).toEqual([[], [], []])
 
-    await shop.age()
+    await shop.age(2)
     await expect
       .poll(() => shop.logged(/version 2 of the code, but the running processes have version 1/))
       .toHaveLength(1)

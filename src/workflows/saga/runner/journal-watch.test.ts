@@ -42,6 +42,15 @@ test('a runner that has been reaching the journal logs stranded sagas at the fir
   expect([errors.length, database.searches]).toEqual([1, 5])
 })
 
+test('stranded sagas are logged again when their cause changes, but not when their number does', async () => {
+  const { clock, database, errors } = await watching()
+  for (const change of [{ runningVersion: undefined }, {}, { count: 4 }]) {
+    database.stranded = [{ ...STRANDED, ...change }]
+    await clock.advance(ANNOUNCE_MS)
+  }
+  expect(errors).toEqual([expect.stringContaining('Start a process'), expect.stringContaining('Deploy code')])
+})
+
 test.each(['fails', 'hangs'])('after the journal %s, other runners get time to announce their code', async (how) => {
   const { clock, database, errors } = await watching()
   database.announce = () => (how === 'fails' ? Promise.reject(new Error('down')) : sleep(clock, 3.5 * ANNOUNCE_MS))

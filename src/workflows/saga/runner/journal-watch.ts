@@ -85,8 +85,8 @@ export class JournalWatch {
     this.#suspected = new Set()
     for (const stranded of await journal.runPlain((send) => journal.codes.stranded(send))) {
       const { name, version, count } = stranded
-      const { summary, advice } = explainStranded(stranded)
-      const key = `${version} ${name}`
+      const { cause, summary, advice } = explainStranded(stranded)
+      const key = `${cause} ${name}`
       this.#suspected.add(key)
       if (clock.monotonicMs() < steadyUntilMs || suspected.has(key))
         failures.error(key, `${summary} ${advice}`, { saga: name, version, count })
