@@ -701,3 +701,78 @@ describe.each(['enlisted', 'borrowed'])('a savepoint in SQL on the %s client', (
     expect(await notes()).toEqual(['before'])
   })
 })
+
+describe('a write on a borrowed client while its ROLLBACK runs', () => {
+  function run(strict: boolean, work: (client: pg.PoolClient) => Promise<unknown>) {
+    const { database, transaction } = open(strict)
+    return transaction(async () => {
+      const client = await database.pool.connect()
+      await client.query('BEGIN')
+      await work(client).finally(() => client.release())
+      await database.query(INSERT, ['after'])
+    })
+  }
+  const outlive = (client: pg.PoolClient, late = INSERT) => {
+    const loop = client.query(INSERT, ['first']).then(() => client.query(late, ['second']))
+    loop.catch(() => {})
+    return client.query('ROLLBACK')
+  }
+
+  test('P10: is refused under strict, and the transaction goes on', async () => {
+    await run(true, outlive)
+    expect(await notes()).toEqual(['after'])
+  })
+
+  test('P10: aborts without strict, if the borrower does not await it', async () => {
+    await expect(run(false, outlive)).rejects.toMatchObject({ cause: UNSAFE })
+    expect(await notes()).toEqual([])
+  })
+
+  test('commits without strict, if the borrower has queued it', async () => {
+    await run(false, (client) => Promise.all([client.query('ROLLBACK'), client.query(INSERT, ['queued'])]))
+    expect((await notes()).toSorted()).toEqual(['after', 'queued'])
+  })
+
+  test('commits without strict, if the borrower has queued it and awaits it after the release', async () => {
+    const { database, transaction } = open(false)
+    await transaction(async () => {
+      const client = await database.pool.connect()
+      await client.query('BEGIN')
+      client.query('ROLLBACK', () => client.release())
+      await client.query(INSERT, ['queued'])
+    })
+    expect(await notes()).toEqual(['queued'])
+  })
+
+  test('does not abort without strict if it may be a read', async () => {
+    await run(false, (client) => outlive(client, 'SELECT json_agg($1::text)'))
+    expect(await notes()).toEqual(['after'])
+  })
+
+  test('may be part of the next nested transaction', async () => {
+    const texts = ['ROLLBACK', 'BEGIN', "INSERT INTO notes VALUES ('next')", 'COMMIT']
+    await run(true, (client) => Promise.all(texts.map((text) => client.query(text))))
+    expect((await notes()).toSorted()).toEqual(['after', 'next'])
+  })
+})
+
+describe.each(['plain', 'enlisted'])('savepoints that %s calls have set in parallel, under strict', (via) => {
+  function run(...texts: string[]) {
+    const { database, transaction } = open(true)
+    return transaction(async (tx) => {
+      const client = via === 'plain' ? database.pool : await tx.enlist(database)
+      await Promise.all([client.query('SAVEPOINT a'), client.query('SAVEPOINT b')])
+      await client.query(INSERT, ['of either'])
+      for (const text of texts) await client.query(text)
+    })
+  }
+
+  test.each(['a', 'b'])('P10: a rollback to %s aborts', (name) =>
+    expect(run(`ROLLBACK TO ${name}`)).rejects.toMatchObject({ cause: UNSAFE }),
+  )
+
+  test('do not affect a later one', async () => {
+    await run('SAVEPOINT b', "INSERT INTO notes VALUES ('undone')", 'ROLLBACK TO b')
+    expect(await notes()).toEqual(['of either'])
+  })
+})

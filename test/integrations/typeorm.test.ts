@@ -374,6 +374,33 @@ describe('typeorm-transactional', tagsOf('postgres'), () => {
     await expect(transact(work)).rejects.toMatchObject({ cause: refusal('also undid') })
   })
 
+  test('P10: under strict, code that outlives a failed savepoint cannot write the rest of its work', async () => {
+    const strict = new Concordat({ decideIn: participant, strict: true })
+    onTestFinished(() => strict.close())
+    const work = () =>
+      source.transaction(async (outer) => {
+        let rest = async (): Promise<unknown> => undefined
+        const failing = outer.transaction((inner) => {
+          rest = AsyncResource.bind(() => inner.insert(Order, { name: 'rest' }))
+          return fail()
+        })
+        await failing.catch(() => rest())
+      })
+    await expect(strict.transaction(work)).rejects.toMatchObject(refusal('outlived'))
+    expect(await has('rest')).toBe(false)
+  })
+
+  test("P10: under strict, a method's savepoint in SQL must not undo the method's own parallel write", async () => {
+    const strict = new Concordat({ decideIn: participant, strict: true })
+    onTestFinished(() => strict.close())
+    const work = async () => {
+      await Promise.all([source.query('SAVEPOINT s'), source.manager.insert(Order, { name: 'beside' })])
+      await source.query('ROLLBACK TO s')
+    }
+    const calling = strict.transaction(() => runInTransaction(work))
+    await expect(calling).rejects.toMatchObject({ cause: refusal('parallel code') })
+  })
+
   test('a savepoint undoes the work of its own callback, whichever sender that uses', async () => {
     const work = async () => {
       await runNested(() => runInTransaction(() => add('own')))

@@ -69,6 +69,7 @@ const CHANGES = new RegExp(
 /** Tracks what the application's statements did in a branch, as far as their SQL and results show. */
 export class BranchWork {
   readonly #rules: StatementRules
+  readonly #waitingSenders: () => readonly unknown[]
   #state: WorkState = SOUND
   #mayHaveWritten = false
   #affectsOthers = false
@@ -85,7 +86,9 @@ export class BranchWork {
   /** Undefined until the first savepoint. */
   owners: SavepointOwners | undefined
 
-  constructor(rules: StatementRules) {
+  /** @param waitingSenders see `SavepointOwners` */
+  constructor(rules: StatementRules, waitingSenders: () => readonly unknown[] = () => []) {
+    this.#waitingSenders = waitingSenders
     this.#rules = rules
   }
 
@@ -165,7 +168,7 @@ export class BranchWork {
       const event: SavepointEvent = { kind, name: savepointEvent(statement).name }
       this.savepoint = nextSavepoint(this.savepoint, event, hasParallelWork)
       this.owners ??= new SavepointOwners()
-      const lostWork = this.owners.noteEvent(event, sender)
+      const lostWork = this.owners.noteEvent(event, sender, this.#waitingSenders())
       if (lostWork !== undefined) this.poison(lostWork)
     }
   }

@@ -113,7 +113,9 @@ export class StatementQueue {
   constructor(parts: QueueParts) {
     const { gid, resource, rules, clock = systemClock } = parts
     this.gid = gid
-    this.work = new BranchWork(rules)
+    this.work = new BranchWork(rules, () =>
+      this.#waiting.map(({ sender }) => sender).filter((each) => this.#mayPass(each)),
+    )
     this.resource = resource
     this.#clock = clock
     this.#parts = parts
@@ -177,7 +179,8 @@ export class StatementQueue {
       if (this.#nested !== undefined && sender !== this.#nested.owner && !isOfScope && !isPlainRead(text))
         this.#nested.afterGuest = new Set()
       if (this.#observers !== undefined) for (const observer of this.#observers) observer(text, isOfScope)
-      if (!isOfScope) this.work.owners?.noteStatement(text, sender)
+      const refusal = isOfScope ? undefined : this.work.owners?.noteStatement(text, sender)
+      if (refusal !== undefined) throw refusal
       isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
       this.#succeeded(commandsOf(result), text, sender, isOfScope)

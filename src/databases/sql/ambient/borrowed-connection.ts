@@ -1,12 +1,13 @@
 import { changesSession } from '../branch-work.ts'
 import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError, UnsafeCallError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
-import { LEADING } from '../sql-text.ts'
+import { isPlainRead, LEADING } from '../sql-text.ts'
 import type { Nesting } from '../statement-queue.ts'
 import { warnOnce } from '../warn-once.ts'
 import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
 import { LEVEL_OPTION, levelStatement } from './isolation-statements.ts'
 import { beginNested, type NestedTransaction } from './nested-transaction.ts'
+import { RunningRollback } from './running-rollback.ts'
 import {
   type Call,
   type CommandsOf,
@@ -80,6 +81,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
    */
   #hasJustEnded = false
   #isReleased = false
+  #lastRollback: RunningRollback | undefined
 
   constructor(tx: AmbientTransaction, lender: Lender<Client>, branch: LendingBranch) {
     this.tx = tx
@@ -124,6 +126,8 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     if (asked !== undefined && this.#savepoint !== undefined) {
       throw new BranchStatementRefusedError(`SET TRANSACTION in a nested transaction (${LEVEL_OPTION})`)
     }
+    if (this.#lastRollback?.hasEnded === false && this.#savepoint === undefined && !isPlainRead(text))
+      return this.#lastRollback.admit(text, this.tx.isStrict === true, () => this.#send(call))
     return this.#send(call)
   }
 
@@ -182,11 +186,15 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
       if (this.tx.isStrict === true) work.poison(new UnsafeCallError(message))
       else if (this.tx.transaction !== undefined) warnOnce(`${message}, so that work is rolled back.`)
     }
+    const lateWrite = this.#lastRollback?.checkRelease()
+    if (lateWrite !== undefined) work.poison(lateWrite)
     if (this.#savepoint !== undefined) this.rollback().catch(() => {})
     this.#isReleased = true
   }
 
   async #rollBackTo({ name, errorsBefore, done }: Savepoint): Promise<void> {
+    const rollback = new RunningRollback()
+    this.#lastRollback = rollback
     try {
       await this.#control('ends', [`ROLLBACK TO SAVEPOINT ${name}`, `RELEASE SAVEPOINT ${name}`])
     } catch (error) {
@@ -194,6 +202,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
       const hadFailed = this.lendable.queue.work.errors > errorsBefore + 1
       if (!hadFailed && !(error instanceof BranchEndedError)) throw error
     } finally {
+      rollback.end()
       done()
     }
   }
