@@ -87,7 +87,13 @@ export const VERSIONS = {
       ...NEWEST_NESTJS,
     },
     programs: { nodejs: '24', postgresql: '18' },
-    suites: [...DRIVER_SUITES, ...CORE_SUITES, 'test/integrations/mikro-orm.test.ts', 'test/nestjs/'],
+    suites: [
+      ...DRIVER_SUITES,
+      ...CORE_SUITES,
+      'test/integrations/mikro-orm.test.ts',
+      'test/integrations/mikro-orm-flush.test.ts',
+      'test/nestjs/',
+    ],
   },
 }
 

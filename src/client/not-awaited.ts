@@ -6,7 +6,7 @@ export interface Unawaited {
   /**
    * - `running`: a statement still ran at the end.
    * - `unsent`: a statement was never sent, because its driver sends it only when it is awaited.
-   * - `unflushed`: an ORM has queued a write, and was not flushed.
+   * - `unflushed`: an ORM has a change to write, and was not flushed.
    * - `rejected`: a promise was rejected, and no code handled it.
    * - `calling`: a call to a service had no answer.
    */
@@ -33,7 +33,7 @@ export function whatWasLeft({ kind, participant, place = '', cause }: Unawaited)
     case 'unsent':
       return `a statement for "${participant}" was made and never sent${place}`
     case 'unflushed':
-      return `an EntityManager of "${participant}" still needed flush() or clear()`
+      return `an EntityManager of "${participant}" still needed flush() (for display-only changes, call em.clear() or load with disableIdentityMap)`
     case 'rejected':
       return `a promise was rejected with "${cause?.message}"${place}, which no code had awaited`
     case 'calling':

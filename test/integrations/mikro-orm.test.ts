@@ -377,6 +377,8 @@ for (const server of SERVERS) {
       await expect(strict.transaction(async () => em.remove(em.getReference(Account, 1001)))).rejects.toMatchObject(
         forgotten,
       )
+      const change = async () => Object.assign(await em.findOneOrFail(Account, 1001), { balance: 0 })
+      await expect(strict.transaction(change)).rejects.toMatchObject(forgotten)
       await em.flush()
       expect(await balances()).toEqual([100, 100])
     })
@@ -404,7 +406,6 @@ for (const server of SERVERS) {
             .then(() => failing(em))
             .catch(() => em.rollback()),
         (em) => runNested(() => failing(em)).catch(() => {}),
-        async (em) => Object.assign(await em.findOneOrFail(Account, 1001), { balance: 0 }),
       ]
       const refused: string[] = []
       for (const program of programs)

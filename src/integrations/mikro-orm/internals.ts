@@ -6,13 +6,44 @@ export interface Entity {
   /** A reference and an embeddable have this too. */
   readonly __meta: {
     readonly embeddable?: boolean
+    readonly readonly?: boolean
+    readonly class: object
+    readonly className: string
+    readonly primaryKeys: readonly string[]
+    readonly root: { readonly discriminatorColumn?: string }
+    readonly relations: readonly Relation[]
     readonly props: readonly { readonly name: string; readonly getter?: boolean; readonly setter?: boolean }[]
   }
   readonly __helper: {
     readonly __em: Manager
+    readonly entity: Entity
     readonly __initialized: boolean
+    /** Only in MikroORM 6. */
+    readonly __touched?: boolean
     readonly __originalEntityData?: Record<string, unknown>
   }
+}
+
+export interface EntityEvent {
+  readonly em: Manager
+  readonly entity: Entity
+}
+
+export interface Relation {
+  readonly name: string
+  readonly kind: string
+  /** The owning side, if this is the inverse one. */
+  readonly mappedBy?: string
+  readonly fixedOrder?: boolean
+  readonly persist?: boolean
+  readonly cascade?: readonly string[]
+}
+
+export interface Collection {
+  isDirty(): boolean
+  getItems(checks: false): readonly Entity[]
+  /** The stored items, or undefined if they were replaced without being loaded. */
+  getSnapshot(): readonly Entity[] | undefined
 }
 
 export interface UnitOfWork {
@@ -30,8 +61,14 @@ export interface Manager {
   getContext(validate?: boolean): Manager
   getUnitOfWork(useContext: false): UnitOfWork
   getTransactionContext(): object | undefined
-  getComparator(): { prepareEntity(entity: Entity): Record<string, unknown> }
-  getEventManager(): { registerSubscriber(subscriber: object): void }
+  getComparator(): {
+    prepareEntity(entity: Entity): Record<string, unknown>
+    diffEntities(type: unknown, before: object, after: object): Record<string, unknown>
+  }
+  getEventManager(): {
+    registerSubscriber(subscriber: object): void
+    dispatchEvent(event: string, args: EntityEvent, meta?: unknown): Promise<unknown>
+  }
   getMetadata(): Iterable<{ readonly prototype?: object }>
   flush(): Promise<void>
   rollback(): Promise<void>
@@ -51,7 +88,7 @@ const MANAGER_SHAPE = {
   'unitOfWork.getCollectionUpdates': 'function',
 }
 /** Only a stored entity has `__em` and `__originalEntityData`, so they rely on the version. */
-const ENTITY_SHAPE = { '__meta.props': 'object', '__helper.__initialized': 'boolean' }
+const ENTITY_SHAPE = { '__meta.props': 'object', '__meta.relations': 'object', '__helper.__initialized': 'boolean' }
 
 export function assertSupported(orm: object, em: Manager): void {
   const untested = untestedVersionOf(orm)
@@ -103,6 +140,10 @@ export function observingUses(root: Manager, onUse: (em: Manager) => void): new 
 export const contextOf = (em: Manager, isUse: boolean): Manager => em.getContext(isUse)
 export const managerOf = (entity: Entity): Manager => entity.__helper.__em
 export const propertiesOf = (entity: Entity): readonly { readonly name: string }[] => entity.__meta.props
+export const relationsOf = (entity: Entity): readonly Relation[] => entity.__meta.relations
+export const isReadonly = (entity: Entity): boolean => entity.__meta.readonly === true
+/** The entity in the value of a relation, which may also be a `Reference` or a key. */
+export const entityIn = (value?: Partial<Entity>): Entity | undefined => value?.__helper?.entity
 export const storedValuesOf = (entity: Entity): Record<string, unknown> | undefined =>
   entity.__helper.__originalEntityData
 
@@ -114,6 +155,24 @@ export function isInitialized({ __helper }: Entity): boolean {
 
 export function isNew(entity: Entity): boolean {
   return isInitialized(entity) && storedValuesOf(entity) === undefined
+}
+
+/** The values that differ from the stored ones, by the comparison that a flush uses. */
+export function changedValuesOf(em: Manager, entity: Entity): readonly [string, unknown][] {
+  const { __meta: meta, __helper: helper } = entity
+  const stored = storedValuesOf(entity)
+  if (stored === undefined || (!isInitialized(entity) && helper.__touched === false)) return []
+  const comparator = em.getComparator()
+  // MikroORM 6 finds a comparator by name, and 7 by class.
+  const type = helper.__touched === undefined ? meta.class : meta.className
+  const values = comparator.prepareEntity(entity)
+  const changed = Object.entries(comparator.diffEntities(type, stored, values))
+  if (changed.length === 0) return changed
+  // A value that is converted differently each time, such as an encrypted one, always looks changed.
+  const unstable = Object.keys(comparator.diffEntities(type, values, comparator.prepareEntity(entity)))
+  const computed = meta.props.filter(({ getter, setter }) => getter && !setter).map(({ name }) => name)
+  const ignored = [...unstable, ...computed, ...meta.primaryKeys, meta.root.discriminatorColumn]
+  return changed.filter(([name]) => !ignored.includes(name))
 }
 
 /** Other entities count by identity. MikroORM's own snapshot needs their keys, and calls the application's getters. */

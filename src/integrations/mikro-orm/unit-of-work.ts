@@ -8,6 +8,7 @@ import {
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { isSeparate } from './connection.ts'
+import { exemptLoads, FlushRequirement } from './flush-requirement.ts'
 import {
   contentOf,
   contextOf,
@@ -32,7 +33,7 @@ import {
  *    write what the attempt has left in one.
  * 4. Code that outlives a failed attempt can't use it.
  * 5. A transaction can't use one that would flush in a separate transaction of MikroORM.
- * 6. Under `strict`, a transaction does not commit while an insert or a removal that it has queued awaits a flush.
+ * 6. Under `strict`, a transaction does not commit while a change that it has made awaits a flush.
  */
 interface Use {
   readonly tx: AmbientTransaction
@@ -43,8 +44,8 @@ interface Use {
   readonly flushed: Set<Entity>
   /** The nested transactions that have used it, other than `scope`. */
   readonly guests: WeakSet<object>
-  /** The queued entities that need no flush: those from before the attempt, or from before its last `em.rollback()`. */
-  exempt: ReadonlySet<Entity>
+  /** Only under `strict`. */
+  requirement?: FlushRequirement
   /** Why the rollback of a nested transaction has made it unusable. */
   refusal?: Error
 }
@@ -85,7 +86,7 @@ export function protectManagers(root: Manager, name: string): void {
   class EntityManager extends observingUses(root, claim) {
     override async flush(): Promise<void> {
       const em = contextOf(this, true)
-      if (ambientTransaction() !== undefined) return super.flush()
+      if (ambientTransaction() !== undefined) return requirementOf(em)?.flushing(() => super.flush()) ?? super.flush()
       if (uses.get(em)?.tx.transaction !== undefined) throw new UnsafeCallError(SHARED)
       if (hasStaleChanges(em)) throw new UnsafeCallError(STALE)
       flushesOutside.set(em, (flushesOutside.get(em) ?? 0) + 1)
@@ -97,9 +98,7 @@ export function protectManagers(root: Manager, name: string): void {
     }
 
     override rollback(): Promise<void> {
-      const em = contextOf(this, false)
-      const use = uses.get(em)
-      if (use !== undefined) use.exempt = new Set(queuedIn(em))
+      requirementOf(contextOf(this, false))?.exemptAll()
       return super.rollback()
     }
 
@@ -112,7 +111,9 @@ export function protectManagers(root: Manager, name: string): void {
     }
 
     override async refresh(entity: Entity, options?: unknown): Promise<unknown> {
-      const result = await super.refresh(entity, options)
+      // Refreshing a relation can make an orphan of its previous target.
+      const refresh = (): Promise<unknown> => super.refresh(entity, options)
+      const result = await (requirementOf(contextOf(this, false))?.exempting(refresh) ?? refresh())
       if (!isRemoved(contextOf(this, false), entity)) unflushed.delete(entity)
       return result
     }
@@ -123,8 +124,8 @@ export function protectManagers(root: Manager, name: string): void {
       if (tx !== undefined && LEAVING.includes(propagation))
         throw refuseUnsafe(tx, `the propagation ${propagation} of MikroORM would leave the transaction; use outside()`)
       // The fork starts with this one's entities, and hands its own back.
-      claimContext(this)
-      return super.transactional(work, options)
+      const transact = (): Promise<unknown> => super.transactional(work, options)
+      return claimContext(this)?.requirement?.exempting(transact) ?? transact()
     }
   }
   Object.setPrototypeOf(root, EntityManager.prototype)
@@ -176,14 +177,7 @@ function claim(em: Manager): Use | undefined {
   for (const entity of entities.filter(isNew).filter(isFirstUse))
     drafts.set(entity, { txid: tx.txid, content: contentOf(entity) })
   const older = new Map(entities.map((entity) => [entity, isInitialized(entity)]))
-  const use: Use = {
-    tx,
-    scope: tx.scope,
-    older,
-    flushed: new Set(),
-    guests: new WeakSet(),
-    exempt: new Set(queuedIn(em)),
-  }
+  const use: Use = { tx, scope: tx.scope, older, flushed: new Set(), guests: new WeakSet() }
   uses.set(em, use)
   tx.hooks.restoreOnFailure(() => invalidate(em, use))
   if (isSeparate(em.getTransactionContext(), tx)) throw refuseUnsafe(tx, AROUND)
@@ -214,12 +208,20 @@ function changedIn(em: Manager): readonly Entity[] {
   return entitiesOf(em).filter((entity) => isNew(entity) || isDirty(em, entity))
 }
 
-/** A changed property does not count, because programs also change entities only to display them. */
 function requireFlush(em: Manager, use: Use): void {
+  const requirement = new FlushRequirement(em, use.tx, () => queuedIn(em))
+  use.requirement = requirement
+  exemptLoads(em, requirementOf)
   // A transaction of MikroORM flushes by itself, unless it rolls back.
   const isFlushed = (): boolean =>
-    em.getTransactionContext() !== undefined || queuedIn(em).every((entity) => use.exempt.has(entity))
+    em.getTransactionContext() !== undefined ||
+    requirement.forgotten().every((entity) => stale.has(entity) && !queuedIn(em).includes(entity))
   use.tx.unsent?.(names.get(em.config)!, isFlushed, 'unflushed')
+}
+
+function requirementOf(em: Manager): FlushRequirement | undefined {
+  const use = uses.get(em)
+  return use?.tx.transaction === undefined ? undefined : use.requirement
 }
 
 /** An entity stays in these stacks if a fork or `insert()` has written it. */

@@ -1,0 +1,83 @@
+import { isDeepStrictEqual } from 'node:util'
+import { type Change, changesOf, reachableIn } from './changes.ts'
+import { type Entity, type EntityEvent, isInitialized, isNew, type Manager } from './internals.ts'
+
+/** The changes that need no flush. They are kept for the whole attempt, because forks can share entities. */
+const exemptions = new WeakMap<object, WeakMap<Entity, readonly Change[]>>()
+const watched = new WeakSet<object>()
+
+/**
+ * Finds the changes that an attempt has forgotten to flush in one `EntityManager`. A change does not count if it is older than the
+ * attempt's first use of the `EntityManager`, or if a load, a flush or a transaction of MikroORM has left it behind.
+ */
+export class FlushRequirement {
+  readonly #em: Manager
+  readonly #queued: () => readonly Entity[]
+  readonly #older: ReadonlyMap<Entity, readonly Change[]>
+  readonly #exempt: WeakMap<Entity, readonly Change[]>
+  readonly #exemptQueued: Set<Entity>
+
+  /** @param queued returns the entities that `persist()` and `remove()` have queued */
+  constructor(em: Manager, attempt: object, queued: () => readonly Entity[]) {
+    this.#em = em
+    this.#queued = queued
+    this.#older = new Map([...reachableIn(em)].map((entity) => [entity, changesOf(em, entity)]))
+    this.#exempt = exemptions.get(attempt) ?? new WeakMap()
+    this.#exemptQueued = new Set(queued())
+    exemptions.set(attempt, this.#exempt)
+  }
+
+  /** The entities that need a flush. */
+  forgotten(): readonly Entity[] {
+    const orphans = this.#em.getUnitOfWork(false).getOrphanRemoveStack()
+    const queued = this.#queued().filter((entity) => !this.#exemptQueued.has(entity) && !orphans.has(entity))
+    return [...queued, ...[...reachableIn(this.#em)].filter((entity) => this.isChanged(entity))]
+  }
+
+  isChanged(entity: Entity): boolean {
+    const exempt = [...(this.#older.get(entity) ?? []), ...(this.#exempt.get(entity) ?? [])]
+    return changesOf(this.#em, entity).some((change) => !exempt.some((each) => isDeepStrictEqual(each, change)))
+  }
+
+  exemptChanges(entity: Entity): void {
+    this.#exempt.set(entity, changesOf(this.#em, entity))
+  }
+
+  exemptAll(except: ReadonlySet<Entity> = new Set()): void {
+    for (const entity of this.#queued()) if (!except.has(entity)) this.#exemptQueued.add(entity)
+    for (const entity of reachableIn(this.#em)) if (!except.has(entity)) this.exemptChanges(entity)
+  }
+
+  /** Exempts whatever `flush` leaves. An entity that it deletes looks new to the other forks that have it. */
+  flushing(flush: () => Promise<void>): Promise<void> {
+    const before = reachableIn(this.#em)
+    return flush().finally(() => {
+      for (const entity of new Set([...before, ...reachableIn(this.#em)])) this.exemptChanges(entity)
+    })
+  }
+
+  /** Exempts what `work` leaves, except in the entities that needed a flush before it. */
+  exempting<T>(work: () => Promise<T>): Promise<T> {
+    const before = new Set(this.forgotten())
+    return work().finally(() => this.exemptAll(before))
+  }
+}
+
+/** An entity can differ from its row as soon as it is loaded, because of a constructor, a setter or a hook. */
+export function exemptLoads(manager: Manager, requirementOf: (em: Manager) => FlushRequirement | undefined): void {
+  const events = manager.getEventManager()
+  if (watched.has(events)) return
+  watched.add(events)
+  events.registerSubscriber({
+    onInit({ em, entity }: EntityEvent): void {
+      if (isInitialized(entity) && !isNew(entity)) requirementOf(em)?.exemptChanges(entity)
+    },
+  })
+  // After a query builder, `onLoad` is delayed until the next query. A subscriber would also exempt the changes in between.
+  const dispatch = events.dispatchEvent.bind(events)
+  events.dispatchEvent = (event, args, meta) => {
+    const requirement = event === 'onLoad' ? requirementOf(args.em) : undefined
+    if (requirement === undefined || requirement.isChanged(args.entity)) return dispatch(event, args, meta)
+    return dispatch(event, args, meta).finally(() => requirement.exemptChanges(args.entity))
+  }
+}

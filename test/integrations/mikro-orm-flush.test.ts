@@ -1,0 +1,251 @@
+import * as onMysql from '@mikro-orm/mysql'
+import * as onPostgres from '@mikro-orm/postgresql'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import type { Untyped } from '../../lab/programs/stacks/client.ts'
+import { Concordat, runNested } from '../../src/client/index.ts'
+import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
+import { shopModel, shopValues } from './mikro-orm-flush.support.ts'
+import { ormWorld, SERVERS, tagsOf } from './orm-world.support.ts'
+
+type Step = (em: Untyped, shop?: Untyped) => unknown
+const { url } = ormWorld()
+
+for (const server of SERVERS) {
+  describe(`a forgotten flush of MikroORM on ${server}, under strict`, tagsOf(server), () => {
+    const { entities, Shop, Item, Note, Memo, Tag, Owner, Stock, Rate, Secret } = shopModel()
+    let orm: Untyped
+    let strict: Concordat
+    let writes = 0
+    beforeAll(async () => {
+      const { MikroORM }: Untyped = server === 'postgres' ? onPostgres : onMysql
+      const logger = (line: string) => (writes += Number(/(insert|update|delete) /.test(line)))
+      orm = await MikroORM.init({ clientUrl: url(server), entities, debug: ['query'], logger })
+      await orm.schema.execute(await orm.schema.getCreateSchemaSQL())
+      const decideIn = await mikroOrm(orm, { name: `mikro-${server}` })
+      strict = new Concordat({ decideIn, create: true, strict: true })
+      const em = orm.em.fork()
+      const tags = [1, 2, 3].map((name) => em.create(Tag, { name: `${name}` })).slice(0, 2)
+      const related = { owner: { name: 'a' }, items: [{ name: 'a' }, { name: 'b' }], tags, ranking: tags }
+      em.create(Shop, { ...shopValues(), ...related })
+      em.create(Shop, {})
+      em.create(Secret, { name: 'a', code: 'a' })
+      await em.flush()
+      await em.insert(Stock, { tag: 3, code: 1n })
+      await em.execute("insert into note (kind, shop_id) values ('memo', 1), ('note', 1)")
+      await em.insert(Rate, { id: 1 })
+    })
+    afterAll(async () => {
+      await strict?.close()
+      await orm?.close()
+    })
+
+    const load = (em: Untyped) => em.findOne(Shop, 1, { populate: ['items', 'notes', 'tags', 'ranking', 'owner'] })
+    const fresh = (em: Untyped, type: unknown) => em.create(type, { name: 'new' }, { persist: false })
+    const soldOut = () => Promise.reject(new Error('sold out'))
+
+    /** Whether the commit is refused. A savepoint keeps the rows the same for the next program. */
+    const isRefused = (work: Step, em = orm.em.fork()): Promise<boolean> =>
+      strict
+        .transaction(async () => {
+          await orm.em.execute('savepoint program')
+          await work(em)
+          await orm.em.execute('rollback to savepoint program')
+        })
+        .then(
+          () => false,
+          (error) => error.message.includes('needed flush()') || Promise.reject(error),
+        )
+
+    async function failuresOf(steps: readonly Step[], fails: (step: Step) => Promise<boolean>): Promise<string[]> {
+      const failures: string[] = []
+      for (const step of steps) {
+        const failure = await fails(step).catch(String)
+        if (failure) failures.push(`${step}: ${failure}`)
+      }
+      return failures
+    }
+
+    const READS: Step[] = [
+      ...[Shop, Item, Note, Tag, Owner, Stock, Rate, Secret].flatMap((type): Step[] => [
+        (em) => em.findAll(type),
+        (em) => em.findAll(type, { fields: ['name'], populate: ['*'] }),
+        (em) => Promise.all([em.findAll(type), em.findAll(type)]),
+        (em) => em.findAll(type, { populate: ['*'] }),
+        (em) => em.createQueryBuilder(type).getResultList(),
+        async (em) => em.refresh((await em.findAll(type))[0]),
+      ]),
+      (em) => em.findAll(Shop, { fields: ['name', 'address.city', 'items.name'] }),
+      (em) => em.findAll(Secret, { fields: ['name'] }).then(() => em.findAll(Secret)),
+      (em) => em.findAll(Item, { fields: ['name'] }).then(() => load(em)),
+      (em) => em.findAll(Shop, { fields: ['name'] }).then(() => em.findAll(Owner)),
+      (em) => em.findAll(Shop, { fields: ['name'] }).then(() => em.findAll(Owner, { populate: ['shop'] })),
+      (em) => em.findAll(Shop, { fields: ['items.name', 'owner.name'], strategy: 'select-in' }),
+      (em) => em.findAll(Owner, { fields: ['shop.name'] }),
+      async (em) => (await em.findOne(Shop, 1)).items.load({ ref: true }),
+      async (em) => (await em.findOne(Shop, 1)).tags.load({ where: { id: 1 } }),
+      async (em) => (await em.findOne(Shop, 1)).items.matching({ limit: 1, store: true }),
+      (em) => em.findAll(Shop, { fields: ['name'] }).then(() => em.findAll(Shop)),
+      (em) => em.findAll(Shop, { populate: ['items:ref', 'tags:ref', 'notes:ref'] }),
+      (em) => em.findAll(Tag, { populate: ['shops.owner', 'shops.items'], strategy: 'joined' }),
+      (em) => em.findAll(Shop, { cache: 60_000 }).then(() => em.fork().findAll(Shop, { cache: 60_000 })),
+      (em) => em.createQueryBuilder(Item, 'i').leftJoinAndSelect('i.shop', 's').getResultList(),
+      async (em) => em.populate(await load(em), ['story']),
+      async (em) => (await em.findOne(Item, 1)).shop.load(),
+      (em) => [em.getReference(Shop, 2), em.getReference(Memo, 1), em.getReference(Stock, [1, 1n])],
+    ]
+    // MikroORM 6 sends a DELETE for it, which matches no row.
+    const addAndRemove: Step = (em, shop) => [shop.items.add(fresh(em, Item)), shop.items.remove(shop.items[2])]
+    const CHANGES: Step[] = [
+      (_, shop) => (shop.balance -= 10),
+      (_, shop) => (shop.balance = onPostgres.raw('balance - 10')),
+      (_, shop) => (shop.name = null),
+      (_, shop) => (shop.name = undefined),
+      (_, shop) => (shop.name = 'first'),
+      (_, shop) => (shop.price = '1.5'),
+      (_, shop) => (shop.price = '1.51'),
+      (_, shop) => (shop.big += 1n),
+      (_, shop) => (shop.at = new Date(shop.at)),
+      (_, shop) => shop.at.setFullYear(2010),
+      (_, shop) => (shop.extra = { a: [1], zz: 1 }),
+      (_, shop) => (shop.extra = { zz: 1, a: [1] }),
+      (_, shop) => shop.extra.a.push(2),
+      (_, shop) => shop.list.push('c'),
+      (_, shop) => (shop.bytes = Buffer.from('ab')),
+      (_, shop) => (shop.bytes = Buffer.from('cd')),
+      (_, shop) => shop.flags.add('b'),
+      (_, shop) => (shop.story = 'short'),
+      (_, shop) => (shop.twice = 3),
+      (_, shop) => (shop.label = 'shown'),
+      (_, shop) => (shop.address.city = 'Rome'),
+      (_, shop) => (shop.billing.city = 'Rome'),
+      (_, shop) => (shop.depots[0].city = 'Rome'),
+      (_, shop) => (shop.owner = null),
+      (_, shop) => shop.items.remove(shop.items[0]),
+      (_, shop) => shop.notes.removeAll(),
+      (_, shop) => shop.tags.remove(shop.tags[0]),
+      (_, shop) => shop.tags.set(shop.tags.getItems().reverse()),
+      (_, shop) => shop.ranking.set(shop.ranking.getItems().reverse()),
+      (em, shop) => shop.tags.add(em.getReference(Tag, 3)),
+      (em, shop) => [shop.tags.add(em.getReference(Tag, 3)), shop.tags.remove(em.getReference(Tag, 3))],
+      (em, shop) => shop.tags[0].shops.add(em.getReference(Shop, 2)),
+      (em, shop) => shop.tags.add(fresh(em, Tag)),
+      (em, shop) => shop.items.add(fresh(em, Item)),
+      (em, shop) => shop.notes.add(fresh(em, Note)),
+      (em, shop) => (shop.notes[0].shop = fresh(em, Shop)),
+      (em) => (em.getReference(Tag, 3).name = 'new'),
+      async (em) => ((await em.findOne(Shop, 2)).owner = fresh(em, Owner)),
+      async (em) => (await em.findOne(Shop, 2)).items.removeAll(),
+      async (em) => (await em.findOne(Shop, 2)).tags.add(em.getReference(Tag, 3)),
+      async (em) => ((await em.findOne(Rate, 1)).name = 'new'),
+      async (em) => ((await em.findOne(Secret, 1)).name = 'new'),
+      async (em) => ((await em.findAll(Stock))[0].name = 'new'),
+      async (em) => ((await em.findOne(Shop, 2, { disableIdentityMap: true })).name = 'shown'),
+    ]
+    const SEQUENCES: Step[] = [
+      (em, shop) => em.refresh(Object.assign(shop, { balance: 0 })),
+      (em, shop) => [shop.balance--, em.clear()],
+      (em, shop) => shop.balance-- && em.findAll(Item, { populate: ['shop'] }),
+      (em, shop) => shop.balance-- && em.findAll(Shop),
+      (em, shop) => shop.balance-- && em.fork({ clear: false }).findAll(Rate),
+      (em, shop) => shop.balance-- && em.transactional(soldOut).catch(() => {}),
+      async (em) => {
+        Object.assign(await em.createQueryBuilder(Tag).where({ id: 3 }).getSingleResult(), { name: 'new' })
+        await em.findAll(Tag, { flushMode: 'commit' })
+      },
+      async (em) => {
+        Object.assign(await em.findOne(Shop, 2, { fields: ['name'] }), { name: 'new' })
+        await em.findAll(Shop, { flushMode: 'commit' })
+      },
+      (em, shop) => shop.balance-- && em.populate(shop, ['story']),
+      (em, shop) => shop.balance-- && em.upsert(Shop, { id: 1, name: 'new' }),
+      (em, shop) => em.flush().then(() => shop.balance--),
+      (em, shop) => em.transactional(() => shop.balance--).then(() => shop.balance--),
+    ]
+    const WRITES: Step[] = [
+      (em) => em.upsert(Shop, { ...shopValues(), id: 1, balance: 0 }),
+      (em) => em.upsert(Shop, { ...shopValues(), id: 900 }),
+      (em) => em.upsert(Secret, { id: 1, name: 'new' }),
+      (em) => em.upsert(Item, { id: 1, shop: 2 }),
+      (em) => em.upsert(Shop, { id: 1, balance: 0 }, { onConflictAction: 'ignore' }),
+      (em) => em.insert(em.create(Shop, { tags: [3] })),
+      (em) => em.nativeUpdate(Item, 1, { shop: 2 }).then(() => em.findAll(Shop, { populate: ['items'] })),
+      (em, shop) => em.nativeDelete(Item, 1).then(() => em.refresh(shop, { populate: ['items'] })),
+      (em, shop) => em.nativeUpdate(Shop, 1, { owner: null }).then(() => em.refresh(shop)),
+      (em) => em.upsert(Tag, { id: 1, name: 'new' }),
+      (em) => em.upsert(em.create(Shop, { ...shopValues(), id: 900 })),
+      (em) => em.upsertMany(Shop, [{ ...shopValues(), id: 900 }]),
+      (em) => em.insert(em.create(Shop, { ...shopValues(), id: 900 })),
+      (em) => em.insert(em.create(Shop, shopValues())),
+      (em, shop) => em.insert(em.create(Item, { shop })),
+      (em) => em.insertMany([em.create(Shop, shopValues()), em.create(Shop, {})]),
+      (em) => em.nativeUpdate(Shop, 1, { balance: 0 }).then(() => em.findAll(Shop)),
+      (em, shop) => em.nativeUpdate(Shop, 1, { balance: 0, extra: { b: 1 } }).then(() => em.refresh(shop)),
+      (em) => em.persist(em.create(Shop, shopValues())).flush(),
+      (em, shop) => em.remove(shop.tags[0]).flush(),
+      (em, shop) => em.transactional((inner: Untyped) => inner.remove(shop)),
+    ]
+
+    test('P10: the commit is refused if and only if a flush would write', async () => {
+      const disagrees = async (step: Step) => {
+        const work = async (em: Untyped) => step(em, await load(em))
+        await isRefused(async (em) => {
+          await work(em)
+          writes = 0
+          await em.flush()
+        })
+        const wouldWrite = writes > 0
+        return wouldWrite !== (await isRefused(work))
+      }
+      expect(await failuresOf([...CHANGES, ...SEQUENCES], disagrees)).toEqual([])
+    })
+
+    test('a callback that only reads commits', async () => {
+      expect(await failuresOf(READS, isRefused)).toEqual([])
+      expect(await failuresOf(READS, (read) => isRefused((em) => load(em).then(() => read(em))))).toEqual([])
+    })
+
+    test('a callback whose writes have been sent commits', async () => {
+      expect(await failuresOf(WRITES, (write) => isRefused(async (em) => write(em, await load(em))))).toEqual([])
+    })
+
+    const ENDINGS: Record<string, (em: Untyped, change: (em: Untyped) => Promise<unknown>) => unknown> = {
+      'before flush()': (em, change) => change(em).then(() => em.flush()),
+      'before flush() and a read': async (em, change) => {
+        await change(em)
+        await em.flush()
+        await em.findAll(Tag, { populate: ['*'] })
+      },
+      "before a fork's flush()": (em, change) => change(em).then(() => em.fork({ clear: false }).flush()),
+      'before transactional()': (em, change) => change(em).then(() => em.transactional(() => {})),
+      'in transactional()': (em, change) => em.transactional(change),
+      'in transactional() with its own entities': (em, change) => em.transactional(change, { clear: true }),
+      'in a failed transactional()': (em, change) =>
+        expect(em.transactional((inner: Untyped) => change(inner).then(soldOut))).rejects.toThrow('sold out'),
+      'before rollback()': async (em, change) => {
+        await em.begin()
+        await change(em)
+        await em.rollback()
+      },
+      'in a failed nested method': (em, change) =>
+        expect(runNested(() => change(em.fork()).then(soldOut))).rejects.toThrow('sold out'),
+    }
+    // These are slow, and do not depend on the server.
+    test.for(server === 'postgres' ? Object.keys(ENDINGS) : [])('a change %s is not refused', async (name) => {
+      const refuses = (step: Step) =>
+        isRefused((em) => load(em).then(() => ENDINGS[name]!(em, async (inner) => step(inner, await load(inner)))))
+      expect(await failuresOf([...CHANGES, addAndRemove], refuses)).toEqual([])
+    })
+
+    test('a change from before the transaction needs no flush, but a further one does', async () => {
+      const after = async (earlier: Step, work: Step) => {
+        const em = orm.em.fork({ flushMode: 'commit' })
+        const shop = await load(em)
+        await earlier(em, shop)
+        return isRefused(() => em.findAll(Shop, { populate: ['*'] }).then(() => work(em, shop)), em)
+      }
+      expect(await failuresOf(CHANGES, (step) => after(step, () => {}))).toEqual([])
+      const debit: Step = (_, shop) => shop.balance--
+      expect(await after(debit, debit)).toBe(true)
+    })
+  })
+}
