@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import * as onMysql from '@mikro-orm/mysql'
 import * as onPostgres from '@mikro-orm/postgresql'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -66,6 +67,23 @@ for (const server of SERVERS) {
       })
       await RequestContext.create(orm.em, () => transact(() => orm.em.transactional(debit), 2))
       expect(await balances()).toEqual([80, 100])
+    })
+
+    test('P10: an inner transaction may undo its own write, but not one of parallel code', async () => {
+      const run = (isParallel: boolean) =>
+        transact(() =>
+          orm.em.fork().transactional(async (outer) => {
+            const parallel = AsyncResource.bind(() => outer.nativeUpdate(Account, 1002, { balance: 0 }))
+            const failing = outer.transactional(async (inner) => {
+              await (isParallel ? parallel() : debit(inner))
+              throw new Error('sold out')
+            })
+            await expect(failing).rejects.toThrow('sold out')
+          }),
+        )
+      await run(false)
+      await expect(run(true)).rejects.toMatchObject({ cause: refusal('also undid') })
+      expect(await balances()).toEqual([100, 100])
     })
 
     test('a retry does not flush what the failed attempt only persisted', async () => {

@@ -3,6 +3,7 @@ import {
   type AmbientTransaction,
   ambientTransaction,
   isSameContent,
+  owningSavepoints,
   refuseUnsafe,
   skipCacheWrites,
   UnsafeCallError,
@@ -123,8 +124,10 @@ export function protectManagers(root: Manager, name: string): void {
       const propagation = options?.propagation ?? ''
       if (tx !== undefined && LEAVING.includes(propagation))
         throw refuseUnsafe(tx, `the propagation ${propagation} of MikroORM would leave the transaction; use outside()`)
+      const call = (): Promise<unknown> => super.transactional(work, options)
+      const isInner = tx !== undefined && contextOf(this, false).getTransactionContext() !== undefined
+      const transact = isInner ? () => owningSavepoints(call) : call
       // The fork starts with this one's entities, and hands its own back.
-      const transact = (): Promise<unknown> => super.transactional(work, options)
       return claimContext(this)?.requirement?.exempting(transact) ?? transact()
     }
   }
