@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { Prng } from '../../src/base/prng.ts'
-import { type Cell, cellName, hasOriginalPool, type Stack } from './matrix.ts'
+import { type Cell, cellName, hasOriginalPool, type OrmName, type Stack } from './matrix.ts'
 import type {
   Body,
   Effect,
@@ -40,6 +40,8 @@ const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
 const VIAS: readonly Via[] = ['orm', 'orm', 'orm', 'pool', 'enlisted', 'borrowed']
 const DRIVER_VIAS: readonly Via[] = ['pool', 'enlisted', 'enlisted', 'borrowed', 'borrowed']
 const DEPTH_MAX = 3
+/** Concordat knows which code owns a savepoint of these. */
+const SAVEPOINT_ORMS: readonly OrmName[] = ['typeorm', 'sequelize']
 const MONGODB_HAZARDS: readonly Hazard[] = ['failure', 'forgotten', 'original', 'around', 'straggler']
 
 /**
@@ -81,7 +83,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
 
 function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side: Side): boolean {
   const { server, driver, orm } = stacks[side]
-  if (server === 'mongodb') return MONGODB_HAZARDS.includes(hazard)
+  if (server === 'mongodb') return MONGODB_HAZARDS.includes(hazard) || (hazard === 'inner' && isStrict)
   switch (hazard) {
     case 'network':
     case 'idle':
@@ -118,7 +120,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
     case 'unflushed':
       return isStrict && orm === 'mikro-orm'
     case 'savepoint':
-      return isStrict || orm === 'typeorm'
+      return isStrict || SAVEPOINT_ORMS.includes(orm)
     case 'unmarked':
       return isStrict && orm === 'sequelize'
     // MySQL deletes the earlier savepoint of the same name.
@@ -295,7 +297,8 @@ class ProgramGenerator {
       case 'shadowed':
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side }]
       case 'savepoint': {
-        const via = this.#setup.stacks[side].orm === 'typeorm' ? 'orm' : random.pick(['enlisted', 'borrowed'] as const)
+        const isOfOrm = SAVEPOINT_ORMS.includes(this.#setup.stacks[side].orm)
+        const via = isOfOrm ? 'orm' : random.pick(['enlisted', 'borrowed'] as const)
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side, via, isShared: random.chance(0.5) }]
       }
       case 'late-handle':

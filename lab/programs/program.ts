@@ -126,7 +126,7 @@ export type Operation =
   | { readonly kind: 'unmarked'; readonly side: Side }
   /** Registers a commit hook that writes, and rolls it back to a savepoint whose name a nested method has reused. */
   | { readonly kind: 'shadowed'; readonly side: Side }
-  /** Rolls back to a savepoint, in SQL or of TypeORM. If it `isShared`, parallel code has written after that savepoint. */
+  /** Rolls back to a savepoint, in SQL or of the ORM. If it `isShared`, parallel code has written after that savepoint. */
   | (Route & { readonly kind: 'savepoint'; readonly isShared: boolean })
   /** Writes on the handle of a transaction or a savepoint of postgres.js that has rolled back. */
   | { readonly kind: 'late-handle'; readonly side: Side; readonly isSavepoint: boolean }

@@ -640,4 +640,19 @@ export const MUTANTS: readonly ProgramMutant[] = [
     check: 'surviving-write',
     edits: [edit('src/databases/mysql/statements/statement-arguments.ts', '= inCallerContext(', '= (')],
   },
+  {
+    name: 'a write that a parallel inner transaction of Sequelize undoes',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'savepoint',
+    isStrict: false,
+    check: 'lost-write',
+    edits: [edit(`${SQL}/sequelize/internals.ts`, 'owningSavepoints(call)', 'call()')],
+  },
+  {
+    name: "a transaction in outside() that writes through the outer one's MongoDB session",
+    cell: MONGODB,
+    hazard: 'inner',
+    check: 'lost-write',
+    edits: [edit(COMMAND_MONITOR, 'refuseForeignWrite(this.#resource, branch.gid)', 'undefined')],
+  },
 ]
