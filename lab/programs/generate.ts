@@ -101,6 +101,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
     case 'close-callback':
       return driver === 'pg'
     case 'non-transactional':
+    case 'procedure':
       return server !== 'postgres'
     // Only the server's reply reveals these, and the proxy might drop it.
     case 'opaque':
@@ -274,6 +275,7 @@ class ProgramGenerator {
       case 'hidden':
       case 'non-transactional':
       case 'trigger':
+      case 'procedure':
         return this.#surround(side, this.#sql(route, hazard))
       case 'opaque':
         return this.#surround(side, this.#sql(direct, hazard))

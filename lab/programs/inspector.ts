@@ -110,6 +110,9 @@ function schemaOf(server: SqlServer): string[] {
   return [
     ...common,
     'create procedure commits() commit',
+    `create procedure undoes(id int, who text) begin
+      declare continue handler for sqlexception do 0; insert into bookings values (id, who); rollback;
+    end`,
     ...engines.flatMap(([name, engine]) => [
       `create table ${name}_rows ${COLUMNS} engine = ${engine}`,
       `create table ${name}_source ${COLUMNS}`,

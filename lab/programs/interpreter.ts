@@ -158,7 +158,8 @@ export class Interpreter {
     return this.through(operation, context, async (client) => {
       if (effect === 'misread') await client.sql('set local standard_conforming_strings = off')
       await replied((reply) => {
-        const values = (): string => `${this.newRow(side, reply, context, effect === 'trigger').id}, 'TAG'`
+        const expected: Reply = effect === 'procedure' ? { state: 'failed' } : reply
+        const values = (): string => `${this.newRow(side, expected, context, effect === 'trigger').id}, 'TAG'`
         const text = sql.replaceAll('ROW', values).replaceAll('TAG', this.tag)
         const opaque = effect === 'opaque' ? client.opaque : undefined
         // With postgres.js the SQL is in a file, which Concordat can read in advance.

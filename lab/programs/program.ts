@@ -41,6 +41,7 @@ export const HAZARDS = [
   'late-handle',
   'unflushed',
   'infile',
+  'procedure',
   'self-wait',
   'network',
   'idle',
@@ -83,9 +84,9 @@ export interface Route {
 
 /**
  * What a string of SQL does besides its inserts. `opaque` is like `hidden`, but Concordat gets no text to scan. `misread` follows a setting
- * that changes how the server reads quotes.
+ * that changes how the server reads quotes. `procedure` rolls its insert back, and hides any error.
  */
-export type Effect = 'harmless' | 'hidden' | 'opaque' | 'misread' | 'non-transactional' | 'trigger'
+export type Effect = 'harmless' | 'hidden' | 'opaque' | 'misread' | 'non-transactional' | 'trigger' | 'procedure'
 
 /** Operations run in order, except in `parallel`. A program stays valid if any of them is removed. */
 export type Operation =

@@ -90,6 +90,8 @@ export function drawSql(random: Prng, server: Server, effect: Effect): string {
       return `${INSERT}; select '\\''; ${random.pick(ENDINGS)}${random.pick(['', '; select 1 / 0'])} --'`
     case 'non-transactional':
       return spread(random.pick(NON_TRANSACTIONAL_WRITES)).replace('TABLE', random.pick(['myisam_rows', 'aria_rows']))
+    case 'procedure':
+      return spread(random.pick(['call undoes(ROW)', 'CALL SIDE.undoes(ROW)', 'do 1; call undoes(ROW)']))
     case 'trigger':
       return `insert into ${random.pick(['myisam', 'aria'])}_source values (ROW)`
   }

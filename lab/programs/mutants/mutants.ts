@@ -31,6 +31,7 @@ const COMMAND_MONITOR = 'src/databases/mongodb/command-monitor.ts'
 const QUEUE = `${SQL}/statement-queue.ts`
 const PROXIES = `${SQL}/ambient/proxies.ts`
 const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
+const MYSQL_BRANCH = 'src/databases/mysql/branch.ts'
 const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
 const AMBIENT = 'src/client/ambient.ts'
 const UNIT_OF_WORK = 'src/integrations/mikro-orm/unit-of-work.ts'
@@ -654,5 +655,19 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'inner',
     check: 'lost-write',
     edits: [edit(COMMAND_MONITOR, 'refuseForeignWrite(this.#resource, branch.gid)', 'undefined')],
+  },
+  {
+    name: "a PREPARE after a procedure's hidden ROLLBACK",
+    cell: 'mariadb/mysql2-promise/no-orm/embedded/on',
+    hazard: 'procedure',
+    check: 'surviving-write',
+    edits: [edit(MYSQL_BRANCH, 'if (hidden !== undefined) return', 'if (false) return')],
+  },
+  {
+    name: "a one-phase commit after a procedure's hidden ROLLBACK",
+    cell: MARIADB,
+    hazard: 'procedure',
+    check: 'surviving-write',
+    edits: [edit(MYSQL_BRANCH, 'if (hidden !== undefined) throw new', 'if (false) throw new')],
   },
 ]
