@@ -1,6 +1,6 @@
 import { type Edit, edit } from '../../sim/mutants/mutant.ts'
 import type { Check } from '../oracle.ts'
-import { flatten, type Hazard, type Operation, type Program } from '../program.ts'
+import { flatten, type Hazard, type Operation, type Program, type Style } from '../program.ts'
 
 /** A fault that the product has had, and that generated programs must find. */
 export interface ProgramMutant {
@@ -35,6 +35,7 @@ const MYSQL_BRANCH = 'src/databases/mysql/branch.ts'
 const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
 const AMBIENT = 'src/client/ambient.ts'
 const UNIT_OF_WORK = 'src/integrations/mikro-orm/unit-of-work.ts'
+const TYPEORM = 'src/integrations/typeorm/typeorm.ts'
 const SAVEPOINT_SCOPE = 'src/workflows/sql-tables/savepoint-scope.ts'
 const JOINER = 'src/workflows/sql-tables/transaction-joiner.ts'
 
@@ -54,14 +55,15 @@ const has =
   ({ body }: Program): boolean =>
     body.some(matches)
 
-const isSave = (each: Operation): boolean =>
-  each.kind === 'write' && each.side === 'a' && each.via === 'orm' && each.style !== 'query' && each.style !== 'text'
+const hasOrmWrite = (styles: readonly Style[]) =>
+  has((each) => each.kind === 'write' && each.side === 'a' && each.via === 'orm' && styles.includes(each.style))
 
-/** Programs whose first attempt saves an entity and reaches its end. This hazard makes no statement fail. */
-const RETRIED_SAVE: Pick<ProgramMutant, 'hazard' | 'shape'> = {
+/** Programs whose first attempt writes in one of `styles` and reaches its end. This hazard makes no statement fail. */
+const retried = (...styles: Style[]): Pick<ProgramMutant, 'hazard' | 'shape'> => ({
   hazard: 'late-send',
-  shape: ({ body }) => body.at(-1)?.kind === 'retry' && body.some(isSave),
-}
+  shape: (program) => program.body.at(-1)?.kind === 'retry' && hasOrmWrite(styles)(program),
+})
+const RETRIED_SAVE = retried('callback', 'prepared', 'events')
 
 export const MUTANTS: readonly ProgramMutant[] = [
   {
@@ -595,7 +597,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'savepoint',
     isStrict: false,
     check: 'lost-write',
-    edits: [edit('src/integrations/typeorm/typeorm.ts', 'owningSavepoints(call)', 'call()')],
+    edits: [edit(TYPEORM, 'owningSavepoints(call)', 'call()')],
   },
   {
     name: 'a write on a handle of postgres.js after its rollback',
@@ -669,5 +671,12 @@ export const MUTANTS: readonly ProgramMutant[] = [
     hazard: 'procedure',
     check: 'surviving-write',
     edits: [edit(MYSQL_BRANCH, 'if (hidden !== undefined) throw new', 'if (false) throw new')],
+  },
+  {
+    name: "a query builder's values that a listener of TypeORM changed in a failed attempt",
+    cell: 'pg/typeorm/deciding/on',
+    ...retried('text'),
+    check: 'surviving-write',
+    edits: [edit(TYPEORM, 'beforeListeners(runner, restoreValues)', '')],
   },
 ]

@@ -43,11 +43,11 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
 
   /** The entity that each program saved last, for its next attempt. */
   const drafts = new Map<string, { readonly tx: unknown; readonly draft: object }>()
-  async function saveDraft(manager: Untyped, { id, who }: Row): Promise<void> {
+  async function saveDraft({ id, who }: Row, save: (draft: object) => Promise<unknown>): Promise<void> {
     const tx = currentTransaction()
     const last = tx === undefined ? undefined : drafts.get(who)
     const draft = last !== undefined && last.tx !== tx && drafts.delete(who) ? last.draft : { who }
-    await manager.save(Booking, Object.assign(draft, { nextId: id }))
+    await save(Object.assign(draft, { nextId: id }))
     if (tx !== undefined) drafts.set(who, { tx, draft })
   }
   /** A copy of the row -1 that some program has loaded, and the one that each program has taken. */
@@ -80,13 +80,8 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
         permitAbort?.()
         return manager.save(Booking, older)
       }
-      if (style !== 'text') return saveDraft(manager, row)
-      return manager
-        .createQueryBuilder()
-        .insert()
-        .into(Booking)
-        .values({ ...row })
-        .execute()
+      if (style !== 'text') return saveDraft(row, (draft) => manager.save(Booking, draft))
+      return saveDraft(row, (draft) => manager.createQueryBuilder().insert().into(Booking).values(draft).execute())
     },
     sql: (text) => manager.query(text),
     transaction: (work) => manager.transaction((inner: Untyped) => work(clientOf(inner))),
