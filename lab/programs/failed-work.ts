@@ -17,7 +17,16 @@ const DOOMING = [
 export function failWork(
   interpreter: Interpreter,
   operation: Of<
-    'once' | 'method' | 'entity' | 'doomed' | 'missing' | 'unmarked' | 'shadowed' | 'savepoint' | 'late-handle'
+    | 'once'
+    | 'method'
+    | 'entity'
+    | 'doomed'
+    | 'missing'
+    | 'unmarked'
+    | 'shadowed'
+    | 'savepoint'
+    | 'late-handle'
+    | 'remembered'
   >,
   context: Context,
 ): Promise<unknown> {
@@ -38,6 +47,8 @@ export function failWork(
       return savepoint(interpreter, operation, context)
     case 'late-handle':
       return lateHandle(interpreter, operation, context)
+    case 'remembered':
+      return remembered(interpreter, operation, context)
     case 'shadowed':
       return shadowed(interpreter, operation.side, context)
   }
@@ -103,6 +114,30 @@ async function unmarked(interpreter: Interpreter, side: Side, context: Context):
   }
   void interpreter.track(untilEnd(interpreter).then(() => outside(() => concordat.transaction(checkOut))))
   throw new PlannedError()
+}
+
+async function remembered(interpreter: Interpreter, operation: Of<'remembered'>, context: Context): Promise<void> {
+  const { databases, concordat, nestedMethod, outside } = interpreter.app
+  const { side, memory, failing } = operation
+  const manager = databases[side].orm.newManager!(memory)
+  const undone = undoneRow(interpreter, side, context)
+  const findOrCreate = async (reply: Reply, owner: Context): Promise<void> => {
+    const row = interpreter.newRow(side, reply, owner)
+    // A queued row shows by being flushed with this one.
+    if (memory === 'queued' || (await manager.find(undone.id)) === null) await manager.save(row)
+  }
+  if (failing === 'attempt') {
+    await manager.remember(undone)
+    const next = () => replied((reply) => concordat.transaction({ attempts: 1 }, () => findOrCreate(reply, {})))
+    void interpreter.track(untilEnd(interpreter).then(() => outside(next)))
+    throw new PlannedError()
+  }
+  if (failing === 'shared-method') {
+    if (memory === 'upserted' || memory === 'queued') permitAbort(context)
+    await manager.find(-1)
+  }
+  await catchFailure(interpreter, nestedMethod, () => manager.remember(undone), undefined)
+  await replied((reply) => findOrCreate(reply, context))
 }
 
 async function shadowed(interpreter: Interpreter, side: Side, context: Context): Promise<void> {

@@ -21,6 +21,7 @@ import {
   FRAMING_HAZARDS,
   HAZARDS,
   HELPER_STYLES,
+  MEMORIES,
   SIDES,
   UNSENT_FORMS,
   WRAPPED_STYLES,
@@ -120,6 +121,8 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return isStrict && (orm === 'sequelize' || orm === 'mikro-orm')
     case 'unflushed':
       return isStrict && orm === 'mikro-orm'
+    case 'remembered':
+      return orm === 'mikro-orm' || orm === 'typeorm'
     case 'savepoint':
       return isStrict || SAVEPOINT_ORMS.includes(orm)
     case 'unmarked':
@@ -307,6 +310,10 @@ class ProgramGenerator {
         return [{ kind: hazard, side, isSavepoint: random.chance(0.5) }]
       case 'infile':
         return [{ kind: hazard }]
+      case 'remembered': {
+        const memory = this.#setup.stacks[side].orm === 'typeorm' ? 'cached' : random.pick(MEMORIES)
+        return [{ kind: hazard, side, memory, failing: random.pick(['attempt', 'method', 'shared-method']) }]
+      }
       case 'once': {
         const rest = random.pick(['nothing', 'elsewhere', 'late', 'late-elsewhere'] as const)
         return [{ kind: hazard, side: rest.endsWith('elsewhere') ? 'a' : side, rest }]

@@ -126,6 +126,7 @@ export class Interpreter {
       case 'shadowed':
       case 'savepoint':
       case 'late-handle':
+      case 'remembered':
         return failWork(this, operation, context)
       default:
         return makeMistake(this, operation, context)

@@ -42,6 +42,7 @@ export const HAZARDS = [
   'unflushed',
   'infile',
   'procedure',
+  'remembered',
   'self-wait',
   'network',
   'idle',
@@ -68,6 +69,9 @@ export const WRAPPED_STYLES = ['wrapped', 'wrapped-execute', 'redefined'] as con
 /** The ways to write a query that is sent only when it is awaited. */
 export const UNSENT_FORMS = ['template', 'file', 'with', 'fragment'] as const
 export type UnsentForm = (typeof UNSENT_FORMS)[number]
+/** How an ORM comes to remember a row: it reads its insert with or without the result cache, upserts the row, or only queues it. */
+export const MEMORIES = ['cached', 'loaded', 'upserted', 'queued'] as const
+export type Memory = (typeof MEMORIES)[number]
 export type Style = (typeof CALL_STYLES | typeof HELPER_STYLES | typeof WRAPPED_STYLES)[number]
 
 /**
@@ -133,6 +137,16 @@ export type Operation =
   | { readonly kind: 'late-handle'; readonly side: Side; readonly isSavepoint: boolean }
   /** Queues a write in MikroORM, in the transaction around `transaction()` if there is one, and does not flush. */
   | { readonly kind: 'unflushed'; readonly side: Side }
+  /**
+   * Writes a row in an attempt or a nested method that fails. Later code writes another, unless the ORM still finds the first. The caller
+   * of a `shared-method` has used the same `EntityManager` before.
+   */
+  | {
+      readonly kind: 'remembered'
+      readonly side: Side
+      readonly memory: Memory
+      readonly failing: 'attempt' | 'method' | 'shared-method'
+    }
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */

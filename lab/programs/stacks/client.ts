@@ -1,4 +1,4 @@
-import type { Style, UnsentForm } from '../program.ts'
+import type { Memory, Style, UnsentForm } from '../program.ts'
 
 /** Drivers and ORMs are used here as JavaScript programs use them: patched, extended, and across versions. */
 // biome-ignore lint/suspicious/noExplicitAny: see above
@@ -35,6 +35,8 @@ export interface Client {
   persist?: ((row: Row) => unknown) | undefined
   /** Creates an unsaved object of the ORM. */
   newEntity?: (() => Entity) | undefined
+  /** Creates an `EntityManager` that remembers rows in this way. */
+  newManager?: ((memory: Memory) => Manager) | undefined
   /** The library's own API for a transaction or, on the handle of one, for a savepoint. */
   transaction?: ((work: Work) => PromiseLike<unknown>) | undefined
 }
@@ -43,6 +45,13 @@ export interface Entity {
   set(row: Row): void
   /** Does nothing unless the object has a row. */
   readonly save: () => Promise<unknown>
+}
+
+export interface Manager {
+  remember(row: Row): Promise<unknown>
+  /** Resolves to null if there is no such row. */
+  find(id: number): Promise<unknown>
+  save(row: Row): Promise<unknown>
 }
 
 export interface Connection extends Client {

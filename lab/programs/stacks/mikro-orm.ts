@@ -1,4 +1,5 @@
-import type { Client, Entity, Row, Untyped } from './client.ts'
+import type { Memory } from '../program.ts'
+import type { Client, Entity, Manager, Row, Untyped } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
 /** MikroORM with batches, units of work, lazy references, subscribers, and an `EntityManager` that outlives an attempt. */
@@ -45,9 +46,20 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     const booking = em.create(Booking, { who: '' })
     return { set: (row) => em.assign(booking, row), save: async () => booking.id && em.flush() }
   }
+  function newManager(memory: Memory): Manager {
+    const em = fork()
+    const find = (id: number) => em.findOne(Booking, id, { cache: memory === 'cached' && 600_000 })
+    const remember = async (row: Row): Promise<unknown> => {
+      if (memory === 'queued') return em.create(Booking, row)
+      if (memory === 'upserted') return em.upsert(Booking, { ...row })
+      return em.insert(Booking, { ...row }).then(() => find(row.id))
+    }
+    return { remember, find, save: (row) => flush(em, row) }
+  }
   const clientOf = (em?: Untyped): Client => ({
     handle: em,
     newEntity,
+    newManager,
     persist: (row) => (em ?? fork()).create(Booking, row),
     insert(row, style) {
       if (style === 'query') return (em ?? fork()).insert(Booking, { ...row })

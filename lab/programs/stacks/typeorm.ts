@@ -1,4 +1,4 @@
-import type { Client, Row, Untyped } from './client.ts'
+import type { Client, Manager, Row, Untyped } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
 /** If a lazy relation fails to load, TypeORM leaves a derived promise unhandled, which ends the process even without Concordat. */
@@ -8,6 +8,18 @@ class Handled extends Promise<Untyped> {
     const derived = super.then(resolved, rejected)
     Promise.prototype.then.call(derived, undefined, () => {})
     return derived
+  }
+}
+
+/** Like a cache in Redis, it does not roll back. */
+function resultCache(): object {
+  const entries = new Map<string, unknown>()
+  return {
+    connect() {},
+    disconnect() {},
+    isExpired: () => false,
+    getFromCache: ({ query }: Untyped) => entries.get(query),
+    storeInCache: (entry: Untyped) => entries.set(entry.query, entry),
   }
 }
 
@@ -31,7 +43,7 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     return original
   }
   const options = { type: stack.server, driver: { Pool, createPool: Pool }, entities: [Booking, linked] }
-  const source = await new DataSource(options).initialize()
+  const source = await new DataSource({ ...options, cache: { provider: resultCache } }).initialize()
   const loadRelation = source.relationLoader.load.bind(source.relationLoader)
   source.relationLoader.load = (...args: unknown[]) => Handled.resolve(loadRelation(...args))
   source.subscribers.push(impatientSubscriber(currentTransaction), {
@@ -70,8 +82,14 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     await manager.getRepository(Booking).save([{ ...existing }, { ...row }], { chunk: 1 })
     spare = existing
   }
+  function newManager(): Manager {
+    const find = (id: number) => source.manager.findOne(Booking, { where: { id }, cache: true })
+    const save = (row: Row) => source.manager.insert(Booking, { ...row })
+    return { remember: (row) => save(row).then(() => find(row.id)), find, save }
+  }
   const clientOf = (manager: Untyped): Client => ({
     handle: manager,
+    newManager,
     insert(row, style, permitAbort) {
       if (style === 'query') return manager.insert(Booking, { ...row })
       if (style === 'callback') return saveBatch(manager, row)
