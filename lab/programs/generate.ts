@@ -91,6 +91,8 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return hasProxy
     case 'original':
       return hasOriginalPool(orm)
+    case 'release':
+      return hasOriginalPool(orm) && !driver.startsWith('postgres')
     case 'cursor-callback':
       return isStrict && driver.startsWith('postgres')
     case 'premade':
@@ -313,6 +315,13 @@ class ProgramGenerator {
       case 'remembered': {
         const memory = this.#setup.stacks[side].orm === 'typeorm' ? 'cached' : random.pick(MEMORIES)
         return [{ kind: hazard, side, memory, failing: random.pick(['attempt', 'method', 'shared-method']) }]
+      }
+      case 'release': {
+        const isRaw = this.#setup.stacks[side].driver === 'pg' || random.chance(0.5)
+        return [
+          { kind: hazard, side, isRaw },
+          { kind: 'outside', body: [this.#write({ side, via: 'pool' })] },
+        ]
       }
       case 'once': {
         const rest = random.pick(['nothing', 'elsewhere', 'late', 'late-elsewhere'] as const)

@@ -18,6 +18,7 @@ type Mistake = Of<
   | 'unflushed'
   | 'self-wait'
   | 'infile'
+  | 'release'
 >
 
 /** The lazy writes that were made before `transaction()`. */
@@ -31,6 +32,8 @@ export function makeMistake(interpreter: Interpreter, operation: Mistake, contex
       return closeCallback(interpreter, operation.side, context)
     case 'infile':
       return infile(interpreter, context)
+    case 'release':
+      return release(interpreter, operation)
     case 'unended':
       return unended(interpreter, operation.side, context)
     case 'inner':
@@ -83,6 +86,21 @@ function infile(interpreter: Interpreter, context: Context): Promise<unknown> {
   const { a, b } = interpreter.app.databases
   const write = (): Promise<void> => interpreter.track(insert(interpreter, b.pool, 'b', context))
   return replied((reply) => a.pool.load!(interpreter.newRow('a', reply, context), write))
+}
+
+async function release({ app }: Interpreter, { side, isRaw }: Of<'release'>): Promise<void> {
+  const { borrow, original } = app.databases[side]
+  const connection = await borrow()
+  const hasPromises = app.setup.stacks[side].driver === 'mysql2-promise'
+  const [pool, core] = hasPromises
+    ? [original.handle.pool, connection.handle.connection]
+    : [original.handle, connection.handle]
+  if (!isRaw) return pool.releaseConnection(core)
+  try {
+    core.releaseHelper()
+  } finally {
+    connection.release()
+  }
 }
 
 function unended(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {

@@ -43,6 +43,7 @@ export const HAZARDS = [
   'infile',
   'procedure',
   'remembered',
+  'release',
   'self-wait',
   'network',
   'idle',
@@ -147,6 +148,8 @@ export type Operation =
       readonly memory: Memory
       readonly failing: 'attempt' | 'method' | 'shared-method'
     }
+  /** Returns the branch's connection to the original pool, through the raw connection or through `releaseConnection` of mysql2. */
+  | { readonly kind: 'release'; readonly side: Side; readonly isRaw: boolean }
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */

@@ -65,6 +65,12 @@ const retried = (...styles: Style[]): Pick<ProgramMutant, 'hazard' | 'shape'> =>
 })
 const RETRIED_SAVE = retried('callback', 'prepared', 'events')
 
+/** Programs that release their connection, and whose rollback would then undo the write of its next user. */
+const releases =
+  (isRaw: boolean) =>
+  ({ body }: Program): boolean =>
+    body.at(-1)?.kind === 'throw' && body.some((each) => each.kind === 'release' && each.isRaw === isRaw)
+
 export const MUTANTS: readonly ProgramMutant[] = [
   {
     name: 'a write that is lost beside a nested rollback',
@@ -718,5 +724,22 @@ export const MUTANTS: readonly ProgramMutant[] = [
     isStrict: false,
     check: 'surviving-write',
     edits: [edit(UNIT_OF_WORK, 'watchGuest(em, last)', '')],
+  },
+  {
+    name: "a branch's raw connection that a helper releases",
+    cell: MARIADB,
+    hazard: 'release',
+    shape: releases(true),
+    check: 'lost-write',
+    edits: [edit(`${SQL}/pooled-session.ts`, 'connection.release = keep', '')],
+  },
+  {
+    name: "a branch's connection that is released to the original pool of mysql2",
+    cell: MARIADB,
+    hazard: 'release',
+    shape: releases(false),
+    // The pool hands out the wrapper, on which Concordat's own listener fails before any write.
+    check: 'crash',
+    edits: [edit('src/databases/mysql/ambient-pool.ts', '  guardRelease(pool)\n', '')],
   },
 ]
