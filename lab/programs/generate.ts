@@ -46,10 +46,10 @@ const SAVEPOINT_ORMS: readonly OrmName[] = ['typeorm', 'sequelize']
 const MONGODB_HAZARDS: readonly Hazard[] = ['failure', 'forgotten', 'original', 'around', 'straggler']
 
 /**
- * Two hazards must be requested. With `idle`, postgres.js 3 can hang by itself if a connection closes just as it is written to. A `self-wait`
- * takes five seconds.
+ * Three hazards must be requested. With `idle`, postgres.js 3 can hang by itself if a connection closes just as it is written to. A `self-wait`
+ * takes five seconds. Concordat waits only two seconds for the end of an `unread` stream, which a busy machine may exceed.
  */
-export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => hazard !== 'idle' && hazard !== 'self-wait')
+export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => !['idle', 'self-wait', 'unread'].includes(hazard))
 
 /** The same arguments give the same round, and a larger `count` only appends programs. */
 export function generateRound(cell: Cell, seed: number, count: number, { isStrict, only }: Focus = {}): Round {
@@ -111,6 +111,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
     case 'misread':
       return server === 'postgres' && !hasProxy
     case 'trigger':
+    case 'unread':
       return server !== 'postgres' && !hasProxy
     // A dropped connection in the application's own transaction would test the driver, not Concordat.
     case 'abandoned':
@@ -323,6 +324,8 @@ class ProgramGenerator {
           { kind: 'outside', body: [this.#write({ side, via: 'pool' })] },
         ]
       }
+      case 'unread':
+        return [this.#sql(route, 'trigger'), { kind: hazard, ...direct, isClosed: random.chance(0.5) }]
       case 'once': {
         const rest = random.pick(['nothing', 'elsewhere', 'late', 'late-elsewhere'] as const)
         return [{ kind: hazard, side: rest.endsWith('elsewhere') ? 'a' : side, rest }]

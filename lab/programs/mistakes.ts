@@ -1,4 +1,5 @@
 // The operations that each stand for one mistake of an application. They have no body.
+import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Context, Interpreter } from './interpreter.ts'
 import type { Body, Operation, Side } from './program.ts'
@@ -18,6 +19,7 @@ type Mistake = Of<
   | 'unflushed'
   | 'self-wait'
   | 'infile'
+  | 'unread'
   | 'release'
 >
 
@@ -34,6 +36,8 @@ export function makeMistake(interpreter: Interpreter, operation: Mistake, contex
       return infile(interpreter, context)
     case 'release':
       return release(interpreter, operation)
+    case 'unread':
+      return unread(interpreter, operation, context)
     case 'unended':
       return unended(interpreter, operation.side, context)
     case 'inner':
@@ -101,6 +105,15 @@ async function release({ app }: Interpreter, { side, isRaw }: Of<'release'>): Pr
   } finally {
     connection.release()
   }
+}
+
+function unread(interpreter: Interpreter, operation: Of<'unread'>, context: Context): Promise<unknown> {
+  return interpreter.through(operation, context, async (client) => {
+    const rows = client.slowStream!().on('error', () => {})
+    await once(rows, 'readable')
+    if (operation.isClosed) rows.destroy()
+    throw new PlannedError()
+  })
 }
 
 function unended(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {

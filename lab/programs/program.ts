@@ -44,6 +44,7 @@ export const HAZARDS = [
   'procedure',
   'remembered',
   'release',
+  'unread',
   'self-wait',
   'network',
   'idle',
@@ -150,6 +151,8 @@ export type Operation =
     }
   /** Returns the branch's connection to the original pool, through the raw connection or through `releaseConnection` of mysql2. */
   | { readonly kind: 'release'; readonly side: Side; readonly isRaw: boolean }
+  /** Stops reading a stream of mysql2 after its first row, and fails the attempt. */
+  | (Route & { readonly kind: 'unread'; readonly isClosed: boolean })
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */

@@ -742,4 +742,28 @@ export const MUTANTS: readonly ProgramMutant[] = [
     check: 'crash',
     edits: [edit('src/databases/mysql/ambient-pool.ts', '  guardRelease(pool)\n', '')],
   },
+  {
+    name: 'an escape behind a stream that is not read any more',
+    cell: MARIADB,
+    hazard: 'unread',
+    shape: has((each) => each.kind === 'unread' && each.isClosed),
+    check: 'surviving-write',
+    edits: [
+      edit(
+        `${SQL}/branch-connection.ts`,
+        'async stopStream(): Promise<void> {',
+        'async stopStream() { return this.discard();',
+      ),
+    ],
+  },
+  {
+    name: "an escape that a slow rollback reports after the caller's wait",
+    cell: MARIADB,
+    hazard: 'trigger',
+    check: 'surviving-write',
+    edits: [
+      edit('src/client/commit/finisher.ts', 'await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, all)', ''),
+      edit('src/client/transaction-runner.ts', 'rollbacks.length > 0', 'false'),
+    ],
+  },
 ]

@@ -1,3 +1,4 @@
+import type { Readable } from 'node:stream'
 import type { Memory, Style, UnsentForm } from '../program.ts'
 
 /** Drivers and ORMs are used here as JavaScript programs use them: patched, extended, and across versions. */
@@ -27,6 +28,8 @@ export interface Client {
   closeCursor?: ((closed: () => Promise<void>) => Promise<unknown>) | undefined
   /** Reads `CURSOR_SQL`, and awaits `each` for every row. */
   cursor?: ((each: () => Promise<void>, hasCallback: boolean) => Promise<unknown>) | undefined
+  /** Streams a result whose last row takes a minute. */
+  slowStream?: (() => Readable) | undefined
   /** Inserts a row with LOAD DATA, from a stream that first awaits `onRead`. */
   load?: ((row: Row, onRead: () => Promise<void>) => Promise<unknown>) | undefined
   /** Creates an object of the ORM whose attribute `rows` is a JSON value. */

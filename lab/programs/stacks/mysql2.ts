@@ -5,6 +5,8 @@ import { type Client, CURSOR_SQL, type Driver, fromCallback, insertSql, type Row
 import { addHelpers, insertByHelper, whileWrapped } from './patches.ts'
 
 const INSERT = 'insert into bookings values (?, ?)'
+/** The first rows are too large for the server to buffer. */
+const SLOW = `${"select repeat('x', 100000) union all ".repeat(3)}select sleep(60)`
 const LOAD = "load data local infile 'rows' into table bookings"
 
 /** Calls a method of the promise API or of the callback API. */
@@ -67,6 +69,7 @@ function clientOf(call: Call, target: Untyped, core: Untyped, isConnection: bool
       const infileStreamFactory = (): Readable => Readable.from(lines()).on('error', () => {})
       return call(target, 'query', { sql: LOAD, infileStreamFactory })
     },
+    slowStream: () => core.query(SLOW).stream({ highWaterMark: 1 }),
     async cursor(each) {
       for await (const _ of core.query(CURSOR_SQL).stream()) await each()
     },
