@@ -137,6 +137,8 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return isStrict && server !== 'postgres'
     case 'missing':
       return orm === 'prisma'
+    case 'foreign':
+      return server === 'postgres' && side === 'a'
     case 'doomed':
       return isStrict && server === 'postgres'
     case 'unended':
@@ -326,6 +328,14 @@ class ProgramGenerator {
       }
       case 'unread':
         return [this.#sql(route, 'trigger'), { kind: hazard, ...direct, isClosed: random.chance(0.5) }]
+      // A vote that commits the write shows only if the other branch then fails.
+      case 'foreign': {
+        const isDoomed = isPossible('doomed', this.#setup, 'b') && random.chance(0.5)
+        return [
+          ...this.#surround(side, this.#sql(route, hazard)),
+          ...(isDoomed ? [{ kind: 'doomed', side: 'b' } as const] : []),
+        ]
+      }
       case 'once': {
         const rest = random.pick(['nothing', 'elsewhere', 'late', 'late-elsewhere'] as const)
         return [{ kind: hazard, side: rest.endsWith('elsewhere') ? 'a' : side, rest }]

@@ -41,6 +41,8 @@ export class SqlInspector {
       SIDES.map((side) => `create database ${side}`),
     )
     for (const side of SIDES) await run(urlOf(side), schemaOf(server))
+    // A database without foreign tables takes another path, which `b` covers.
+    if (server === 'postgres') await run(urlOf('a'), foreignSchema(new URL(urlOf('a'))))
   }
 
   readonly #isPostgres: boolean
@@ -93,6 +95,19 @@ export class SqlInspector {
     const result = await this.#connection.query(sql)
     return this.#isPostgres ? result.rows : result[0]
   }
+}
+
+/** `far` is the table `bookings` of the same database, through a second session. */
+function foreignSchema({ hostname, port, pathname, username }: URL): string[] {
+  return [
+    'create extension postgres_fdw',
+    `create server own foreign data wrapper postgres_fdw options (host '${hostname}', port '${port}', dbname '${pathname.slice(1)}')`,
+    `create user mapping for public server own options (user '${username}')`,
+    "create foreign table far (id int, who text) server own options (table_name 'bookings')",
+    "create function book_far(int, text) returns int language sql as 'insert into far values ($1, $2) returning id'",
+    // Programs may abort after using it, so they would not notice that it is unreachable.
+    'select from far',
+  ]
 }
 
 function schemaOf(server: SqlServer): string[] {

@@ -45,6 +45,7 @@ export const HAZARDS = [
   'remembered',
   'release',
   'unread',
+  'foreign',
   'self-wait',
   'network',
   'idle',
@@ -90,9 +91,18 @@ export interface Route {
 
 /**
  * What a string of SQL does besides its inserts. `opaque` is like `hidden`, but Concordat gets no text to scan. `misread` follows a setting
- * that changes how the server reads quotes. `procedure` rolls its insert back, and hides any error.
+ * that changes how the server reads quotes. `procedure` rolls its insert back, and hides any error. `foreign` is a SELECT that writes
+ * to a foreign table.
  */
-export type Effect = 'harmless' | 'hidden' | 'opaque' | 'misread' | 'non-transactional' | 'trigger' | 'procedure'
+export type Effect =
+  | 'harmless'
+  | 'hidden'
+  | 'opaque'
+  | 'misread'
+  | 'non-transactional'
+  | 'trigger'
+  | 'procedure'
+  | 'foreign'
 
 /** Operations run in order, except in `parallel`. A program stays valid if any of them is removed. */
 export type Operation =

@@ -92,6 +92,8 @@ export function drawSql(random: Prng, server: Server, effect: Effect): string {
       return spread(random.pick(NON_TRANSACTIONAL_WRITES)).replace('TABLE', random.pick(['myisam_rows', 'aria_rows']))
     case 'procedure':
       return spread(random.pick(['call undoes(ROW)', 'CALL SIDE.undoes(ROW)', 'do 1; call undoes(ROW)']))
+    case 'foreign':
+      return spread(random.pick(['select book_far(ROW)', 'with made as (insert into far values (ROW)) select 1']))
     case 'trigger':
       return `insert into ${random.pick(['myisam', 'aria'])}_source values (ROW)`
   }

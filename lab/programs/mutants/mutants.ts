@@ -766,4 +766,14 @@ export const MUTANTS: readonly ProgramMutant[] = [
       edit('src/client/transaction-runner.ts', 'rollbacks.length > 0', 'false'),
     ],
   },
+  {
+    name: 'a write to a foreign table that a read-only vote commits',
+    cell: 'pg/no-orm/embedded/on',
+    hazard: 'foreign',
+    shape: ({ body }) =>
+      body.some(({ kind }) => kind === 'doomed') &&
+      flatten(body).filter((each) => 'side' in each && each.side === 'a').length === 1,
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/branch/branch-sender.ts', 'reply.rows[0]?.has_foreign !== true', 'true')],
+  },
 ]
