@@ -22,6 +22,7 @@ import {
   HAZARDS,
   HELPER_STYLES,
   MEMORIES,
+  OVERLAP_FORMS,
   SIDES,
   UNSENT_FORMS,
   WRAPPED_STYLES,
@@ -143,6 +144,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return isStrict && server === 'postgres'
     case 'unended':
     case 'inner':
+    case 'overlap':
     case 'self-wait':
       return isStrict
     default:
@@ -347,6 +349,14 @@ class ProgramGenerator {
       }
       case 'entity':
         return [{ kind: hazard, side, isLate: random.chance(0.5) }]
+      case 'overlap': {
+        const form = random.pick(OVERLAP_FORMS)
+        // Kysely queues the statements of a transaction itself, which hides that they are parallel.
+        const isHidden = this.#setup.stacks[side].orm === 'kysely' && form !== 'late' && form !== 'plain'
+        const via = isHidden || random.chance(0.3) ? 'pool' : 'orm'
+        const lengths = { failsAfter: random.below(3), loopWrites: random.between(1, 6) }
+        return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side, via, form, ...lengths }]
+      }
       case 'misread':
         return [this.#sql(direct, hazard)]
       case 'straggler':

@@ -30,6 +30,7 @@ export const HAZARDS = [
   'sibling',
   'close-callback',
   'misread',
+  'overlap',
   'once',
   'method',
   'entity',
@@ -69,6 +70,11 @@ export const HELPER_STYLES = [
   '_private',
 ] as const
 export const WRAPPED_STYLES = ['wrapped', 'wrapped-execute', 'redefined'] as const
+/**
+ * Where a loop of writes runs while other work rolls back: inside of the failed transaction or savepoint (`late`), beside the savepoint on
+ * its outer handle, in a parallel savepoint (`twins`), or beside one that `plain` calls have set.
+ */
+export const OVERLAP_FORMS = ['late', 'late-savepoint', 'beside', 'twins', 'plain'] as const
 /** The ways to write a query that is sent only when it is awaited. */
 export const UNSENT_FORMS = ['template', 'file', 'with', 'fragment'] as const
 export type UnsentForm = (typeof UNSENT_FORMS)[number]
@@ -141,6 +147,15 @@ export type Operation =
   | { readonly kind: 'missing'; readonly side: Side }
   /** Changes a JSON value of an ORM's object in place, and fails the attempt. A later transaction writes what that value contains. */
   | { readonly kind: 'unmarked'; readonly side: Side }
+  | {
+      readonly kind: 'overlap'
+      readonly side: Side
+      readonly via: 'orm' | 'pool'
+      readonly form: (typeof OVERLAP_FORMS)[number]
+      /** The number of writes after which the work fails. */
+      readonly failsAfter: number
+      readonly loopWrites: number
+    }
   /** Registers a commit hook that writes, and rolls it back to a savepoint whose name a nested method has reused. */
   | { readonly kind: 'shadowed'; readonly side: Side }
   /** Rolls back to a savepoint, in SQL or of the ORM. If it `isShared`, parallel code has written after that savepoint. */
