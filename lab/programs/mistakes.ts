@@ -102,6 +102,7 @@ async function release({ app }: Interpreter, { side, isRaw }: Of<'release'>): Pr
   if (!isRaw) return pool.releaseConnection(core)
   try {
     core.releaseHelper()
+    if (pool.releaseConnection !== undefined) core.releaseHelper(pool)
   } finally {
     connection.release()
   }

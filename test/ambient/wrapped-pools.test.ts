@@ -485,8 +485,23 @@ testEach(['pg', 'callbacks'] as const, (driver) => (driver === 'pg' ? [] : ['mar
       await query('SELECT 1')
       const [raw] = await acquired
       raw.release()
+      if ('releaseConnection' in pool) pool.releaseConnection(raw)
       await outside(() => query(`INSERT INTO notes VALUES ('${driver} after release')`))
     })
     expect(await world.notes(`${driver} after release`)).toHaveLength(1)
   },
 )
+
+test('a full pool of mysql2 serves a waiting caller when a branch loses its connection', {
+  tags: ['mariadb'],
+}, async () => {
+  const { pool, database } = world.callbacks()
+  const take = () => outside(() => pool.promise().getConnection())
+  await aborted(async () => {
+    const [rows] = await database.pool.promise().query('SELECT CONNECTION_ID() AS id')
+    const others = await Promise.all([take(), take(), take()])
+    const waiting = take()
+    await outside(() => others[0].query(`KILL ${(rows as { id: number }[])[0]!.id}`))
+    for (const connection of [await waiting, ...others]) connection.release()
+  })
+})

@@ -775,6 +775,14 @@ export const MUTANTS: readonly ProgramMutant[] = [
     edits: [edit('src/databases/mysql/ambient-pool.ts', '  guardRelease(pool)\n', '')],
   },
   {
+    name: "a branch's raw connection that a helper passes to releaseConnection()",
+    cell: MARIADB,
+    hazard: 'release',
+    shape: releases(true),
+    check: 'lost-write',
+    edits: [edit(`${SQL}/pooled-session.ts`, 'connection.release === keep', 'false')],
+  },
+  {
     name: 'an escape behind a stream that is not read any more',
     cell: MARIADB,
     hazard: 'unread',

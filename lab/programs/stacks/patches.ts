@@ -32,7 +32,7 @@ export function addHelpers<Target extends object>(target: Target, insert: Insert
       return insert(this, row)
     },
     closureHelper: (row: Row) => insert(target, row),
-    releaseHelper: () => (target as Untyped).release(),
+    releaseHelper: (pool: Untyped) => (pool ? pool.releaseConnection(target) : (target as Untyped).release()),
   })
 }
 

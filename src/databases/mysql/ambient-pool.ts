@@ -11,6 +11,7 @@ import {
   callSite,
   facade,
   intercept,
+  isReleaseTaken,
   LENDABLE,
   type Lender,
   type Loan,
@@ -25,6 +26,7 @@ import {
 import { type MysqlResult, mysqlCall, type QueryMethod, sendInTurn, sendText } from './commands.ts'
 import { isPromisePool } from './driver.ts'
 import { connectionView } from './guarded-connection.ts'
+import { isInPool } from './internals.ts'
 import type { CoreConnectionShape, PromisePoolShape } from './shapes.ts'
 import { assertMysql2Call } from './statements/statement-arguments.ts'
 import { commandsOf } from './statements/statement-text.ts'
@@ -81,7 +83,9 @@ function guardRelease(pool: CorePool): void {
   guardedPools.add(pool)
   intercept(pool, 'releaseConnection', (args, release) => {
     const connection = args[0] as CoreConnectionShape & { readonly [LENDABLE]?: unknown }
-    return connection[LENDABLE] === undefined ? release() : connection.release()
+    if (connection[LENDABLE] !== undefined) return connection.release()
+    // The pool itself releases a connection that it has removed, so that a waiting caller gets a new one.
+    return isReleaseTaken(connection) && isInPool(connection) ? undefined : release()
   })
 }
 

@@ -71,6 +71,11 @@ export function destroySocket(connection: CoreConnectionShape): void {
   stream?.destroy?.(Object.assign(new Error('the session was closed'), { retryable: true }))
 }
 
+/** False once the pool has removed the connection, and for an unknown shape. */
+export function isInPool(connection: object): boolean {
+  return Boolean((connection as { readonly _pool?: unknown })._pool)
+}
+
 /** Members for a view of a connection. A method of the driver's prototype that is called on the view would bypass the branch through them. */
 export function closedInternals(refuse: (what: string) => Error): Own {
   return {

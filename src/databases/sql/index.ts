@@ -142,6 +142,7 @@ export {
   type ErrorClassifier,
   examineInSession,
   hasServerSessionId,
+  isReleaseTaken,
   mayCancel,
   type PooledSession,
   releaseAfter,

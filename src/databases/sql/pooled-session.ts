@@ -256,4 +256,8 @@ export function takeRelease<Connection extends { release(): void }>(connection: 
   return release
 }
 
+export function isReleaseTaken(connection: { release(): void }): boolean {
+  return connection.release === keep
+}
+
 function keep(): void {}
