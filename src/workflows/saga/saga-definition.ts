@@ -67,7 +67,7 @@ export class SagaDefinition<Input, Result> {
       const { journal, runner } = this.#parts
       const [stored, text] = [this.#checkId(id), this.#checkInput(input)]
       if (Number.isNaN(Number(waitMs))) throw new InvalidOptionsError('waitMs', 'a number of milliseconds', waitMs)
-      await runner.begin(this.name, (owner) => {
+      await runner.begin(this.name, stored, (owner) => {
         const insert = (send: Send): Promise<SagaHistory | undefined> => this.#insert(send, stored, text, owner)
         return this.#notesOf(stored).length === 0 ? journal.runPlain(insert) : journal.run(insert)
       })

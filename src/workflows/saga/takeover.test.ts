@@ -1,5 +1,5 @@
 import pg from 'pg'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
 import { systemClock } from '../../base/index.ts'
@@ -57,6 +57,24 @@ function beforeTake(happen: (journal: SagaJournal, saga: Owned) => Promise<unkno
     }
   })(application.concordat, application.ledger.resource, 'concordat_saga')
 }
+
+test('a runner does not take over its own saga while it awaits the response to the insert', async () => {
+  const journal = new SagaJournal(application.concordat, application.ledger.resource, 'concordat_saga')
+  const onTaken = vi.fn()
+  const trips = application.start({ journal, onTaken })
+  const begin = journal.begin.bind(journal)
+  journal.begin = async (...given) => {
+    const row = await begin(...given)
+    const polls = vi.spyOn(journal, 'ofRunner')
+    // Polls never overlap, so the first one has ended when the second begins.
+    await expect.poll(() => polls.mock.calls.length).toBeGreaterThan(1)
+    return row
+  }
+  const trip = trips.define('slow insert', () => 'done')
+  await trips.start()
+  expect(await trip.run('1', {})).toBe('done')
+  expect(onTaken).not.toHaveBeenCalled()
+})
 
 const lostAnswer = (): Error => Object.assign(new Error('no answer to COMMIT'), { code: 'TXN_OUTCOME_UNKNOWN' })
 
