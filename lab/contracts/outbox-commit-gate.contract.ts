@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { deferred, parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
 import { clusterOf, JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
@@ -107,8 +107,12 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
   })
 }
 
-/** A database whose branches commit only after `mayCommit`. */
+/** A database whose branches commit only after `mayCommit`, even if the coordinator takes over phase two. */
 function delayed(resource: Resource<unknown>, mayCommit: Promise<void>): Resource<unknown> {
+  const { inDoubt } = resource
+  const commitInDoubt = inDoubt.commit.bind(inDoubt)
+  const spy = vi.spyOn(inDoubt, 'commit').mockImplementation((branch) => mayCommit.then(() => commitInDoubt(branch)))
+  onTestFinished(() => spy.mockRestore())
   const begin: Resource<unknown>['begin'] = async (...args) => {
     const branch = await resource.begin(...args)
     const commit = branch.commit.bind(branch)
