@@ -257,7 +257,9 @@ describe('a standby', { tags: ['slow'] }, () => {
     await lagging.flights.query('SET GLOBAL read_only = 1')
     const misled = new ReplicaProcess(lagging, { synchronousFailover: true })
     expect(await failure(misled.resolve())).toMatchObject({ message: expect.stringContaining('read-only') })
-    expect(await new ReplicaProcess(app).outcome(txid)).toBe('committed')
+    const replica = new ReplicaProcess(app)
+    // While its recovery locks the commit row, the outcome may be unknown.
     await expectSettled(app, [1])
+    expect(await replica.outcome(txid)).toBe('committed')
   })
 })
