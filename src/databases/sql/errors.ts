@@ -154,7 +154,7 @@ export class NestedTransactionOpenError extends ConcordatError {
   constructor(resource: string, waitedMs: number) {
     super(
       `database "${resource}": another nested transaction is open in this branch, and did not end within ${waitedMs} ms. ` +
-        'Inside a nested transaction use its own handle; outside of it, await its end first.',
+        'Inside a nested transaction, which includes the hooks of save() or findOrCreate(), use its own handle; outside of it, await its end first.',
     )
     this.resource = resource
   }

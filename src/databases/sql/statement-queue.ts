@@ -12,11 +12,8 @@ import {
 } from './errors.ts'
 import { isPlainRead } from './sql-text.ts'
 
-/** How long a statement waits for another sender's nested transaction to end, in ms. */
+/** How long a statement waits for another sender's nested transaction while that is idle, in ms. */
 export const NESTED_WAIT_MS = 5_000
-
-/** How many statements may wait for the end of one nested transaction. */
-const WAITING_MAX = 1_000
 
 /** Driver methods that return nothing. */
 const SYNCHRONOUS = new Set(['release', 'destroy', 'close'])
@@ -105,6 +102,7 @@ export class StatementQueue {
   /** Statements that run or wait. */
   #pending = 0
   #statements = 0
+  #answered = 0
   #savepoints = 0
   #ended = false
   #lost: Error | undefined
@@ -203,6 +201,7 @@ export class StatementQueue {
         noteResponse(this.work.savepoint)
       if (leaves && this.#nested?.owner === sender) this.#nested = undefined
       this.#finished()
+      this.#answered += 1
       this.#isSending = false
       this.#callNext()
     }
@@ -354,21 +353,22 @@ export class StatementQueue {
         this.#finished()
         reject(error)
       }
-      const giveUp = (waitedMs: number): void => {
-        const error = new NestedTransactionOpenError(this.resource, waitedMs)
+      const giveUp = (): void => {
+        const error = new NestedTransactionOpenError(this.resource, NESTED_WAIT_MS)
         refuse(error)
         // P10: the transaction must not commit without this statement. Released programs may catch the error and try again.
         if (tx?.isStrict === true && this.gid.includes(tx.txid)) tx.abortWith?.(error)
       }
-      const checkTimeout = (mayRefuse: boolean, waitedMs: number): void => {
-        const nested = this.#nested
-        // A long statement, many statements or many short nested transactions are no reason to refuse the next one.
-        if (mayRefuse && !this.#mayPass(sender)) giveUp(waitedMs)
-        else timer = this.#clock.after(NESTED_WAIT_MS, () => checkTimeout(this.#nested === nested, NESTED_WAIT_MS))
+      // Only an idle nested transaction may be waiting for this statement itself.
+      const watch = (): void => {
+        const answered = this.#answered
+        timer = this.#clock.after(NESTED_WAIT_MS, () =>
+          this.#isSending || this.#answered > answered ? watch() : giveUp(),
+        )
       }
       const waiting: Waiting = { sender, go, refuse }
-      const isLong = this.#waiting.push(waiting) > WAITING_MAX && !this.#mayPass(sender)
-      checkTimeout(isLong && this.#waiting.filter((each) => !this.#mayPass(each.sender)).length > WAITING_MAX, 0)
+      this.#waiting.push(waiting)
+      watch()
     })
   }
 

@@ -139,6 +139,27 @@ test('many short nested transactions in a row refuse none of those that wait', a
   expect(bench.sent).toHaveLength(24)
 })
 
+test('thousands of nested transactions may wait at once', async () => {
+  const bench = new Bench()
+  const nested = (lease: BorrowedConnection<Bench>) => lease.begin().then(() => lease.commit())
+  await Promise.all(Array.from({ length: 2_000 }, () => nested(bench.lease())))
+  expect(bench.sent).toHaveLength(4_000)
+})
+
+test('a caller waits for as long as the nested transaction sends statements', async () => {
+  const bench = new Bench()
+  const owner = bench.lease()
+  await owner.begin()
+  const waiting = bench.run(bench.lease(), 'beside').catch((error) => error.code)
+  await owner.run({ text: 'slow', send: () => bench.clock.advance(3 * NESTED_WAIT_MS) })
+  for (let count = 0; count < 6; count++) {
+    await bench.clock.advance(NESTED_WAIT_MS / 2)
+    await bench.run(owner, 'short')
+  }
+  await owner.commit()
+  expect(await waiting).toBe('beside')
+})
+
 test('a savepoint that can not be made leaves the branch to the others; one that a deadlock took is no error of its own', async () => {
   const bench = new Bench()
   const lease = bench.lease()
