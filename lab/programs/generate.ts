@@ -352,7 +352,7 @@ class ProgramGenerator {
       case 'overlap': {
         const form = random.pick(OVERLAP_FORMS)
         // Kysely queues the statements of a transaction itself, which hides that they are parallel.
-        const isHidden = this.#setup.stacks[side].orm === 'kysely' && form !== 'late' && form !== 'plain'
+        const isHidden = this.#setup.stacks[side].orm === 'kysely' && !['late', 'stale', 'plain'].includes(form)
         const via = isHidden || random.chance(0.3) ? 'pool' : 'orm'
         const lengths = { failsAfter: random.below(3), loopWrites: random.between(1, 6) }
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side, via, form, ...lengths }]

@@ -31,6 +31,16 @@ export async function overlap(interpreter: Interpreter, operation: Overlap, cont
   }
   permitAbort(context)
   if (form === 'late') return fail(root.transaction!, true)
+  if (form === 'stale') {
+    let stale: Client | undefined
+    const keeping = (work: Work) =>
+      root.transaction!((handle) => {
+        stale = handle
+        return work(handle)
+      })
+    await fail(keeping, false)
+    return void (await root.transaction!(() => loop(stale!, { state: 'failed' }).catch(() => {})))
+  }
   if (form === 'plain') return both(fail(inSql(root), false), loop(root))
   await root.transaction!((handle) => {
     const begin = handle.transaction ?? inSql(handle)

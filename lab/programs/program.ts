@@ -72,9 +72,10 @@ export const HELPER_STYLES = [
 export const WRAPPED_STYLES = ['wrapped', 'wrapped-execute', 'redefined'] as const
 /**
  * Where a loop of writes runs while other work rolls back: inside of the failed transaction or savepoint (`late`), beside the savepoint on
- * its outer handle, in a parallel savepoint (`twins`), or beside one that `plain` calls have set.
+ * its outer handle, in a parallel savepoint (`twins`), or beside one that `plain` calls have set. A `stale` loop uses the failed
+ * transaction's handle during the next one.
  */
-export const OVERLAP_FORMS = ['late', 'late-savepoint', 'beside', 'twins', 'plain'] as const
+export const OVERLAP_FORMS = ['late', 'stale', 'late-savepoint', 'beside', 'twins', 'plain'] as const
 /** The ways to write a query that is sent only when it is awaited. */
 export const UNSENT_FORMS = ['template', 'file', 'with', 'fragment'] as const
 export type UnsentForm = (typeof UNSENT_FORMS)[number]

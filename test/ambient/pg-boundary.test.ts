@@ -776,3 +776,27 @@ describe.each(['plain', 'enlisted'])('savepoints that %s calls have set in paral
     expect(await notes()).toEqual(['of either'])
   })
 })
+
+test.each([
+  ['ROLLBACK', false],
+  ['ROLLBACK', true],
+  ['COMMIT', true],
+])(
+  'P10: a client that was released after %s cannot reach the next nested transaction (strict: %s)',
+  async (end, strict) => {
+    const { database, transaction } = open(strict)
+    // A client that a transaction has set up is never lent again after a rollback in it.
+    for (const _ of [1, 2, 3]) await transaction(async () => (await database.pool.connect()).release())
+    await transaction(async () => {
+      const stale = await database.pool.connect()
+      for (const text of ['BEGIN', end]) await stale.query(text)
+      stale.release()
+      const next = await database.pool.connect()
+      await next.query('BEGIN')
+      await expect(stale.query(INSERT, ['late'])).rejects.toMatchObject({ code: 'CONNECTION_RELEASED' })
+      await next.query('COMMIT')
+      next.release()
+    })
+    expect(await notes()).toEqual([])
+  },
+)

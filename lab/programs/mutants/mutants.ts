@@ -638,6 +638,14 @@ export const MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(`${SQL}/ambient/savepoint-owners.ts`, ' || this.#overlapped.has(name)', '')],
   },
   {
+    name: 'a released handle that reaches the next nested transaction',
+    cell: PG,
+    hazard: 'overlap',
+    shape: has((each) => (each.kind === 'overlap' && each.form === 'stale') || each.kind === 'nested'),
+    check: 'surviving-write',
+    edits: [edit(`${SQL}/ambient/connection-loans.ts`, 'this.#lease.mayBeOutlived', 'false')],
+  },
+  {
     name: 'a write on a handle of postgres.js after its rollback',
     cell: POSTGRES_JS,
     hazard: 'late-handle',

@@ -81,6 +81,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
    */
   #hasJustEnded = false
   #isReleased = false
+  #mayBeOutlived = false
   #lastRollback: RunningRollback | undefined
 
   constructor(tx: AmbientTransaction, lender: Lender<Client>, branch: LendingBranch) {
@@ -92,6 +93,11 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
 
   get isReleased(): boolean {
     return this.#isReleased
+  }
+
+  /** Whether code of a nested transaction may still hold it. After a commit, that takes a forgotten `await`, which only `strict` expects. */
+  get mayBeOutlived(): boolean {
+    return this.#mayBeOutlived
   }
 
   /** @throws TransactionEndedError, ConnectionReleasedError, NestedTransactionOpenError, BranchStatementRefusedError */
@@ -211,6 +217,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     const savepoint = this.#savepoint!
     this.#savepoint = undefined
     this.#hasJustEnded = true
+    this.#mayBeOutlived ||= state === 'rolledBack' || this.tx.isStrict === true
     if (savepoint.nested !== undefined) savepoint.nested.state = state
     return savepoint
   }

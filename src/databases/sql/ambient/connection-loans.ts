@@ -3,7 +3,7 @@ import type { AmbientTransaction } from './ambient-transaction.ts'
 import type { BorrowedConnection } from './borrowed-connection.ts'
 import { ambientTransaction } from './context.ts'
 
-/** How many connection objects a session keeps. Further borrowers at the same time get one that is used once. */
+/** How many connection objects a session keeps. Further borrowers get one that is used once. */
 const LOANS_MAX = 32
 
 /** Creates the object that the application gets as a connection. */
@@ -38,8 +38,9 @@ export class Loan<Client, View = unknown> {
     return this.#earlier.get(tx) ?? this.#lease
   }
 
-  get isFree(): boolean {
-    return this.#lease.isReleased
+  /** P10: within one branch, the late statements of an earlier borrower would look like those of the next. */
+  isFreeFor(next: BorrowedConnection<Client>): boolean {
+    return this.#lease.isReleased && !(this.#lease.mayBeOutlived && this.#isInBranchOf(next))
   }
 
   /**
@@ -47,7 +48,7 @@ export class Loan<Client, View = unknown> {
    * rolled back.
    */
   isSpent(next: BorrowedConnection<Client>): boolean {
-    if (this.#isDestroyed || (!this.isFree && !this.#isInBranchOf(next))) return true
+    if (this.#isDestroyed || (!this.#lease.isReleased && !this.#isInBranchOf(next))) return true
     return this.#first !== undefined && this.#first.work.rollbacks !== this.#first.rollbacks
   }
 
@@ -86,7 +87,7 @@ export function lending<Client extends object, View>(
     const { client } = lease.lendable
     const loans = loansOf.get(client)?.filter((loan) => !loan.isSpent(lease)) ?? []
     loansOf.set(client, loans)
-    const free = loans.find(({ isFree }) => isFree)
+    const free = loans.find((loan) => loan.isFreeFor(lease))
     if (free !== undefined) return free.renew(lease)
     lease.maySetUp = true
     const loan = new Loan(lease, makeView)
