@@ -81,12 +81,6 @@ test('a function of several steps that is not awaited is done whole, or turns th
   expect(refused).toMatchObject({ end: turnedBack('no room'), found: [] })
 })
 
-test('steps of one name that forEach begins at the same time are an error of the code, which is tried again', async () => {
-  const { end, lines } = await run('loop', (saga) => [1, 2].forEach(() => void step(saga, 'seat')), true)
-  expect(end).toMatchObject({ code: 'SAGA_PENDING' })
-  expect(lines[0]).toMatch(/^the saga failed and is retried.*give them different names/)
-})
-
 test('an answer that the function handles later was not forgotten', async () => {
   const { end, found } = await run('later', async (saga) => {
     const room = step(saga, 'no room')
@@ -104,4 +98,11 @@ test('a step after the end of its saga is not done, and the log says so', async 
   while (lines.length === 0) await sleep(systemClock, 5)
   expect(lines).toEqual([expect.stringMatching(/step seat failed, and the function did not await it/)])
   expect(await application.found('late ')).toEqual([])
+})
+
+// Last, because its saga stays open, and a later runner would log it as stranded.
+test('steps of one name that forEach begins at the same time are an error of the code, which is tried again', async () => {
+  const { end, lines } = await run('loop', (saga) => [1, 2].forEach(() => void step(saga, 'seat')), true)
+  expect(end).toMatchObject({ code: 'SAGA_PENDING' })
+  expect(lines[0]).toMatch(/^the saga failed and is retried.*give them different names/)
 })
