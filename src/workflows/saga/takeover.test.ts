@@ -65,6 +65,7 @@ test('a runner does not take over its own saga while it awaits the response to t
   const begin = journal.begin.bind(journal)
   journal.begin = async (...given) => {
     const row = await begin(...given)
+    if (row === undefined) return row
     const polls = vi.spyOn(journal, 'ofRunner')
     // Polls never overlap, so the first one has ended when the second begins.
     await expect.poll(() => polls.mock.calls.length).toBeGreaterThan(1)
@@ -72,7 +73,7 @@ test('a runner does not take over its own saga while it awaits the response to t
   }
   const trip = trips.define('slow insert', () => 'done')
   await trips.start()
-  expect(await trip.run('1', {})).toBe('done')
+  expect(await Promise.all([trip.run('1', {}), trip.run('1', {})])).toEqual(['done', 'done'])
   expect(onTaken).not.toHaveBeenCalled()
 })
 

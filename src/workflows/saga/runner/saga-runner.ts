@@ -36,8 +36,8 @@ export class SagaRunner {
   readonly #slots: ConcurrencySlots
   readonly #suspended: SuspendedSagas
   readonly #running = new Map<string, { readonly run: SagaRun; readonly over: Promise<SagaEnd | undefined> }>()
-  /** Sagas whose insert is in flight. A poll may see their rows before the response arrives. */
-  readonly #beginning = new Set<string>()
+  /** The inserts in flight, perhaps several for one saga. A poll may see their rows before the response arrives. */
+  readonly #beginning = new Set<{ readonly key: string }>()
   readonly #heartbeat: Heartbeat
   readonly #watch: JournalWatch
   #timer: Timer | undefined
@@ -118,9 +118,9 @@ export class SagaRunner {
     insert: (runner: string | undefined) => Promise<SagaHistory | undefined>,
   ): Promise<void> {
     if (this.isStarted && this.#slots.admits(name)) {
-      const key = keyOf({ name, id })
-      this.#beginning.add(key)
-      return this.#startRun(name, () => insert(this.id)).finally(() => this.#beginning.delete(key))
+      const call = { key: keyOf({ name, id }) }
+      this.#beginning.add(call)
+      return this.#startRun(name, () => insert(this.id)).finally(() => this.#beginning.delete(call))
     }
     this.#hasBacklog = true
     if ((await insert(undefined)) !== undefined) this.look()
@@ -265,7 +265,8 @@ export class SagaRunner {
       for (const row of left) {
         if (this.#isClosed || this.#running.has(keyOf(row)) || !this.#parts.names().includes(row.name)) continue
         // A takeover would fence off the run that `begin` is about to start, and repeat its first step.
-        if (row.runner === this.id && row.epoch === 1 && this.#beginning.has(keyOf(row))) continue
+        const isOwnNewRow = row.runner === this.id && row.epoch === 1
+        if (isOwnNewRow && [...this.#beginning].some(({ key }) => key === keyOf(row))) continue
         // New sagas may have filled the slots. But a saga that this runner owns must run here: no other runner takes
         // it.
         if (this.#slots.admits(row.name) || row.runner === this.id) {
