@@ -56,6 +56,15 @@ export class FlushRequirement {
     })
   }
 
+  /** Refreshing a relation can make an orphan of its previous target. Programs refresh in loops, so this skips the other entities. */
+  async refreshing<T>(entity: Entity, refresh: () => Promise<T>): Promise<T> {
+    const orphans = this.#em.getUnitOfWork(false).getOrphanRemoveStack()
+    const before = new Set(orphans)
+    const result = await refresh()
+    for (const each of [entity, ...orphans]) if (!before.has(each)) this.exemptChanges(each)
+    return result
+  }
+
   /** Exempts what `work` leaves, except in the entities that needed a flush before it. */
   exempting<T>(work: () => Promise<T>): Promise<T> {
     const before = new Set(this.forgotten())

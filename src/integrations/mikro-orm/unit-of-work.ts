@@ -112,9 +112,8 @@ export function protectManagers(root: Manager, name: string): void {
     }
 
     override async refresh(entity: Entity, options?: unknown): Promise<unknown> {
-      // Refreshing a relation can make an orphan of its previous target.
       const refresh = (): Promise<unknown> => super.refresh(entity, options)
-      const result = await (requirementOf(contextOf(this, false))?.exempting(refresh) ?? refresh())
+      const result = await (requirementOf(contextOf(this, false))?.refreshing(entity, refresh) ?? refresh())
       if (!isRemoved(contextOf(this, false), entity)) unflushed.delete(entity)
       return result
     }
