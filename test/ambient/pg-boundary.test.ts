@@ -777,19 +777,15 @@ describe.each(['plain', 'enlisted'])('savepoints that %s calls have set in paral
   })
 })
 
-test.each([
-  ['ROLLBACK', false],
-  ['ROLLBACK', true],
-  ['COMMIT', true],
-])(
-  'P10: a client that was released after %s cannot reach the next nested transaction (strict: %s)',
-  async (end, strict) => {
+test.each([false, true])(
+  'P10: a client that was released after ROLLBACK cannot reach the next nested transaction (strict: %s)',
+  async (strict) => {
     const { database, transaction } = open(strict)
     // A client that a transaction has set up is never lent again after a rollback in it.
     for (const _ of [1, 2, 3]) await transaction(async () => (await database.pool.connect()).release())
     await transaction(async () => {
       const stale = await database.pool.connect()
-      for (const text of ['BEGIN', end]) await stale.query(text)
+      for (const text of ['BEGIN', 'ROLLBACK']) await stale.query(text)
       stale.release()
       const next = await database.pool.connect()
       await next.query('BEGIN')
@@ -800,3 +796,15 @@ test.each([
     expect(await notes()).toEqual([])
   },
 )
+
+test('the client of a committed nested transaction is lent again, so an ORM does not repeat its set-up', async () => {
+  const { database, transaction } = open(true)
+  await transaction(async () => {
+    const first = await database.pool.connect()
+    for (const text of ['BEGIN', 'COMMIT']) await first.query(text)
+    first.release()
+    const next = await database.pool.connect()
+    next.release()
+    expect(next === first).toBe(true)
+  })
+})

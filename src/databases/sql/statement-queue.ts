@@ -201,7 +201,7 @@ export class StatementQueue {
         noteResponse(this.work.savepoint)
       if (leaves && this.#nested?.owner === sender) this.#nested = undefined
       this.#finished()
-      this.#answered += 1
+      if (sender !== 'guest') this.#answered += 1
       this.#isSending = false
       this.#callNext()
     }
@@ -359,7 +359,7 @@ export class StatementQueue {
         // P10: the transaction must not commit without this statement. Released programs may catch the error and try again.
         if (tx?.isStrict === true && this.gid.includes(tx.txid)) tx.abortWith?.(error)
       }
-      // Only an idle nested transaction may be waiting for this statement itself.
+      // A nested transaction that sends nothing may be waiting for this very statement.
       const watch = (): void => {
         const answered = this.#answered
         timer = this.#clock.after(NESTED_WAIT_MS, () =>

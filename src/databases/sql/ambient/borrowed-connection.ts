@@ -95,7 +95,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     return this.#isReleased
   }
 
-  /** Whether code of a nested transaction may still hold it. After a commit, that takes a forgotten `await`, which only `strict` expects. */
+  /** Whether code of a failed nested transaction may still hold it. */
   get mayBeOutlived(): boolean {
     return this.#mayBeOutlived
   }
@@ -217,7 +217,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     const savepoint = this.#savepoint!
     this.#savepoint = undefined
     this.#hasJustEnded = true
-    this.#mayBeOutlived ||= state === 'rolledBack' || this.tx.isStrict === true
+    this.#mayBeOutlived ||= state === 'rolledBack'
     if (savepoint.nested !== undefined) savepoint.nested.state = state
     return savepoint
   }
