@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import type * as TypeOrm from 'typeorm'
 import type * as Library from 'typeorm-transactional'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { deferred } from '../../src/base/index.ts'
 import { Concordat, runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { joinTransactional, typeorm } from '../../src/integrations/typeorm/index.ts'
@@ -80,6 +81,47 @@ for (const server of SERVERS) {
         expect([...made, ...made[0]!.lines!].map(({ id }) => typeof id)).toEqual(Array(4).fill('number'))
       })
       expect(made).toStrictEqual(make())
+    })
+
+    test.for(['save', 'remove', 'softRemove', 'recover'] as const)(
+      'P10: a failed %s may undo the writes of its subscribers, but not a parallel one on its query runner',
+      async (method) => {
+        const stored = await orders.save({ name: 'stored', deletedAt: method === 'recover' ? new Date() : null })
+        const beside = (other: (repository: typeof orders) => Promise<unknown>) =>
+          transact(async () => {
+            const runner = source.createQueryRunner()
+            const repository = runner.manager.getRepository(Order)
+            const parallel = AsyncResource.bind(() => other(repository))
+            await repository.save({ name: 'before' })
+            subscribe({ beforeTransactionCommit: () => repository.save({ name: 'undone' }).then(parallel).then(fail) })
+            const order = method === 'save' ? { name: 'undone' } : { ...stored }
+            await expect(repository[method as 'remove'](order)).rejects.toThrow('sold out')
+            source.subscribers.length = 0
+            await runner.release()
+          })
+        await expect(beside((each) => each.save({ name: 'parallel' }))).rejects.toMatchObject(refusal('also undid'))
+        await beside((each) => each.find())
+        expect(await names()).toEqual(method === 'recover' ? ['before'] : ['before', 'stored'])
+      },
+    )
+
+    test('P10: parallel saves on a new query runner commit, unless the first one rolls back the others', async () => {
+      const saveAll = (end: () => unknown) =>
+        transact(async () => {
+          const runner = source.createQueryRunner()
+          const saves = ['a', 'b', 'c'].map((name) => runner.manager.save(Order, { name }))
+          const started = deferred<void>()
+          source.subscribers[0] = {
+            afterTransactionStart: () => started.resolve(),
+            beforeInsert: () => started.promise,
+            beforeTransactionCommit: () => Promise.all(saves.slice(1)).then(end),
+          }
+          await Promise.allSettled(saves)
+          await runner.release()
+        })
+      await expect(saveAll(fail)).rejects.toMatchObject(refusal('also undid'))
+      await saveAll(() => {})
+      expect(await names()).toEqual(['a', 'b', 'c'])
     })
 
     test('a retry repeats remove and softRemove', async () => {

@@ -12,6 +12,7 @@ import {
 } from '../../databases/sql/index.ts'
 import { noteLoads, noteSave, refuseOlder } from './entity-origins.ts'
 import { type Entities, type EntityMetadata, isObject, reachedFrom, restoreOnFailure } from './entity-snapshots.ts'
+import { owningImplicitTransaction, watchImplicitTransactions } from './implicit-transactions.ts'
 import {
   assertSupported,
   beforeListeners,
@@ -51,6 +52,9 @@ interface Source extends TypeOrmDataSource {
 /** The methods of `CHANGING` that write the values of the entities. */
 const SAVING = ['save', 'insert', 'upsert']
 
+/** Those that begin a transaction if their query runner has none. */
+const TRANSACTING = ['save', 'remove', 'softRemove', 'recover']
+
 const participants = new WeakMap<object, Resource<unknown>>()
 
 /**
@@ -89,6 +93,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
     // A replica has neither the transaction's writes nor its locks.
     const runner = createQueryRunner(tx === undefined ? mode : 'master')
     beforeListeners(runner, restoreValues)
+    watchImplicitTransactions(runner)
     const hasSubscriber = source.subscribers.some(
       (each) => each.afterTransactionCommit ?? each.afterTransactionRollback,
     )
@@ -122,7 +127,7 @@ function protectManagers(source: Source): void {
   const base = Object.getPrototypeOf(source.manager) as Record<string, Method>
   const protecting: Record<string, Method> = Object.create(base)
   for (const method of CHANGING) {
-    protecting[method] = function (this: unknown, ...args: unknown[]) {
+    protecting[method] = function (this: { readonly queryRunner?: Runner }, ...args: unknown[]) {
       const tx = ambientTransaction()
       const saves = SAVING.includes(method)
       if (tx === undefined && !saves) return base[method]!.apply(this, args)
@@ -134,7 +139,9 @@ function protectManagers(source: Source): void {
         if (refusal !== undefined) return Promise.reject(refusal)
       }
       if (tx?.hooks !== undefined) restoreOnFailure(tx.hooks, reached)
-      return base[method]!.apply(this, args)
+      const call = (): unknown => base[method]!.apply(this, args)
+      if (tx === undefined || !this.queryRunner || !TRANSACTING.includes(method)) return call()
+      return owningImplicitTransaction(tx, this.queryRunner, call)
     }
   }
   protecting.update = function (this: unknown, ...args: unknown[]) {
