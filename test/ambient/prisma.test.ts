@@ -187,6 +187,47 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       expect((await events.list()).map(({ topic }) => topic).sort()).toEqual(kept.map((id) => `é${id}`).sort())
     })
 
+    test('P10: the client of a failed inner transaction cannot write, nor can one within it, but all others can', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const ids = freshIds(4)
+      const work = async (trx: Client): Promise<void> => {
+        const clients = [trx]
+        const keep = async (client: Client) => clients.push(client)
+        await trx.$transaction(keep)
+        const failing = trx.$transaction(async (inner: Client) => {
+          await keep(inner)
+          await inner.$transaction(keep)
+          throw BREAK
+        })
+        await expect(failing).rejects.toBe(BREAK)
+        const writes = clients.map((client, index) => client.trip.create({ data: { id: ids[index] } }))
+        const [done, refused] = [{ status: 'fulfilled' }, { reason: { code: 'P2028' } }]
+        expect(await Promise.allSettled(writes)).toMatchObject([done, done, refused, refused])
+      }
+      await concordat.transaction(() => prisma.$transaction(work))
+      expect(await existing(prisma, ids)).toEqual(ids.slice(0, 2))
+    })
+
+    test('P10: the writes that are running when an inner transaction fails leave no part of themselves', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const ids = freshIds(2)
+      const work = async (trx: Client): Promise<void> => {
+        let writing: Promise<unknown> | undefined
+        const failing = trx.$transaction(async (inner: Client) => {
+          writing = Promise.allSettled(ids.map((id) => inner.trip.create({ data: { id, legs: { create: [{ id }] } } })))
+          // This query is not in the batch of the writes, so it ends between their statements.
+          await inner.trip.findUnique({ where: { id: 0 } })
+          throw BREAK
+        })
+        await expect(failing).rejects.toBe(BREAK)
+        await writing
+      }
+      await concordat.transaction(() => prisma.$transaction(work))
+      expect([await existing(prisma, ids), await prisma.leg.count({ where: { id: { in: ids } } })]).toEqual([[], 0])
+    })
+
     test('a nested method that fails takes its batches, transactions and hooks with it', async () => {
       const { bare, concordat } = open()
       const prisma = protectPrisma(bare)

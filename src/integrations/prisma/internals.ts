@@ -1,5 +1,5 @@
 // Every private member of Prisma that Concordat uses. Prisma has no public way to separate its batches.
-import { AsyncResource } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { toError } from '../../base/index.ts'
 import {
   type AmbientTransaction,
@@ -13,7 +13,14 @@ import {
 
 /** One call of the application, as it waits for its batch. */
 interface Request {
-  readonly transaction?: { readonly kind: 'batch' | 'itx' }
+  readonly transaction?: { readonly kind: 'batch' | 'itx'; readonly level?: Level }
+}
+
+/** An interactive transaction in a branch. Inner ones have the id of the outermost. */
+interface Level {
+  /** Its position among those with the same id, in the order of their starts. */
+  readonly index: number
+  hasFailed: boolean
 }
 
 /** The functions through which Prisma's data loader groups and sends requests. */
@@ -92,6 +99,9 @@ const MIXED =
 /** A txid would not do: a service that joins a transaction of its own process has the same one. */
 const numbers = new WeakMap<AmbientTransaction, number>()
 let lastNumber = 0
+
+/** The level whose client has made the running request. */
+const requester = new AsyncLocalStorage<Level | undefined>()
 
 const TIMER_MS_MAX = 2 ** 31 - 1
 const AWAITING = ['then', 'catch', 'finally'] as const
@@ -215,6 +225,40 @@ export function liftMaxWait(engine: Engine): void {
     return transaction(action, headers, waits ? { ...options, maxWait: TIMER_MS_MAX } : options)
   }
 }
+
+/** Prisma copies the result of `start` into each request of that transaction's client, and passes it to `commit` and `rollback`. */
+export function trackInnerTransactions(engine: Engine, loaders: Loaders): void {
+  const open = new Map<string, Level[]>()
+  const addLevel = (started: unknown): object => {
+    const { id } = started as { readonly id: string }
+    const levels = open.get(id) ?? []
+    levels.push({ index: levels.length, hasFailed: false })
+    open.set(id, levels)
+    return { ...(started as object), level: levels.at(-1) }
+  }
+  const transaction = engine.transaction.bind(engine)
+  engine.transaction = (action, headers, options) => {
+    const { id, level } = options as { readonly id: string; readonly level?: Level }
+    if (level?.index === 0) open.delete(id)
+    else if (level !== undefined && action === 'rollback')
+      for (const undone of open.get(id)?.slice(level.index) ?? []) undone.hasFailed = true
+    const result = transaction(action, headers, options)
+    return action === 'start' && ambientTransaction() !== undefined ? result.then(addLevel) : result
+  }
+
+  const { batchBy, singleLoader, batchLoader } = loaders
+  const innerOf = ({ transaction }: Request): Level | undefined =>
+    transaction?.level?.index ? transaction.level : undefined
+  loaders.batchBy = (request) => {
+    const [key, inner] = [batchBy(request), innerOf(request)]
+    return key && inner ? `${key} level ${inner.index}` : key
+  }
+  loaders.singleLoader = (request) => requester.run(innerOf(request), singleLoader, request)
+  loaders.batchLoader = (requests) => requester.run(innerOf(requests[0]!), batchLoader, requests)
+}
+
+/** Whether the running request was made with the client of an inner transaction that has been rolled back. */
+export const isOfFailedTransaction = (): boolean => requester.getStore()?.hasFailed === true
 
 /** Without `externalPool` or `client`, an adapter seems to have another pool, and is refused. */
 export const externalPoolOf = (factory: AdapterFactory): object => factory.externalPool ?? {}

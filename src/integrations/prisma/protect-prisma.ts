@@ -7,11 +7,13 @@ import {
   type Engine,
   externalPoolOf,
   internalsOf,
+  isOfFailedTransaction,
   liftMaxWait,
   noteUse,
   replacePool,
   resendAfterFailure,
   separateBatches,
+  trackInnerTransactions,
 } from './internals.ts'
 import { ACTIVATE, type MariadbPool } from './mariadb-pool.ts'
 
@@ -51,6 +53,8 @@ export function protectPrisma<Client extends PrismaClientShape>(client: Client):
   once(engine, () => {
     noteUse(engine, usersOf(factory))
     liftMaxWait(engine)
+    // Before `separateBatches`, which replaces the async context.
+    trackInnerTransactions(engine, loaders)
     resendAfterFailure(root)
   })
   once(loaders, () => separateBatches(loaders))
@@ -129,14 +133,14 @@ function guardTransactions(adapter: Adapter): Adapter {
 
 /**
  * When its transaction times out, Prisma rolls back, but goes on with the statements of a running nested write. They would follow the
- * rollback to the savepoint, and commit with the branch.
+ * rollback to the savepoint, and commit with the branch. So would the writes of code that outlives a failed inner transaction.
  */
 function refuseAfterRollback(transaction: AdapterTransaction): AdapterTransaction {
   let isRolledBack = false
   for (const method of ['queryRaw', 'executeRaw'] as const) {
     const send = transaction[method].bind(transaction)
     transaction[method] = (query) => {
-      if (isRolledBack) return Promise.reject(rolledBack())
+      if (isRolledBack || isOfFailedTransaction()) return Promise.reject(rolledBack())
       isRolledBack = query.sql === 'ROLLBACK'
       return send(query)
     }
