@@ -180,6 +180,23 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['slow', 'maria
     expect(await Owner.count()).toBe(3)
   })
 
+  test('findCreateFind finds the row of a faster rival or parallel call, and its hooks can use the database', async () => {
+    const { sequelize, Account, Owner } = await open(dialect)
+    Object.assign((sequelize as Untyped).options, { isolationLevel: 'SERIALIZABLE' })
+    Owner.beforeCreate(({ id }: Untyped) => outside(() => id === 1 && Owner.bulkCreate([{ id, name: 'rival' }])))
+    Owner.afterCreate(() => Account.create())
+    const find = (id: number) => Owner.findCreateFind(Object.freeze({ where: { id } }))
+    await world.concordat.transaction(async () => {
+      expect(await find(1)).toMatchObject([{ name: 'rival' }, false])
+      const found = await Promise.all([2, 2, 3].map(find))
+      expect(found.map(([{ id }, isNew]) => `${id} ${isNew}`).sort()).toEqual(['2 false', '2 true', '3 true'])
+      await sequelize.transaction({ isolationLevel: null as never }, (transaction) =>
+        Owner.findCreateFind({ where: { id: 4 }, hooks: false, transaction }),
+      )
+    })
+    expect([await Owner.count(), await Account.count()]).toEqual([4, 2])
+  })
+
   test('P10: the hooks of nested transactions at any depth run after the commit, if and only if their rows exist', async () => {
     const { sequelize, Owner } = await open(dialect)
     type Block = { readonly steps: readonly (Block | 'write')[]; readonly fails: boolean; readonly isManaged: boolean }

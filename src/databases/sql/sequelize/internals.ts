@@ -8,6 +8,7 @@ import { Restorer } from '../orm-objects/restorer.ts'
 import { isMutable, Snapshot } from '../orm-objects/snapshot.ts'
 import { unsupportedPool } from '../supported-pools.ts'
 import type { SqlKind } from '../tables/dialect.ts'
+import { adaptFindCreateFind, isolateMarkedInserts } from './find-create-find.ts'
 
 /** A `Sequelize` instance of version 6. */
 export interface SequelizeShape {
@@ -145,7 +146,10 @@ export function overrideConnections(
 /** Makes the instances and transactions of `sequelize` follow the outcome of the surrounding transaction. */
 export function protect(sequelize: SequelizeShape): void {
   withoutTemporaryFunctions(sequelize.connectionManager as ConnectionManager)
-  if (!participants.has(sequelize)) guardInnerTransactions(sequelize)
+  if (!participants.has(sequelize)) {
+    guardInnerTransactions(sequelize)
+    isolateMarkedInserts(sequelize)
+  }
   participants.add(sequelize)
   const library = sequelize.constructor as unknown as Library
   if (adapted.has(library.Model)) return
@@ -153,6 +157,7 @@ export function protect(sequelize: SequelizeShape): void {
   restoreInstances(library.Model.prototype)
   adaptTransactions(library.Transaction.prototype)
   adaptFindOrCreate(library.Model)
+  adaptFindCreateFind(library.Model)
 }
 
 /** An inner transaction is a savepoint on its parent's connection, so its rollback would also undo parallel writes there. */
