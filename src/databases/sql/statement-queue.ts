@@ -1,6 +1,7 @@
 import { assert, type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
 import { ambientTransaction } from './ambient/context.ts'
 import { forgetResponse, noteResponse } from './ambient/savepoints.ts'
+import { WaitingList } from './ambient/waiting-list.ts'
 import { BranchWork, type StatementRules, savepointEvent } from './branch-work.ts'
 import { attachCallSite } from './call-sites.ts'
 import {
@@ -95,7 +96,7 @@ export class StatementQueue {
   readonly resource: string
   readonly #clock: Clock
   readonly #parts: QueueParts
-  readonly #waiting: Waiting[] = []
+  #waiting: WaitingList<Sender, Waiting> | undefined
   #nested: Nested | undefined
   #observers: Set<Observer> | undefined
   #isSending = false
@@ -111,9 +112,7 @@ export class StatementQueue {
   constructor(parts: QueueParts) {
     const { gid, resource, rules, clock = systemClock } = parts
     this.gid = gid
-    this.work = new BranchWork(rules, () =>
-      this.#waiting.map(({ sender }) => sender).filter((each) => this.#mayPass(each)),
-    )
+    this.work = new BranchWork(rules, () => this.#waiting?.list(this.#admitted()).map(({ sender }) => sender) ?? [])
     this.resource = resource
     this.#clock = clock
     this.#parts = parts
@@ -291,7 +290,7 @@ export class StatementQueue {
   stop(error: Error): void {
     this.#lost ??= error
     // The running statement may be a cursor whose loop waits for one of these.
-    for (const { refuse } of [...this.#waiting]) refuse(error)
+    for (const { refuse } of this.#waiting?.list() ?? []) refuse(error)
   }
 
   /**
@@ -302,8 +301,8 @@ export class StatementQueue {
   end(): Promise<void> | undefined {
     this.#ended = true
     // The nested transaction for which these wait will not end any more.
-    for (const { refuse } of this.#waiting.filter(({ sender }) => !this.#mayPass(sender)))
-      refuse(new BranchEndedError(this.gid))
+    for (const { sender, refuse } of this.#waiting?.list() ?? [])
+      if (!this.#mayPass(sender)) refuse(new BranchEndedError(this.gid))
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
   }
 
@@ -320,8 +319,13 @@ export class StatementQueue {
     else if (commands.includes('RELEASE')) nested.afterGuest.delete(name)
   }
 
+  /** The only senders that may send now. Undefined if all may. */
+  #admitted(): readonly Sender[] | undefined {
+    return this.#nested && [this.#nested.owner, 'guest']
+  }
+
   #mayPass(sender: Sender): boolean {
-    return this.#nested === undefined || this.#nested.owner === sender || sender === 'guest'
+    return this.#admitted()?.includes(sender) ?? true
   }
 
   #take(sender: Sender, nests: boolean): void {
@@ -332,7 +336,7 @@ export class StatementQueue {
   }
 
   #callNext(): void {
-    this.#waiting.find(({ sender }) => this.#mayPass(sender))?.go()
+    this.#waiting?.first(this.#admitted())?.go()
   }
 
   #wait(sender: Sender, nests: boolean): Promise<void> {
@@ -341,7 +345,7 @@ export class StatementQueue {
       let timer: Timer | undefined
       const dequeue = (): void => {
         if (timer !== undefined) this.#clock.cancel(timer)
-        this.#waiting.splice(this.#waiting.indexOf(waiting), 1)
+        remove()
       }
       const go = (): void => {
         dequeue()
@@ -366,8 +370,8 @@ export class StatementQueue {
           this.#isSending || this.#answered > answered ? watch() : giveUp(),
         )
       }
-      const waiting: Waiting = { sender, go, refuse }
-      this.#waiting.push(waiting)
+      this.#waiting ??= new WaitingList()
+      const remove = this.#waiting.add({ sender, go, refuse })
       watch()
     })
   }
