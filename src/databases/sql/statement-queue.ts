@@ -234,13 +234,21 @@ export class StatementQueue {
   /**
    * P10: calls `onLostWork` if the rollback to a savepoint undoes a statement of parallel code, until the returned function is called.
    *
+   * @param name its name, or a function that recognizes it
    * @param isInside whether the calling code runs in that savepoint
    */
-  watchSavepoint(name: string, isInside: () => boolean, onLostWork: () => void): () => void {
+  watchSavepoint(
+    name: string | ((name: string) => boolean),
+    isInside: () => boolean,
+    onLostWork: () => void,
+  ): () => void {
+    const isWatched = typeof name === 'string' ? (each: string) => each === name : name
     let hasOtherWork = false
-    return this.observe((text = '') => {
-      if (text === `SAVEPOINT ${name}`) hasOtherWork = false
-      else if (text !== `ROLLBACK TO SAVEPOINT ${name}`) hasOtherWork ||= !isInside() && !isPlainRead(text)
+    return this.observe((text = '', isOfScope) => {
+      if (isOfScope) return
+      const [, rollback, found] = /^(ROLLBACK TO )?SAVEPOINT (\w+)/.exec(text) ?? []
+      if (found === undefined || !isWatched(found)) hasOtherWork ||= !isInside() && !isPlainRead(text)
+      else if (rollback === undefined) hasOtherWork = false
       else if (hasOtherWork) onLostWork()
     })
   }

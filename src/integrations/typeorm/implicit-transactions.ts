@@ -2,7 +2,6 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import {
   type AmbientTransaction,
   interceptMethods,
-  isPlainRead,
   LENDABLE,
   type Lendable,
   refuseUnsafe,
@@ -49,11 +48,8 @@ export function watchImplicitTransactions(runner: Runner): void {
 
 async function watch(call: Call, runner: Runner): Promise<void> {
   const connection = (await runner.connect()) as { readonly [LENDABLE]?: Lendable }
-  let hasOtherWork = false
-  call.stopWatching ??= connection[LENDABLE]?.queue.observe((text = '', isOfScope) => {
-    if (isOfScope) return
-    if (!calls.getStore()?.includes(call)) hasOtherWork ||= !isPlainRead(text)
-    else if (text.startsWith('SAVEPOINT concordat_')) hasOtherWork = false
-    else if (hasOtherWork && text.startsWith('ROLLBACK TO SAVEPOINT concordat_')) refuseUnsafe(call.tx, UNDONE)
-  })
+  const isInside = (): boolean => calls.getStore()?.includes(call) === true
+  // The borrowed connection chooses the name.
+  const isOwn = (name: string): boolean => /^concordat_\d+$/.test(name) && isInside()
+  call.stopWatching ??= connection[LENDABLE]?.queue.watchSavepoint(isOwn, isInside, () => refuseUnsafe(call.tx, UNDONE))
 }
