@@ -228,6 +228,15 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       expect([await existing(prisma, ids), await prisma.leg.count({ where: { id: { in: ids } } })]).toEqual([[], 0])
     })
 
+    test('many parallel nested writes do not look like a listener leak', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      using warn = vi.spyOn(process, 'emitWarning')
+      const create = (id: number) => prisma.trip.create({ data: { id, legs: { create: [{ id }] } } })
+      await concordat.transaction(() => Promise.all(freshIds(40).map(create)))
+      expect(warn.mock.calls.join()).not.toContain('MaxListeners')
+    })
+
     test('a nested method that fails takes its batches, transactions and hooks with it', async () => {
       const { bare, concordat } = open()
       const prisma = protectPrisma(bare)

@@ -124,6 +124,12 @@ for (const server of SERVERS) {
       expect(await names()).toEqual(['a', 'b', 'c'])
     })
 
+    test('many parallel saves do not look like a listener leak', async () => {
+      using warn = vi.spyOn(process, 'emitWarning')
+      await transact(() => Promise.all(Array.from({ length: 40 }, () => orders.save({ name: 'a' }))))
+      expect(warn.mock.calls.join()).not.toContain('MaxListeners')
+    })
+
     test('a retry repeats remove and softRemove', async () => {
       const [removed, softly] = await orders.save([{ name: 'removed' }, { name: 'softly' }] as Order[])
       await transact(() => Promise.all([orders.remove(removed!), orders.softRemove(softly!)]), 1)

@@ -1,3 +1,4 @@
+import { EventEmitter } from 'node:events'
 import type { BranchWork } from '../branch-work.ts'
 import type { AmbientTransaction } from './ambient-transaction.ts'
 import type { BorrowedConnection } from './borrowed-connection.ts'
@@ -68,6 +69,7 @@ export class Loan<Client, View = unknown> {
   release(destroy = false): void {
     const { lease } = this
     this.#isDestroyed ||= destroy && lease === this.#lease
+    if (!lease.isReleased) adjustListenerLimit(lease.lendable.client, -1)
     lease.release(destroy)
   }
 
@@ -85,6 +87,7 @@ export function lending<Client extends object, View>(
   const loansOf = new WeakMap<Client, Loan<Client, View>[]>()
   return (lease) => {
     const { client } = lease.lendable
+    adjustListenerLimit(client, 1)
     const loans = loansOf.get(client)?.filter((loan) => !loan.isSpent(lease)) ?? []
     loansOf.set(client, loans)
     const free = loans.find((loan) => loan.isFreeFor(lease))
@@ -94,4 +97,11 @@ export function lending<Client extends object, View>(
     if (loans.length < LOANS_MAX) loans.push(loan)
     return loan.view
   }
+}
+
+/** Each borrower may listen for errors until its release, and all share the session's emitter. Node.js still reports a real leak. */
+function adjustListenerLimit(client: unknown, change: 1 | -1): void {
+  // 0 means unlimited.
+  if (client instanceof EventEmitter && client.getMaxListeners() > 0)
+    client.setMaxListeners(Math.max(1, client.getMaxListeners() + change))
 }
