@@ -240,6 +240,34 @@ for (const server of SERVERS) {
       expect(await names()).toEqual(['again', 'kept'])
     })
 
+    test.for(['outermost', 'inner', 'nested method'])(
+      'P10: a rollback subscriber can write, but not the code that outlives the failed transaction (%s)',
+      async (kind) => {
+        const decideIn = typeorm(source, { name: `typeorm-${server}` })
+        await using client = new Concordat({ decideIn, create: true, strict: kind === 'inner' })
+        let rest: () => Promise<unknown>
+        const outcomes: string[] = []
+        subscribe({
+          async afterTransactionRollback({ manager }) {
+            await manager.insert(Order, { name: 'first' })
+            outcomes.push(await rest().then(() => 'written', String))
+            await manager.insert(Order, { name: 'second' })
+          },
+        })
+        const failing = (manager: TypeOrm.EntityManager) => {
+          rest = AsyncResource.bind(() => manager.insert(Order, { name: 'rest' }))
+          return fail()
+        }
+        await client.transaction(() => {
+          if (kind === 'inner') return source.transaction((outer) => outer.transaction(failing).catch(() => {}))
+          const work = () => source.transaction(failing)
+          return (kind === 'outermost' ? work() : runNested(work)).catch(() => {})
+        })
+        expect(await names()).toEqual(['first', 'second'])
+        expect(outcomes).toEqual([expect.stringMatching(/already released|outlived/)])
+      },
+    )
+
     test('subscribers learn the real outcome, and can use their query runner then', async () => {
       const events: string[] = []
       const note =

@@ -129,8 +129,8 @@ export function withDeferredEvents(runner: Runner): Runner {
       tx = runner.databaseConnection?.[LENDABLE] === undefined ? undefined : ambientTransaction()
     const isEnd = event === 'AfterTransactionCommit' || event === 'AfterTransactionRollback'
     if (!isEnd || tx === undefined || runner.transactionDepth > 0) return broadcast(event, ...args)
-    const { data } = runner
-    const later = (name: string) => () => reopened(runner, data, () => broadcast(name))
+    const [ended, data] = [tx, runner.data]
+    const later = (name: string) => () => reopened(runner, ended, data, () => broadcast(name))
     // The transaction has ended with this work unfinished, so it has aborted.
     if (tx.hooks === undefined) return broadcast('AfterTransactionRollback')
     tx.hooks.afterCommit(later(event))
@@ -140,10 +140,22 @@ export function withDeferredEvents(runner: Runner): Runner {
 }
 
 /** Subscribers recognize a transaction by its query runner, and read its `data` and send queries through it. */
-async function reopened(runner: Runner, data: unknown, work: () => Promise<void>): Promise<void> {
+async function reopened(
+  runner: Runner,
+  tx: AmbientTransaction,
+  data: unknown,
+  work: () => Promise<void>,
+): Promise<void> {
   const before = { isReleased: runner.isReleased, data: runner.data }
-  if (before.isReleased)
-    Object.assign(runner, { isReleased: false, databaseConnection: undefined, databaseConnectionPromise: undefined })
+  if (before.isReleased) {
+    // P10: it stays released for code that outlives the transaction, whose writes would commit by themselves.
+    let isReleased = false
+    Object.defineProperty(runner, 'isReleased', {
+      get: () => isReleased || ambientTransaction() === tx,
+      set: (value: boolean) => (isReleased = value),
+    })
+    Object.assign(runner, { databaseConnection: undefined, databaseConnectionPromise: undefined })
+  }
   runner.data = data
   try {
     await work()

@@ -12,6 +12,7 @@ import {
 } from '../../databases/sql/index.ts'
 import { noteLoads, noteSave, refuseOlder } from './entity-origins.ts'
 import { type Entities, type EntityMetadata, isObject, reachedFrom, restoreOnFailure } from './entity-snapshots.ts'
+import { notingFailure, refuseFailedCallbacks } from './failed-callbacks.ts'
 import { owningImplicitTransaction, watchImplicitTransactions } from './implicit-transactions.ts'
 import {
   assertSupported,
@@ -94,6 +95,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
     const runner = createQueryRunner(tx === undefined ? mode : 'master')
     beforeListeners(runner, restoreValues)
     watchImplicitTransactions(runner)
+    refuseFailedCallbacks(runner)
     const hasSubscriber = source.subscribers.some(
       (each) => each.afterTransactionCommit ?? each.afterTransactionRollback,
     )
@@ -149,9 +151,11 @@ function protectManagers(source: Source): void {
     return refusal === undefined ? base.update!.apply(this, args) : Promise.reject(refusal)
   }
   protecting.transaction = function (this: { readonly queryRunner?: Runner }, ...args: unknown[]) {
-    const call = (): unknown => base.transaction!.apply(this, args)
-    const isSavepoint = this.queryRunner?.isTransactionActive === true && ambientTransaction() !== undefined
-    return isSavepoint ? owningSavepoints(call) : call()
+    const runner = this.queryRunner
+    if (!runner || ambientTransaction() === undefined) return base.transaction!.apply(this, args)
+    const noting = args.map((arg) => (typeof arg === 'function' ? notingFailure(runner, arg as Method) : arg))
+    const call = (): unknown => base.transaction!.apply(this, noting)
+    return runner.isTransactionActive ? owningSavepoints(call) : call()
   }
   const createEntityManager = source.createEntityManager.bind(source)
   source.createEntityManager = (runner) => Object.setPrototypeOf(createEntityManager(runner), protecting)
