@@ -35,6 +35,15 @@ export function shopModel(): Untyped {
   class Secret {
     hint = 'none'
   }
+  class Contact {
+    declare normalized: string | undefined
+    get email() {
+      return this.normalized
+    }
+    set email(value) {
+      this.normalized = value?.toLowerCase()
+    }
+  }
   const id = { type: 'integer', primary: true }
   const optional = (type: unknown, rest = {}) => ({ type, nullable: true, ...rest })
   const to = (kind: string, target: object, rest = {}) => ({ kind, entity: () => target, ...rest })
@@ -81,6 +90,10 @@ export function shopModel(): Untyped {
     { class: Tag, properties: { id, name, shops: to('m:n', Shop, { mappedBy: 'tags' }) } },
     { class: Owner, properties: { id, name, shop: to('1:1', Shop, { mappedBy: 'owner' }) } },
     { class: Stock, properties: { tag: to('m:1', Tag, { primary: true }), code: { ...id, type: 'bigint' }, name } },
+    {
+      class: Contact,
+      properties: { id, name, email: optional('string', { getter: true, setter: true, trackChanges: false }) },
+    },
     { class: Rate, readonly: true, properties: { id, name } },
     {
       class: Secret,
@@ -90,7 +103,7 @@ export function shopModel(): Untyped {
     },
   ]
   const entities = schemas.map((schema) => new EntitySchema(schema))
-  return { entities, Shop, Item, Note, Memo, Tag, Owner, Stock, Rate, Secret }
+  return { entities, Shop, Item, Note, Memo, Tag, Owner, Stock, Rate, Secret, Contact }
 }
 
 export function shopValues(): object {

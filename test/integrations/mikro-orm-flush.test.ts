@@ -12,13 +12,18 @@ const { url } = ormWorld()
 
 for (const server of SERVERS) {
   describe(`a forgotten flush of MikroORM on ${server}, under strict`, tagsOf(server), () => {
-    const { entities, Shop, Item, Note, Memo, Tag, Owner, Stock, Rate, Secret } = shopModel()
+    const { entities, Shop, Item, Note, Memo, Tag, Owner, Stock, Rate, Secret, Contact } = shopModel()
     let orm: Untyped
     let strict: Concordat
     let writes = 0
+    const onNextWrite: (() => unknown)[] = []
     beforeAll(async () => {
       const { MikroORM }: Untyped = server === 'postgres' ? onPostgres : onMysql
-      const logger = (line: string) => (writes += Number(/(insert|update|delete) /.test(line)))
+      const logger = (line: string) => {
+        if (!/(insert|update|delete) /.test(line)) return
+        writes += 1
+        onNextWrite.pop()?.()
+      }
       orm = await MikroORM.init({ clientUrl: url(server), entities, debug: ['query'], logger })
       await orm.schema.execute(await orm.schema.getCreateSchemaSQL())
       const decideIn = await mikroOrm(orm, { name: `mikro-${server}` })
@@ -181,6 +186,15 @@ for (const server of SERVERS) {
       (em) => em.nativeUpdate(Shop, 1, { balance: 0 }).then(() => em.findAll(Shop)),
       (em, shop) => em.nativeUpdate(Shop, 1, { balance: 0, extra: { b: 1 } }).then(() => em.refresh(shop)),
       (em) => em.persist(em.create(Shop, shopValues())).flush(),
+      (em, shop) => em.remove(shop.owner).flush(),
+      (em, shop) => em.remove(shop.items[0]).flush(),
+      (em, shop) => em.remove(shop).flush(),
+      (em) => em.persist([1, 2].map(() => em.create(Shop, { ...shopValues(), owner: {}, items: [{}] }))).flush(),
+      (em) => em.persist([em.create(Contact, { id: 2, email: 'A' }), em.create(Secret, { code: 'a' })]).flush(),
+      async (em) => {
+        for (const shop of await em.findAll(Shop)) em.assign(shop, { price: '2.5', balance: onPostgres.raw('1 + 1') })
+        await em.flush()
+      },
       (em, shop) => em.remove(shop.tags[0]).flush(),
       (em, shop) => em.transactional((inner: Untyped) => inner.remove(shop)),
     ]
@@ -204,8 +218,64 @@ for (const server of SERVERS) {
       expect(await failuresOf(READS, (read) => isRefused((em) => load(em).then(() => read(em))))).toEqual([])
     })
 
+    test('a second load through a normalizing setter needs no flush, and hides no change', async () => {
+      await orm.em.execute("insert into contact (id, email) values (1, 'ann@example.com')")
+      const loads: Step[] = [(em) => em.findAll(Contact), (em) => em.findOne(Contact, { name: null })]
+      const loadTwice = (again: Step, fields: string[], change: object) =>
+        isRefused(
+          async (em) => {
+            Object.assign(await em.findOne(Contact, 1, { fields }), change)
+            await em.execute("update contact set email = 'Bob@Example.com'")
+            await again(em)
+          },
+          orm.em.fork({ flushMode: 'commit' }),
+        )
+      for (const fields of [['*'], ['name']]) {
+        expect(await failuresOf(loads, (again) => loadTwice(again, fields, {}))).toEqual([])
+        for (const change of [{ name: 'new' }, { email: 'new' }])
+          expect(await failuresOf(loads, (again) => loadTwice(again, fields, change))).toHaveLength(loads.length)
+      }
+    })
+
     test('a callback whose writes have been sent commits', async () => {
       expect(await failuresOf(WRITES, (write) => isRefused(async (em) => write(em, await load(em))))).toEqual([])
+    })
+
+    /** Runs `step` while a flush of the shop waits for its first write. */
+    async function besideFlush(em: Untyped, step: Step): Promise<void> {
+      const shop = await load(em)
+      shop.balance = 90
+      onNextWrite.push(() => step(em, shop))
+      await em.flush()
+    }
+
+    test('parallel flushes, a load beside a flush, and the changes of its subscribers are not refused', async () => {
+      const steps: Step[] = [
+        (em, shop) => Promise.all([1, 2, 3].map(() => shop.balance-- && em.persist(fresh(em, Tag)).flush())),
+        (em) => besideFlush(em, () => em.getEntityFactory().create(Shop, { id: 1, story: 'long' })),
+        async (outer) => {
+          const em = outer.fork({ cloneEventManager: true })
+          const shop = await load(em)
+          const onFlush = ({ uow }: Untyped) => {
+            uow.recomputeSingleChangeSet(Object.assign(shop, { name: 'audited' }))
+            uow.computeChangeSet(em.create(Tag, { name: 'audit' }))
+          }
+          em.getEventManager().registerSubscriber({ onFlush, afterFlush() {} })
+          shop.balance--
+          await em.remove(shop.tags[0]).flush()
+        },
+        ...['beforeFlush', 'beforeUpdate', 'afterUpdate', 'afterFlush'].map(
+          (event): Step =>
+            async (outer) => {
+              const em = outer.fork({ cloneEventManager: true })
+              const shop = await load(em)
+              em.getEventManager().registerSubscriber({ [event]: async () => (shop.name = await event) })
+              shop.balance--
+              await em.flush()
+            },
+        ),
+      ]
+      expect(await failuresOf(steps, (step) => isRefused(async (em) => step(em, await load(em))))).toEqual([])
     })
 
     const ENDINGS: Record<string, (em: Untyped, change: (em: Untyped) => Promise<unknown>) => unknown> = {
@@ -234,6 +304,17 @@ for (const server of SERVERS) {
       const refuses = (step: Step) =>
         isRefused((em) => load(em).then(() => ENDINGS[name]!(em, async (inner) => step(inner, await load(inner)))))
       expect(await failuresOf([...CHANGES, addAndRemove], refuses)).toEqual([])
+    })
+
+    test('P10: persist() needs a flush, even if the change precedes the first use of the EntityManager', async () => {
+      const after = async (work: Step) => {
+        const em = orm.em.fork()
+        const shop = await load(em)
+        return isRefused(() => work(em, shop), em)
+      }
+      expect(await after((em, shop) => shop.balance-- && em.persist(shop))).toBe(true)
+      expect(await after((em, shop) => shop.balance-- && em.persist(shop).flush())).toBe(false)
+      expect(await after((em, shop) => em.persist(shop))).toBe(false)
     })
 
     test('a change from before the transaction needs no flush, but a further one does', async () => {

@@ -1,4 +1,5 @@
 // What a flush would write. MikroORM's `computeChangeSets()` can't be used for this, because it runs `onUpdate` and alters entities.
+import { isDeepStrictEqual } from 'node:util'
 import {
   type Collection,
   changedValuesOf,
@@ -13,6 +14,18 @@ import {
 
 /** The name of a property and its new value, or what happens to the whole entity. */
 export type Change = readonly [string, unknown] | 'insert' | 'orphan' | 'invalid'
+
+/** Takes linear time, although a collection has one change for each item. */
+export function without(changes: readonly Change[], others: readonly Change[]): readonly Change[] {
+  if (changes.length === 0 || others.length === 0) return changes
+  const byKey = new Map<unknown, Change[]>()
+  for (const other of others) byKey.set(keyOf(other), [...(byKey.get(keyOf(other)) ?? []), other])
+  return changes.filter((change) => !byKey.get(keyOf(change))?.some((other) => isDeepStrictEqual(other, change)))
+}
+
+function keyOf(change: Change): unknown {
+  return typeof change === 'string' ? change : (entityIn(change[1] as Entity) ?? change[0])
+}
 
 /** The entities that a flush would compare, and the new ones that it would reach from them. */
 export function reachableIn(em: Manager): Set<Entity> {
@@ -32,13 +45,13 @@ function cascadedFrom(entity: Entity, { name, kind, cascade }: Relation): readon
   return target === undefined ? (value?.getItems?.(false) ?? []) : [target]
 }
 
-export function changesOf(em: Manager, entity: Entity): readonly Change[] {
+export function changesOf(em: Manager, entity: Entity, relations = relationsOf(entity)): readonly Change[] {
   const work = em.getUnitOfWork(false)
   if (isReadonly(entity) || work.getRemoveStack().has(entity)) return []
   if (work.getOrphanRemoveStack().has(entity)) return isNew(entity) ? [] : ['orphan']
   if (isNew(entity)) return ['insert']
   try {
-    return [...changedValuesOf(em, entity), ...relationsOf(entity).flatMap((each) => changedItemsOf(entity, each))]
+    return [...changedValuesOf(em, entity), ...relations.flatMap((each) => changedItemsOf(entity, each))]
   } catch {
     // A getter or a custom type has thrown, as it would in a flush.
     return ['invalid']

@@ -1,6 +1,5 @@
-import { isDeepStrictEqual } from 'node:util'
-import { type Change, changesOf, reachableIn } from './changes.ts'
-import { type Entity, type EntityEvent, isInitialized, isNew, type Manager } from './internals.ts'
+import { type Change, changesOf, reachableIn, without } from './changes.ts'
+import { type Entity, type EntityEvent, interceptMerges, isInitialized, isNew, type Manager } from './internals.ts'
 
 /** The changes that need no flush. They are kept for the whole attempt, because forks can share entities. */
 const exemptions = new WeakMap<object, WeakMap<Entity, readonly Change[]>>()
@@ -9,6 +8,9 @@ const watched = new WeakSet<object>()
 /**
  * Finds the changes that an attempt has forgotten to flush in one `EntityManager`. A change does not count if it is older than the
  * attempt's first use of the `EntityManager`, or if a load, a flush or a transaction of MikroORM has left it behind.
+ *
+ * An assignment causes no event. So one that precedes the first use looks the same inside the callback as before it, and one beside a
+ * flush looks like the work of a hook. MikroORM itself may take the latter for stored; this check never alters what it writes.
  */
 export class FlushRequirement {
   readonly #em: Manager
@@ -16,6 +18,7 @@ export class FlushRequirement {
   readonly #older: ReadonlyMap<Entity, readonly Change[]>
   readonly #exempt: WeakMap<Entity, readonly Change[]>
   readonly #exemptQueued: Set<Entity>
+  readonly #olderPersisted: ReadonlySet<Entity>
 
   /** @param queued returns the entities that `persist()` and `remove()` have queued */
   constructor(em: Manager, attempt: object, queued: () => readonly Entity[]) {
@@ -24,6 +27,7 @@ export class FlushRequirement {
     this.#older = new Map([...reachableIn(em)].map((entity) => [entity, changesOf(em, entity)]))
     this.#exempt = exemptions.get(attempt) ?? new WeakMap()
     this.#exemptQueued = new Set(queued())
+    this.#olderPersisted = new Set(em.getUnitOfWork(false).getPersistStack())
     exemptions.set(attempt, this.#exempt)
   }
 
@@ -35,8 +39,10 @@ export class FlushRequirement {
   }
 
   isChanged(entity: Entity): boolean {
-    const exempt = [...(this.#older.get(entity) ?? []), ...(this.#exempt.get(entity) ?? [])]
-    return changesOf(this.#em, entity).some((change) => !exempt.some((each) => isDeepStrictEqual(each, change)))
+    // `persist()` asks for the older changes too.
+    const isPersisted = this.#em.getUnitOfWork(false).getPersistStack().has(entity) && !this.#olderPersisted.has(entity)
+    const older = isPersisted ? [] : (this.#older.get(entity) ?? [])
+    return without(changesOf(this.#em, entity), [...older, ...(this.#exempt.get(entity) ?? [])]).length > 0
   }
 
   exemptChanges(entity: Entity): void {
@@ -54,6 +60,14 @@ export class FlushRequirement {
     return flush().finally(() => {
       for (const entity of new Set([...before, ...reachableIn(this.#em)])) this.exemptChanges(entity)
     })
+  }
+
+  /** Exempts the values that a further load of an entity changes. */
+  merging(entity: Entity, merge: () => void): void {
+    const before = changesOf(this.#em, entity, [])
+    merge()
+    const merged = without(changesOf(this.#em, entity, []), before)
+    if (merged.length > 0) this.#exempt.set(entity, [...(this.#exempt.get(entity) ?? []), ...merged])
   }
 
   /** Refreshing a relation can make an orphan of its previous target. Programs refresh in loops, so this skips the other entities. */
@@ -74,6 +88,10 @@ export class FlushRequirement {
 
 /** An entity can differ from its row as soon as it is loaded, because of a constructor, a setter or a hook. */
 export function exemptLoads(manager: Manager, requirementOf: (em: Manager) => FlushRequirement | undefined): void {
+  interceptMerges(manager, (entity, merge) => {
+    const requirement = requirementOf(manager)
+    return requirement === undefined ? merge() : requirement.merging(entity, merge)
+  })
   const events = manager.getEventManager()
   if (watched.has(events)) return
   watched.add(events)

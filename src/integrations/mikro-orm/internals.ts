@@ -60,6 +60,7 @@ export interface Manager {
   readonly config: { get(key: string): unknown; getResultCacheAdapter(): object }
   getContext(validate?: boolean): Manager
   getUnitOfWork(useContext: false): UnitOfWork
+  getEntityFactory(): { mergeData(meta: unknown, entity: Entity, ...rest: unknown[]): void }
   getTransactionContext(): object | undefined
   getComparator(): {
     prepareEntity(entity: Entity): Record<string, unknown>
@@ -173,6 +174,14 @@ export function changedValuesOf(em: Manager, entity: Entity): readonly [string, 
   const computed = meta.props.filter(({ getter, setter }) => getter && !setter).map(({ name }) => name)
   const ignored = [...unstable, ...computed, ...meta.primaryKeys, meta.root.discriminatorColumn]
   return changed.filter(([name]) => !ignored.includes(name))
+}
+
+/** Loading an entity that is already initialized causes no event. */
+export function interceptMerges(em: Manager, interceptor: (entity: Entity, merge: () => void) => void): void {
+  const factory = em.getEntityFactory()
+  assertShape({ factory }, { 'factory.mergeData': 'function' })
+  const { mergeData } = Object.getPrototypeOf(factory)
+  factory.mergeData = (...args) => interceptor(args[1], () => mergeData.apply(factory, args))
 }
 
 /** Other entities count by identity. MikroORM's own snapshot needs their keys, and calls the application's getters. */

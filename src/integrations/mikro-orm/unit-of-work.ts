@@ -214,10 +214,12 @@ function requireFlush(em: Manager, use: Use): void {
   const requirement = new FlushRequirement(em, use.tx, () => queuedIn(em))
   use.requirement = requirement
   exemptLoads(em, requirementOf)
-  // A transaction of MikroORM flushes by itself, unless it rolls back.
-  const isFlushed = (): boolean =>
-    em.getTransactionContext() !== undefined ||
-    requirement.forgotten().every((entity) => stale.has(entity) && !queuedIn(em).includes(entity))
+  const isFlushed = (): boolean => {
+    // A transaction of MikroORM flushes by itself, unless it rolls back.
+    if (em.getTransactionContext() !== undefined) return true
+    const queued = new Set(queuedIn(em))
+    return requirement.forgotten().every((entity) => stale.has(entity) && !queued.has(entity))
+  }
   use.tx.unsent?.(names.get(em.config)!, isFlushed, 'unflushed')
 }
 
