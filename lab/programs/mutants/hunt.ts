@@ -7,7 +7,7 @@ import { generateRound } from '../generate.ts'
 import type { Lane } from '../lane.ts'
 import { cellsMatching } from '../matrix.ts'
 import type { Check } from '../oracle.ts'
-import type { ProgramMutant } from './mutants.ts'
+import type { ProgramMutant } from './mutant.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const ENTRIES = ['concordat', 'postgres', 'mysql', 'mongodb', 'messages', 'prisma', 'typeorm', 'mikro-orm', 'nestjs']

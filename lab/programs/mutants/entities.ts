@@ -1,0 +1,149 @@
+// Faults in what an ORM keeps in memory: entities, units of work and caches.
+import { edit } from '../../sim/mutants/mutant.ts'
+import type { Style } from '../program.ts'
+import { has, MIKRO_ORM, type ProgramMutant, SQL, TYPEORM } from './mutant.ts'
+
+const UNIT_OF_WORK = 'src/integrations/mikro-orm/unit-of-work.ts'
+
+const hasOrmWrite = (styles: readonly Style[]) =>
+  has((each) => each.kind === 'write' && each.side === 'a' && each.via === 'orm' && styles.includes(each.style))
+
+/** Programs whose first attempt writes in one of `styles` and reaches its end. This hazard makes no statement fail. */
+const retried = (...styles: Style[]): Pick<ProgramMutant, 'hazard' | 'shape'> => ({
+  hazard: 'late-send',
+  shape: (program) => program.body.at(-1)?.kind === 'retry' && hasOrmWrite(styles)(program),
+})
+const RETRIED_SAVE = retried('callback', 'prepared', 'events')
+
+export const ENTITY_MUTANTS: readonly ProgramMutant[] = [
+  {
+    name: 'an entity of TypeORM that keeps the id of a failed attempt',
+    cell: 'pg/typeorm/deciding/on',
+    ...RETRIED_SAVE,
+    check: 'surviving-write',
+    edits: [edit('src/integrations/typeorm/entity-snapshots.ts', '!known.has(entity)', 'false')],
+  },
+  {
+    name: 'a retry that changes an older entity of TypeORM again',
+    cell: 'pg/typeorm/deciding/on',
+    ...RETRIED_SAVE,
+    check: 'lost-write',
+    edits: [edit('src/integrations/typeorm/entity-origins.ts', '[...written]', '[]')],
+  },
+  {
+    name: "an entity of a failed attempt in MikroORM's identity map",
+    cell: MIKRO_ORM,
+    ...RETRIED_SAVE,
+    check: 'lost-write',
+    edits: [edit(UNIT_OF_WORK, '() => invalidate(em, use)', '() => {}')],
+  },
+  {
+    name: 'an instance of Sequelize that is not restored after a failed attempt',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'failure',
+    check: 'lost-write',
+    edits: [edit(`${SQL}/sequelize/internals.ts`, '  restoreInstances(library.Model.prototype)', '')],
+  },
+  {
+    name: 'a change of an instance of Sequelize after its attempt has failed',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'entity',
+    shape: has((each) => each.kind === 'entity' && each.isLate),
+    check: 'surviving-write',
+    edits: [edit(`${SQL}/orm-objects/restorer.ts`, '    this.#checkLate(object)\n', '')],
+  },
+  {
+    name: 'a change of an entity of MikroORM after its attempt has failed',
+    cell: MIKRO_ORM,
+    hazard: 'entity',
+    shape: has((each) => each.kind === 'entity' && each.isLate),
+    check: 'surviving-write',
+    edits: [edit(UNIT_OF_WORK, 'tx?.hasFailed === true', 'false')],
+  },
+  {
+    name: 'a flush of MikroORM that writes the change of a failed attempt',
+    cell: MIKRO_ORM,
+    hazard: 'entity',
+    shape: has((each) => each.kind === 'entity' && !each.isLate),
+    check: 'surviving-write',
+    edits: [edit(UNIT_OF_WORK, 'if (hasStaleChanges(em))', 'if (false)')],
+  },
+  {
+    name: 'an unsaved entity of MikroORM that keeps the change of a failed attempt',
+    cell: MIKRO_ORM,
+    hazard: 'entity',
+    shape: has((each) => each.kind === 'entity' && !each.isLate),
+    check: 'surviving-write',
+    edits: [edit(UNIT_OF_WORK, 'return differsFromDraft(entity)', 'return false')],
+  },
+  {
+    name: 'a forgotten flush of MikroORM under strict',
+    cell: MIKRO_ORM,
+    hazard: 'unflushed',
+    check: 'lost-write',
+    edits: [edit(UNIT_OF_WORK, 'requireFlush(em, use)', 'void 0')],
+  },
+  {
+    name: 'an entity that is left to a transaction of MikroORM around transaction()',
+    cell: MIKRO_ORM,
+    hazard: 'around',
+    shape: has((each) => each.kind === 'unflushed'),
+    isStrict: false,
+    check: 'lost-write',
+    edits: [edit(UNIT_OF_WORK, 'throw refuseUnsafe(tx, AROUND)', 'void 0')],
+  },
+  {
+    name: 'an unmarked change of a JSON value that a failed attempt leaves',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'unmarked',
+    check: 'surviving-write',
+    edits: [edit(`${SQL}/orm-objects/restorer.ts`, 'this.#checkSuspect(value)', '')],
+  },
+  {
+    name: "a query builder's values that a listener of TypeORM changed in a failed attempt",
+    cell: 'pg/typeorm/deciding/on',
+    ...retried('text'),
+    check: 'surviving-write',
+    edits: [edit(TYPEORM, 'beforeListeners(runner, restoreValues)', '')],
+  },
+  {
+    name: "an undone row in TypeORM's result cache",
+    cell: 'pg/typeorm/deciding/on',
+    hazard: 'remembered',
+    check: 'lost-write',
+    edits: [edit(TYPEORM, 'source.queryResultCache !== undefined', 'false')],
+  },
+  {
+    name: "an undone row in MikroORM's result cache",
+    cell: MIKRO_ORM,
+    hazard: 'remembered',
+    shape: has((each) => each.kind === 'remembered' && each.memory === 'cached'),
+    check: 'lost-write',
+    edits: [edit(UNIT_OF_WORK, 'skipCacheWrites(root', 'void (root')],
+  },
+  {
+    name: "an undone upsert in MikroORM's identity map",
+    cell: MIKRO_ORM,
+    hazard: 'remembered',
+    shape: has((each) => each.kind === 'remembered' && each.memory === 'upserted'),
+    check: 'lost-write',
+    edits: [edit(UNIT_OF_WORK, 'const use = claimContext(self)', 'const use = undefined')],
+  },
+  {
+    name: "an undone row that a nested method has loaded into its caller's identity map",
+    cell: MIKRO_ORM,
+    hazard: 'remembered',
+    shape: has((each) => each.kind === 'remembered' && each.memory === 'loaded' && each.failing === 'shared-method'),
+    check: 'lost-write',
+    edits: [edit(UNIT_OF_WORK, '    detachAdded(em, older)\n', '')],
+  },
+  {
+    name: "an entity that a failed nested method leaves for its caller's flush",
+    cell: MIKRO_ORM,
+    hazard: 'remembered',
+    shape: has((each) => each.kind === 'remembered' && each.memory === 'queued' && each.failing === 'shared-method'),
+    isStrict: false,
+    check: 'surviving-write',
+    edits: [edit(UNIT_OF_WORK, 'watchGuest(em, last)', '')],
+  },
+]

@@ -1,0 +1,144 @@
+// Faults with SQL that ends a transaction, or that a rollback cannot undo.
+import { edit } from '../../sim/mutants/mutant.ts'
+import { flatten } from '../program.ts'
+import { has, MARIADB, PG, POSTGRES_JS, POSTGRES_JS_FOLDER, type ProgramMutant, QUEUE, SQL } from './mutant.ts'
+
+const MYSQL_BRANCH = 'src/databases/mysql/branch.ts'
+const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
+const TRUST_SYNTAX = edit('src/databases/postgres/statement-rules.ts', '[true, false]', '[false]')
+
+export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
+  {
+    name: 'a hidden PREPARE after the first statement of a string',
+    cell: PG,
+    hazard: 'hidden',
+    check: 'left-prepared',
+    edits: [
+      edit(`${SQL}/branch-work.ts`, 'splitStatements(text, syntax)', 'splitStatements(text, syntax).slice(0, 1)'),
+    ],
+  },
+  {
+    name: 'a harmless nested comment that is refused',
+    cell: PG,
+    hazard: 'beside',
+    check: 'needless-abort',
+    edits: [edit(`${SQL}/split-statements.ts`, 'COMMENT_DELIMITER[kind]', 'COMMENT_DELIMITER.mysql')],
+  },
+  {
+    name: "a COMMIT that only the server's reply shows",
+    cell: PG,
+    hazard: 'opaque',
+    check: 'surviving-write',
+    edits: [edit(QUEUE, '      this.escape()\n', '      void 0\n')],
+  },
+  {
+    name: 'a write to a MyISAM or Aria table that is sent',
+    cell: MARIADB,
+    hazard: 'non-transactional',
+    check: 'needless-escape',
+    edits: [edit(MYSQL_SENDER, "if (found.kind !== 'nonTransactional') continue", 'continue')],
+  },
+  {
+    name: "a trigger's write that silently survives an abort",
+    cell: MARIADB,
+    hazard: 'trigger',
+    check: 'surviving-write',
+    edits: [edit(MYSQL_SENDER, '#reportIncomplete(): void {', '#reportIncomplete(): void { return;')],
+  },
+  {
+    name: 'a commit after a refused string that starts with BEGIN',
+    cell: PG,
+    hazard: 'hidden',
+    check: 'ignored-failure',
+    edits: [edit(`${SQL}/ambient/borrowed-connection.ts`, '[^;]*', '[^]*')],
+  },
+  {
+    name: 'an escape that names the wrong database',
+    cell: POSTGRES_JS,
+    hazard: 'opaque',
+    check: 'needless-escape',
+    edits: [edit('src/databases/postgres/postgres-js/query.ts', 'escapeIn(error) !== undefined', 'false')],
+  },
+  {
+    name: 'a transaction that a file of postgres.js replaces',
+    cell: POSTGRES_JS,
+    hazard: 'opaque',
+    check: 'surviving-write',
+    edits: [
+      edit(
+        `${POSTGRES_JS_FOLDER}/query.ts`,
+        'const text = readFileSync(',
+        "this.#text = ''; const text = readFileSync(",
+      ),
+    ],
+  },
+  {
+    name: "a comment of MySQL that seems to end Kysely's transaction",
+    cell: 'mariadb/kysely/deciding/on',
+    hazard: 'late-send',
+    check: 'needless-abort',
+    edits: [edit('src/workflows/sql-tables/orm-handles.ts', "SYNTAX[kind], 'exec", "POSTGRES_SYNTAX, 'exec")],
+  },
+  {
+    name: 'an escape that a later error in its string hides from postgres.js',
+    cell: POSTGRES_JS,
+    hazard: 'misread',
+    check: 'surviving-write',
+    edits: [TRUST_SYNTAX],
+  },
+  {
+    name: "an escape that a later error in its string hides from pg's public API",
+    cell: 'pg/no-orm/deciding/off',
+    hazard: 'misread',
+    check: 'surviving-write',
+    edits: [TRUST_SYNTAX],
+  },
+  {
+    name: "a PREPARE after a procedure's hidden ROLLBACK",
+    cell: 'mariadb/mysql2-promise/no-orm/embedded/on',
+    hazard: 'procedure',
+    check: 'surviving-write',
+    edits: [edit(MYSQL_BRANCH, 'if (hidden !== undefined) return', 'if (false) return')],
+  },
+  {
+    name: "a one-phase commit after a procedure's hidden ROLLBACK",
+    cell: MARIADB,
+    hazard: 'procedure',
+    check: 'surviving-write',
+    edits: [edit(MYSQL_BRANCH, 'if (hidden !== undefined) throw new', 'if (false) throw new')],
+  },
+  {
+    name: 'an escape behind a stream that is not read any more',
+    cell: MARIADB,
+    hazard: 'unread',
+    shape: has((each) => each.kind === 'unread' && each.isClosed),
+    check: 'surviving-write',
+    edits: [
+      edit(
+        `${SQL}/branch-connection.ts`,
+        'async stopStream(): Promise<void> {',
+        'async stopStream() { return this.discard();',
+      ),
+    ],
+  },
+  {
+    name: "an escape that a slow rollback reports after the caller's wait",
+    cell: MARIADB,
+    hazard: 'trigger',
+    check: 'surviving-write',
+    edits: [
+      edit('src/client/commit/finisher.ts', 'await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, all)', ''),
+      edit('src/client/transaction-runner.ts', 'rollbacks.length > 0', 'false'),
+    ],
+  },
+  {
+    name: 'a write to a foreign table that a read-only vote commits',
+    cell: 'pg/no-orm/embedded/on',
+    hazard: 'foreign',
+    shape: ({ body }) =>
+      body.some(({ kind }) => kind === 'doomed') &&
+      flatten(body).filter((each) => 'side' in each && each.side === 'a').length === 1,
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/branch/branch-sender.ts', 'reply.rows[0]?.has_foreign !== true', 'true')],
+  },
+]

@@ -1,0 +1,36 @@
+import type { Edit } from '../../sim/mutants/mutant.ts'
+import type { Check } from '../oracle.ts'
+import type { Hazard, Operation, Program } from '../program.ts'
+
+/** A fault that the product has had, and that generated programs must find. */
+export interface ProgramMutant {
+  readonly name: string
+  /** Where to search. */
+  readonly cell: string
+  readonly hazard: Hazard
+  /** For a rare fault: only generated programs of this shape are run. */
+  readonly shape?: (program: Program) => boolean
+  /** Default: true. */
+  readonly isStrict?: boolean
+  /** The check that must fail. */
+  readonly check: Check
+  readonly edits: readonly Edit[]
+}
+
+export const PG = 'pg/no-orm/deciding/on'
+export const POSTGRES_JS = 'postgres3/no-orm/deciding/on'
+export const MARIADB = 'mariadb/mysql2-promise/no-orm/deciding/on'
+export const MIKRO_ORM = 'pg/mikro-orm/deciding/on'
+export const MONGODB = 'mongodb'
+
+export const SQL = 'src/databases/sql'
+export const POSTGRES_JS_FOLDER = 'src/databases/postgres/postgres-js'
+export const QUEUE = `${SQL}/statement-queue.ts`
+export const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
+export const AMBIENT = 'src/client/ambient.ts'
+export const TYPEORM = 'src/integrations/typeorm/typeorm.ts'
+
+export const has =
+  (matches: (operation: Operation) => boolean) =>
+  ({ body }: Program): boolean =>
+    body.some(matches)
