@@ -26,11 +26,14 @@ const INNODB = {
   transaction_isolation: 'READ-COMMITTED',
 }
 
+/** With GTIDs, MySQL itself refuses a statement whose trigger writes to a non-transactional table, so nothing could escape. */
+const WITHOUT_GTIDS = { gtid_mode: 'OFF', enforce_gtid_consistency: 'OFF' }
+
 /** No server crashes here, so none has to be durable. */
 const START: Readonly<Record<SqlServer, (servers: LocalServers) => Promise<LocalServer>>> = {
   postgres: (servers) => servers.startPostgres({ settings: { fsync: 'off', full_page_writes: 'off' } }),
   mariadb: (servers) => servers.startMariadb({ settings: INNODB }),
-  mysql: (servers) => servers.startMysql({ settings: { ...INNODB, local_infile: '1' } }),
+  mysql: (servers) => servers.startMysql({ settings: { ...INNODB, ...WITHOUT_GTIDS, local_infile: '1' } }),
 }
 
 interface Worker {
