@@ -14,6 +14,8 @@ const DOOMING = [
   'insert into doomed values (1), (1)',
 ]
 
+const PRISMA_TRANSACTION_CLOSED = 'P2028'
+
 export function failWork(
   interpreter: Interpreter,
   operation: Of<
@@ -186,7 +188,7 @@ async function lateHandle(
         return failing()
       })
     await catchFailure(interpreter, run, write, () =>
-      write().catch((error) => isRefusal(error) || Promise.reject(error)),
+      write().catch((error) => isRefusal(error) || error.code === PRISMA_TRANSACTION_CLOSED || Promise.reject(error)),
     )
   }
   await (isSavepoint ? orm.transaction!(rollBackIn) : rollBackIn(orm))

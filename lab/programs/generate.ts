@@ -43,7 +43,7 @@ const VIAS: readonly Via[] = ['orm', 'orm', 'orm', 'pool', 'enlisted', 'borrowed
 const DRIVER_VIAS: readonly Via[] = ['pool', 'enlisted', 'enlisted', 'borrowed', 'borrowed']
 const DEPTH_MAX = 3
 /** Concordat knows which code owns a savepoint of these. */
-const SAVEPOINT_ORMS: readonly OrmName[] = ['typeorm', 'sequelize']
+const SAVEPOINT_ORMS: readonly OrmName[] = ['typeorm', 'sequelize', 'mikro-orm']
 const MONGODB_HAZARDS: readonly Hazard[] = ['failure', 'forgotten', 'original', 'around', 'straggler']
 
 /**
@@ -97,10 +97,10 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
     case 'cursor-callback':
       return isStrict && driver.startsWith('postgres')
     case 'premade':
+    case 'late-handle':
       return driver.startsWith('postgres') || orm === 'prisma'
     case 'unsent':
     case 'sibling':
-    case 'late-handle':
       return driver.startsWith('postgres')
     case 'close-callback':
       return driver === 'pg'

@@ -1,9 +1,7 @@
 // Faults in what an ORM keeps in memory: entities, units of work and caches.
 import { edit } from '../../sim/mutants/mutant.ts'
 import type { Style } from '../program.ts'
-import { has, MIKRO_ORM, type ProgramMutant, SQL, TYPEORM } from './mutant.ts'
-
-const UNIT_OF_WORK = 'src/integrations/mikro-orm/unit-of-work.ts'
+import { has, MIKRO_ORM, type ProgramMutant, SQL, TYPEORM, UNIT_OF_WORK } from './mutant.ts'
 
 const hasOrmWrite = (styles: readonly Style[]) =>
   has((each) => each.kind === 'write' && each.side === 'a' && each.via === 'orm' && styles.includes(each.style))

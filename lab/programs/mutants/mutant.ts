@@ -28,6 +28,7 @@ export const POSTGRES_JS_FOLDER = 'src/databases/postgres/postgres-js'
 export const QUEUE = `${SQL}/statement-queue.ts`
 export const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
 export const AMBIENT = 'src/client/ambient.ts'
+export const UNIT_OF_WORK = 'src/integrations/mikro-orm/unit-of-work.ts'
 export const TYPEORM = 'src/integrations/typeorm/typeorm.ts'
 
 export const has =

@@ -12,6 +12,7 @@ import {
   QUEUE,
   SQL,
   TYPEORM,
+  UNIT_OF_WORK,
 } from './mutant.ts'
 
 const SAVEPOINT_SCOPE = 'src/workflows/sql-tables/savepoint-scope.ts'
@@ -199,5 +200,20 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     isStrict: false,
     check: 'lost-write',
     edits: [edit(`${SQL}/sequelize/internals.ts`, 'owningSavepoints(call)', 'call()')],
+  },
+  {
+    name: 'a write that a parallel inner transaction of MikroORM undoes',
+    cell: MIKRO_ORM,
+    hazard: 'savepoint',
+    isStrict: false,
+    check: 'lost-write',
+    edits: [edit(UNIT_OF_WORK, 'owningSavepoints(call)', 'call()')],
+  },
+  {
+    name: 'a write on the client of a failed inner transaction of Prisma',
+    cell: 'pg/prisma/deciding/on',
+    hazard: 'late-handle',
+    check: 'surviving-write',
+    edits: [edit('src/integrations/prisma/protect-prisma.ts', 'isOfFailedTransaction()', 'false')],
   },
 ]
