@@ -138,6 +138,8 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return isStrict && server !== 'postgres'
     case 'missing':
       return orm === 'prisma'
+    case 'update':
+      return orm === 'mikro-orm' || orm === 'typeorm'
     case 'foreign':
       return server === 'postgres' && side === 'a'
     case 'doomed':
@@ -357,12 +359,16 @@ class ProgramGenerator {
         const lengths = { failsAfter: random.below(3), loopWrites: random.between(1, 6) }
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side, via, form, ...lengths }]
       }
+      case 'update': {
+        const isSaved = !isPossible('unflushed', this.#setup, side) || random.chance(0.5)
+        return [...this.#surround(side, { kind: hazard, side, isSaved }), ...this.#maybeRetry()]
+      }
       case 'misread':
         return [this.#sql(direct, hazard)]
       case 'straggler':
         return [this.#straggler(route)]
       case 'premade':
-        return [{ kind: hazard, side }, ...(random.chance(0.5) ? [{ kind: 'retry' } as const] : [])]
+        return [{ kind: hazard, side }, ...this.#maybeRetry()]
       case 'unsent':
         return [{ kind: hazard, ...direct, form: random.pick(UNSENT_FORMS) }]
       case 'sibling': {
@@ -418,6 +424,10 @@ class ProgramGenerator {
   #nested(side: Side, body: Body): Nested {
     const end = this.#random.pick(['commit', 'commit', 'throw', 'duplicate'] as const)
     return { kind: 'nested', side, via: this.#random.pick(['orm', 'orm', 'pool']), end, body, beside: [] }
+  }
+
+  #maybeRetry(): Body {
+    return this.#random.chance(0.5) ? [{ kind: 'retry' }] : []
   }
 
   #write(route: Route): Operation {

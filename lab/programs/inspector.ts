@@ -1,6 +1,6 @@
 import type { Server, SqlServer } from './matrix.ts'
 import { SIDES } from './program.ts'
-import type { Untyped } from './stacks/client.ts'
+import { BLANK, type Untyped } from './stacks/client.ts'
 
 const COLUMNS = '(id int primary key, who varchar(40))'
 const OUTBOX = 'concordat_programs_outbox'
@@ -57,7 +57,8 @@ export class SqlInspector {
   async ids(): Promise<Set<number>> {
     const [half] = await this.#query('select id from guests where id not in (select id from bookings)')
     if (half !== undefined) throw new Error(`guest ${half.id} was committed without its nested booking`)
-    const tables = this.#isPostgres ? ['bookings'] : ['bookings', 'myisam_rows', 'aria_rows']
+    const bookings = `bookings where who is null or who <> '${BLANK}'`
+    const tables = this.#isPostgres ? [bookings] : [bookings, 'myisam_rows', 'aria_rows']
     const messages = `select cast(topic as decimal) as id from ${OUTBOX}`
     const rows = await this.#query([messages, ...tables.map((table) => `select id from ${table}`)].join(' union all '))
     return new Set(rows.map(({ id }) => Number(id)))

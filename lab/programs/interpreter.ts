@@ -3,6 +3,7 @@ import type { Application } from './application.ts'
 import { failWork } from './failed-work.ts'
 import { hasOriginalPool } from './matrix.ts'
 import { makeMistake, type Premade } from './mistakes.ts'
+import { update } from './orm-work.ts'
 import { overlap } from './overlap.ts'
 import type { Body, Nested, Operation, Route, Side } from './program.ts'
 import { bracket, type Client, CURSOR_SQL, type Row, type Work } from './stacks/client.ts'
@@ -102,6 +103,8 @@ export class Interpreter {
         return this.#parallel(operation.body, context)
       case 'overlap':
         return overlap(this, operation, context)
+      case 'update':
+        return update(this, operation, context)
       case 'caught':
         return this.run(operation.body, context).catch(() => {})
       case 'outside':

@@ -47,6 +47,7 @@ export const HAZARDS = [
   'release',
   'unread',
   'foreign',
+  'update',
   'self-wait',
   'network',
   'idle',
@@ -179,6 +180,8 @@ export type Operation =
   | { readonly kind: 'release'; readonly side: Side; readonly isRaw: boolean }
   /** Stops reading a stream of mysql2 after its first row, and fails the attempt. */
   | (Route & { readonly kind: 'unread'; readonly isClosed: boolean })
+  /** Inserts a blank row, and fills it in through the ORM. Unless it `isSaved`, only the loaded entity changes. */
+  | { readonly kind: 'update'; readonly side: Side; readonly isSaved: boolean }
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */

@@ -144,4 +144,19 @@ export const ENTITY_MUTANTS: readonly ProgramMutant[] = [
     check: 'surviving-write',
     edits: [edit(UNIT_OF_WORK, 'watchGuest(em, last)', '')],
   },
+  {
+    name: 'an unflushed change of a property in MikroORM under strict',
+    cell: MIKRO_ORM,
+    hazard: 'update',
+    shape: has((each) => each.kind === 'update' && !each.isSaved),
+    check: 'lost-write',
+    edits: [edit('src/integrations/mikro-orm/changes.ts', '...changedValuesOf(em, entity)', '...[]')],
+  },
+  {
+    name: "an update's values that a listener of TypeORM changed in a failed attempt",
+    cell: 'pg/typeorm/deciding/on',
+    hazard: 'update',
+    check: 'lost-write',
+    edits: [edit('src/integrations/typeorm/internals.ts', ", 'broadcastBeforeUpdateEvent'", '')],
+  },
 ]

@@ -11,6 +11,9 @@ export interface Row {
   readonly who: string
 }
 
+/** The oracle ignores a row until an update has replaced this value of `who`. */
+export const BLANK = 'blank'
+
 export type Work = (client: Client) => Promise<void>
 
 /** Anything that sends statements: a pool, a connection, an ORM, or the handle of a transaction. */
@@ -36,6 +39,8 @@ export interface Client {
   newCart?: (() => { readonly rows: Row[] }) | undefined
   /** Queues an insert until the next flush. */
   persist?: ((row: Row) => unknown) | undefined
+  /** Prepares the update of a blank row, and resolves to a function that sends it. `key` is the same in each attempt. */
+  edit?: ((row: Row, key: object) => Promise<() => Promise<unknown>>) | undefined
   /** Creates an unsaved object of the ORM. */
   newEntity?: (() => Entity) | undefined
   /** Creates an `EntityManager` that remembers rows in this way. */

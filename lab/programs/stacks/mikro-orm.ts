@@ -41,6 +41,11 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     await em.getReference(Booking, -1, { wrapped: true }).load({ dataloader: true })
     await flush(em, row)
   }
+  async function edit(em: Untyped, { id, who }: Row): Promise<() => Promise<void>> {
+    const booking = await em.findOneOrFail(Booking, id)
+    booking.who = who
+    return () => em.flush()
+  }
   function newEntity(): Entity {
     const em = fork()
     const booking = em.create(Booking, { who: '' })
@@ -60,6 +65,7 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     handle: em,
     newEntity,
     newManager,
+    edit: (row) => edit(fork(em), row),
     persist: (row) => (em ?? fork()).create(Booking, row),
     insert(row, style) {
       if (style === 'query') return (em ?? fork()).insert(Booking, { ...row })

@@ -1,4 +1,4 @@
-import type { Client, Manager, Row, Untyped } from './client.ts'
+import { BLANK, type Client, type Manager, type Row, type Untyped } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
 /** If a lazy relation fails to load, TypeORM leaves a derived promise unhandled, which ends the process even without Concordat. */
@@ -51,6 +51,10 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     beforeInsert({ entity }: Untyped) {
       entity.id ??= entity.nextId
     },
+    // Encodes a value, as one would hash a password. A value that is encoded twice is blank again.
+    beforeUpdate({ entity }: Untyped) {
+      entity.who = [...entity.who].reverse().join('')
+    },
   })
 
   /** The entity that each program saved last, for its next attempt. */
@@ -82,6 +86,14 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     await manager.getRepository(Booking).save([{ ...existing }, { ...row }], { chunk: 1 })
     spare = existing
   }
+  /** The values of each update, which all attempts share. */
+  const updates = new WeakMap<object, object>()
+  function update(manager: Untyped, { id }: Row, key: object): Promise<unknown> {
+    const values = updates.get(key) ?? { who: BLANK }
+    updates.set(key, values)
+    if (id % 2 === 0) return manager.update(Booking, id, values)
+    return manager.createQueryBuilder().update(Booking).set(values).where({ id }).execute()
+  }
   function newManager(): Manager {
     const find = (id: number) => source.manager.findOne(Booking, { where: { id }, cache: true })
     const save = (row: Row) => source.manager.insert(Booking, { ...row })
@@ -90,6 +102,7 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
   const clientOf = (manager: Untyped): Client => ({
     handle: manager,
     newManager,
+    edit: async (row, key) => () => update(manager, row, key),
     insert(row, style, permitAbort) {
       if (style === 'query') return manager.insert(Booking, { ...row })
       if (style === 'callback') return saveBatch(manager, row)
