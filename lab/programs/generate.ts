@@ -140,6 +140,8 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return orm === 'prisma'
     case 'update':
       return orm === 'mikro-orm' || orm === 'typeorm'
+    case 'runner':
+      return orm === 'typeorm'
     case 'foreign':
       return server === 'postgres' && side === 'a'
     case 'doomed':
@@ -362,6 +364,10 @@ class ProgramGenerator {
       case 'update': {
         const isSaved = !isPossible('unflushed', this.#setup, side) || random.chance(0.5)
         return [...this.#surround(side, { kind: hazard, side, isSaved }), ...this.#maybeRetry()]
+      }
+      case 'runner': {
+        const body = this.#some(0, 3, () => this.#statement({ ...TOP, sides: [side] }))
+        return [{ kind: hazard, side, fails: random.chance(0.5), body: [{ kind: 'parallel', body }] }]
       }
       case 'misread':
         return [this.#sql(direct, hazard)]

@@ -1,8 +1,9 @@
 // The operations that use methods which only some ORMs have.
+import { AsyncResource } from 'node:async_hooks'
 import type { Context, Interpreter } from './interpreter.ts'
 import type { Operation } from './program.ts'
-import { BLANK } from './stacks/client.ts'
-import { permitAbort, replied } from './trace.ts'
+import { BLANK, type Client } from './stacks/client.ts'
+import { PlannedError, permitAbort, replied } from './trace.ts'
 
 type Of<Kind> = Extract<Operation, { kind: Kind }>
 
@@ -19,4 +20,20 @@ export function update(interpreter: Interpreter, operation: Of<'update'>, contex
       return isSaved && save()
     }),
   )
+}
+
+export async function shareRunner(interpreter: Interpreter, operation: Of<'runner'>, context: Context): Promise<void> {
+  const { side, fails, body } = operation
+  const { orm } = interpreter.app.databases[side]
+  const planned = new PlannedError()
+  const inParallel = AsyncResource.bind(async (client: Client) => {
+    const before = interpreter.trace.writes.length
+    // The body is not notified of the save's rollback, so its writes have no scope.
+    await interpreter.run(body, { ...context, nested: { [side]: { client, scopes: [] } } })
+    if (!fails) return
+    if (interpreter.trace.writes.length > before) permitAbort(context)
+    throw planned
+  })
+  const saving = replied((reply) => orm.saveOnRunner!(interpreter.newRow(side, reply, context), inParallel))
+  await saving.catch((error) => error === planned || Promise.reject(error))
 }

@@ -48,6 +48,7 @@ export const HAZARDS = [
   'unread',
   'foreign',
   'update',
+  'runner',
   'self-wait',
   'network',
   'idle',
@@ -182,6 +183,8 @@ export type Operation =
   | (Route & { readonly kind: 'unread'; readonly isClosed: boolean })
   /** Inserts a blank row, and fills it in through the ORM. Unless it `isSaved`, only the loaded entity changes. */
   | { readonly kind: 'update'; readonly side: Side; readonly isSaved: boolean }
+  /** Calls `save()` on a query runner of TypeORM. Parallel code runs `body` on that runner before the save ends or `fails`. */
+  | { readonly kind: 'runner'; readonly side: Side; readonly fails: boolean; readonly body: Body }
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */

@@ -216,4 +216,11 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     check: 'surviving-write',
     edits: [edit('src/integrations/prisma/protect-prisma.ts', 'isOfFailedTransaction()', 'false')],
   },
+  {
+    name: 'a parallel write that a failed save() of TypeORM undoes on its query runner',
+    cell: 'pg/typeorm/deciding/on',
+    hazard: 'runner',
+    check: 'lost-write',
+    edits: [edit(TYPEORM, 'watchImplicitTransactions(runner)', '')],
+  },
 ]

@@ -41,6 +41,8 @@ export interface Client {
   persist?: ((row: Row) => unknown) | undefined
   /** Prepares the update of a blank row, and resolves to a function that sends it. `key` is the same in each attempt. */
   edit?: ((row: Row, key: object) => Promise<() => Promise<unknown>>) | undefined
+  /** Saves a row on a new query runner. A listener awaits `afterInsert`, which gets that runner. */
+  saveOnRunner?: ((row: Row, afterInsert: Work) => Promise<unknown>) | undefined
   /** Creates an unsaved object of the ORM. */
   newEntity?: (() => Entity) | undefined
   /** Creates an `EntityManager` that remembers rows in this way. */

@@ -1,4 +1,4 @@
-import { BLANK, type Client, type Manager, type Row, type Untyped } from './client.ts'
+import { BLANK, type Client, type Manager, type Row, type Untyped, type Work } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
 /** If a lazy relation fails to load, TypeORM leaves a derived promise unhandled, which ends the process even without Concordat. */
@@ -51,6 +51,7 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     beforeInsert({ entity }: Untyped) {
       entity.id ??= entity.nextId
     },
+    afterInsert: ({ entity }: Untyped) => entity.afterInsert?.(),
     // Encodes a value, as one would hash a password. A value that is encoded twice is blank again.
     beforeUpdate({ entity }: Untyped) {
       entity.who = [...entity.who].reverse().join('')
@@ -94,6 +95,11 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     if (id % 2 === 0) return manager.update(Booking, id, values)
     return manager.createQueryBuilder().update(Booking).set(values).where({ id }).execute()
   }
+  function saveOnRunner(row: Row, work: Work): Promise<unknown> {
+    const runner = source.createQueryRunner()
+    const afterInsert = () => work(clientOf(runner.manager))
+    return runner.manager.save(Booking, { ...row, afterInsert }).finally(() => runner.release())
+  }
   function newManager(): Manager {
     const find = (id: number) => source.manager.findOne(Booking, { where: { id }, cache: true })
     const save = (row: Row) => source.manager.insert(Booking, { ...row })
@@ -102,6 +108,7 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
   const clientOf = (manager: Untyped): Client => ({
     handle: manager,
     newManager,
+    saveOnRunner,
     edit: async (row, key) => () => update(manager, row, key),
     insert(row, style, permitAbort) {
       if (style === 'query') return manager.insert(Booking, { ...row })
