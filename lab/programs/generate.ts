@@ -142,6 +142,8 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return orm === 'mikro-orm' || orm === 'typeorm'
     case 'runner':
       return orm === 'typeorm'
+    case 'race':
+      return orm === 'sequelize'
     case 'foreign':
       return server === 'postgres' && side === 'a'
     case 'doomed':
@@ -369,6 +371,8 @@ class ProgramGenerator {
         const body = this.#some(0, 3, () => this.#statement({ ...TOP, sides: [side] }))
         return [{ kind: hazard, side, fails: random.chance(0.5), body: [{ kind: 'parallel', body }] }]
       }
+      case 'race':
+        return this.#surround(side, { kind: hazard, side, callers: random.between(2, 4) })
       case 'misread':
         return [this.#sql(direct, hazard)]
       case 'straggler':

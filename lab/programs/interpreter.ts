@@ -3,7 +3,7 @@ import type { Application } from './application.ts'
 import { failWork } from './failed-work.ts'
 import { hasOriginalPool } from './matrix.ts'
 import { makeMistake, type Premade } from './mistakes.ts'
-import { shareRunner, update } from './orm-work.ts'
+import { race, shareRunner, update } from './orm-work.ts'
 import { overlap } from './overlap.ts'
 import type { Body, Nested, Operation, Route, Side } from './program.ts'
 import { bracket, type Client, CURSOR_SQL, type Row, type Work } from './stacks/client.ts'
@@ -107,6 +107,8 @@ export class Interpreter {
         return update(this, operation, context)
       case 'runner':
         return this.#overlapping(operation.side, 'rollback', context, () => shareRunner(this, operation, context))
+      case 'race':
+        return this.#overlapping(operation.side, 'rollback', context, () => race(this, operation, context))
       case 'caught':
         return this.run(operation.body, context).catch(() => {})
       case 'outside':

@@ -37,3 +37,17 @@ export async function shareRunner(interpreter: Interpreter, operation: Of<'runne
   const saving = replied((reply) => orm.saveOnRunner!(interpreter.newRow(side, reply, context), inParallel))
   await saving.catch((error) => error === planned || Promise.reject(error))
 }
+
+export function race(interpreter: Interpreter, { side, callers }: Of<'race'>, context: Context): Promise<unknown> {
+  return interpreter.through({ side, via: 'orm' }, context, (client) =>
+    replied(async (reply) => {
+      const row = interpreter.newRow(side, reply, context)
+      if (client.findOrCreate === undefined) return client.insert(row, 'query')
+      // A documented limit: in a transaction of Sequelize, the loser's insert has no savepoint. Only PostgreSQL needs none there.
+      if (context.nested?.[side] && interpreter.app.setup.stacks[side].server !== 'postgres') permitAbort(context)
+      const calls = Array.from({ length: callers }, () => client.findOrCreate!(row))
+      await Promise.allSettled(calls)
+      return Promise.all(calls)
+    }),
+  )
+}

@@ -49,6 +49,7 @@ export const HAZARDS = [
   'foreign',
   'update',
   'runner',
+  'race',
   'self-wait',
   'network',
   'idle',
@@ -185,6 +186,8 @@ export type Operation =
   | { readonly kind: 'update'; readonly side: Side; readonly isSaved: boolean }
   /** Calls `save()` on a query runner of TypeORM. Parallel code runs `body` on that runner before the save ends or `fails`. */
   | { readonly kind: 'runner'; readonly side: Side; readonly fails: boolean; readonly body: Body }
+  /** Parallel callers find or create the same row. */
+  | { readonly kind: 'race'; readonly side: Side; readonly callers: number }
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */

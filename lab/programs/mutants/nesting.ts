@@ -223,4 +223,11 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     check: 'lost-write',
     edits: [edit(TYPEORM, 'watchImplicitTransactions(runner)', '')],
   },
+  {
+    name: 'an abort after findCreateFind() of Sequelize has lost a race',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'race',
+    check: 'needless-abort',
+    edits: [edit(`${SQL}/sequelize/internals.ts`, 'isolateMarkedInserts(sequelize)', '')],
+  },
 ]

@@ -43,6 +43,8 @@ export interface Client {
   edit?: ((row: Row, key: object) => Promise<() => Promise<unknown>>) | undefined
   /** Saves a row on a new query runner. A listener awaits `afterInsert`, which gets that runner. */
   saveOnRunner?: ((row: Row, afterInsert: Work) => Promise<unknown>) | undefined
+  /** Inserts a row unless it exists, and tolerates a faster rival. */
+  findOrCreate?: ((row: Row) => Promise<unknown>) | undefined
   /** Creates an unsaved object of the ORM. */
   newEntity?: (() => Entity) | undefined
   /** Creates an `EntityManager` that remembers rows in this way. */

@@ -58,6 +58,7 @@ export async function sequelize(instance: Untyped): Promise<Client> {
   const clientOf = (transaction?: Untyped): Client => ({
     handle: transaction,
     newEntity,
+    findOrCreate: (row) => Booking.findCreateFind({ where: { id: row.id }, defaults: row, transaction }),
     newCart: () => Cart.build({ rows: [] }),
     insert: (row, style) => idioms[style]?.(row, { transaction }) ?? Booking.create(row, { transaction }),
     sql: (text) => instance.query(text, { transaction }),
