@@ -42,15 +42,24 @@ const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
 const VIAS: readonly Via[] = ['orm', 'orm', 'orm', 'pool', 'enlisted', 'borrowed']
 const DRIVER_VIAS: readonly Via[] = ['pool', 'enlisted', 'enlisted', 'borrowed', 'borrowed']
 const DEPTH_MAX = 3
+/** The statements of a slow nested transaction. An idle one would be given five seconds. */
+const SLEEP_SECONDS = [[0.5], [5.5], [2, 2, 2]]
 /** Concordat knows which code owns a savepoint of these. */
 const SAVEPOINT_ORMS: readonly OrmName[] = ['typeorm', 'sequelize', 'mikro-orm']
 const MONGODB_HAZARDS: readonly Hazard[] = ['failure', 'forgotten', 'original', 'around', 'straggler']
 
-/**
- * Three hazards must be requested. With `idle`, postgres.js 3 can hang by itself if a connection closes just as it is written to. A `self-wait`
- * takes five seconds. Concordat waits only two seconds for the end of an `unread` stream, which a busy machine may exceed.
- */
-export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => !['idle', 'self-wait', 'unread'].includes(hazard))
+/** These hazards are generated only if `Focus.only` names them. */
+export const ON_REQUEST: readonly Hazard[] = [
+  // postgres.js 3 can hang by itself if a connection closes just as it is written to.
+  'idle',
+  // Concordat waits only two seconds for the end of the stream, which a busy machine may exceed.
+  'unread',
+  // Each of these takes seconds.
+  'self-wait',
+  'fan-out',
+  'slow',
+]
+export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => !ON_REQUEST.includes(hazard))
 
 /** The same arguments give the same round, and a larger `count` only appends programs. */
 export function generateRound(cell: Cell, seed: number, count: number, { isStrict, only }: Focus = {}): Round {
@@ -373,6 +382,22 @@ class ProgramGenerator {
       }
       case 'race':
         return this.#surround(side, { kind: hazard, side, callers: random.between(2, 4) })
+      case 'fan-out':
+        return [
+          { kind: hazard, copies: random.between(1_010, 1_200), body: [this.#nested(side, [this.#write(route)])] },
+        ]
+      case 'slow': {
+        const call = this.#setup.stacks[side].server === 'postgres' ? 'select pg_sleep' : 'do sleep'
+        const sleeps = random
+          .pick(SLEEP_SECONDS)
+          .map((seconds): Operation => ({ kind: 'sql', ...route, effect: 'harmless', sql: `${call}(${seconds})` }))
+        return [
+          {
+            ...this.#nested(side, [this.#write(route), ...sleeps]),
+            beside: [this.#nested(side, [this.#write(route)])],
+          },
+        ]
+      }
       case 'misread':
         return [this.#sql(direct, hazard)]
       case 'straggler':

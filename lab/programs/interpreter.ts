@@ -109,6 +109,8 @@ export class Interpreter {
         return this.#overlapping(operation.side, 'rollback', context, () => shareRunner(this, operation, context))
       case 'race':
         return this.#overlapping(operation.side, 'rollback', context, () => race(this, operation, context))
+      case 'fan-out':
+        return this.#parallel(Array<Body>(operation.copies).fill(operation.body).flat(), context)
       case 'caught':
         return this.run(operation.body, context).catch(() => {})
       case 'outside':

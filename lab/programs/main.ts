@@ -4,6 +4,7 @@ import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { meetNeeds, programOf } from '../../scripts/lib/needs.mjs'
 import { Campaign, formatFinding, type Plan, type Report } from './campaign.ts'
+import { ON_REQUEST } from './generate.ts'
 import { Lane, OWN_ENTRY } from './lane.ts'
 import { cellName, cellsMatching } from './matrix.ts'
 import { HAZARDS, type Hazard } from './program.ts'
@@ -20,6 +21,7 @@ Generates application programs, runs them on real servers, and checks that each 
   --only A,B      concentrate on some hazards: ${HAZARDS.slice(0, 7).join(', ')},
                   ${HAZARDS.slice(7, 16).join(', ')},
                   ${HAZARDS.slice(16).join(', ')}
+                  generated only if named here: ${ON_REQUEST.join(', ')}
   --build DIR     test the build of another clone, through its public entry points
   --jobs N        the number of worker processes, each with its own servers (one more than the cores, at most 4)
   --patience N    the seconds after which a call counts as a hang (30)

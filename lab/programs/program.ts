@@ -50,6 +50,8 @@ export const HAZARDS = [
   'update',
   'runner',
   'race',
+  'fan-out',
+  'slow',
   'self-wait',
   'network',
   'idle',
@@ -188,6 +190,8 @@ export type Operation =
   | { readonly kind: 'runner'; readonly side: Side; readonly fails: boolean; readonly body: Body }
   /** Parallel callers find or create the same row. */
   | { readonly kind: 'race'; readonly side: Side; readonly callers: number }
+  /** Runs `copies` of `body` in parallel. */
+  | { readonly kind: 'fan-out'; readonly copies: number; readonly body: Body }
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */

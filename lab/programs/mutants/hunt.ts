@@ -12,8 +12,8 @@ import type { ProgramMutant } from './mutant.ts'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const ENTRIES = ['concordat', 'postgres', 'mysql', 'mongodb', 'messages', 'prisma', 'typeorm', 'mikro-orm', 'nestjs']
 const ROUND_PROGRAMS = 40
-/** How many programs are generated to find those of a rare shape. */
-const CANDIDATES = 20_000
+/** How many programs are generated to find one of a rare shape. */
+const CANDIDATES = 500
 /** The first round usually finds a mutant. */
 const ROUNDS_MAX = 100
 /** Mutants may hang. On a busy machine, this limit only ends a round early. */
@@ -28,10 +28,11 @@ export async function hunt(mutant: ProgramMutant, lane: Lane, seed: number): Pro
     await bundle(mutant, entry)
     const cell = cellsMatching(mutant.cell)[0]!
     const focus = { only: [mutant.hazard], isStrict: mutant.isStrict ?? true }
+    const size = mutant.roundPrograms ?? ROUND_PROGRAMS
     const failed = new Set<Check>()
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
-      const round = generateRound(cell, seed + index, mutant.shape ? CANDIDATES : ROUND_PROGRAMS, focus)
-      const programs = round.programs.filter(mutant.shape ?? (() => true)).slice(0, ROUND_PROGRAMS)
+      const round = generateRound(cell, seed + index, mutant.shape ? CANDIDATES * size : size, focus)
+      const programs = round.programs.filter(mutant.shape ?? (() => true)).slice(0, size)
       const { violations, outcomes } = await lane.run({ ...round, programs }, { entry, patienceMs: PATIENCE_MS })
       // A mutant that cannot even start proves nothing. A leak or an uncaught exception belongs to no single program.
       for (const { check, program } of outcomes.length > 0 ? violations : [])

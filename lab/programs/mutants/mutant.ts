@@ -10,6 +10,8 @@ export interface ProgramMutant {
   readonly hazard: Hazard
   /** For a rare fault: only generated programs of this shape are run. */
   readonly shape?: (program: Program) => boolean
+  /** For expensive programs: how many run in one round. */
+  readonly roundPrograms?: number
   /** Default: true. */
   readonly isStrict?: boolean
   /** The check that must fail. */

@@ -230,4 +230,27 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     check: 'needless-abort',
     edits: [edit(`${SQL}/sequelize/internals.ts`, 'isolateMarkedInserts(sequelize)', '')],
   },
+  {
+    name: 'a refusal of more than 1,000 parallel nested transactions',
+    cell: PG,
+    hazard: 'fan-out',
+    shape: ({ body }) => body.at(-1)?.kind === 'fan-out',
+    roundPrograms: 1,
+    check: 'needless-abort',
+    edits: [edit(QUEUE, 'this.work.forbids(text)', 'this.#pending > 1_000 ? text : this.work.forbids(text)')],
+  },
+  {
+    name: 'a refusal of a nested transaction beside a slow one',
+    cell: PG,
+    hazard: 'slow',
+    shape: has(
+      (each) => each.kind === 'nested' && each.body.some((inner) => 'sql' in inner && inner.sql.endsWith('sleep(0.5)')),
+    ),
+    roundPrograms: 1,
+    check: 'needless-abort',
+    edits: [
+      edit(QUEUE, 'NESTED_WAIT_MS = 5_000', 'NESTED_WAIT_MS = 200'),
+      edit(QUEUE, 'this.#isSending || this.#answered > answered', 'false'),
+    ],
+  },
 ]
