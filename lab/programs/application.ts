@@ -3,6 +3,7 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { freePorts } from '../../src/demo/local-databases/free-ports.ts'
 import type * as Core from '../../src/exports/concordat.ts'
+import type { KeyValueStore } from '../../src/exports/kv.ts'
 import type { Inbox, Outbox } from '../../src/exports/messages.ts'
 import { FaultProxy } from './fault-proxy.ts'
 import { type Setup, SIDES, type Side } from './program.ts'
@@ -25,6 +26,7 @@ export interface Application {
   readonly outside: typeof Core.outside
   readonly currentTransaction: typeof Core.currentTransaction
   readonly databases: Readonly<Record<Side, Database>>
+  readonly store: KeyValueStore | undefined
   /** MongoDB has none. */
   readonly outboxes: Readonly<Record<Side, Outbox | undefined>>
   readonly inboxes: Readonly<Record<Side, Inbox | undefined>>
@@ -32,6 +34,12 @@ export interface Application {
   readonly nestedMethod: (work: () => Promise<unknown>) => Promise<unknown>
   readonly proxies: Readonly<Record<Side, FaultProxy>>
   close(): Promise<void>
+}
+
+interface Fleet {
+  readonly address: string
+  readonly cluster: string
+  readonly server: Untyped
 }
 
 const logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
@@ -73,6 +81,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
     embedded: () => Concordat.embedded({ ...options, data: dataDir, resources }),
     fleet: () => new Concordat({ ...options, coordinators: fleet!.address }),
   }[cell.mode]()
+  const participant = setup.hasStore ? await startStore(environment, fleet!, dataDir) : undefined
 
   const { inbox, outbox } = await load(environment, 'messages')
   const outboxes = await bySide(async (side) => {
@@ -96,20 +105,29 @@ export async function openApplication(setup: Setup, environment: Environment): P
   const close = async (): Promise<void> => {
     await bySide((side) => outboxes[side]?.close())
     await concordat.close()
+    await participant?.close()
     await fleet?.server.stop()
     await bySide((side) => databases[side].close())
     await bySide((side) => proxies[side].close())
     rmSync(dataDir, { recursive: true })
   }
-  return { setup, concordat, outside, currentTransaction, databases, outboxes, inboxes, nestedMethod, proxies, close }
+  return {
+    setup,
+    concordat,
+    outside,
+    currentTransaction,
+    databases,
+    store: participant?.store,
+    outboxes,
+    inboxes,
+    nestedMethod,
+    proxies,
+    close,
+  }
 }
 
 /** One coordinator, reached over TCP. To a client, a larger fleet differs only in failovers, which other tests cover. */
-async function startFleet(
-  setup: Setup,
-  environment: Environment,
-  directory: string,
-): Promise<{ address: string; server: Untyped }> {
+async function startFleet(setup: Setup, environment: Environment, directory: string): Promise<Fleet> {
   const { CoordinatorServer, loadConfig } = await load(environment, 'server')
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
   const file = join(directory, 'concordat.yaml')
@@ -123,7 +141,12 @@ async function startFleet(
     resolver: { scanMs: 500 },
   }
   writeFileSync(file, JSON.stringify(config))
-  return { address, server: await CoordinatorServer.start(loadConfig(file), logger) }
+  return { address, cluster: config.cluster, server: await CoordinatorServer.start(loadConfig(file), logger) }
+}
+
+async function startStore(environment: Environment, { address, cluster }: Fleet, directory: string): Promise<Untyped> {
+  const { keyValueParticipant } = await load(environment, 'participant')
+  return keyValueParticipant({ name: 'store', coordinators: address, cluster, data: join(directory, 'store') })
 }
 
 function kindOf({ stacks }: Setup, side: Side): 'postgres' | 'mysql' | 'mongodb' {

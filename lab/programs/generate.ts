@@ -58,6 +58,8 @@ export const ON_REQUEST: readonly Hazard[] = [
   'self-wait',
   'fan-out',
   'slow',
+  // Each round would have to start a store.
+  'key-value',
 ]
 export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => !ON_REQUEST.includes(hazard))
 
@@ -80,6 +82,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
     poolSize: random.pick([3, 6]),
     hasProxy: hasSql && (isCold || (only?.includes('network') ?? drawnProxy)),
     isCold,
+    hasStore: cell.mode === 'fleet' && only?.includes('key-value') === true,
   }
   const hazards = (only ?? DEFAULT_HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
   const programs = Array.from({ length: count }, () => {
@@ -92,7 +95,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
   return { seed, setup, programs }
 }
 
-function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side: Side): boolean {
+function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Setup, side: Side): boolean {
   const { server, driver, orm } = stacks[side]
   if (server === 'mongodb') return MONGODB_HAZARDS.includes(hazard) || (hazard === 'inner' && isStrict)
   switch (hazard) {
@@ -153,6 +156,8 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy }: Setup, side:
       return orm === 'typeorm'
     case 'race':
       return orm === 'sequelize'
+    case 'key-value':
+      return hasStore
     case 'foreign':
       return server === 'postgres' && side === 'a'
     case 'doomed':
@@ -397,6 +402,10 @@ class ProgramGenerator {
             beside: [this.#nested(side, [this.#write(route)])],
           },
         ]
+      }
+      case 'key-value': {
+        const inner = this.#setup.isStrict ? (['inner'] as const) : []
+        return this.#surround(side, { kind: 'put', sender: random.pick(['store', 'enlisted', ...inner] as const) })
       }
       case 'misread':
         return [this.#sql(direct, hazard)]

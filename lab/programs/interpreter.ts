@@ -1,6 +1,7 @@
 import type { Transaction } from '../../src/exports/concordat.ts'
 import type { Application } from './application.ts'
 import { failWork } from './failed-work.ts'
+import { put } from './key-value.ts'
 import { hasOriginalPool } from './matrix.ts'
 import { makeMistake, type Premade } from './mistakes.ts'
 import { race, shareRunner, update } from './orm-work.ts'
@@ -111,6 +112,8 @@ export class Interpreter {
         return this.#overlapping(operation.side, 'rollback', context, () => race(this, operation, context))
       case 'fan-out':
         return this.#parallel(Array<Body>(operation.copies).fill(operation.body).flat(), context)
+      case 'put':
+        return put(this, operation, context)
       case 'caught':
         return this.run(operation.body, context).catch(() => {})
       case 'outside':

@@ -52,6 +52,7 @@ export const HAZARDS = [
   'race',
   'fan-out',
   'slow',
+  'key-value',
   'self-wait',
   'network',
   'idle',
@@ -192,6 +193,8 @@ export type Operation =
   | { readonly kind: 'race'; readonly side: Side; readonly callers: number }
   /** Runs `copies` of `body` in parallel. */
   | { readonly kind: 'fan-out'; readonly copies: number; readonly body: Body }
+  /** Writes to the key-value store. An `inner` transaction runs in `outside()`, and uses the branch of the outer one. */
+  | { readonly kind: 'put'; readonly sender: 'store' | 'enlisted' | 'inner' }
   /** Writes to `b` from the stream that a LOAD DATA in `a` reads. */
   | { readonly kind: 'infile' }
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */
@@ -264,6 +267,8 @@ export interface Setup {
   readonly hasProxy: boolean
   /** Whether the programs are the application's first transactions. */
   readonly isCold: boolean
+  /** Whether a key-value store takes part besides the two databases. */
+  readonly hasStore: boolean
 }
 
 /** Programs that share an application. The oracle reads the databases once, after the last of them. */

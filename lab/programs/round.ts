@@ -3,6 +3,7 @@ import { type Application, bySide, type Environment, openApplication } from './a
 import { borrowAll, runProgram } from './frames.ts'
 import { type Inspector, openInspector } from './inspector.ts'
 import { Interpreter } from './interpreter.ts'
+import { storedIds } from './key-value.ts'
 import { judge, type Outcome, outcomeOf, type Violation } from './oracle.ts'
 import { FRAMING_HAZARDS, flatten, type Program, type Round, type Setup, SIDES, type Side } from './program.ts'
 import type { Connection, Untyped } from './stacks/client.ts'
@@ -48,6 +49,7 @@ export async function runRound({ setup, programs }: Round, environment: Environm
 
   const drops = app.proxies.a.drops + app.proxies.b.drops
   const evidence = { ids: await bySide((side) => inspectors[side].ids()), hadDrops: drops > 0 }
+  for (const id of hasHung ? [] : await storedIds(app)) evidence.ids.a.add(id)
   const wrong = started.flatMap(({ index, program, trace }) => {
     // After a hang, commits may still be under way.
     const violation = hasHung && trace.isFinished ? undefined : judge(program, trace, evidence)

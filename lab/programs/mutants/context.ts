@@ -195,4 +195,20 @@ export const CONTEXT_MUTANTS: readonly ProgramMutant[] = [
     check: 'lost-write',
     edits: [edit(COMMAND_MONITOR, 'refuseForeignWrite(this.#resource, branch.gid)', 'undefined')],
   },
+  {
+    name: "a transaction in outside() that writes through the outer one's key-value branch",
+    cell: 'pg/no-orm/fleet/on',
+    hazard: 'key-value',
+    shape: ({ body }) =>
+      body.at(-1)?.kind === 'throw' && body.some((each) => each.kind === 'put' && each.sender === 'inner'),
+    roundPrograms: 4,
+    check: 'lost-write',
+    edits: [
+      edit(
+        'src/databases/kv/client/key-value-branch.ts',
+        'refuseForeignWrite(this.#participant, this.txid)',
+        'undefined',
+      ),
+    ],
+  },
 ]

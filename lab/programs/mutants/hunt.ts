@@ -11,6 +11,7 @@ import type { ProgramMutant } from './mutant.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const ENTRIES = ['concordat', 'postgres', 'mysql', 'mongodb', 'messages', 'prisma', 'typeorm', 'mikro-orm', 'nestjs']
+const FLEET_ENTRIES = [...ENTRIES, 'server', 'participant']
 const ROUND_PROGRAMS = 40
 /** How many programs are generated to find one of a rare shape. */
 const CANDIDATES = 500
@@ -61,8 +62,9 @@ async function bundle(mutant: ProgramMutant, outdir: string): Promise<void> {
     name: 'mutant',
     setup: ({ onLoad }) => onLoad({ filter }, ({ path }) => ({ contents: sources.get(path)!, loader: 'ts' })),
   }
+  const entries = mutant.cell.includes('fleet') ? FLEET_ENTRIES : ENTRIES
   await build({
-    entryPoints: ENTRIES.map((name) => join(ROOT, `src/exports/${name}.ts`)),
+    entryPoints: entries.map((name) => join(ROOT, `src/exports/${name}.ts`)),
     outdir,
     bundle: true,
     splitting: true,
