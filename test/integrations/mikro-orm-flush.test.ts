@@ -278,6 +278,32 @@ for (const server of SERVERS) {
       expect(await failuresOf(steps, (step) => isRefused(async (em) => step(em, await load(em))))).toEqual([])
     })
 
+    test('P10: a fork with keepTransactionContext needs its own flush, unless that transaction rolls back', async () => {
+      const change = async (outer: Untyped) => {
+        const em = outer.fork({ keepTransactionContext: true, disableContextResolution: true })
+        Object.assign(await load(em), { name: 'new' })
+        return em
+      }
+      const failing = (em: Untyped, work: typeof change) =>
+        expect(em.transactional((inner: Untyped) => work(inner).then(soldOut))).rejects.toThrow('sold out')
+      expect(await isRefused((em) => em.transactional(change))).toBe(true)
+      const correct: Step[] = [
+        (em) => em.transactional(async (inner: Untyped) => (await change(inner)).flush()),
+        (em) => failing(em, change),
+        (em) => failing(em, (inner) => inner.transactional(change)),
+        // MikroORM makes such forks itself.
+        (em) =>
+          em.transactional(async (inner: Untyped) =>
+            Object.assign(await inner.refresh(await load(inner)), { name: 'new' }),
+          ),
+        (em) =>
+          em.transactional(
+            async (inner: Untyped) => (await inner.findOne(Shop, 1, { disableIdentityMap: true })).balance--,
+          ),
+      ]
+      expect(await failuresOf(correct, (step) => isRefused(step))).toEqual([])
+    })
+
     const ENDINGS: Record<string, (em: Untyped, change: (em: Untyped) => Promise<unknown>) => unknown> = {
       'before flush()': (em, change) => change(em).then(() => em.flush()),
       'before flush() and a read': async (em, change) => {

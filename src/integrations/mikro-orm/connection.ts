@@ -48,6 +48,14 @@ export function isSeparate(context: object | undefined, tx: AmbientTransaction):
   return context !== undefined && open.has(context) && open.get(context) !== tx
 }
 
+const parents = new WeakMap<object, object>()
+const rolledBack = new WeakSet<object>()
+
+/** Whether this transaction of MikroORM, or one around it, has rolled back. */
+export function isRolledBack(context: object | undefined): boolean {
+  return context !== undefined && (rolledBack.has(context) || isRolledBack(parents.get(context)))
+}
+
 /** Makes the driver take its connections from a wrapped pool. They keep MikroORM's type parsers and the application's settings. */
 export async function wrapConnection(driver: Driver, options: PostgresOptions | MysqlOptions): Promise<Wrapped> {
   const connection = driver.getConnection('write')
@@ -142,16 +150,18 @@ async function overKysely(driver: Driver, connection: Connection, database: SqlK
 function deferEvents(connection: Connection): void {
   const owners = new WeakMap<object, ReturnType<typeof ambientTransaction>>()
   const begin = connection.begin.bind(connection)
-  connection.begin = async (options?: { readonly ctx?: unknown }) => {
+  connection.begin = async (options?: { readonly ctx?: object }) => {
     const context: object = await begin(options)
     open.set(context, ambientTransaction())
     if (!options?.ctx) owners.set(context, ambientTransaction())
+    else if (options.ctx !== context) parents.set(context, options.ctx)
     return context
   }
   for (const method of ['commit', 'rollback'] as const) {
     const end = connection[method].bind(connection)
     connection[method] = (context: object, broadcaster: Broadcaster | undefined, ...rest: unknown[]) => {
       open.delete(context)
+      if (method === 'rollback') rolledBack.add(context)
       const tx = owners.get(context)
       if (tx === undefined || broadcaster === undefined) return end(context, broadcaster, ...rest)
       const later = (event: string) => () => broadcaster.dispatchEvent(event, context)

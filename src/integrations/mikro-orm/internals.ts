@@ -58,6 +58,7 @@ export interface UnitOfWork {
 export interface Manager {
   readonly global: boolean
   readonly config: { get(key: string): unknown; getResultCacheAdapter(): object }
+  fork(options?: object): Manager
   getContext(validate?: boolean): Manager
   getUnitOfWork(useContext: false): UnitOfWork
   getEntityFactory(): { mergeData(meta: unknown, entity: Entity, ...rest: unknown[]): void }

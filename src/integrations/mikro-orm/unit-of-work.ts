@@ -8,7 +8,7 @@ import {
   skipCacheWrites,
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
-import { isSeparate } from './connection.ts'
+import { isRolledBack, isSeparate } from './connection.ts'
 import { exemptLoads, FlushRequirement } from './flush-requirement.ts'
 import {
   contentOf,
@@ -61,6 +61,8 @@ const unflushed = new WeakSet<Entity>()
 const drafts = new WeakMap<Entity, { readonly txid: string; readonly content: readonly unknown[] }>()
 /** The number of running flushes outside of transactions. MikroORM would run a further one in their async context. */
 const flushesOutside = new WeakMap<Manager, number>()
+/** The forks that share a transaction of MikroORM, which does not flush them. */
+const sharingForks = new WeakSet<Manager>()
 
 const LEAVING = ['requires_new', 'not_supported', 'never']
 
@@ -96,6 +98,12 @@ export function protectManagers(root: Manager, name: string): void {
       } finally {
         flushesOutside.set(em, flushesOutside.get(em)! - 1)
       }
+    }
+
+    override fork(options?: { readonly keepTransactionContext?: boolean }): Manager {
+      const fork = super.fork(options)
+      if (options?.keepTransactionContext) sharingForks.add(fork)
+      return fork
     }
 
     override rollback(): Promise<void> {
@@ -215,8 +223,9 @@ function requireFlush(em: Manager, use: Use): void {
   use.requirement = requirement
   exemptLoads(em, requirementOf)
   const isFlushed = (): boolean => {
-    // A transaction of MikroORM flushes by itself, unless it rolls back.
-    if (em.getTransactionContext() !== undefined) return true
+    const context = em.getTransactionContext()
+    // A transaction of MikroORM flushes its own EntityManager, unless it rolls back.
+    if (sharingForks.has(em) ? isRolledBack(context) : context !== undefined) return true
     const queued = new Set(queuedIn(em))
     return requirement.forgotten().every((entity) => stale.has(entity) && !queued.has(entity))
   }
