@@ -185,11 +185,12 @@ async function lateHandle(
     const run = async (failing: () => Promise<never>) =>
       parent.transaction!((client) => {
         handle = client
+        client.onRollback?.(AsyncResource.bind(() => write().catch(() => {})))
         return failing()
       })
-    await catchFailure(interpreter, run, write, () =>
-      write().catch((error) => isRefusal(error) || error.code === PRISMA_TRANSACTION_CLOSED || Promise.reject(error)),
-    )
+    const late = () =>
+      write().catch((error) => isRefusal(error) || error.code === PRISMA_TRANSACTION_CLOSED || Promise.reject(error))
+    await catchFailure(interpreter, run, write, orm.onRollback === undefined ? late : undefined)
   }
   await (isSavepoint ? orm.transaction!(rollBackIn) : rollBackIn(orm))
 }

@@ -108,8 +108,9 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Se
       return hasOriginalPool(orm) && !driver.startsWith('postgres')
     case 'cursor-callback':
       return isStrict && driver.startsWith('postgres')
-    case 'premade':
     case 'late-handle':
+      return driver.startsWith('postgres') || orm === 'prisma' || (orm === 'typeorm' && isStrict)
+    case 'premade':
       return driver.startsWith('postgres') || orm === 'prisma'
     case 'unsent':
     case 'sibling':

@@ -167,7 +167,7 @@ export type Operation =
   | { readonly kind: 'shadowed'; readonly side: Side }
   /** Rolls back to a savepoint, in SQL or of the ORM. If it `isShared`, parallel code has written after that savepoint. */
   | (Route & { readonly kind: 'savepoint'; readonly isShared: boolean })
-  /** Writes on the handle of a transaction or a savepoint of postgres.js or Prisma that has rolled back. */
+  /** Writes on the handle of a transaction or a savepoint that has rolled back, in TypeORM while a subscriber runs. */
   | { readonly kind: 'late-handle'; readonly side: Side; readonly isSavepoint: boolean }
   /** Queues a write in MikroORM, in the transaction around `transaction()` if there is one, and does not flush. */
   | { readonly kind: 'unflushed'; readonly side: Side }

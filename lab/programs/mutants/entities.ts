@@ -3,6 +3,8 @@ import { edit } from '../../sim/mutants/mutant.ts'
 import type { Style } from '../program.ts'
 import { has, MIKRO_ORM, type ProgramMutant, SQL, TYPEORM, UNIT_OF_WORK } from './mutant.ts'
 
+const FLUSH_REQUIREMENT = 'src/integrations/mikro-orm/flush-requirement.ts'
+
 const hasOrmWrite = (styles: readonly Style[]) =>
   has((each) => each.kind === 'write' && each.side === 'a' && each.via === 'orm' && styles.includes(each.style))
 
@@ -158,5 +160,30 @@ export const ENTITY_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'update',
     check: 'lost-write',
     edits: [edit('src/integrations/typeorm/internals.ts', ", 'broadcastBeforeUpdateEvent'", '')],
+  },
+  {
+    name: 'an unflushed persist() of an entity that was changed before the first use',
+    cell: MIKRO_ORM,
+    hazard: 'update',
+    shape: has((each) => each.kind === 'update' && !each.isSaved),
+    check: 'lost-write',
+    edits: [edit(FLUSH_REQUIREMENT, '!this.#olderPersisted.has(entity)', 'false')],
+  },
+  {
+    name: 'an unflushed change in a fork with keepTransactionContext',
+    cell: MIKRO_ORM,
+    hazard: 'update',
+    shape: has(
+      (each) => each.kind === 'nested' && each.body.some((inner) => inner.kind === 'update' && !inner.isSaved),
+    ),
+    check: 'lost-write',
+    edits: [edit(UNIT_OF_WORK, 'sharingForks.has(em)', 'false')],
+  },
+  {
+    name: 'a demand for a flush after a second load through a setter',
+    cell: MIKRO_ORM,
+    hazard: 'update',
+    check: 'needless-abort',
+    edits: [edit(FLUSH_REQUIREMENT, 'merged.length > 0', 'false')],
   },
 ]

@@ -253,4 +253,18 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
       edit(QUEUE, 'this.#isSending || this.#answered > answered', 'false'),
     ],
   },
+  {
+    name: 'a late write on a runner that is reopened for a rollback subscriber',
+    cell: 'pg/typeorm/deciding/on',
+    hazard: 'late-handle',
+    check: 'surviving-write',
+    edits: [edit('src/integrations/typeorm/internals.ts', ' || ambientTransaction() === tx', '')],
+  },
+  {
+    name: 'a late write beside the rollback subscriber of an inner transaction',
+    cell: 'pg/typeorm/deciding/on',
+    hazard: 'late-handle',
+    check: 'surviving-write',
+    edits: [edit(TYPEORM, 'refuseFailedCallbacks(runner)', '')],
+  },
 ]

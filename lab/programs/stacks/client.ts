@@ -40,7 +40,9 @@ export interface Client {
   /** Queues an insert until the next flush. */
   persist?: ((row: Row) => unknown) | undefined
   /** Prepares the update of a blank row, and resolves to a function that sends it. `key` is the same in each attempt. */
-  edit?: ((row: Row, key: object) => Promise<() => Promise<unknown>>) | undefined
+  edit?: ((row: Row, key: { readonly isSaved: boolean }) => Promise<() => Promise<unknown>>) | undefined
+  /** Makes a subscriber await `listener` at the next rollback of this handle. */
+  onRollback?: ((listener: () => Promise<unknown>) => void) | undefined
   /** Saves a row on a new query runner. A listener awaits `afterInsert`, which gets that runner. */
   saveOnRunner?: ((row: Row, afterInsert: Work) => Promise<unknown>) | undefined
   /** Inserts a row unless it exists, and tolerates a faster rival. */

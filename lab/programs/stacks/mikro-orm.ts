@@ -1,5 +1,5 @@
 import type { Memory } from '../program.ts'
-import type { Client, Entity, Manager, Row, Untyped } from './client.ts'
+import { BLANK, type Client, type Entity, type Manager, type Row, type Untyped } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
 
 /** MikroORM with batches, units of work, lazy references, subscribers, and an `EntityManager` that outlives an attempt. */
@@ -7,11 +7,24 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
   const library: Untyped = await (stack.server === 'postgres'
     ? import('@mikro-orm/postgresql')
     : import('@mikro-orm/mysql'))
-  const { currentTransaction } = await load('concordat')
+  const { currentTransaction, outside } = await load('concordat')
   const properties = { id: { type: 'integer', primary: true, autoincrement: false }, who: { type: 'string' } }
   const Booking = new library.EntitySchema({ name: 'Booking', tableName: 'bookings', properties })
+  /** A view of a booking that differs from its row as soon as it is loaded. */
+  class Normalized {
+    declare value: string | undefined
+    get who(): string | undefined {
+      return this.value
+    }
+    set who(value: string | undefined) {
+      this.value = value?.toUpperCase()
+    }
+  }
+  const who = { type: 'string', getter: true, setter: true, trackChanges: false }
+  const view = { class: Normalized, tableName: 'bookings', properties: { ...properties, who } }
   const orm = await library.MikroORM.init({
-    entities: [Booking],
+    entities: [Booking, new library.EntitySchema(view)],
+    discovery: { checkDuplicateTableNames: false },
     clientUrl: url,
     ensureDatabase: false,
     multipleStatements: true,
@@ -41,9 +54,14 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     await em.getReference(Booking, -1, { wrapped: true }).load({ dataloader: true })
     await flush(em, row)
   }
-  async function edit(em: Untyped, { id, who }: Row): Promise<() => Promise<void>> {
-    const booking = await em.findOneOrFail(Booking, id)
+  async function edit(em: Untyped, { id, who }: Row, isSaved: boolean): Promise<() => Promise<void>> {
+    const reader = fork(em)
+    for (const fields of id % 3 === 0 ? [['id'], ['*']] : []) await reader.find(Normalized, { id }, { fields })
+    // Its change precedes the transaction's first use of the EntityManager.
+    const isOlder = !isSaved && id % 2 === 0
+    const booking = await (isOlder ? outside(() => em.map(Booking, { id, who: BLANK })) : em.findOneOrFail(Booking, id))
     booking.who = who
+    if (isOlder) em.persist(booking)
     return () => em.flush()
   }
   function newEntity(): Entity {
@@ -65,7 +83,7 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     handle: em,
     newEntity,
     newManager,
-    edit: (row) => edit(fork(em), row),
+    edit: (row, { isSaved }) => edit(fork(em), row, isSaved),
     persist: (row) => (em ?? fork()).create(Booking, row),
     insert(row, style) {
       if (style === 'query') return (em ?? fork()).insert(Booking, { ...row })

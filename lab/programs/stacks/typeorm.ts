@@ -46,7 +46,12 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
   const source = await new DataSource({ ...options, cache: { provider: resultCache } }).initialize()
   const loadRelation = source.relationLoader.load.bind(source.relationLoader)
   source.relationLoader.load = (...args: unknown[]) => Handled.resolve(loadRelation(...args))
+  const rollbackListeners = new WeakMap<object, (() => unknown)[]>()
   source.subscribers.push(impatientSubscriber(currentTransaction), {
+    afterTransactionRollback({ queryRunner }: Untyped) {
+      const listener = rollbackListeners.get(queryRunner)?.pop()
+      return listener && queryRunner.query('select 1').then(listener)
+    },
     // Generates an id, as a sequence would.
     beforeInsert({ entity }: Untyped) {
       entity.id ??= entity.nextId
@@ -109,6 +114,7 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     handle: manager,
     newManager,
     saveOnRunner,
+    onRollback: (listener) => void rollbackListeners.set(manager.queryRunner, [listener]),
     edit: async (row, key) => () => update(manager, row, key),
     insert(row, style, permitAbort) {
       if (style === 'query') return manager.insert(Booking, { ...row })
