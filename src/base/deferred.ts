@@ -15,23 +15,3 @@ export function deferred<T = void>(): Deferred<T> {
   })
   return { promise, resolve, reject }
 }
-
-/** As `Promise.all(works).then(resolved, rejected)` without the values, and with two promises fewer. */
-export function whenAll(
-  works: readonly Promise<unknown>[],
-  resolved: () => void,
-  rejected: (error: unknown) => void,
-): void {
-  let left = works.length
-  const oneResolved = (): void => {
-    left -= 1
-    if (left === 0) resolved()
-  }
-  const oneRejected = (error: unknown): void => {
-    if (left < 0) return
-    left = -1
-    rejected(error)
-  }
-  if (left === 0) resolved()
-  for (const work of works) work.then(oneResolved, oneRejected)
-}

@@ -14,7 +14,7 @@ export {
   waitAtMost,
   withinTime,
 } from './clock.ts'
-export { type Deferred, deferred, whenAll } from './deferred.ts'
+export { type Deferred, deferred } from './deferred.ts'
 export { ConcordatError, ConfigError, InvalidOptionsError, toError, withCauses } from './errors.ts'
 export {
   type Failpoint,

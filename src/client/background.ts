@@ -1,4 +1,4 @@
-import { type Clock, type Logger, toError, waitAtMost, whenAll } from '../base/index.ts'
+import { type Clock, type Logger, toError, waitAtMost } from '../base/index.ts'
 import { backoffMs } from './defaults.ts'
 
 export interface BackgroundParts {
@@ -15,8 +15,6 @@ export interface RepeatLimits {
   /** Called when the attempts are used up, or `stop()` came first. */
   readonly onGivenUp?: () => void
 }
-
-const ignore = (): void => {}
 
 /**
  * Runs work that outlives its call: it ends branches and asks for outcomes. Each piece of work repeats its attempt with back-off until it
@@ -55,27 +53,12 @@ export class Background {
 
   /** Counts `work` as running until it resolves or rejects. */
   track(work: Promise<unknown>): void {
-    this.trackAll([work], ignore, ignore)
-  }
-
-  /** Counts `works` as running until all have resolved or one rejects, and then calls the matching function. */
-  trackAll(works: readonly Promise<unknown>[], resolved: () => void, rejected: (error: unknown) => void): void {
     this.#running += 1
     const ended = (): void => {
       this.#running -= 1
       if (this.#running === 0) for (const wake of this.#whenIdle.splice(0)) wake()
     }
-    whenAll(
-      works,
-      () => {
-        ended()
-        resolved()
-      },
-      (error) => {
-        ended()
-        rejected(error)
-      },
-    )
+    work.then(ended, ended)
   }
 
   /** Resolves when no work is running, or after `limitMs`. */

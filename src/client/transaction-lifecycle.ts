@@ -1,4 +1,4 @@
-import { assert, type BranchId, type Clock, type ClusterId, type Timer, type Txid, whenAll } from '../base/index.ts'
+import { assert, type BranchId, type Clock, type ClusterId, type Timer, type Txid } from '../base/index.ts'
 import { type AnyResource, Cancellation } from '../databases/sql/index.ts'
 import { lostClaimAbort, refusedAbort } from './commit/abort-errors.ts'
 import type { Decider } from './deciding-database/decider.ts'
@@ -210,18 +210,9 @@ export abstract class TransactionLifecycle {
    * background. Call it again only when the last call has settled.
    */
   unlessAborted<T>(work: Promise<T>): Promise<T> {
-    return this.#unlessAborted((resolve, reject) => work.then(resolve, reject))
-  }
-
-  /** As `unlessAborted(Promise.all(works))`, with fewer promises. */
-  allUnlessAborted(works: readonly Promise<unknown>[]): Promise<void> {
-    return this.#unlessAborted((resolve, reject) => whenAll(works, resolve, reject))
-  }
-
-  #unlessAborted<T>(follow: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#stopWaiting = reject
-      follow(resolve, reject)
+      work.then(resolve, reject)
       // After the result of the work, if there is one already.
       if (this.isDying) queueMicrotask(() => reject(this.abortCause))
     })

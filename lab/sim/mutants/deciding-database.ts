@@ -34,7 +34,7 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
   variant(
     'decide-without-row',
     'the client sends COMMIT although an abort row has refused its commit row',
-    edit(BRANCH, "result === 'inserted' ?", "result !== 'otherServer' ?"),
+    edit(BRANCH, "if (result !== 'inserted') throw", "if (result === 'otherServer') throw"),
   ),
   variant(
     'rollback-without-answer',
@@ -144,8 +144,8 @@ export const DECIDING_MUTANTS: readonly Mutant[] = [
     'the client commits on another server than the one that has the claim',
     edit(
       BRANCH,
-      "result === 'inserted' ?",
-      "result === 'inserted' || (result === 'otherServer' && this.#tx.isClaimed) ?",
+      "if (result !== 'inserted') throw",
+      "if (result !== 'inserted' && !(result === 'otherServer' && this.#tx.isClaimed)) throw",
     ),
   ),
   variant(

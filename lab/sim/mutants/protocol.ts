@@ -80,8 +80,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
       'vote-before-prepare',
       'an application asks for the decision while its databases are still preparing',
       'src/client/branches/database-branch.ts',
-      '(session) => session.prepare()).then(',
-      "async (session) => (void session.prepare(), { kind: 'commit', evidence: undefined })).then(",
+      'vote = await (this.session ?? (await this.opening)).prepare()',
+      "vote = (void (this.session ?? (await this.opening)).prepare(), { kind: 'commit', evidence: undefined })",
     ),
   ),
   mutant(

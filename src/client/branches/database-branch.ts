@@ -1,4 +1,4 @@
-import { type BranchId, type Clock, parseGid, settleWithin, toError } from '../../base/index.ts'
+import { type BranchId, type Clock, parseGid, toError, withinTime } from '../../base/index.ts'
 import {
   type AnyResource,
   BranchEscapedError,
@@ -215,22 +215,29 @@ export class DatabaseBranch implements SessionBranch {
     if (wroteNothing && this.phase === 'open') this.#apply('hold')
   }
 
-  /** Phase one. Resolves with what `voted` returns for the vote. */
-  prepare<T>(voted: (vote: PrepareResult) => T): Promise<T> {
+  /** Phase one. Never rejects. */
+  async prepare(): Promise<PrepareResult> {
     this.#apply('prepare')
-    return this.#inSession((session) => session.prepare()).then(
-      (vote) => voted(this.#noteVote(vote)),
-      (thrown) => voted(this.#noteVote({ kind: 'unknown', cause: toError(thrown) })),
-    )
+    let vote: PrepareResult
+    try {
+      vote = await (this.session ?? (await this.opening)).prepare()
+    } catch (thrown) {
+      vote = { kind: 'unknown', cause: toError(thrown) }
+    }
+    this.noteEscape('cause' in vote ? vote.cause : undefined)
+    this.#apply(vote)
+    return vote
   }
 
-  commitOnePhase(waitMs: number, clock: Clock): Promise<OnePhaseResult> {
+  async commitOnePhase(waitMs: number, clock: Clock): Promise<OnePhaseResult> {
     this.#apply('commitOnePhase')
-    const committing = this.#inSession((session) => session.commitOnePhase(waitMs))
-    return new Promise((resolve) => {
-      const failed = (cause: unknown): void => resolve(this.#afterFailedCommit(cause))
-      settleWithin(clock, waitMs, committing, () => resolve({ kind: 'committed' }), failed)
-    })
+    try {
+      const session = this.session ?? (await this.opening)
+      await withinTime(clock, waitMs, session.commitOnePhase(waitMs))
+      return { kind: 'committed' }
+    } catch (cause) {
+      return this.#afterFailedCommit(cause)
+    }
   }
 
   async rollBackUnprepared(): Promise<void> {
@@ -243,28 +250,24 @@ export class DatabaseBranch implements SessionBranch {
     this.#apply('finished')
   }
 
-  /** Phase two. Repeats are harmless. Never rejects. Resolves with what `finished` returns for the result. */
-  finish<T>(decision: Decision, finished: (result: Finished) => T): Promise<T> {
+  /** Phase two. Repeats are harmless. Never rejects. */
+  async finish(decision: Decision): Promise<Finished> {
     this.#apply('finish')
-    const failed = (thrown: unknown): T => finished({ kind: 'failed', cause: toError(thrown) })
-    const done = (): T => {
-      this.#apply('finished')
-      return finished({ kind: 'done' })
-    }
-    const answered = (result: SettleResult): T | Promise<T> => {
+    try {
+      const session = this.session ?? (await this.opening)
+      const result = await (decision === 'commit' ? session.commit() : this.#abort(session))
       this.noteEscape()
-      if (result.kind !== 'unknownGid') return result.kind === 'busy' ? finished(result) : done()
-      // Usually the resolver has ended the branch already. But a missing branch alone does not prove how it ended.
-      const expected = decision === 'commit' ? 'committed' : 'aborted'
-      return this.#proof().then(
-        (found) => (found === expected ? done() : finished({ kind: 'unproven', found })),
-        failed,
-      )
+      if (result.kind === 'busy') return result
+      if (result.kind === 'unknownGid') {
+        // Usually the resolver has ended the branch already. But a missing branch alone does not prove how it ended.
+        const found = await this.#proof()
+        if (found !== (decision === 'commit' ? 'committed' : 'aborted')) return { kind: 'unproven', found }
+      }
+    } catch (thrown) {
+      return { kind: 'failed', cause: toError(thrown) }
     }
-    return this.#inSession((session) => (decision === 'commit' ? session.commit() : this.#abort(session))).then(
-      answered,
-      failed,
-    )
+    this.#apply('finished')
+    return { kind: 'done' }
   }
 
   /** Leaves phase two to the resolver. In MariaDB the resolver can't end a branch while its session lives. */
@@ -280,21 +283,6 @@ export class DatabaseBranch implements SessionBranch {
 
   #apply(event: ProgressEvent): void {
     this.#state = nextProgress(this.#state, event)
-  }
-
-  /** Calls `work` at once if the branch is open. */
-  #inSession<T>(work: (session: BranchSession<unknown>) => Promise<T>): Promise<T> {
-    try {
-      return this.session === undefined ? this.opening.then(work) : work(this.session)
-    } catch (error) {
-      return Promise.reject(error)
-    }
-  }
-
-  #noteVote(vote: PrepareResult): PrepareResult {
-    this.noteEscape('cause' in vote ? vote.cause : undefined)
-    this.#apply(vote)
-    return vote
   }
 
   #afterFailedCommit(cause: unknown): OnePhaseResult {

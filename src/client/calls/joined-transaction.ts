@@ -332,7 +332,7 @@ export class JoinedTransaction {
       this.#rollBack()
       return 'abort'
     }
-    const result = await branch.prepare((vote) => vote)
+    const result = await branch.prepare()
     const { name } = branch.resource
     if (result.kind === 'abort' || result.kind === 'unknown') {
       this.#parts.work.logger.warn(

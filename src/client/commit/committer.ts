@@ -74,13 +74,7 @@ export class Committer {
    * @throws TransactionAbortedError, or the abort cause, when the transaction aborts
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; the client goes on asking in the background
    */
-  commit(tx: ActiveTransaction): Promise<void> | void {
-    return hasPrepareHooks(tx) || isOpening(tx) || tx.serializable !== undefined
-      ? this.#commitWhenReady(tx)
-      : this.#commitNow(tx)
-  }
-
-  async #commitWhenReady(tx: ActiveTransaction): Promise<void> {
+  async commit(tx: ActiveTransaction): Promise<void> {
     if (hasPrepareHooks(tx)) await this.#runPrepareHooks(tx)
     // If a branch fails to open, the transaction aborts. Wait for the others anyway, so that none opens after the transaction's end.
     if (isOpening(tx)) await tx.unlessAborted(Promise.allSettled(tx.enlisted.map(({ opening }) => opening)))
@@ -88,19 +82,15 @@ export class Committer {
       checkWork(tx)
       await tx.unlessAborted(Promise.all(tx.serializable.ready(tx.txid, databasesIn(tx.branches))))
     }
-    await this.#commitNow(tx)
-  }
-
-  #commitNow(tx: ActiveTransaction): Promise<void> | void {
     checkWork(tx)
     const [only, second] = tx.branches
     if (only === undefined) return tx.startDecision()
     const { tracing, decider, isolationWarning } = this.#parts
     if (second === undefined && hasSession(only))
-      return tracing.step('commit', tx.txid, only.record.participant, () => this.#commitOnePhase(tx, only))
+      return await tracing.step('commit', tx.txid, only.record.participant, () => this.#commitOnePhase(tx, only))
     refuseUnpreparable(tx)
     isolationWarning.check(tx)
-    return 'commit' in decider ? this.#commitInLog(tx, decider) : this.#commitInDatabase(tx, decider)
+    await ('commit' in decider ? this.#commitInLog(tx, decider) : this.#commitInDatabase(tx, decider))
   }
 
   /** The databases prepare, and the coordinators decide. */
@@ -115,7 +105,7 @@ export class Committer {
     const fromMs = groupCommit.preparing()
     const votes = this.#prepareDatabases(txid, databasesIn(tx.branches))
     try {
-      await tx.allUnlessAborted(votes)
+      await tx.unlessAborted(Promise.all(votes))
     } catch (refusal) {
       groupCommit.failed()
       throw await this.#afterOtherVotes(tx, votes, refusal)
@@ -149,7 +139,7 @@ export class Committer {
     const others = databasesIn(tx.branches).filter((branch) => branch !== last)
     const votes = this.#prepareDatabases(txid, others, row)
     try {
-      await tx.allUnlessAborted(votes)
+      await tx.unlessAborted(Promise.all(votes))
       const lateRow = deciding?.endVote()
       if (lateRow !== undefined) await tx.unlessAborted(lateRow)
     } catch (refusal) {
@@ -173,13 +163,12 @@ export class Committer {
   }
 
   /** @returns why the transaction aborted; undefined if it is committed. @throws OutcomeUnknownError */
-  #decideInDatabase(tx: ActiveTransaction, deciding: DecidingBranch, waitMs: number): Promise<Error | undefined> {
-    return deciding.commit(waitMs, this.#parts.decisionTimeoutMs, this.#parts.clock).then((end) => {
-      if (end.kind !== 'unknown') return end.kind === 'aborted' ? end.error : undefined
-      const all = this.#branchesOf(tx)
-      assert(all !== undefined, 'a branch is open, so the cluster is known')
-      throw this.#unknown(all, end.what, end.cause, deciding)
-    })
+  async #decideInDatabase(tx: ActiveTransaction, deciding: DecidingBranch, waitMs: number): Promise<Error | undefined> {
+    const end = await deciding.commit(waitMs, this.#parts.decisionTimeoutMs, this.#parts.clock)
+    if (end.kind !== 'unknown') return end.kind === 'aborted' ? end.error : undefined
+    const all = this.#branchesOf(tx)
+    assert(all !== undefined, 'a branch is open, so the cluster is known')
+    throw this.#unknown(all, end.what, end.cause, deciding)
   }
 
   #finish(tx: ActiveTransaction, decision: Decision): Promise<void> {
@@ -253,11 +242,10 @@ export class Committer {
 
   #prepare(txid: Txid, branch: DatabaseBranch): Promise<void> {
     const participant = branch.resource.name
-    return this.#parts.tracing.step('prepare', txid, participant, () =>
-      branch.prepare((vote) => {
-        if (vote.kind === 'abort' || vote.kind === 'unknown') throw votedAbort(txid, participant, vote.cause)
-      }),
-    )
+    return this.#parts.tracing.step('prepare', txid, participant, async () => {
+      const vote = await branch.prepare()
+      if (vote.kind === 'abort' || vote.kind === 'unknown') throw votedAbort(txid, participant, vote.cause)
+    })
   }
 
   /**

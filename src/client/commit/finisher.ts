@@ -59,42 +59,33 @@ export class Finisher {
    * Phase two: sends COMMIT PREPARED or ROLLBACK PREPARED to every database. Resolves when each has committed, so that the caller can read
    * its own writes, or was tried once for a rollback, or after 5 s. Never rejects. The coordinators send the decision to services and key-value stores.
    */
-  finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
+  async finish({ txid, branches }: Pick<TransactionBranches, 'txid' | 'branches'>, decision: Decision): Promise<void> {
     const open = databasesIn(branches).filter(({ isInDoubt, isHolding }) => isInDoubt || isHolding)
-    if (open.length === 0) return Promise.resolve()
+    if (open.length === 0) return
     const retries: Promise<unknown>[] = []
     // Branches that end while the caller waits share one ACK. A later one sends its own.
     const ended: DatabaseBranch[] = []
     let isCallerWaiting = true
-    const end = (branch: DatabaseBranch): Promise<void> => {
-      if (!branch.isInDoubt) return this.#release(txid, branch, decision)
+    const end = async (branch: DatabaseBranch): Promise<void> => {
+      if (!branch.isInDoubt) return await this.#release(txid, branch, decision)
       hit('client.branch.before-settle', txid)
-      return branch.finish(decision, (finished) => {
-        const result = this.#judge(txid, branch, decision, finished)
-        if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
-        if (result !== 'done') return
-        hit('client.branch.settled', txid)
-        if (isCallerWaiting) ended.push(branch)
-        else this.#acknowledge(txid, [branch])
-      })
+      const result = this.#judge(txid, branch, decision, await branch.finish(decision))
+      if (result === 'retry') retries.push(this.#retry(txid, branch, decision))
+      if (result !== 'done') return
+      hit('client.branch.settled', txid)
+      if (isCallerWaiting) ended.push(branch)
+      else this.#acknowledge(txid, [branch])
     }
-    return new Promise((resolve, reject) => {
-      const stopWaiting = (): void => {
-        if (!isCallerWaiting) return
-        isCallerWaiting = false
-        this.#clock.cancel(timer)
-        this.#acknowledge(txid, ended)
-        resolve()
-      }
-      const timer = this.#clock.after(DEFAULTS.finishWaitMs, stopWaiting)
+    const endAll = async (): Promise<void> => {
       const isStaged = decision === 'commit' && needsStages(open)
-      const attempts = isStaged ? [this.#inStages(txid, open, end, retries)] : open.map(end)
-      const tried = (): void => {
-        if (decision === 'commit' && retries.length > 0) this.#background.trackAll(retries, stopWaiting, reject)
-        else stopWaiting()
-      }
-      this.#background.trackAll(attempts, tried, reject)
-    })
+      await (isStaged ? this.#inStages(txid, open, end, retries) : Promise.all(open.map(end)))
+      if (decision === 'commit' && retries.length > 0) await Promise.all(retries)
+    }
+    const ending = endAll()
+    this.#background.track(ending)
+    await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, ending)
+    isCallerWaiting = false
+    this.#acknowledge(txid, ended)
   }
 
   /**
@@ -238,8 +229,8 @@ export class Finisher {
     })
   }
 
-  #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
-    return branch.finish(decision, (finished) => this.#judge(txid, branch, decision, finished))
+  async #attempt(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<Attempt> {
+    return this.#judge(txid, branch, decision, await branch.finish(decision))
   }
 
   #judge(txid: Txid, branch: DatabaseBranch, decision: Decision, finished: Finished): Attempt {

@@ -150,9 +150,9 @@ export class DecidingBranch {
    *
    * @param inquiryMs how long to ask
    */
-  commit(waitMs: number, inquiryMs: number, clock: Clock): Promise<DecidingResult> {
-    const committing = this.branch.commitOnePhase(waitMs, clock)
-    return committing.then((end) => (end.kind === 'committed' ? end : this.#afterFailure(end, inquiryMs, clock)))
+  async commit(waitMs: number, inquiryMs: number, clock: Clock): Promise<DecidingResult> {
+    const end = await this.branch.commitOnePhase(waitMs, clock)
+    return end.kind === 'committed' ? end : await this.#afterFailure(end, inquiryMs, clock)
   }
 
   /**
@@ -200,14 +200,16 @@ export class DecidingBranch {
     return { kind: 'unknown', what, cause }
   }
 
-  #insert(session: DecidingSession, row: CommitRow): Promise<void> {
-    return this.#decider.store.insertCommitRow(session, row).then(
-      (result) => (result === 'inserted' ? undefined : Promise.reject(this.#refused(result))),
-      (cause: unknown) => {
-        this.branch.noteEscape(cause)
-        throw votedAbort(row.txid, this.branch.resource.name, cause)
-      },
-    )
+  async #insert(session: DecidingSession, row: CommitRow): Promise<void> {
+    const inserting = this.#decider.store.insertCommitRow(session, row)
+    let result: 'inserted' | RefusedInsert
+    try {
+      result = await inserting
+    } catch (cause) {
+      this.branch.noteEscape(cause)
+      throw votedAbort(row.txid, this.branch.resource.name, cause)
+    }
+    if (result !== 'inserted') throw this.#refused(result)
   }
 
   #refused(result: RefusedInsert): Error {

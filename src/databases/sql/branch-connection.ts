@@ -1,4 +1,4 @@
-import { settleWithin, silentLogger, toError, waitAtMost, warn, withinTime } from '../../base/index.ts'
+import { silentLogger, toError, waitAtMost, warn, withinTime } from '../../base/index.ts'
 import type { Failure, Reply } from './branch-state.ts'
 import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError, escapeIn } from './errors.ts'
@@ -50,14 +50,15 @@ export class BranchConnection<Session extends PooledSession> {
   }
 
   /** Sends PREPARE after the last statement. @throws what the driver threw */
-  prepare(): Promise<PrepareResult> {
+  async prepare(): Promise<PrepareResult> {
     const { queue, steps, held } = this.#parts
-    const running = queue.end()
-    if (running !== undefined) return running.then(() => this.prepare())
+    for (let running = queue.end(); running !== undefined; running = queue.end()) await running
     const { obstacle } = this
-    if (obstacle !== undefined) return Promise.resolve({ kind: 'abort', cause: obstacle })
+    if (obstacle !== undefined) return { kind: 'abort', cause: obstacle }
+    if (queue.statements > 0) return await steps.prepare(held)
     // The application sent nothing, so the branch needs no PREPARE.
-    return queue.statements === 0 ? this.rollBack().then(() => ({ kind: 'readOnly' })) : steps.prepare(held)
+    await this.rollBack()
+    return { kind: 'readOnly' }
   }
 
   /** The vote that follows from the reply to PREPARE. Never rejects. */
@@ -72,13 +73,12 @@ export class BranchConnection<Session extends PooledSession> {
   }
 
   /** @returns an error if the reply shows no commit. @throws what `afterFailedCommit` must examine */
-  commitOnePhase(waitMs: number | undefined): Promise<Error | undefined> {
+  async commitOnePhase(waitMs: number | undefined): Promise<Error | undefined> {
     const { gid, queue, steps, held } = this.#parts
-    const running = queue.end()
-    if (running !== undefined) return running.then(() => this.commitOnePhase(waitMs))
+    for (let running = queue.end(); running !== undefined; running = queue.end()) await running
     if (this.obstacle !== undefined) throw new BranchAbortedError(gid, { cause: this.obstacle })
     const answer = steps.commitOnePhase(held)
-    return waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX)
+    return await (waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX))
   }
 
   /** @returns BranchAbortedError or BranchOutcomeUnknownError; undefined if the commit took effect after all */
@@ -99,27 +99,18 @@ export class BranchConnection<Session extends PooledSession> {
   }
 
   /** One attempt of phase two, in another session if this one is gone. */
-  finish(verb: PhaseTwoVerb, replied: (reply: Reply<SettleResult>) => void): void {
+  async finish(verb: PhaseTwoVerb): Promise<Reply<SettleResult>> {
     const { access, steps, phaseTwo } = this.#parts
-    const failed = (thrown: unknown): void => {
-      const failure = this.classify(thrown)
-      if (failure.kind === 'unknown') this.discard()
-      replied(failure)
-    }
-    const answered = (value: SettleResult): void => {
-      if (value.kind !== 'busy' || steps.sessionOwnsBranch) this.release()
-      replied({ kind: 'done', value })
-    }
-    const send = (held: Session): void => {
-      this.#held = held
-      settleWithin(access.clock, END_MS_MAX, steps.finish(held, verb), answered, failed)
-    }
     try {
       if (this.#held?.lost !== undefined) this.discard()
-      if (this.#held !== undefined) send(this.#held)
-      else (phaseTwo ?? access.driver).acquire().then(send).catch(failed)
+      this.#held ??= await (phaseTwo ?? access.driver).acquire()
+      const value = await this.#withTimeout(steps.finish(this.#held, verb), END_MS_MAX)
+      if (value.kind !== 'busy' || steps.sessionOwnsBranch) this.release()
+      return { kind: 'done', value }
     } catch (thrown) {
-      failed(thrown)
+      const failure = this.classify(thrown)
+      if (failure.kind === 'unknown') this.discard()
+      return failure
     }
   }
 

@@ -143,37 +143,32 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     if (state.kind !== 'open') return Promise.resolve({ kind: 'abort', cause: new BranchEndedError(this.gid) })
     const pending = deferred<PrepareResult>()
     this.#apply({ kind: 'prepare', pending })
-    const failed = (thrown: unknown): void => this.#conclude(this.#connection.classify(thrown))
-    try {
-      this.#connection.prepare().then((value) => this.#conclude({ kind: 'done', value }), failed)
-    } catch (thrown) {
-      failed(thrown)
-    }
+    this.#connection.prepare().then(
+      (value) => this.#conclude({ kind: 'done', value }),
+      (thrown: unknown) => this.#conclude(this.#connection.classify(thrown)),
+    )
     return pending.promise
   }
 
-  insertCommitRow(table: string, row: CommitRow): Promise<InsertResult> {
+  async insertCommitRow(table: string, row: CommitRow): Promise<InsertResult> {
     const { queue, steps, access, held } = this.#parts
-    const running = queue.end()
-    if (running !== undefined) return running.then(() => this.insertCommitRow(table, row))
+    for (let running = queue.end(); running !== undefined; running = queue.end()) await running
     const obstacle = this.#state.kind === 'open' ? this.#connection.obstacle : new BranchEndedError(this.gid)
-    if (obstacle !== undefined) return Promise.reject(obstacle)
+    if (obstacle !== undefined) throw obstacle
     assert(steps.insertCommitRow !== undefined, 'only a deciding database gets a commit row')
     const insert = steps.insertCommitRow(held, table, row)
     this.#apply({ kind: 'insert', insert })
-    return insert.then(
-      (result) => {
-        if (this.#state.kind === 'inserting') this.#apply({ kind: 'done' })
-        return result
-      },
-      (error: unknown) => {
-        const { kind } = this.#connection.classify(error)
-        if (this.#state.kind === 'inserting') this.#apply({ kind })
-        throw kind === 'refused' || error instanceof ConcordatError
-          ? error
-          : access.errors.explainAccess(access.resource, error)
-      },
-    )
+    try {
+      const result = await insert
+      if (this.#state.kind === 'inserting') this.#apply({ kind: 'done' })
+      return result
+    } catch (error) {
+      const { kind } = this.#connection.classify(error)
+      if (this.#state.kind === 'inserting') this.#apply({ kind })
+      throw kind === 'refused' || error instanceof ConcordatError
+        ? error
+        : access.errors.explainAccess(access.resource, error)
+    }
   }
 
   deferCommitRow(table: string, row: CommitRow): DeferredCommitRow | undefined {
@@ -296,15 +291,18 @@ export class BranchLifecycle<Client, Session extends PooledSession>
   }
 
   #phaseTwo(vote: PrepareResult, verb: PhaseTwoVerb): Promise<SettleResult> {
-    const { access, slots } = this.#parts
     const { promise: result, resolve, reject } = deferred<SettleResult>()
     this.#apply({ kind: 'finish', verb, result })
-    this.#connection.finish(verb, (reply) => {
-      this.#apply(reply.kind === 'done' && reply.value.kind !== 'done' ? { kind: 'refused' } : reply)
-      if (this.#state.kind === 'finished' && vote.kind === 'commit') slots?.decrement()
-      if (reply.kind === 'done') resolve(reply.value)
-      else reject(access.errors.explainAccess(access.resource, reply.cause))
-    })
+    this.#sendPhaseTwo(vote, verb).then(resolve, reject)
     return result
+  }
+
+  async #sendPhaseTwo(vote: PrepareResult, verb: PhaseTwoVerb): Promise<SettleResult> {
+    const { access, slots } = this.#parts
+    const reply = await this.#connection.finish(verb)
+    this.#apply(reply.kind === 'done' && reply.value.kind !== 'done' ? { kind: 'refused' } : reply)
+    if (this.#state.kind === 'finished' && vote.kind === 'commit') slots?.decrement()
+    if (reply.kind !== 'done') throw access.errors.explainAccess(access.resource, reply.cause)
+    return reply.value
   }
 }

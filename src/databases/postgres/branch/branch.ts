@@ -161,22 +161,34 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const sender = this.#sender
     const { xid, isOurs } = await sender.identifyReader(held)
     if (!isOurs) return aborted(this.#parts.queue.escape())
-    if (xid !== undefined) return this.#prepareNow(held)
+    if (xid !== undefined) return await this.#prepareNow(held)
     const { command } = await held.run('COMMIT')
     return command === 'COMMIT' ? READ_ONLY : aborted(new BranchAbortedError(sender.gid))
   }
 
-  #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
+  async #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
     const { statements, access, slots, slotsOf } = this.#parts
     const countsSlots = slots?.isDue === true
     const { cancelledWaits } = held
     const send = () => this.#sendPrepare(held, countsSlots)
-    return withCrashPoints('prepare', this.#sender.gid, access.resource, send).then((reply) => {
-      if (countsSlots && reply.rows[0] !== undefined) slots.update(slotsOf(reply.rows[0]))
-      const sync = statements.probes.note(reply.rows[0])
-      this.#prepared = { session: held, sync }
-      return confirmWait(held, cancelledWaits, sync)?.then(() => this.#voteOf(held, reply)) ?? this.#voteOf(held, reply)
-    })
+    const reply = await withCrashPoints('prepare', this.#sender.gid, access.resource, send)
+    if (countsSlots && reply.rows[0] !== undefined) slots.update(slotsOf(reply.rows[0]))
+    const sync = statements.probes.note(reply.rows[0])
+    this.#prepared = { session: held, sync }
+    const waiting = confirmWait(held, cancelledWaits, sync)
+    if (waiting !== undefined) await waiting
+    const { xid, isOurs, place } = this.#sender.identify(reply)
+    const isPrepared = reply.command.startsWith('PREPARE')
+    if (!isOurs) {
+      const escaped = aborted(this.#parts.queue.escape())
+      if (isPrepared) await this.#dropPrepared(held)
+      return escaped
+    }
+    // In a failed transaction PREPARE raises no error: it answers ROLLBACK.
+    if (!isPrepared) return aborted(new BranchAbortedError(this.#sender.gid))
+    // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can be rolled back.
+    if (xid === undefined) return (await this.#dropPrepared(held)) ? READ_ONLY : { kind: 'commit', evidence: undefined }
+    return this.#voteCommit(xid, statements.cachesPosition && place === null ? await cachePosition(held) : place)
   }
 
   #sendPrepare(held: DriverSession<unknown>, countsSlots: boolean): Promise<PostgresResult> {
@@ -188,25 +200,6 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     if (!needsMore && statements.maySetConfig && opening?.isIntact === true)
       return held.pipeline!.run(statements.prepareShort(sender.gid), 1)
     return sender.send(held, sender.ending(statements.prepare(sender.gid, assignsXid, countsSlots, probes)))
-  }
-
-  #voteOf(held: DriverSession<unknown>, reply: PostgresResult): PrepareResult | Promise<PrepareResult> {
-    const { xid, isOurs, place } = this.#sender.identify(reply)
-    const isPrepared = reply.command.startsWith('PREPARE')
-    if (!isOurs) {
-      const escaped = aborted(this.#parts.queue.escape())
-      return isPrepared ? this.#dropPrepared(held).then(() => escaped) : escaped
-    }
-    // In a failed transaction PREPARE raises no error: it answers ROLLBACK.
-    if (!isPrepared) return aborted(new BranchAbortedError(this.#sender.gid))
-    // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can be rolled back.
-    if (xid === undefined)
-      return this.#dropPrepared(held).then((isDropped) =>
-        isDropped ? READ_ONLY : { kind: 'commit', evidence: undefined },
-      )
-    if (this.#parts.statements.cachesPosition && place === null)
-      return cachePosition(held).then((read) => this.#voteCommit(xid, read))
-    return this.#voteCommit(xid, place)
   }
 
   #voteCommit(xid: string, place: unknown): PrepareResult {

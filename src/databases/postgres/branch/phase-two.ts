@@ -5,8 +5,6 @@ import { type DriverSession, literal, type Pipeline, type Run } from '../driver.
 import { isReadOnly, sqlStateOf, standbyError } from '../errors.ts'
 import { confirmWait } from '../standby-wait.ts'
 
-const DONE: SettleResult = { kind: 'done' }
-
 /**
  * COMMIT PREPARED or ROLLBACK PREPARED.
  *
@@ -15,7 +13,7 @@ const DONE: SettleResult = { kind: 'done' }
  * @param pipeline the session's, if it is a direct one
  * @throws what the driver threw when the answer is neither success, 42704 (unknown) nor 55000 (busy)
  */
-export function endPrepared(
+export async function endPrepared(
   session: DriverSession<unknown>,
   verb: PhaseTwoVerb,
   gid: Gid,
@@ -24,14 +22,23 @@ export function endPrepared(
   pipeline?: Pipeline,
 ): Promise<SettleResult> {
   const { run, cancelledWaits } = session
-  const done = () => confirmWait(session, cancelledWaits, sync)?.then(() => DONE) ?? DONE
   // A gid has only [A-Za-z0-9_-]: it needs no escaping. The statement takes no parameters.
   const text = `${verb} PREPARED '${gid}'`
   const send = () => (pipeline?.isIdle === true ? pipeline.run([{ text, isUnnamed: true }]) : run(text))
   const end = () => withCrashPoints(phaseTwoStep(verb), gid, resource, send)
-  return end().then(done, (error) =>
-    sqlStateOf(error) === '42501' ? asOwner(run, gid, end, error).then(done, refused) : refused(error),
-  )
+  try {
+    await end()
+  } catch (error) {
+    if (sqlStateOf(error) !== '42501') return refused(error)
+    try {
+      await asOwner(run, gid, end, error)
+    } catch (ownerError) {
+      return refused(ownerError)
+    }
+  }
+  const waiting = confirmWait(session, cancelledWaits, sync)
+  if (waiting !== undefined) await waiting
+  return { kind: 'done' }
 }
 
 function refused(error: unknown): SettleResult {
