@@ -6,7 +6,7 @@ export class CodecError extends ConcordatError {
 }
 
 /** Strings up to this length are written character by character. */
-const SHORT_TEXT_MAX = 48
+const SHORT_TEXT_MAX = 96
 
 /** Interned names, indexed by a hash of their bytes. Only ASCII, so that each character equals its byte. */
 const knownNames = new Array<string>(256).fill('')
@@ -74,27 +74,33 @@ export class ByteWriter {
 
   /** A u16 length in bytes, then UTF-8. */
   text(text: string): void {
-    if (text.length <= SHORT_TEXT_MAX && this.#plainText(text)) return
-    const size = Buffer.byteLength(text)
-    if (size > 0xffff) throw new CodecError(`a string of ${size} bytes does not fit in a field of at most 65535`)
-    this.u16(size)
-    const at = this.reserve(size)
-    this.#buffer.write(text, at, size, 'utf8')
+    const at = this.reserve(2)
+    const size = this.utf8(text)
+    if (size > 0xffff) {
+      this.#length = at
+      throw new CodecError(`a string of ${size} bytes does not fit in a field of at most 65535`)
+    }
+    this.#buffer.writeUInt16BE(size, at)
+  }
+
+  /** UTF-8 without a length. @returns the number of bytes */
+  utf8(text: string): number {
+    if (text.length <= SHORT_TEXT_MAX && this.#ascii(text)) return text.length
+    const at = this.reserve(Buffer.byteLength(text))
+    return this.#buffer.write(text, at)
   }
 
   /** Fast path for short ASCII strings such as names: a loop is several times faster than Buffer's functions. */
-  #plainText(text: string): boolean {
-    const at = this.reserve(2 + text.length)
+  #ascii(text: string): boolean {
+    const at = this.reserve(text.length)
     const buffer = this.#buffer
-    buffer[at] = 0
-    buffer[at + 1] = text.length
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i)
       if (code > 0x7f) {
         this.#length = at
         return false
       }
-      buffer[at + 2 + i] = code
+      buffer[at + i] = code
     }
     return true
   }

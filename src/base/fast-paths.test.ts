@@ -35,7 +35,7 @@ test('every text is its length in bytes and its UTF-8, short and plain or not', 
 })
 
 test('a text that was read is the text that was written', () => {
-  for (const written of ['', 'flights', 'x'.repeat(48), 'x'.repeat(49), `${'x'.repeat(47)}ü`, '日本'.repeat(30)]) {
+  for (const written of ['', 'flights', 'x'.repeat(96), 'x'.repeat(97), `${'x'.repeat(95)}ü`, '日本'.repeat(50)]) {
     const writer = new ByteWriter(1)
     writer.text(written)
     const reader = new ByteReader(writer.finish())

@@ -1,33 +1,14 @@
 import { createHash } from 'node:crypto'
+import { ByteWriter } from '../../../base/index.ts'
 import type { OwnStatement } from '../driver.ts'
 
-// Messages of PostgreSQL's extended query protocol: a type byte, a length that includes itself, and a body.
-// https://www.postgresql.org/docs/current/protocol-message-formats.html
-// The functions here build them as strings with one character for each byte.
-
-const NON_ASCII = /[\x80-\uffff]/
-
-/** Asks for the columns of the unnamed portal. */
-const DESCRIBE = message('D', 'P\0')
-/** Runs the unnamed portal, without a limit on rows. */
-const EXECUTE = message('E', `\0${int32(0)}`)
-const SYNC = message('S', '')
-
-/** A prepared statement's name, and the message that binds it without values. */
-interface Target {
-  readonly name: string
-  readonly plainBind: string
-}
-
-const UNNAMED: Target = { name: '', plainBind: bind('', []) }
-const targets = new Map<string, Target>()
+const names = new Map<string, string>()
 
 /** The same text has the same name in every release, because two of them may share a connection. */
-function newTarget(text: string): Target {
+function newName(text: string): string {
   const name = `concordat_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`
-  const target = { name, plainBind: bind(name, []) }
-  targets.set(text, target)
-  return target
+  names.set(text, name)
+  return name
 }
 
 /**
@@ -41,51 +22,72 @@ export function encodeStatements(
   prepared: Set<string> | undefined,
   { described, syncs }: { readonly described: OwnStatement | undefined; readonly syncs: boolean },
 ): Buffer {
+  const out = new ByteWriter(96 * statements.length)
   const first = statements[0]!
   // The simple protocol needs one message instead of five, and ends with a ReadyForQuery too.
-  if (syncs && statements.length === 1 && first.isUnnamed === true && first.values === undefined)
-    return Buffer.from(message('Q', `${utf8(first.text)}\0`), 'latin1')
-  let bytes = ''
+  if (syncs && statements.length === 1 && first.isUnnamed === true && first.values === undefined) {
+    end(out, begin(out, 'Q', first.text))
+    return out.finish()
+  }
   for (const statement of statements) {
-    const { text, values, isUnnamed } = statement
-    const isNamed = prepared !== undefined && isUnnamed !== true
-    const { name, plainBind } = isNamed ? (targets.get(text) ?? newTarget(text)) : UNNAMED
-    if (name === '') bytes += parse(name, text)
+    const { text, values = [], isUnnamed } = statement
+    const name = prepared === undefined || isUnnamed === true ? '' : (names.get(text) ?? newName(text))
+    if (name === '') parse(out, name, text)
     else if (prepared?.has(text) === false) {
       // A statement of this name may still exist. To close one that does not is no error.
-      bytes += message('C', `S${name}\0`) + parse(name, text)
+      end(out, begin(out, 'C', `S${name}`))
+      parse(out, name, text)
       prepared.add(text)
     }
-    bytes += values === undefined ? plainBind : bind(name, values)
-    bytes += statement === described ? DESCRIBE + EXECUTE : EXECUTE
+    bind(out, name, values)
+    // Asks for the columns of the unnamed portal.
+    if (statement === described) end(out, begin(out, 'D', 'P'))
+    execute(out)
   }
-  return Buffer.from(syncs ? bytes + SYNC : bytes, 'latin1')
+  if (syncs) end(out, begin(out, 'S'))
+  return out.finish()
 }
 
 /** The server infers the types of the parameters. */
-function parse(name: string, text: string): string {
-  return message('P', `${name}\0${utf8(text)}\0${int16(0)}`)
+function parse(out: ByteWriter, name: string, text: string): void {
+  const start = begin(out, 'P', name, text)
+  out.u16(0)
+  end(out, start)
 }
 
 /** Binds the unnamed portal, with values and results as text. */
-function bind(name: string, values: readonly string[]): string {
-  let body = `\0${name}\0${int16(0)}${int16(values.length)}`
-  for (const value of values.map(utf8)) body += int32(value.length) + value
-  return message('B', body + int16(0))
+function bind(out: ByteWriter, name: string, values: readonly string[]): void {
+  const start = begin(out, 'B', '', name)
+  out.u16(0)
+  out.u16(values.length)
+  for (const value of values) out.patchU32(out.reserve(4), out.utf8(value))
+  out.u16(0)
+  end(out, start)
 }
 
-function message(type: string, body: string): string {
-  return type + int32(4 + body.length) + body
+/** Runs the unnamed portal, without a limit on rows. */
+function execute(out: ByteWriter): void {
+  const start = begin(out, 'E', '')
+  out.u32(0)
+  end(out, start)
 }
 
-function int16(value: number): string {
-  return String.fromCharCode((value >>> 8) & 0xff, value & 0xff)
+/**
+ * A message has a type byte, a length that includes itself, and a body that begins with null-terminated strings.
+ * https://www.postgresql.org/docs/current/protocol-message-formats.html
+ *
+ * @returns the offset of the length, for `end`
+ */
+function begin(out: ByteWriter, type: string, ...strings: readonly string[]): number {
+  out.u8(type.charCodeAt(0))
+  const start = out.reserve(4)
+  for (const each of strings) {
+    out.utf8(each)
+    out.u8(0)
+  }
+  return start
 }
 
-function int32(value: number): string {
-  return String.fromCharCode(value >>> 24, (value >>> 16) & 0xff, (value >>> 8) & 0xff, value & 0xff)
-}
-
-function utf8(text: string): string {
-  return NON_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text
+function end(out: ByteWriter, start: number): void {
+  out.patchU32(start, out.length - start)
 }

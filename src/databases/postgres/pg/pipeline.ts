@@ -50,7 +50,7 @@ interface Batch {
   readonly rows: Row[]
   columns: readonly Column[]
   /** The tag of the last complete statement. */
-  command: string | undefined
+  command: string
   error?: Error
 }
 
@@ -140,7 +140,7 @@ export class PgPipeline implements Pipeline {
       })
       this.unanswered = statements.at(-1)!.text
       const timer = this.#startQueryTimeout(reject)
-      this.#batch = { resolve, reject, main, ahead, timer, rows: [], columns: columns ?? [], command: undefined }
+      this.#batch = { resolve, reject, main, ahead, timer, rows: [], columns: columns ?? [], command: '' }
       writeBatch.hold(this.#stream)
       this.#stream.write(bytes)
     })
@@ -258,7 +258,7 @@ export class PgPipeline implements Pipeline {
         this.unanswered = undefined
         this.#endBatch(batch)
         if (batch.error !== undefined) batch.reject(noteSurvived(batch.error))
-        else batch.resolve({ command: batch.command?.split(' ', 1)[0] ?? '', rows: batch.rows })
+        else batch.resolve({ command: firstWordOf(batch.command), rows: batch.rows })
         // An idle client only notes the status of the transaction. A busy one would take this for the end of its query.
         return this.#client.readyForQuery !== true
       case 'error':
@@ -270,6 +270,11 @@ export class PgPipeline implements Pipeline {
         return false
     }
   }
+}
+
+function firstWordOf(tag: string): string {
+  const space = tag.indexOf(' ')
+  return space < 0 ? tag : tag.slice(0, space)
 }
 
 function rowOf(columns: readonly Column[], message: unknown): Row {
