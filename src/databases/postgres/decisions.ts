@@ -5,10 +5,6 @@ import { literal } from './driver.ts'
 import { isRefusal, sqlStateOf, standbyError } from './errors.ts'
 import { assertAllVisible, HiddenRowsError, hasRowSecurity } from './row-security.ts'
 
-/** Cheap enough for every commit row. A copy of a server has another start time. */
-const SERVER = `concat((extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint, '-',
-  encode(convert_to(current_database(), 'UTF8'), 'hex'))`
-
 const TIMELINE = `(SELECT concat(system_identifier, '-', left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))
   FROM pg_control_system())`
 
@@ -67,8 +63,7 @@ export class PostgresDecisions implements DecisionDialect {
 
   /** TRUNCATE and a logical restore give the decision table another file. */
   identity({ decision }: TableNames): string {
-    const file = fileOf(decision)
-    return `concat(${SERVER}, '/', ${file}) AS server, concat(id, '-', ${file}) AS tables, ${this.#timeline} AS timeline`
+    return `${serverOf(decision)} AS server, concat(id, '-', ${fileOf(decision)}) AS tables, ${this.#timeline} AS timeline`
   }
 
   aliased(table: string): { readonly into: string; readonly existing: string } {
@@ -105,6 +100,12 @@ export class PostgresDecisions implements DecisionDialect {
   }
 }
 
+/** Cheap enough for every commit row. A copy of a server has another start time. */
+function serverOf(table: string): string {
+  return `concat((extract(epoch FROM pg_postmaster_start_time()) * 1000000)::bigint, '-',
+    encode(convert_to(current_database(), 'UTF8'), 'hex'), '/', ${fileOf(table)})`
+}
+
 function fileOf(table: string): string {
   return `pg_relation_filenode(${literal(table)})`
 }
@@ -125,7 +126,7 @@ export const IS_OURS = `$1::text IN ('', current_setting('concordat.branch', tru
 export const BEFORE_COMMIT_ROW = `SELECT ${IS_OURS} AS ours, ${DURABLE},
   set_config('idle_in_transaction_session_timeout', $2, true)`
 
-/** The parameters of both: the server and the table's file at the claim, the txid, and the other databases. */
+/** The parameters of both: `serverOf` at the claim, the txid, and the other databases. */
 export interface CommitRowInsertions {
   readonly table: string
   /**
@@ -141,13 +142,12 @@ export function commitRowInsertions(table: string): CommitRowInsertions {
   const into = `INSERT INTO ${table} (txid, committed, others, asked)`
   // Another server, or a table that was emptied since the claim, may lack abort rows. Only the INSERT locks the table, so there a null key
   // reports both.
-  const key = (first: number): string =>
-    `CASE WHEN ${SERVER} = $${first} AND ${fileOf(table)}::text = $${first + 1} THEN $${first + 2}::uuid END`
+  const key = (first: number): string => `CASE WHEN ${serverOf(table)} = $${first} THEN $${first + 1}::uuid END`
   return {
     table,
-    alone: `${into} SELECT ${key(2)}, true, $5, 0 WHERE ${IS_OURS}`,
+    alone: `${into} SELECT ${key(2)}, true, $4, 0 WHERE ${IS_OURS}`,
     // The value of `committed` is always true.
-    withCommit: `${into} VALUES (${key(1)}, (${DURABLE}) IS DISTINCT FROM '', $4, 0)`,
+    withCommit: `${into} VALUES (${key(1)}, (${DURABLE}) IS DISTINCT FROM '', $3, 0)`,
   }
 }
 

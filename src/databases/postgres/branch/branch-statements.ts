@@ -64,6 +64,8 @@ export class BranchStatements {
    * the role that is current when they fire.
    */
   readonly #resetRole: readonly OwnStatement[]
+  /** Unlike a SET, it does not make the server visit all of its settings at the end of the transaction. */
+  readonly #resetRoleIfSet: OwnStatement
   #insertions: CommitRowInsertions | undefined
 
   constructor(profile: ServerProfile, witness: PostgresWitness | undefined, clock: Clock) {
@@ -80,6 +82,7 @@ export class BranchStatements {
     this.#identifyAndResetRole = {
       text: `SELECT pg_current_xact_id_if_assigned() AS xid, ${reset}${this.#beforePrepare}`,
     }
+    this.#resetRoleIfSet = { text: `SELECT set_config('role', ${role}, true) WHERE current_setting('role') <> ${role}` }
     this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${role}` }]
   }
 
@@ -127,14 +130,14 @@ export class BranchStatements {
   /** The same in a transaction that is known to be the branch's, followed by its COMMIT. */
   commitWithRow(table: string, row: CommitRow, probes: boolean): readonly OwnStatement[] {
     const insert = { text: this.#insertionsInto(table).withCommit, values: valuesOf(row) }
-    const statements = [...this.#resetRole, insert, COMMIT]
+    const statements = [FIRE_TRIGGERS, this.#resetRoleIfSet, insert, COMMIT]
     return probes ? [{ text: `SELECT ${PROBE.always}${this.#check}` }, ...statements] : statements
   }
 
   /** Adds writes to Concordat's tables before the last of `ending`. The application's own role may not write there. */
   withWrites(ending: readonly OwnStatement[], writes: readonly OwnStatement[]): readonly OwnStatement[] {
     const last = ending.at(-1)!
-    const resetRole = last.text.startsWith('PREPARE') ? [] : this.#resetRole.filter((each) => !ending.includes(each))
+    const resetRole = ending.includes(FIRE_TRIGGERS) ? [] : this.#resetRole
     return [...ending.slice(0, -1), ...resetRole, ...writes, last]
   }
 
@@ -149,6 +152,5 @@ function prepareAs(gid: Gid): OwnStatement {
 }
 
 function valuesOf({ txid, others, witnessed, server }: CommitRow): readonly string[] {
-  const [claimedOn = '', file = ''] = server.split('/')
-  return [claimedOn, file, txid, formatNames(others, witnessed)]
+  return [server, txid, formatNames(others, witnessed)]
 }
