@@ -330,13 +330,23 @@ export class SessionAllocator {
 }
 
 /** Whether a transaction holds what each pool lacks. One that uses only a pool that is never combined needs no other. */
-function canEnd({ sessions }: SessionOwner, shortages: readonly Shortage[]): boolean {
+function canEnd(owner: SessionOwner, shortages: readonly Shortage[]): boolean {
   for (const { pool, missing } of shortages) {
-    const held = sessions.reduce((sum, each) => sum + Number(each === pool), 0)
-    if (held >= missing) continue
-    if (held > 0 || sessions[0]?.isAlone !== true || sessions.some((each) => each !== sessions[0])) return false
+    const held = heldIn(owner, pool)
+    if (held < missing && (held > 0 || !isAlone(owner))) return false
   }
   return true
+}
+
+function isAlone(owner: SessionOwner): boolean {
+  const first = owner.sessions[0]
+  return first?.isAlone === true && heldIn(owner, first) === owner.sessions.length
+}
+
+function heldIn({ sessions }: SessionOwner, pool: Pool): number {
+  let held = 0
+  for (const each of sessions) if (each === pool) held += 1
+  return held
 }
 
 function hold({ sessions }: SessionOwner, pool: Pool): void {
