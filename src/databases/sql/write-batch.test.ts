@@ -2,7 +2,19 @@ import { once } from 'node:events'
 import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { ambience, outside } from './ambient/context.ts'
-import { PREEMPTIONS_MIN, SESSIONS_MIN, SessionUse, WINDOW_WRITES, WriteBatch, writeBatch } from './write-batch.ts'
+import {
+  OTHER_SESSIONS_MIN,
+  POOR_WINDOWS_MAX,
+  PREEMPTIONS_MIN,
+  SESSIONS_MIN,
+  SessionUse,
+  TURNS_MAX,
+  WINDOW_WRITES,
+  WriteBatch,
+  writeBatch,
+} from './write-batch.ts'
+
+const SETTLING_WRITES = (POOR_WINDOWS_MAX + 1) * WINDOW_WRITES
 
 function open(sessions = SESSIONS_MIN) {
   const time = { nowMs: 1_000 }
@@ -57,6 +69,20 @@ test('writes wait for the end of the turn, and those of one socket keep their or
   expect(sent).toEqual(['a', 'c', 'b'])
 })
 
+test.each([
+  { until: 'it stops growing', sessions: 100, writes: 2, turns: 3 },
+  { until: 'its last turn', sessions: 100, writes: 50, turns: TURNS_MAX },
+  { until: 'few other sessions are left', sessions: OTHER_SESSIONS_MIN + 3, writes: 50, turns: 4 },
+])('a batch that gets a write in each turn waits until $until', ({ sessions, writes, turns }) => {
+  const { sent, socket, endTurn } = open(sessions)
+  for (let turn = 0; turn < turns; turn++) {
+    if (turn < writes) socket()('x')
+    expect(sent).toEqual([])
+    endTurn()
+  }
+  expect(sent).toHaveLength(Math.min(writes, turns))
+})
+
 test('with few sessions nothing waits', () => {
   expect(open(SESSIONS_MIN - 1).countHeld(10, 0)).toBe(0)
 })
@@ -65,7 +91,7 @@ test('writes wait only while other processes compete for the CPU', () => {
   const { cpu, countHeld } = open()
   const heldWith = (perWindow: number) => {
     cpu.perWindow = perWindow
-    countHeld(2 * WINDOW_WRITES, 0.1)
+    countHeld(SETTLING_WRITES, 0.1)
     return countHeld(1_000, 0.1)
   }
   expect([PREEMPTIONS_MIN, PREEMPTIONS_MIN - 1, PREEMPTIONS_MIN].map(heldWith)).toEqual([1_000, 0, 1_000])
@@ -81,18 +107,18 @@ test('a write that a flush causes is sent in the next turn', () => {
 
 test('while other work keeps the event loop busy no write waits, and afterwards all do again', () => {
   const { countHeld } = open()
-  countHeld(2 * WINDOW_WRITES, 0.2)
+  countHeld(SETTLING_WRITES, 0.2)
   expect(countHeld(1_000, 0.2)).toBe(1_000)
-  countHeld(2 * WINDOW_WRITES, 1)
+  countHeld(SETTLING_WRITES, 1)
   expect(countHeld(1_000, 1)).toBe(0)
-  countHeld(2 * WINDOW_WRITES, 0.2)
+  countHeld(SETTLING_WRITES, 0.2)
   expect(countHeld(1_000, 0.2)).toBe(1_000)
 })
 
-test('one pause for garbage collection does not end the batches', () => {
+test('one pause does not end the batches', () => {
   const { countHeld } = open()
-  countHeld(2 * WINDOW_WRITES, 0.1)
-  countHeld(1, 15)
+  countHeld(SETTLING_WRITES, 0.1)
+  countHeld(1, 1_000)
   expect(countHeld(1_000, 0.1)).toBe(1_000)
 })
 

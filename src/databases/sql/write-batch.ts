@@ -21,6 +21,15 @@ export const WINDOW_WRITES = 128
  */
 export const PREEMPTIONS_MIN = 16
 
+/** Batching stops after this many windows in a row that miss either minimum. A single one may only contain a pause. */
+export const POOR_WINDOWS_MAX = 3
+
+/** A batch that still grows waits for at most this many turns of the event loop. */
+export const TURNS_MAX = 8
+
+/** It waits only while this many other sessions may keep the databases busy. */
+export const OTHER_SESSIONS_MIN = 16
+
 interface Socket {
   cork(): void
   uncork(): void
@@ -45,8 +54,7 @@ export class WriteBatch {
   #windowStartMs = 0
   #windowStartPreemptions = 0
   #windowWrites = 0
-  /** Assumed until the first window has ended. */
-  #isUseful = true
+  #poorWindows = 0
 
   /**
    * @param later runs a task at the end of this turn of the event loop. Undefined: hold nothing
@@ -66,9 +74,9 @@ export class WriteBatch {
   hold(socket: unknown): void {
     if (this.sessions < SESSIONS_MIN || this.#later === undefined || !isSocket(socket)) return
     this.#countWrite()
-    if (!this.#isUseful || this.#held.includes(socket)) return
+    if (this.#poorWindows >= POOR_WINDOWS_MAX || this.#held.includes(socket)) return
     socket.cork()
-    if (this.#held.push(socket) === 1) this.#later(this.#flush)
+    if (this.#held.push(socket) === 1) this.#later(() => this.#endTurn(1, 0))
   }
 
   #countWrite(): void {
@@ -76,13 +84,22 @@ export class WriteBatch {
     if (this.#windowWrites < WINDOW_WRITES) return
     const [nowMs, preemptions] = [this.#clock.monotonicMs(), this.#preemptions()]
     const isRateHigh = nowMs - this.#windowStartMs <= (1_000 * WINDOW_WRITES) / WRITES_PER_SECOND_MIN
-    this.#isUseful = isRateHigh && preemptions - this.#windowStartPreemptions >= PREEMPTIONS_MIN
+    const isCpuShared = preemptions - this.#windowStartPreemptions >= PREEMPTIONS_MIN
+    this.#poorWindows = isRateHigh && isCpuShared ? 0 : this.#poorWindows + 1
     this.#windowStartMs = nowMs
     this.#windowStartPreemptions = preemptions
     this.#windowWrites = 0
   }
 
-  readonly #flush = (): void => {
+  /** More responses may have arrived while the last ones were handled. */
+  #endTurn(turn: number, sizeBefore: number): void {
+    const size = this.#held.length
+    const mayGrow = size > sizeBefore && turn < TURNS_MAX && this.sessions - size >= OTHER_SESSIONS_MIN
+    if (mayGrow) this.#later!(() => this.#endTurn(turn + 1, size))
+    else this.#flush()
+  }
+
+  #flush(): void {
     const held = this.#held
     this.#held = []
     // A failed write calls the application's error listeners, which must not run in the transaction of another caller.
