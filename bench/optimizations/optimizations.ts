@@ -190,6 +190,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     title: 'A shorter ending in the pipeline',
     scenario: EMBEDDED,
     edits: [
+      edit('src/databases/postgres/branch/branch-statements.ts', 'this.maySetConfig ? [', 'false ? ['),
       edit('src/databases/postgres/branch/branch.ts', '!needsMore &&', 'false &&'),
       edit('src/databases/postgres/branch/branch.ts', 'this.#parts.opening && session.pipeline', 'undefined'),
     ],

@@ -49,7 +49,7 @@ export class BranchStatements {
   readonly cachesPosition: boolean
   /** If a method gets `probes`, its SELECT also has a probe; see standby-wait.ts. */
   readonly probes: ProbeSchedule
-  /** Whether the user may call `set_config`, which `prepareShort` needs. */
+  /** Whether the user may call `set_config`, which the short endings need. */
   maySetConfig: boolean
   /** Ends the SELECT before a PREPARE. */
   readonly #beforePrepare: string
@@ -104,7 +104,7 @@ export class BranchStatements {
     return [FIRE_TRIGGERS, this.#identifyAndResetRole, prepareAs(gid)]
   }
 
-  /** Call it when PREPARE was refused: a privilege may have been revoked since the profile was read. */
+  /** Call it when an ending was refused: a privilege may have been revoked since the profile was read. */
   noteRefusal(refusal: unknown): void {
     if (sqlStateOf(refusal) === '42501' && String(refusal).includes('set_config')) this.maySetConfig = false
   }
@@ -130,7 +130,8 @@ export class BranchStatements {
   /** The same in a transaction that is known to be the branch's, followed by its COMMIT. */
   commitWithRow(table: string, row: CommitRow, probes: boolean): readonly OwnStatement[] {
     const insert = { text: this.#insertionsInto(table).withCommit, values: valuesOf(row) }
-    const statements = [FIRE_TRIGGERS, this.#resetRoleIfSet, insert, COMMIT]
+    const resetRole = this.maySetConfig ? [FIRE_TRIGGERS, this.#resetRoleIfSet] : this.#resetRole
+    const statements = [...resetRole, insert, COMMIT]
     return probes ? [{ text: `SELECT ${PROBE.always}${this.#check}` }, ...statements] : statements
   }
 

@@ -101,6 +101,7 @@ export class OnePhase {
     return this.#withCrashPoints(() => sender.watched(pipeline.run(sender.ending(commit)))).then(
       (reply) => this.#committed(held, cancelledWaits, reply),
       (error: unknown) => {
+        statements.noteRefusal(error)
         if (sqlStateOf(error)?.startsWith('23')) deferred.refusal = refusedCommitRow(table, error)
         return this.#failed(error)
       },
