@@ -180,7 +180,14 @@ export class Concordat {
       clusterId: (waitMs, cancellation) =>
         this.#clusterId ?? detached(() => this.#askClusterId(waitMs, cancellation.signal)),
     })
-    this.#keyHomes = new KeyHomes({ options: settings.keys, deciding: deciding?.settings, clock, random, logger })
+    this.#keyHomes = new KeyHomes({
+      options: settings.keys,
+      deciding: deciding?.settings,
+      isStrict: settings.strict,
+      clock,
+      random,
+      logger,
+    })
     this.#keyedCalls = new KeyedCalls({
       homes: this.#keyHomes,
       transactions: this.#transactions,

@@ -32,6 +32,24 @@ export function testHomes(servers: Servers): void {
     expect(await shop.flights.query(`SELECT asked FROM ${schema}.concordat_key`)).toHaveLength(1)
   })
 
+  test('P11: under strict, a home that may leave or join decideIn needs the name of its table', async () => {
+    const [shop, { schema }] = [await servers.shop('pg'), await servers.place('pg')]
+    const [home, other] = [shop.flights.resource, shop.hotels.resource]
+    await shop.hotels.query(`CREATE SCHEMA IF NOT EXISTS ${schema}`)
+    const call = (options: object) => {
+      const common = { resources: [home, other], table: `${schema}.decided`, create: true, strict: true }
+      const concordat = new Concordat({ ...common, decideIn: home, keys: { home }, ...options })
+      return concordat.transaction({ key: 'a' }, async ({ txid }) => txid).finally(() => concordat.close())
+    }
+    const first = await call({})
+    for (const decideIn of [other, [home]]) {
+      const refusal = { code: 'UNSAFE_CALL', message: expect.stringContaining('keys.table') }
+      await expect(call({ decideIn })).rejects.toMatchObject(refusal)
+      expect(await call({ decideIn, keys: { home, table: `${schema}.concordat_key` } })).toBe(first)
+    }
+    expect(await call({ decideIn: [home], strict: false })).toBe(first)
+  })
+
   test('a user without privileges on the table is told what to grant', async () => {
     const shop = await servers.shop('pg')
     await (await shop.replica('alone')).book({ key: 'a' }, 1)

@@ -5,6 +5,8 @@ import {
   type KeyStore,
   KeyTableError,
   Retention,
+  UnsafeCallError,
+  warnOnce,
 } from '../../databases/sql/index.ts'
 import type { DecidingSettings } from '../deciding-database/options.ts'
 import { UnsupportedTransactionError } from '../errors.ts'
@@ -15,6 +17,7 @@ export interface KeyHomesParts {
   /** Undefined without the option `keys`. */
   readonly options: KeySettings | undefined
   readonly deciding: Pick<DecidingSettings, 'deciding' | 'isList' | 'create' | 'table'> | undefined
+  readonly isStrict: boolean
   readonly clock: Clock
   readonly random: () => number
   readonly logger: Logger
@@ -65,7 +68,7 @@ export class KeyHomes {
     return this.#storeIn(checkHome(resource, 'home')).schema
   }
 
-  /** @throws UnsupportedTransactionError */
+  /** @throws UnsupportedTransactionError, UnsafeCallError */
   homeOf(resource = this.usual): Home {
     if (resource === undefined) {
       throw new UnsupportedTransactionError(
@@ -74,6 +77,7 @@ export class KeyHomes {
     }
     const known = this.#homes.get(resource) ?? this.#tenantHomes.get(resource)
     if (known !== undefined) return known
+    this.#checkDefaultTable(resource)
     const { clock, random, logger } = this.#parts
     const deleteBatch = (): Promise<boolean> => this.#deleteBatch(home)
     const retention = new Retention({
@@ -116,9 +120,22 @@ export class KeyHomes {
     return Promise.all([...this.#homes.values()].map(({ retention }) => retention.stop()))
   }
 
+  /** P11: a home that joins or leaves `decideIn` could get another, empty table, and its keys would run again. */
+  #checkDefaultTable(resource: AnyResource<unknown>): void {
+    const { options, deciding, isStrict } = this.#parts
+    if (options?.table !== undefined || deciding === undefined || tenantOf(resource) !== undefined) return
+    const schema = schemaPrefixOf(deciding.table)
+    if (schema === '' || (!deciding.isList && deciding.deciding.includes(resource))) return
+    const message =
+      `The default table of keys in "${resource.name}" is ${schema}${DEFAULT_KEY_TABLE} while that database is in decideIn, and ` +
+      `${DEFAULT_KEY_TABLE} otherwise. Set the option keys.table. It applies to all homes, so move any existing keys to that table.`
+    if (isStrict) throw new UnsafeCallError(message)
+    warnOnce(message)
+  }
+
   #storeIn(resource: AnyResource<unknown>): KeyStore {
     const { options, deciding } = this.#parts
-    const schema = deciding?.deciding.includes(resource) ? deciding.table.slice(0, deciding.table.indexOf('.') + 1) : ''
+    const schema = deciding?.deciding.includes(resource) ? schemaPrefixOf(deciding.table) : ''
     const table = options?.table ?? `${schema}${DEFAULT_KEY_TABLE}`
     return resource.keyStore!({ table, create: options?.create ?? deciding?.create ?? false })
   }
@@ -153,4 +170,8 @@ export class KeyHomes {
   #warn({ name }: AnyResource<unknown>, err: Error): void {
     warn(this.#parts.logger, { resource: name, err }, `expired keys could not be deleted: ${err.message}`)
   }
+}
+
+function schemaPrefixOf(table: string): string {
+  return table.slice(0, table.indexOf('.') + 1)
 }
