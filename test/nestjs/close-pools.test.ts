@@ -1,6 +1,7 @@
 import 'reflect-metadata'
 import * as onMysql from '@mikro-orm/mysql'
 import * as onPostgres from '@mikro-orm/postgresql'
+import pg from 'pg'
 import { Sequelize } from 'sequelize'
 import { DataSource } from 'typeorm'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -21,6 +22,20 @@ async function shutDown(database: unknown): Promise<void> {
   const imports = [ConcordatModule.forRoot({ concordat, participants: { database }, closePools: true })]
   await (await startApplication({ imports })).close()
 }
+
+test.for([false, true])(
+  'closePools ends the pool in the option settle (already ended: %s)',
+  tagsOf('postgres'),
+  async (isEnded) => {
+    const open = () => new pg.Pool({ connectionString: url('postgres') })
+    const [pool, settle] = [open(), open()]
+    const database = postgres(pool, { name: 'orders', settle })
+    await settle.query('select 1')
+    if (isEnded) await settle.end()
+    await shutDown(database)
+    expect([pool.ended, settle.ended]).toEqual([true, true])
+  },
+)
 
 for (const server of SERVERS) {
   describe(`closePools on ${server}`, tagsOf(server), () => {

@@ -222,6 +222,8 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly lockWaits: LockWaitSource
   readonly ordering: CommitOrdering
   readonly #helpers: Helpers
+  /** The option `settle`. */
+  readonly settlePool: PostgresPool | undefined
   readonly #access: Access<DriverSession<Client>>
   readonly #phaseTwo: PostgresDriver<Client> | undefined
   readonly #blockers: BlockerSearch
@@ -252,6 +254,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     this.#gate = admission ? new PreparedSlotGate(name, clock) : undefined
     this.#preparedMax = preparedMax ?? Number.POSITIVE_INFINITY
     this.#access = { resource: name, driver, errors: POSTGRES_ERRORS, clock, pool }
+    this.settlePool = settle
     this.#phaseTwo = settle === undefined ? undefined : postgresDriver(settle, clock)
     this.#witness = PostgresWitness.of(name, witness)
     const access = this.#access

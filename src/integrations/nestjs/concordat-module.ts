@@ -28,6 +28,8 @@ export interface ConcordatModuleAsyncOptions extends OptionsFactory<ConcordatMod
 interface Pool {
   end(): Promise<unknown>
   promise?(): Pool
+  /** True if a pool of `pg` was ended. A second `end` would reject. */
+  readonly ending?: boolean
 }
 
 const OPTIONS = Symbol('concordat.options')
@@ -95,7 +97,7 @@ export class ConcordatModule implements OnApplicationShutdown {
 
   async #close(): Promise<void> {
     await this.#concordat.close()
-    await Promise.all([...this.#pools].map((pool) => (pool.promise?.() ?? pool).end()))
+    await Promise.all([...this.#pools].map((pool) => pool.ending === true || (pool.promise?.() ?? pool).end()))
   }
 }
 
@@ -156,10 +158,11 @@ function poolsOf(options: ConcordatModuleOptions): ReadonlySet<Pool> {
   const tenants = [resources].flat().filter((each) => each instanceof Tenants)
   const ofTenants = tenants.flatMap((each) => [{ pool: { end: () => each.close() } }, ...each.servers])
   const all = [decideIn, resources, ofTenants, Object.values(options.participants ?? {})].flat() as (
-    | { readonly pool?: Pool }
+    | { readonly pool?: Pool; readonly settlePool?: Pool }
     | undefined
   )[]
-  return new Set(all.flatMap((each) => (typeof each?.pool?.end === 'function' ? [each.pool] : [])))
+  const pools = all.flatMap((each) => [each?.pool, each?.settlePool])
+  return new Set(pools.filter((pool): pool is Pool => typeof pool?.end === 'function'))
 }
 
 function participantOf(options: ConcordatModuleOptions, name: string): unknown {
