@@ -216,8 +216,11 @@ export type Operation =
 export const STORED_FORMS = ['cascaded', 'persisted', 'reference', 'unreadable'] as const
 export type EntityForm = 'unsaved' | (typeof STORED_FORMS)[number]
 
-/** `repeated` assigns the value that the attempt has flushed. `embedded` calls no setter of the entity. `inserted` has no row any more. */
-export const DETACHED_CHANGES = ['assigned', 'repeated', 'embedded', 'inserted'] as const
+/**
+ * `repeated` assigns the value that the attempt has flushed. `embedded` calls no setter of the entity. `inserted` has no row any more.
+ * `refreshed` reloads an entity that removes its orphans.
+ */
+export const DETACHED_CHANGES = ['assigned', 'repeated', 'embedded', 'inserted', 'refreshed'] as const
 export type DetachedChange = (typeof DETACHED_CHANGES)[number]
 
 export type Body = readonly Operation[]

@@ -126,6 +126,11 @@ export const ENTITY_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(STALE_ENTITIES, 'if (wasNew)', 'if (false)')],
   },
   {
+    name: 'a row that MikroORM deletes as an orphan after the refresh of a detached entity',
+    ...detached('refreshed'),
+    edits: [edit(STALE_ENTITIES, 'orphans.delete(orphan)', 'void 0')],
+  },
+  {
     name: 'a retry that repeats a change inside an entity of MikroORM under strict',
     ...detached('embedded'),
     shape: has((each) => each.kind === 'update'),

@@ -35,8 +35,27 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     tableName: 'bookings',
     properties: { id: properties.id, guest: { kind: 'embedded', entity: () => Guest, prefix: false } },
   })
+  /** Two views of a booking, of which the first owns the second. */
+  const owned = {
+    kind: '1:1',
+    entity: (): Untyped => Owned,
+    inversedBy: 'owner',
+    fieldName: 'id',
+    persist: false,
+    orphanRemoval: true,
+  }
+  const Owner = new library.EntitySchema({
+    name: 'Owner',
+    tableName: 'bookings',
+    properties: { id: properties.id, owned },
+  })
+  const Owned = new library.EntitySchema({
+    name: 'Owned',
+    tableName: 'bookings',
+    properties: { ...properties, owner: { kind: '1:1', entity: () => Owner, mappedBy: 'owned' } },
+  })
   const orm = await library.MikroORM.init({
-    entities: [Booking, Link, Guest, Embedding, new library.EntitySchema(view)],
+    entities: [Booking, Link, Guest, Embedding, Owner, Owned, new library.EntitySchema(view)],
     discovery: { checkDuplicateTableNames: false },
     clientUrl: url,
     ensureDatabase: false,
@@ -115,6 +134,7 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
   async function keep({ id, who }: Row, change: DetachedChange): Promise<() => Promise<void>> {
     const em = fork()
     await (change === 'inserted' ? flush(em, { id, who: BLANK }) : em.insert(Booking, { id, who: BLANK }))
+    if (change === 'refreshed') return keepOwner(em, { id, who })
     const booking = await em.findOneOrFail(change === 'embedded' ? Embedding : Booking, id)
     const save = (): Promise<void> => {
       Object.assign(booking.guest ?? booking, { who })
@@ -124,6 +144,15 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     if (change === 'inserted') return save
     if (change === 'repeated') await save()
     return () => fork().insert(Booking, { id, who: BLANK }).then(save)
+  }
+  async function keepOwner(em: Untyped, { id, who }: Row): Promise<() => Promise<void>> {
+    const owner = await em.findOneOrFail(Owner, id, { populate: ['owned'] })
+    return async () => {
+      await fork().insert(Booking, { id, who: BLANK })
+      await em.refresh(owner, { populate: ['owned'] })
+      await em.flush()
+      await fork().nativeUpdate(Booking, id, { who })
+    }
   }
   function newManager(memory: Memory): Manager {
     const em = fork()
