@@ -7,10 +7,10 @@ import { TestProcess } from '../support/test-process.support.ts'
 
 /** Counts don't depend on the machine, so they protect the speed of the commit path. Lower them when a change allows it. */
 const COUNTS_MAX = {
-  fleet: { promises: 109, timers: 5, writes: 6, statements: 12 },
-  embedded: { promises: 113, timers: 5, writes: 6, statements: 12 },
-  deciding: { promises: 96, timers: 5, writes: 5, statements: 12 },
-  oneDatabase: { promises: 38, timers: 3, writes: 2, statements: 3 },
+  fleet: { promises: 103, timers: 5, writes: 6, statements: 12 },
+  embedded: { promises: 107, timers: 5, writes: 6, statements: 12 },
+  deciding: { promises: 88, timers: 5, writes: 5, statements: 12 },
+  oneDatabase: { promises: 34, timers: 3, writes: 2, statements: 3 },
 }
 
 /**

@@ -74,7 +74,12 @@ export class Committer {
    * @throws TransactionAbortedError, or the abort cause, when the transaction aborts
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; the client goes on asking in the background
    */
-  async commit(tx: ActiveTransaction): Promise<void> {
+  commit(tx: ActiveTransaction): Promise<void> {
+    const mustWait = hasPrepareHooks(tx) || isOpening(tx) || tx.serializable !== undefined
+    return mustWait ? this.#commitWhenReady(tx) : this.#commitNow(tx)
+  }
+
+  async #commitWhenReady(tx: ActiveTransaction): Promise<void> {
     if (hasPrepareHooks(tx)) await this.#runPrepareHooks(tx)
     // If a branch fails to open, the transaction aborts. Wait for the others anyway, so that none opens after the transaction's end.
     if (isOpening(tx)) await tx.unlessAborted(Promise.allSettled(tx.enlisted.map(({ opening }) => opening)))
@@ -82,15 +87,19 @@ export class Committer {
       checkWork(tx)
       await tx.unlessAborted(Promise.all(tx.serializable.ready(tx.txid, databasesIn(tx.branches))))
     }
+    await this.#commitNow(tx)
+  }
+
+  #commitNow(tx: ActiveTransaction): Promise<void> {
     checkWork(tx)
     const [only, second] = tx.branches
-    if (only === undefined) return tx.startDecision()
+    if (only === undefined) return Promise.resolve(tx.startDecision())
     const { tracing, decider, isolationWarning } = this.#parts
     if (second === undefined && hasSession(only))
-      return await tracing.step('commit', tx.txid, only.record.participant, () => this.#commitOnePhase(tx, only))
+      return tracing.step('commit', tx.txid, only.record.participant, () => this.#commitOnePhase(tx, only))
     refuseUnpreparable(tx)
     isolationWarning.check(tx)
-    await ('commit' in decider ? this.#commitInLog(tx, decider) : this.#commitInDatabase(tx, decider))
+    return 'commit' in decider ? this.#commitInLog(tx, decider) : this.#commitInDatabase(tx, decider)
   }
 
   /** The databases prepare, and the coordinators decide. */
@@ -164,7 +173,9 @@ export class Committer {
 
   /** @returns why the transaction aborted; undefined if it is committed. @throws OutcomeUnknownError */
   async #decideInDatabase(tx: ActiveTransaction, deciding: DecidingBranch, waitMs: number): Promise<Error | undefined> {
-    const end = await deciding.commit(waitMs, this.#parts.decisionTimeoutMs, this.#parts.clock)
+    const { clock, decisionTimeoutMs } = this.#parts
+    const answer = await deciding.branch.commitOnePhase(waitMs, clock)
+    const end = answer.kind === 'committed' ? answer : await deciding.afterFailure(answer, decisionTimeoutMs, clock)
     if (end.kind !== 'unknown') return end.kind === 'aborted' ? end.error : undefined
     const all = this.#branchesOf(tx)
     assert(all !== undefined, 'a branch is open, so the cluster is known')

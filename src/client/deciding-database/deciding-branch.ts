@@ -103,7 +103,7 @@ export class DecidingBranch {
   }
 
   /**
-   * Inserts the commit row, or leaves that to `commit`. Call `endVote` when the other branches have voted, or one has refused.
+   * Inserts the commit row, or leaves that to the branch's COMMIT. Call `endVote` when the other branches have voted, or one has refused.
    *
    * @returns undefined if the row is deferred
    * @throws TransactionAbortedError
@@ -139,20 +139,10 @@ export class DecidingBranch {
     return this.branch.resource.kind === 'mysql'
   }
 
-  /** @returns the insert of a deferred row, if that has begun. It must succeed before `commit` */
+  /** @returns the insert of a deferred row, if that has begun. It must succeed before the COMMIT */
   endVote(): Promise<void> | undefined {
     if (this.#deferred !== undefined || this.#insertsLate()) this.#client.deferredRows.delete(this.#tx.txid)
     return this.#lateInsert
-  }
-
-  /**
-   * Sends COMMIT, which decides. If no answer proves how it ended, only an inquiry can.
-   *
-   * @param inquiryMs how long to ask
-   */
-  async commit(waitMs: number, inquiryMs: number, clock: Clock): Promise<DecidingResult> {
-    const end = await this.branch.commitOnePhase(waitMs, clock)
-    return end.kind === 'committed' ? end : await this.#afterFailure(end, inquiryMs, clock)
   }
 
   /**
@@ -166,7 +156,12 @@ export class DecidingBranch {
     return this.#client.inquireIn(cluster, txid, timeoutMs)
   }
 
-  async #afterFailure(
+  /**
+   * After a COMMIT that did not succeed. If no answer proves how it ended, only an inquiry can.
+   *
+   * @param inquiryMs how long to ask
+   */
+  async afterFailure(
     end: Exclude<OnePhaseResult, { kind: 'committed' }>,
     inquiryMs: number,
     clock: Clock,

@@ -49,16 +49,16 @@ export class BranchConnection<Session extends PooledSession> {
     return { kind: this.#parts.access.errors.isRefusal(thrown) ? 'refused' : 'unknown', cause: toError(thrown) }
   }
 
-  /** Sends PREPARE after the last statement. @throws what the driver threw */
-  async prepare(): Promise<PrepareResult> {
+  /** Sends PREPARE after the last statement. Rejects with the driver's error. */
+  prepare(): Promise<PrepareResult> {
     const { queue, steps, held } = this.#parts
-    for (let running = queue.end(); running !== undefined; running = queue.end()) await running
+    const running = queue.end()
+    if (running !== undefined) return running.then(() => this.prepare())
     const { obstacle } = this
-    if (obstacle !== undefined) return { kind: 'abort', cause: obstacle }
-    if (queue.statements > 0) return await steps.prepare(held)
+    if (obstacle !== undefined) return Promise.resolve({ kind: 'abort', cause: obstacle })
+    if (queue.statements > 0) return steps.prepare(held)
     // The application sent nothing, so the branch needs no PREPARE.
-    await this.rollBack()
-    return { kind: 'readOnly' }
+    return this.rollBack().then(() => ({ kind: 'readOnly' }))
   }
 
   /** The vote that follows from the reply to PREPARE. Never rejects. */
@@ -73,12 +73,13 @@ export class BranchConnection<Session extends PooledSession> {
   }
 
   /** @returns an error if the reply shows no commit. @throws what `afterFailedCommit` must examine */
-  async commitOnePhase(waitMs: number | undefined): Promise<Error | undefined> {
+  commitOnePhase(waitMs: number | undefined): Promise<Error | undefined> {
     const { gid, queue, steps, held } = this.#parts
-    for (let running = queue.end(); running !== undefined; running = queue.end()) await running
+    const running = queue.end()
+    if (running !== undefined) return running.then(() => this.commitOnePhase(waitMs))
     if (this.obstacle !== undefined) throw new BranchAbortedError(gid, { cause: this.obstacle })
     const answer = steps.commitOnePhase(held)
-    return await (waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX))
+    return waitMs === undefined ? answer : this.#withTimeout(answer, waitMs + END_MS_MAX)
   }
 
   /** @returns BranchAbortedError or BranchOutcomeUnknownError; undefined if the commit took effect after all */
