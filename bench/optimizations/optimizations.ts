@@ -20,8 +20,7 @@ export interface Optimization {
 const SINGLE: Scenario = { title: 'one database', mode: 'single', callers: 32, hasMariadb: false, driver: 'pg' }
 const DECIDING: Scenario = { ...SINGLE, title: 'deciding database', mode: 'deciding' }
 const MARIADB: Scenario = { ...DECIDING, title: 'MariaDB', hasMariadb: true }
-const EMBEDDED: Scenario = { ...SINGLE, title: 'embedded', mode: 'embedded' }
-const POSTGRES_JS: Scenario = { ...EMBEDDED, title: 'embedded, postgres.js', driver: 'postgres' }
+const POSTGRES_JS: Scenario = { ...SINGLE, title: 'embedded, postgres.js', mode: 'embedded', driver: 'postgres' }
 const FLEET: Scenario = { ...SINGLE, title: 'fleet, 8 callers', mode: 'fleet', callers: 8 }
 
 export const OPTIMIZATIONS: readonly Optimization[] = [
@@ -184,16 +183,6 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
         'unreliablePools.has(this.#pool) ? undefined : this.#prepared',
         'undefined',
       ),
-    ],
-  },
-  {
-    id: 'short-ending',
-    title: 'A shorter ending in the pipeline',
-    scenario: EMBEDDED,
-    edits: [
-      edit('src/databases/postgres/branch/branch-statements.ts', 'this.maySetConfig ? [', 'false ? ['),
-      edit('src/databases/postgres/branch/branch.ts', '!needsMore &&', 'false &&'),
-      edit('src/databases/postgres/branch/branch.ts', 'this.#parts.opening && session.pipeline', 'undefined'),
     ],
   },
   {

@@ -7,9 +7,9 @@ import { TestProcess } from '../support/test-process.support.ts'
 
 /** Counts don't depend on the machine, so they protect the speed of the commit path. Lower them when a change allows it. */
 const COUNTS_MAX = {
-  fleet: { promises: 103, timers: 5, writes: 6, statements: 12 },
-  embedded: { promises: 107, timers: 5, writes: 6, statements: 12 },
-  deciding: { promises: 88, timers: 5, writes: 5, statements: 12 },
+  fleet: { promises: 94, timers: 5, writes: 6, statements: 14 },
+  embedded: { promises: 98, timers: 5, writes: 6, statements: 14 },
+  deciding: { promises: 79, timers: 5, writes: 5, statements: 13 },
   oneDatabase: { promises: 34, timers: 3, writes: 2, statements: 3 },
 }
 

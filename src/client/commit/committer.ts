@@ -22,6 +22,7 @@ import { notAwaited } from '../not-awaited.ts'
 import { contextOf, type Tracing } from '../tracing.ts'
 import type { TxidSource } from '../txid-source.ts'
 import { decidedAbort, refusedAbort, votedAbort } from './abort-errors.ts'
+import { allOf } from './all-of.ts'
 import type { Finisher, TransactionBranches } from './finisher.ts'
 import type { GroupCommit } from './group-commit.ts'
 import type { IsolationWarning } from './isolation-warning.ts'
@@ -148,7 +149,7 @@ export class Committer {
     const others = databasesIn(tx.branches).filter((branch) => branch !== last)
     const votes = this.#prepareDatabases(txid, others, row)
     try {
-      await tx.unlessAborted(Promise.all(votes))
+      await tx.unlessAborted(allOf(votes))
       const lateRow = deciding?.endVote()
       if (lateRow !== undefined) await tx.unlessAborted(lateRow)
     } catch (refusal) {
@@ -253,10 +254,11 @@ export class Committer {
 
   #prepare(txid: Txid, branch: DatabaseBranch): Promise<void> {
     const participant = branch.resource.name
-    return this.#parts.tracing.step('prepare', txid, participant, async () => {
-      const vote = await branch.prepare()
-      if (vote.kind === 'abort' || vote.kind === 'unknown') throw votedAbort(txid, participant, vote.cause)
-    })
+    return this.#parts.tracing.step('prepare', txid, participant, () =>
+      branch.prepare().then((vote) => {
+        if (vote.kind === 'abort' || vote.kind === 'unknown') throw votedAbort(txid, participant, vote.cause)
+      }),
+    )
   }
 
   /**

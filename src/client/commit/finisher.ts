@@ -6,6 +6,7 @@ import { type CommitStage, DatabaseBranch, type Finished } from '../branches/dat
 import type { DecisionClient } from '../deciding-database/decision-client.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Issuer } from '../issuer.ts'
+import { allOf } from './all-of.ts'
 import { recordOf } from './tenant-branches.ts'
 
 /** A transaction's branches, and the cluster that decides it. */
@@ -76,12 +77,9 @@ export class Finisher {
       if (isCallerWaiting) ended.push(branch)
       else this.#acknowledge(txid, [branch])
     }
-    const endAll = async (): Promise<void> => {
-      const isStaged = decision === 'commit' && needsStages(open)
-      await (isStaged ? this.#inStages(txid, open, end, retries) : Promise.all(open.map(end)))
-      if (decision === 'commit' && retries.length > 0) await Promise.all(retries)
-    }
-    const ending = endAll()
+    const isCommit = decision === 'commit'
+    const attempts = isCommit && needsStages(open) ? this.#inStages(txid, open, end, retries) : allOf(open.map(end))
+    const ending = attempts.then<unknown>(() => isCommit && retries.length > 0 && Promise.all(retries))
     this.#background.track(ending)
     await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, ending)
     isCallerWaiting = false

@@ -28,8 +28,7 @@ export interface Pipeline {
   readonly isIdle: boolean
   /** Counts the server's answers which show that a transaction has ended. It includes those to the client's own queries. */
   readonly ends: number
-  /** @param main the position of the statement whose rows are returned. Default: 0 */
-  run(statements: readonly OwnStatement[], main?: number): Promise<PostgresResult>
+  run(statements: readonly OwnStatement[]): Promise<PostgresResult>
   /**
    * Sends a statement without rows in the same write as `query`, and before that query's Sync.
    *

@@ -145,12 +145,11 @@ describe('a pipelined branch', () => {
     await branch.abort()
   })
 
-  test('prepares again after set_config is revoked from a running application', async () => {
+  test('still prepares after set_config is revoked from a running application', async () => {
     const { branch, begin } = await afterFirstBranch('SELECT 1')
     await branch.abort()
     await admin.query('REVOKE EXECUTE ON FUNCTION set_config FROM public')
     onTestFinished(async () => void (await admin.query('GRANT EXECUTE ON FUNCTION set_config TO public')))
-    await (await begin('SELECT 1')).branch.abort()
     const next = await begin('SELECT 1')
     await next.branch.abort()
     expect(next.vote).toMatchObject({ kind: 'commit' })

@@ -291,15 +291,13 @@ export class BranchLifecycle<Client, Session extends PooledSession>
   }
 
   #phaseTwo(vote: PrepareResult, verb: PhaseTwoVerb): Promise<SettleResult> {
-    const { promise: result, resolve, reject } = deferred<SettleResult>()
+    const result = this.#connection.finish(verb).then((reply) => this.#finished(vote, reply))
     this.#apply({ kind: 'finish', verb, result })
-    this.#sendPhaseTwo(vote, verb).then(resolve, reject)
     return result
   }
 
-  async #sendPhaseTwo(vote: PrepareResult, verb: PhaseTwoVerb): Promise<SettleResult> {
+  #finished(vote: PrepareResult, reply: Reply<SettleResult>): SettleResult {
     const { access, slots } = this.#parts
-    const reply = await this.#connection.finish(verb)
     this.#apply(reply.kind === 'done' && reply.value.kind !== 'done' ? { kind: 'refused' } : reply)
     if (this.#state.kind === 'finished' && vote.kind === 'commit') slots?.decrement()
     if (reply.kind !== 'done') throw access.errors.explainAccess(access.resource, reply.cause)

@@ -53,14 +53,12 @@ export class BranchStatements {
   maySetConfig: boolean
   /** Ends the SELECT before a PREPARE. */
   readonly #beforePrepare: string
-  readonly #identifyAndResetRole: OwnStatement
+  readonly #identify: OwnStatement
   /**
    * Resets a role that the application set (SET LOCAL ROLE). Deferred triggers fire before that, because until PostgreSQL 18 they run as
    * the role that is current when they fire.
    */
   readonly #resetRole: readonly OwnStatement[]
-  /** Unlike a SET, it does not make the server visit all of its settings at the end of the transaction. */
-  readonly #resetRoleIfSet: OwnStatement
   #insertions: CommitRowInsertions | undefined
 
   constructor(profile: ServerProfile, witness: PostgresWitness | undefined, clock: Clock) {
@@ -71,13 +69,8 @@ export class BranchStatements {
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     this.#beforePrepare = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
-    const role = literal(profile.role)
-    const reset = `CASE WHEN current_setting('role') <> ${role} THEN set_config('role', ${role}, true) END AS role`
-    this.#identifyAndResetRole = {
-      text: `SELECT pg_current_xact_id_if_assigned() AS xid, ${reset}${this.#beforePrepare}`,
-    }
-    this.#resetRoleIfSet = { text: `SELECT set_config('role', ${role}, true) WHERE current_setting('role') <> ${role}` }
-    this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${role}` }]
+    this.#identify = { text: `${IDENTIFY.text}${this.#beforePrepare}` }
+    this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${literal(profile.role)}` }]
   }
 
   /**
@@ -88,14 +81,12 @@ export class BranchStatements {
    */
   prepare(gid: Gid, assignsXid: boolean, countsSlots: boolean, probes: boolean): readonly OwnStatement[] {
     const more = `${countsSlots ? `, ${SLOTS}` : ''}${probes ? `, ${PROBE.beforePrepare}` : ''}`
-    const identify = { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#beforePrepare}` }
+    const identify =
+      assignsXid || more !== ''
+        ? { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#beforePrepare}` }
+        : this.#identify
     const witness = this.witness === undefined ? [] : [{ text: this.witness.insertion(gid), isUnnamed: true }]
-    return [identify, ...this.#resetRole, ...witness, prepareAs(gid)]
-  }
-
-  /** The same for a branch without a marker that needs nothing more. It avoids a SET, and its second statement has the row. */
-  prepareShort(gid: Gid): readonly OwnStatement[] {
-    return [FIRE_TRIGGERS, this.#identifyAndResetRole, prepareAs(gid)]
+    return [identify, ...this.#resetRole, ...witness, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }]
   }
 
   /** Call it when an ending was refused: a privilege may have been revoked since the profile was read. */
@@ -123,8 +114,7 @@ export class BranchStatements {
   /** The same in a transaction that is known to be the branch's, followed by its COMMIT. */
   commitWithRow(table: string, row: CommitRow, probes: boolean): readonly OwnStatement[] {
     const insert = { text: this.#insertionsInto(table).withCommit, values: valuesOf(row) }
-    const resetRole = this.maySetConfig ? [FIRE_TRIGGERS, this.#resetRoleIfSet] : this.#resetRole
-    const statements = [...resetRole, insert, COMMIT]
+    const statements = [...this.#resetRole, insert, COMMIT]
     return probes ? [...this.#withCheck(`SELECT ${PROBE.always}`), ...statements] : statements
   }
 
@@ -149,10 +139,6 @@ export class BranchStatements {
     if (this.#insertions?.table !== table) this.#insertions = commitRowInsertions(table)
     return this.#insertions
   }
-}
-
-function prepareAs(gid: Gid): OwnStatement {
-  return { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }
 }
 
 function valuesOf({ txid, others, witnessed, server }: CommitRow): readonly string[] {

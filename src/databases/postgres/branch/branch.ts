@@ -106,7 +106,6 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   explainPrepare(refusal: unknown): Error {
-    this.#parts.statements.noteRefusal(refusal)
     return explainPrepare(this.#parts.access.resource, this.#sender.gid, refusal)
   }
 
@@ -192,13 +191,10 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   #sendPrepare(held: DriverSession<unknown>, countsSlots: boolean): Promise<PostgresResult> {
-    const { statements, queue, opening, ordered } = this.#parts
+    const { statements, queue, ordered } = this.#parts
     const sender = this.#sender
     const assignsXid = queue.work.affectsOthers || this.#hasPromisedWitness || ordered !== undefined
     const probes = statements.probes.isDue(held)
-    const needsMore = assignsXid || countsSlots || probes || sender.hasOwnWrites || statements.witness !== undefined
-    if (!needsMore && statements.maySetConfig && opening?.isIntact === true)
-      return held.pipeline!.run(statements.prepareShort(sender.gid), 1)
     return sender.send(held, sender.ending(statements.prepare(sender.gid, assignsXid, countsSlots, probes)))
   }
 

@@ -4,7 +4,7 @@ import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
 import { noteSurvived, sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
 import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
-import { encodeStatements } from './extended-messages.ts'
+import { encodePrelude, encodeStatements } from './extended-messages.ts'
 import type { PgClientShape } from './shapes.ts'
 
 // The optional use of the private members of `pg`. internals.ts has those that are always used.
@@ -41,10 +41,8 @@ interface Column {
 interface Batch {
   readonly resolve: (result: PostgresResult) => void
   readonly reject: (error: unknown) => void
-  /** Only its rows are returned. */
+  /** The first statement. Only its rows are returned. */
   readonly main: OwnStatement
-  /** How many statements before it are not complete; negative once it is. */
-  ahead: number
   /** Enforces the client's `query_timeout`. */
   readonly timer: Timer | undefined
   readonly rows: Row[]
@@ -130,9 +128,9 @@ export class PgPipeline implements Pipeline {
     return this.ends === this.#endsInTransaction
   }
 
-  run(statements: readonly OwnStatement[], ahead = 0): Promise<PostgresResult> {
+  run(statements: readonly OwnStatement[]): Promise<PostgresResult> {
     return new Promise((resolve, reject) => {
-      const main = statements[ahead]!
+      const main = statements[0]!
       const columns = columnsByText.get(main.text)
       const bytes = encodeStatements(statements, this.#reusable(), {
         described: columns ? undefined : main,
@@ -140,14 +138,14 @@ export class PgPipeline implements Pipeline {
       })
       this.unanswered = statements.at(-1)!.text
       const timer = this.#startQueryTimeout(reject)
-      this.#batch = { resolve, reject, main, ahead, timer, rows: [], columns: columns ?? [], command: '' }
+      this.#batch = { resolve, reject, main, timer, rows: [], columns: columns ?? [], command: '' }
       writeBatch.hold(this.#stream)
       this.#stream.write(bytes)
     })
   }
 
   precede<T>(text: string, query: () => T, ended: Prelude): T {
-    const bytes = encodeStatements([{ text }], this.#reusable(), { described: undefined, syncs: false })
+    const bytes = encodePrelude(text, this.#reusable())
     this.#prelude = ended
     this.#stream.cork()
     try {
@@ -244,11 +242,10 @@ export class PgPipeline implements Pipeline {
         if (batch.main.isUnnamed !== true) columnsByText.set(batch.main.text, batch.columns)
         return true
       case 'dataRow':
-        if (batch.ahead === 0) batch.rows.push(rowOf(batch.columns, message))
+        if (batch.command === '') batch.rows.push(rowOf(batch.columns, message))
         return true
       case 'commandComplete':
         batch.command = (message as { text: string }).text
-        batch.ahead -= 1
         return true
       case 'errorMessage':
         this.#forgetPrepared(message)
