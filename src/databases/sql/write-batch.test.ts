@@ -3,11 +3,12 @@ import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
 import { ambience, outside } from './ambient/context.ts'
 import {
+  OTHER_SESSIONS_MIN,
   POOR_WINDOWS_MAX,
   PREEMPTIONS_MIN,
   SESSIONS_MIN,
   SessionUse,
-  SOCKETS_MAX,
+  TURNS_MAX,
   WINDOW_WRITES,
   WriteBatch,
   writeBatch,
@@ -68,12 +69,18 @@ test('writes wait for the end of the turn, and those of one socket keep their or
   expect(sent).toEqual(['a', 'c', 'b'])
 })
 
-test('a full batch is sent before the end of the turn', () => {
-  const { sent, socket, endTurn } = open()
-  for (let write = 0; write <= SOCKETS_MAX; write++) socket()('x')
-  expect(sent).toHaveLength(SOCKETS_MAX)
-  endTurn()
-  expect(sent).toHaveLength(SOCKETS_MAX + 1)
+test.each([
+  { until: 'it stops growing', sessions: 100, writes: 2, turns: 3 },
+  { until: 'its last turn', sessions: 100, writes: 50, turns: TURNS_MAX },
+  { until: 'few other sessions are left', sessions: OTHER_SESSIONS_MIN + 3, writes: 50, turns: 4 },
+])('a batch that gets a write in each turn waits until $until', ({ sessions, writes, turns }) => {
+  const { sent, socket, endTurn } = open(sessions)
+  for (let turn = 0; turn < turns; turn++) {
+    if (turn < writes) socket()('x')
+    expect(sent).toEqual([])
+    endTurn()
+  }
+  expect(sent).toHaveLength(Math.min(writes, turns))
 })
 
 test('with few sessions nothing waits', () => {

@@ -24,8 +24,11 @@ export const PREEMPTIONS_MIN = 16
 /** Batching stops after this many windows in a row that miss either minimum. A single one may only contain a pause. */
 export const POOR_WINDOWS_MAX = 3
 
-/** The databases would be idle while a larger batch is collected. */
-export const SOCKETS_MAX = 12
+/** A batch that still grows waits for at most this many turns of the event loop. */
+export const TURNS_MAX = 8
+
+/** It waits only while this many other sessions may keep the databases busy. */
+export const OTHER_SESSIONS_MIN = 16
 
 interface Socket {
   cork(): void
@@ -72,9 +75,8 @@ export class WriteBatch {
     if (this.sessions < SESSIONS_MIN || this.#later === undefined || !isSocket(socket)) return
     this.#countWrite()
     if (this.#poorWindows >= POOR_WINDOWS_MAX || this.#held.includes(socket)) return
-    if (this.#held.length === SOCKETS_MAX) this.#flush()
     socket.cork()
-    if (this.#held.push(socket) === 1) this.#later(() => this.#flush())
+    if (this.#held.push(socket) === 1) this.#later(() => this.#endTurn(1, 0))
   }
 
   #countWrite(): void {
@@ -87,6 +89,14 @@ export class WriteBatch {
     this.#windowStartMs = nowMs
     this.#windowStartPreemptions = preemptions
     this.#windowWrites = 0
+  }
+
+  /** More responses may have arrived while the last ones were handled. */
+  #endTurn(turn: number, sizeBefore: number): void {
+    const size = this.#held.length
+    const mayGrow = size > sizeBefore && turn < TURNS_MAX && this.sessions - size >= OTHER_SESSIONS_MIN
+    if (mayGrow) this.#later!(() => this.#endTurn(turn + 1, size))
+    else this.#flush()
   }
 
   #flush(): void {
