@@ -9,7 +9,7 @@ import { TestProcess } from '../support/test-process.support.ts'
 const COUNTS_MAX = {
   fleet: { promises: 94, timers: 5, writes: 6, statements: 14 },
   embedded: { promises: 98, timers: 5, writes: 6, statements: 14 },
-  deciding: { promises: 79, timers: 5, writes: 5, statements: 13 },
+  deciding: { promises: 83, timers: 5, writes: 5, statements: 13 },
   oneDatabase: { promises: 34, timers: 3, writes: 2, statements: 3 },
 }
 

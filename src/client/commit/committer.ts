@@ -22,7 +22,6 @@ import { notAwaited } from '../not-awaited.ts'
 import { contextOf, type Tracing } from '../tracing.ts'
 import type { TxidSource } from '../txid-source.ts'
 import { decidedAbort, refusedAbort, votedAbort } from './abort-errors.ts'
-import { allOf } from './all-of.ts'
 import type { Finisher, TransactionBranches } from './finisher.ts'
 import type { GroupCommit } from './group-commit.ts'
 import type { IsolationWarning } from './isolation-warning.ts'
@@ -149,7 +148,7 @@ export class Committer {
     const others = databasesIn(tx.branches).filter((branch) => branch !== last)
     const votes = this.#prepareDatabases(txid, others, row)
     try {
-      await tx.unlessAborted(allOf(votes))
+      await tx.unlessAborted(Promise.all(votes))
       const lateRow = deciding?.endVote()
       if (lateRow !== undefined) await tx.unlessAborted(lateRow)
     } catch (refusal) {

@@ -6,7 +6,6 @@ import { type CommitStage, DatabaseBranch, type Finished } from '../branches/dat
 import type { DecisionClient } from '../deciding-database/decision-client.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Issuer } from '../issuer.ts'
-import { allOf } from './all-of.ts'
 import { recordOf } from './tenant-branches.ts'
 
 /** A transaction's branches, and the cluster that decides it. */
@@ -78,7 +77,8 @@ export class Finisher {
       else this.#acknowledge(txid, [branch])
     }
     const isCommit = decision === 'commit'
-    const attempts = isCommit && needsStages(open) ? this.#inStages(txid, open, end, retries) : allOf(open.map(end))
+    const attempts =
+      isCommit && needsStages(open) ? this.#inStages(txid, open, end, retries) : Promise.all(open.map(end))
     const ending = attempts.then<unknown>(() => isCommit && retries.length > 0 && Promise.all(retries))
     this.#background.track(ending)
     await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, ending)
