@@ -31,7 +31,7 @@ export function exitWithParent(): void {
 export function serve(instance: Instance, routes: ServiceRoutes): void {
   const server = createServer((request, response) => {
     if (request.url?.startsWith('/concordat/')) return void routes.questions?.(request, response)
-    answer(routes, request, response).catch((error: Error) => response.writeHead(409).end(error.message))
+    answer(routes, request, response).catch((error: Error) => response.writeHead(409).end(reasonOf(error)))
   })
   server.listen(routes.port, '127.0.0.1')
   // Without its journal the service cannot vote, so the process reports this and ends.
@@ -57,4 +57,9 @@ async function answer(routes: ServiceRoutes, request: IncomingMessage, response:
   } else {
     response.writeHead(404).end()
   }
+}
+
+/** The report counts equal reasons together, so this omits the driver's details. */
+function reasonOf({ code, message }: Error & { readonly code?: unknown }): string {
+  return code === 'RESOURCE_UNAVAILABLE' ? 'its database could not be reached' : message
 }
