@@ -1,6 +1,6 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Concordat, outside, type Transaction } from '../../src/exports/concordat.ts'
 import { joining } from '../../src/exports/joining.ts'
@@ -47,7 +47,10 @@ export function testHomes(servers: Servers): void {
       await expect(call({ decideIn })).rejects.toMatchObject(refusal)
       expect(await call({ decideIn, keys: { home, table: `${schema}.concordat_key` } })).toBe(first)
     }
+    const warnings = vi.spyOn(process, 'emitWarning')
+    onTestFinished(() => warnings.mockRestore())
     expect(await call({ decideIn: [home], strict: false })).toBe(first)
+    expect(warnings).toHaveBeenCalledWith(expect.stringContaining('keys.table'), 'ConcordatWarning')
   })
 
   test('a user without privileges on the table is told what to grant', async () => {
