@@ -1,4 +1,4 @@
-// Every private member of Sequelize that a participant uses. Tested with 6.37.
+// Every private member of Sequelize that a participant uses. Tested with 6.37. Handles for messages are read in orm-handles.ts.
 import type { AmbientTransaction } from '../ambient/ambient-transaction.ts'
 import { ambientTransaction } from '../ambient/context.ts'
 import { owningSavepoints } from '../ambient/savepoint-owners.ts'
