@@ -76,6 +76,6 @@ function prepareAfter(statements: readonly driverModule.OwnStatement[]): Prepare
       .then(({ rows: [row] }) => {
         if (row?.branch !== gid) throw new Error(`the transaction of ${gid} has ended before its PREPARE`)
         // Once in each session.
-        return row.place === null ? session.query(CACHE_POSITION) : undefined
+        return row.server ? undefined : session.query(CACHE_POSITION)
       })
 }

@@ -60,7 +60,7 @@ import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
 import { observePgPool, observeSql } from './observe-pool.ts'
 import { examineHelpers } from './ordering/helper-setup.ts'
 import { Helpers } from './ordering/helpers.ts'
-import { closeGate, orderedRules, PostgresOrderedBranch } from './ordering/ordered-branch.ts'
+import { closeGate, PostgresOrderedBranch } from './ordering/ordered-branch.ts'
 import { ambientPgPool } from './pg/ambient-pool.ts'
 import { pgDriver } from './pg/driver.ts'
 import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
@@ -336,7 +336,7 @@ export class PostgresResource<Client> implements Resource<Client> {
       held.pipeline !== undefined
     const opening = defers ? new Opening(resource, held, isolation) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
-    const rules = ordering === undefined ? statements.rules : orderedRules(statements.rules)
+    const rules = ordering === undefined ? statements.rules : statements.orderedRules
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded })
     const branch = postgresBranch({
       gid,

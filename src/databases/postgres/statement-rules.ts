@@ -21,7 +21,7 @@ const BINDING = new RegExp(
   'i',
 )
 
-export function postgresRules(syntax: Syntax): StatementRules {
+function rulesWith(syntax: Syntax): StatementRules {
   return {
     syntax,
     refused: REFUSED,
@@ -36,7 +36,12 @@ export function postgresRules(syntax: Syntax): StatementRules {
   }
 }
 
-export const POSTGRES_STATEMENTS: StatementRules = postgresRules(POSTGRES_SYNTAX)
+export const POSTGRES_STATEMENTS: StatementRules = rulesWith(POSTGRES_SYNTAX)
+const WITH_ESCAPES = rulesWith({ kind: 'postgres', hasBackslashEscapes: true })
+
+export function postgresRules({ hasBackslashEscapes }: Syntax): StatementRules {
+  return hasBackslashEscapes ? WITH_ESCAPES : POSTGRES_STATEMENTS
+}
 
 /** A transaction may have changed the meaning of backslashes, with `standard_conforming_strings`. */
 export function mayHideEnd(text: string): boolean {

@@ -1,4 +1,4 @@
-import type { Run } from './driver.ts'
+import type { Row, Run } from './driver.ts'
 import { firstRowIfAllowed } from './privileges.ts'
 
 // An xid is evidence only on the server that assigned it. After a failover to a standby that lacked the last
@@ -34,13 +34,17 @@ const POSITION = positionAt('pg_current_wal_insert_lsn()')
 export const WITH_POSITION = `, ${POSITION} AS place FROM pg_control_system()`
 
 /**
- * The same at less than a third of the cost, in a session that has run CACHE_POSITION: everything but the LSN is
- * constant for the life of a session. `place` is null in other sessions.
+ * A much cheaper form for a session that has run CACHE_POSITION: everything but the LSN is constant for the life of a session. Pass the
+ * row of either to `cachedPosition`.
  */
-export const WITH_CACHED_POSITION = `, replace(nullif(current_setting('concordat.server', true), ''), '$',
-  pg_current_wal_insert_lsn()::text) AS place`
-export const CACHE_POSITION = `SELECT replace(set_config('concordat.server', ${positionAt(`'$'`)}, false), '$',
-  pg_current_wal_insert_lsn()::text) AS place FROM pg_control_system()`
+export const WITH_CACHED_POSITION = `, current_setting('concordat.server', true) AS server, pg_current_wal_insert_lsn()::text AS lsn`
+export const CACHE_POSITION = `SELECT set_config('concordat.server', ${positionAt(`'$'`)}, false) AS server,
+  pg_current_wal_insert_lsn()::text AS lsn FROM pg_control_system()`
+
+/** Undefined if the session has not run CACHE_POSITION, or was reset since. */
+export function cachedPosition({ server, lsn }: Row = {}): string | undefined {
+  return typeof server === 'string' && server !== '' ? server.replace('$', String(lsn)) : undefined
+}
 
 const RUN = `concat('run ', (extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint)`
 /** The fallback for a server that hides its WAL position. An xid is then evidence only until the server restarts. */

@@ -20,7 +20,6 @@ export interface SenderParts {
 interface Identity {
   readonly xid: string | undefined
   readonly isOurs: boolean
-  readonly place: unknown
 }
 
 /**
@@ -105,11 +104,10 @@ export class BranchSender {
   identify({ rows: [row] }: PostgresResult): Identity {
     // Without its row, a branch that has written would count as read-only.
     assert(row !== undefined, 'the SELECT that identifies a branch has a row')
-    const { xid, branch, place } = row
+    const { xid, branch } = row
     return {
       xid: typeof xid === 'string' ? xid : undefined,
       isOurs: this.marker === '' || branch === this.marker,
-      place,
     }
   }
 

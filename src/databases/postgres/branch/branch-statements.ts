@@ -3,6 +3,7 @@ import { type CommitRow, formatNames, type StatementRules } from '../../sql/inde
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions, IS_OURS } from '../decisions.ts'
 import { literal, type OwnStatement } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
+import { orderedRules } from '../ordering/ordered-branch.ts'
 import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
 import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { postgresRules } from '../statement-rules.ts'
@@ -10,11 +11,12 @@ import { WITH_CACHED_POSITION, WITH_POSITION } from '../wal-position.ts'
 import type { PostgresWitness } from '../witness.ts'
 
 const BRANCH = `current_setting('concordat.branch', true) AS branch`
+const XID = 'pg_current_xact_id_if_assigned()::text AS xid'
+/** Assigns an xid to a branch that wrote nothing, so that it can be prepared and its outcome determined later. */
+const ASSIGNED_XID = 'pg_current_xact_id()::text AS xid'
 
 /** Selects the transaction's `xid`, and the `branch` that it belongs to. */
-export const IDENTIFY: OwnStatement = { text: `SELECT pg_current_xact_id_if_assigned()::text AS xid, ${BRANCH}` }
-/** Assigns an xid to a branch that wrote nothing, so that it can be prepared and its outcome determined later. */
-const IDENTIFY_ASSIGNED = `SELECT pg_current_xact_id()::text AS xid, ${BRANCH}`
+export const IDENTIFY: OwnStatement = { text: `SELECT ${XID}, ${BRANCH}` }
 
 /** As `IDENTIFY`, and whether the database may have foreign tables. Reading that catalog would lock it until the branch ends. */
 export const IDENTIFY_READER: OwnStatement = {
@@ -26,7 +28,7 @@ export const IDENTIFY_READER: OwnStatement = {
  * the locks of all sessions, so it is too slow for every branch.
  */
 export const IDENTIFY_FOREIGN_WRITER: OwnStatement = {
-  text: `${IDENTIFY_ASSIGNED} FROM pg_catalog.pg_lock_status() JOIN pg_catalog.pg_foreign_table ON ftrelid = relation
+  text: `SELECT ${ASSIGNED_XID}, ${BRANCH} FROM pg_catalog.pg_lock_status() JOIN pg_catalog.pg_foreign_table ON ftrelid = relation
     WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'AccessExclusiveLock') LIMIT 1`,
 }
 
@@ -40,10 +42,20 @@ export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
 const FIRE_TRIGGERS: OwnStatement = { text: 'SET CONSTRAINTS ALL IMMEDIATE' }
 const COMMIT: OwnStatement = { text: 'COMMIT' }
 
+/** What to select before a PREPARE. */
+interface PrepareOptions {
+  readonly hasMarker: boolean
+  readonly assignsXid: boolean
+  /** See `SLOTS`. */
+  readonly countsSlots: boolean
+  readonly probes: boolean
+}
+
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
   readonly profile: ServerProfile
   readonly rules: StatementRules
+  readonly orderedRules: StatementRules
   readonly witness: PostgresWitness | undefined
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
@@ -66,24 +78,23 @@ export class BranchStatements {
     this.profile = profile
     this.maySetConfig = profile.maySetConfig
     this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
+    this.orderedRules = orderedRules(this.rules)
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     this.#beforePrepare = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
-    this.#identify = { text: `${IDENTIFY.text}${this.#beforePrepare}` }
+    this.#identify = { text: `SELECT ${XID}${this.#beforePrepare}` }
     this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${literal(profile.role)}` }]
   }
 
   /**
-   * Selects what `IDENTIFY` does and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
+   * Selects the xid and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
    * only it may end it.
-   *
-   * @param countsSlots whether to select `SLOTS` too
    */
-  prepare(gid: Gid, assignsXid: boolean, countsSlots: boolean, probes: boolean): readonly OwnStatement[] {
-    const more = `${countsSlots ? `, ${SLOTS}` : ''}${probes ? `, ${PROBE.beforePrepare}` : ''}`
+  prepare(gid: Gid, { hasMarker, assignsXid, countsSlots, probes }: PrepareOptions): readonly OwnStatement[] {
+    const more = `${hasMarker ? `, ${BRANCH}` : ''}${countsSlots ? `, ${SLOTS}` : ''}${probes ? `, ${PROBE.beforePrepare}` : ''}`
     const identify =
       assignsXid || more !== ''
-        ? { text: `${assignsXid ? IDENTIFY_ASSIGNED : IDENTIFY.text}${more}${this.#beforePrepare}` }
+        ? { text: `SELECT ${assignsXid ? ASSIGNED_XID : XID}${more}${this.#beforePrepare}` }
         : this.#identify
     const witness = this.witness === undefined ? [] : [{ text: this.witness.insertion(gid), isUnnamed: true }]
     return [identify, ...this.#resetRole, ...witness, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }]

@@ -22,7 +22,7 @@ import type { DriverSession, PostgresDriver, PostgresResult } from '../driver.ts
 import { explainPrepare } from '../errors.ts'
 import { evidenceToken, findPrepared } from '../in-doubt.ts'
 import { confirmWait, readDurably, readProbe } from '../standby-wait.ts'
-import { CACHE_POSITION, UNKNOWN_POSITION } from '../wal-position.ts'
+import { CACHE_POSITION, cachedPosition, UNKNOWN_POSITION } from '../wal-position.ts'
 import { BranchSender, type SenderParts } from './branch-sender.ts'
 import { OnePhase } from './one-phase.ts'
 import { endPrepared } from './phase-two.ts'
@@ -171,12 +171,13 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const { cancelledWaits } = held
     const send = () => this.#sendPrepare(held, countsSlots)
     const reply = await withCrashPoints('prepare', this.#sender.gid, access.resource, send)
-    if (countsSlots && reply.rows[0] !== undefined) slots.update(slotsOf(reply.rows[0]))
-    const sync = statements.probes.note(reply.rows[0])
+    const row = reply.rows[0]
+    if (countsSlots && row !== undefined) slots.update(slotsOf(row))
+    const sync = statements.probes.note(row)
     this.#prepared = { session: held, sync }
     const waiting = confirmWait(held, cancelledWaits, sync)
     if (waiting !== undefined) await waiting
-    const { xid, isOurs, place } = this.#sender.identify(reply)
+    const { xid, isOurs } = this.#sender.identify(reply)
     const isPrepared = reply.command.startsWith('PREPARE')
     if (!isOurs) {
       const escaped = aborted(this.#parts.queue.escape())
@@ -187,7 +188,8 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     if (!isPrepared) return aborted(new BranchAbortedError(this.#sender.gid))
     // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can be rolled back.
     if (xid === undefined) return (await this.#dropPrepared(held)) ? READ_ONLY : { kind: 'commit', evidence: undefined }
-    return this.#voteCommit(xid, statements.cachesPosition && place === null ? await cachePosition(held) : place)
+    if (!statements.cachesPosition) return this.#voteCommit(xid, row?.place)
+    return this.#voteCommit(xid, cachedPosition(row) ?? (await cachePosition(held)))
   }
 
   #sendPrepare(held: DriverSession<unknown>, countsSlots: boolean): Promise<PostgresResult> {
@@ -195,7 +197,12 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const sender = this.#sender
     const assignsXid = queue.work.affectsOthers || this.#hasPromisedWitness || ordered !== undefined
     const probes = statements.probes.isDue(held)
-    return sender.send(held, sender.ending(statements.prepare(sender.gid, assignsXid, countsSlots, probes)))
+    return sender.send(
+      held,
+      sender.ending(
+        statements.prepare(sender.gid, { hasMarker: sender.marker !== '', assignsXid, countsSlots, probes }),
+      ),
+    )
   }
 
   #voteCommit(xid: string, place: unknown): PrepareResult {
@@ -211,9 +218,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 }
 
 /** Runs for the first branch of a session. The branch is already prepared, so an error here must not abort it. */
-async function cachePosition(held: DriverSession<unknown>): Promise<unknown> {
+async function cachePosition(held: DriverSession<unknown>): Promise<string> {
   const reply = await held.run(CACHE_POSITION).catch(() => undefined)
-  return reply?.rows[0]?.place ?? UNKNOWN_POSITION
+  return cachedPosition(reply?.rows[0]) ?? UNKNOWN_POSITION
 }
 
 function aborted(cause: Error): PrepareResult {
