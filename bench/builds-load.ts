@@ -8,8 +8,21 @@ import type * as adapter from '../src/exports/postgres.ts'
 import { credit, debit, driveAccounts, MARIADB_CREDIT, openPool } from './lib/accounts.ts'
 import { perSecondOf } from './lib/samples.ts'
 
-/** `single` is no transfer: it has a deciding database, and only debits an account there. */
-export type Mode = 'deciding' | 'embedded' | 'fleet' | 'single'
+/** `single` is no transfer: it has a deciding database, and only debits an account there. `orm` first reads the account five times. */
+export type Mode = 'deciding' | 'embedded' | 'fleet' | 'single' | 'orm'
+
+const ORM_READS = 5
+
+/** TypeORM's select list for an entity with 30 columns. */
+const ORM_COLUMNS = Array.from({ length: 30 }, (_, index) => `"Account"."balance" AS "Account_column_${index}"`)
+
+/** As in an ORM, each call builds a new string. */
+function ormRead(account: number): ReturnType<typeof debit> {
+  return {
+    text: `SELECT ${ORM_COLUMNS.join(', ')} FROM "accounts" "Account" WHERE "Account"."id" = $1`,
+    values: [account],
+  }
+}
 
 interface BuildOptions {
   /** A built clone or an installed package. */
@@ -50,7 +63,8 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
       : new Concordat(mode === 'fleet' ? { coordinators } : { decideIn: left, resources, create: true })
   const transfer = (account: number): Promise<void> =>
     concordat.transaction(async () => {
-      await Promise.all([left.query(debit(account)), mode !== 'single' && right.credit(account)])
+      if (mode === 'orm') for (let count = 0; count < ORM_READS; count++) await left.query(ormRead(account))
+      await Promise.all([left.query(debit(account)), mode !== 'single' && mode !== 'orm' && right.credit(account)])
     })
   return {
     rate: async (callers: number, seconds: number): Promise<number> =>

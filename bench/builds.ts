@@ -22,7 +22,7 @@ Ratios are medians over the rounds, relative to the first build, with 95% interv
 percent, so each build has --processes of them, and each makes --warm-up transactions first. --seconds is the total measuring time, so
 filters narrow the intervals. The fleet runs this clone.
 Transfers go from one PostgreSQL server to another, or with --mariadb to a MariaDB server.
-The further mode "single" measures a transaction with one statement in one database.
+The further mode "single" measures a transaction with one statement in one database, and "orm" adds five long queries to it.
 The variable DRIVER=postgres selects postgres.js instead of pg.
 
 --without compares this clone with builds that each lack one optimization. --write then updates the table in docs/reference/benchmarks.md.
@@ -53,7 +53,12 @@ const areCounts = [...levels, Number(values.seconds), processes, warmUpCount].ev
 const ids = values.without?.split(',') ?? []
 const removed = OPTIMIZATIONS.filter(({ id }) => values.without === 'all' || ids.includes(id))
 const areIds = values.without === 'all' || (removed.length === ids.length && !values.write)
-if (values.help || !areCounts || !areIds || !modes.every((mode) => mode === 'single' || MODES.includes(mode))) {
+if (
+  values.help ||
+  !areCounts ||
+  !areIds ||
+  !modes.every((mode) => mode === 'single' || mode === 'orm' || MODES.includes(mode))
+) {
   console.error(HELP)
   process.exit(values.help ? 0 : 2)
 }

@@ -14,7 +14,11 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'hidden',
     check: 'left-prepared',
     edits: [
-      edit(`${SQL}/branch-work.ts`, 'splitStatements(text, syntax)', 'splitStatements(text, syntax).slice(0, 1)'),
+      edit(
+        `${SQL}/text/statement-effects.ts`,
+        'splitStatements(text, syntax)',
+        'splitStatements(text, syntax).slice(0, 1)',
+      ),
     ],
   },
   {
@@ -22,7 +26,7 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'beside',
     check: 'needless-abort',
-    edits: [edit(`${SQL}/split-statements.ts`, 'COMMENT_DELIMITER[kind]', 'COMMENT_DELIMITER.mysql')],
+    edits: [edit(`${SQL}/text/split-statements.ts`, 'COMMENT_DELIMITER[kind]', 'COMMENT_DELIMITER.mysql')],
   },
   {
     name: "a COMMIT that only the server's reply shows",

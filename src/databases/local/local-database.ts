@@ -105,8 +105,13 @@ export class LocalDatabase<Client> {
     work: (transaction: LocalTransaction<Client>) => Promise<LocalEnd<T>>,
   ): Promise<T> {
     const { session } = lease
-    const rules = { ...this.#driver.rules, ...(session.syntax && { syntax: session.syntax }) }
-    const queue = new StatementQueue({ gid, resource: this.#name, rules, clock: this.#clock })
+    const queue = new StatementQueue({
+      gid,
+      resource: this.#name,
+      rules: this.#driver.rules,
+      syntax: session.syntax,
+      clock: this.#clock,
+    })
     await this.#resultOf(session.begin(gid, limitMs))
     let end: LocalEnd<T>
     try {

@@ -288,10 +288,8 @@ export class MysqlResource<Client> implements Resource<Client> {
       const { resource, clock } = this.#access
       const isSerializable = server.isSerializable(isolation)
       const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined })
-      const observe = (text: string | undefined): void => locks.observe(text)
-      // V8 creates new hidden classes for each literal that adds properties after a spread.
-      const rules = { syntax: held.syntax, observe, ...MYSQL_STATEMENTS }
-      const queue = new StatementQueue({ gid, resource, rules, clock })
+      const queue = new StatementQueue({ gid, resource, rules: MYSQL_STATEMENTS, syntax: held.syntax, clock })
+      queue.observe((text) => locks.observe(text))
       return mysqlBranch({
         gid,
         identity,

@@ -4,31 +4,10 @@ import { SavepointOwners } from './ambient/savepoint-owners.ts'
 import { nextSavepoint, type Savepoint, type SavepointEvent } from './ambient/savepoints.ts'
 import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from './errors.ts'
 import { sayRetryable } from './retryable.ts'
-import { type Syntax, splitStatements } from './split-statements.ts'
-import { BLANK, LEADING, markStarts, START } from './sql-text.ts'
+import type { Syntax } from './text/split-statements.ts'
+import { LEADING } from './text/sql-text.ts'
+import { effectsOf, type StatementRules, statementsIn } from './text/statement-effects.ts'
 import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-state.ts'
-
-/** How to classify the statements of one kind of database. */
-export interface StatementRules {
-  /** Without it, only the first statement of a string is checked. */
-  readonly syntax?: Syntax
-  /** Matches the beginning of statements that would end the transaction. */
-  readonly refused: RegExp
-  /** Matches statements that may affect other sessions without writing anything; see `affectsOthers`. */
-  readonly binding?: RegExp | undefined
-  /** Matches statements that change the session only in this database; see `changesSession`. */
-  readonly changing?: RegExp | undefined
-  /** Whether the command tags show that a statement has ended the transaction, although its SQL was not refused. */
-  readonly showsEnd?: (commands: readonly string[], text: string | undefined) => boolean
-  /** Matches statements after which the server may read SQL in another way than `syntax` says. */
-  readonly changesSyntax?: RegExp
-  /** Whether the SQL ends the transaction in any of those ways. */
-  readonly mayHideEnd?: (text: string) => boolean
-  /** Called with each statement before it is sent. */
-  readonly observe?: ((text: string | undefined) => void) | undefined
-  /** Whether rolling back to a savepoint undoes all effects of this error. Default: true. */
-  readonly isRecoverable?: ((error: Error) => boolean) | undefined
-}
 
 /**
  * Command tags of statements that write only through functions, or not at all. The database is asked whether they
@@ -45,30 +24,10 @@ const SET = new RegExp(`\\bsavepoint(?<!\\b(?:to|release)\\s+savepoint)\\s+${NAM
 const RELEASE = new RegExp(`\\brelease\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 const ROLLBACK_TO = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 
-/**
- * Statements whose effect outlives the transaction: settings and variables of the session, its temporary tables, locks
- * and subscriptions, the database and the user that it works as. PostgreSQL's `SET LOCAL` and `set_config(…, true)` end
- * with the transaction.
- *
- * In PostgreSQL the settings of a prepared transaction persist even if it is rolled back; in MySQL, those of every
- * transaction do.
- */
-const CHANGES = new RegExp(
-  [
-    String.raw`(?:${START}|\b(?:begin|then|else|loop)\s+)set\b(?!${BLANK}(?:local|transaction|constraints|global|persist|statement)\b)`,
-    String.raw`${START}(?:reset|listen|use|prepare|load|update\s+(?:pg_catalog\.)?pg_settings)\b`,
-    String.raw`\bset_config\s*\((?![^()]*,\s*true\s*\))`,
-    String.raw`\b(?:pg_(?:try_)?advisory_lock(?:_shared)?|get_lock)\s*\(`,
-    String.raw`\b(?:create(?:\s+or\s+replace)?|into)\s+(?:(?:local|global)\s+)?temp(?:orary)?\s(?!(?:(?!\btemp(?:orary)?\s)[\s\S])*\bon\s+commit\s+drop\b)`,
-    String.raw`\bwith\s+hold\b`,
-    String.raw`@\S{1,80}\s*:=|\binto\s*@`,
-  ].join('|'),
-  'i',
-)
-
 /** Tracks what the application's statements did in a branch, as far as their SQL and results show. */
 export class BranchWork {
   readonly #rules: StatementRules
+  readonly #syntax: Syntax | undefined
   readonly #waitingSenders: () => readonly unknown[]
   #state: WorkState = SOUND
   #mayHaveWritten = false
@@ -87,7 +46,8 @@ export class BranchWork {
   owners: SavepointOwners | undefined
 
   /** @param waitingSenders see `SavepointOwners` */
-  constructor(rules: StatementRules, waitingSenders: () => readonly unknown[] = () => []) {
+  constructor(rules: StatementRules, waitingSenders: () => readonly unknown[] = () => [], syntax = rules.syntax) {
+    this.#syntax = syntax
     this.#waitingSenders = waitingSenders
     this.#rules = rules
   }
@@ -126,13 +86,15 @@ export class BranchWork {
    * @returns the keyword that forbids sending it, if any
    */
   forbids(text: string | undefined): string | undefined {
-    this.#rules.observe?.(text)
-    const { binding, changing } = this.#rules
-    if (binding !== undefined) this.#affectsOthers ||= text === undefined || binding.test(text)
-    if (text === undefined) return undefined
-    this.#changesSession ||= changesSession(text, changing)
-    this.#changesSyntax ||= this.#rules.changesSyntax?.test(text) === true
-    return this.endingIn(text)
+    if (text === undefined) {
+      this.#affectsOthers ||= this.#rules.binding !== undefined
+      return undefined
+    }
+    const effects = effectsOf(text, this.#rules, this.#syntax)
+    this.#affectsOthers ||= effects.affectsOthers
+    this.#changesSession ||= effects.changesSession
+    this.#changesSyntax ||= effects.changesSyntax
+    return effects.ending
   }
 
   /** Whether SQL that was not refused may have ended the transaction. */
@@ -142,11 +104,7 @@ export class BranchWork {
 
   /** The keyword of the first statement that would end the transaction. */
   endingIn(text: string): string | undefined {
-    for (const statement of this.#split(text)) {
-      const match = this.#rules.refused.exec(statement)
-      if (match !== null) return match[1]?.toUpperCase() ?? 'this statement'
-    }
-    return undefined
+    return effectsOf(text, this.#rules, this.#syntax).ending
   }
 
   /**
@@ -161,7 +119,7 @@ export class BranchWork {
     this.#apply(savepointEvent(text))
     if (isOfScope) return
     const hasParallelWork = ambientTransaction()?.hasParallelWork?.() === true
-    for (const statement of this.#split(text)) {
+    for (const statement of statementsIn(text, this.#syntax)) {
       const verb = SAVEPOINT_STATEMENT.exec(statement)?.groups?.verb?.toLowerCase()
       if (verb === undefined) continue
       const kind = verb === 'rollback' ? 'rollbackTo' : (verb as 'savepoint' | 'release')
@@ -187,11 +145,6 @@ export class BranchWork {
     this.#apply({ kind: 'escape', cause })
   }
 
-  #split(text: string): readonly string[] {
-    const { syntax } = this.#rules
-    return syntax === undefined ? [text] : splitStatements(text, syntax)
-  }
-
   #apply(event: WorkEvent): void {
     this.#state = nextWorkState(this.#state, event)
   }
@@ -203,16 +156,6 @@ export function savepointEvent(text: string): SavepointEvent {
   if (to !== undefined && (to !== set || text.search(ROLLBACK_TO) < text.search(SET)))
     return { kind: 'rollbackTo', name: to }
   return set === undefined ? { kind: 'release', name: nameIn(RELEASE, text) ?? '' } : { kind: 'savepoint', name: set }
-}
-
-/**
- * Whether SQL may change its session for the next user. A function that does so inside is not seen.
- *
- * @param changing see `StatementRules`
- */
-export function changesSession(text: string, changing?: RegExp): boolean {
-  const marked = markStarts(text)
-  return CHANGES.test(marked) || changing?.test(marked) === true
 }
 
 /** Quotes and case are ignored. If two names differ only in these, a branch may abort unnecessarily. */

@@ -2,7 +2,7 @@ import { assert, type Clock, type Gid, systemClock, type Timer } from '../../bas
 import { ambientTransaction } from './ambient/context.ts'
 import { forgetResponse, noteResponse } from './ambient/savepoints.ts'
 import { WaitingList } from './ambient/waiting-list.ts'
-import { BranchWork, type StatementRules, savepointEvent } from './branch-work.ts'
+import { BranchWork, savepointEvent } from './branch-work.ts'
 import { attachCallSite } from './call-sites.ts'
 import {
   BranchEndedError,
@@ -11,7 +11,9 @@ import {
   NestedTransactionOpenError,
   UnsafeCallError,
 } from './errors.ts'
-import { isPlainRead } from './sql-text.ts'
+import type { Syntax } from './text/split-statements.ts'
+import { isPlainRead } from './text/sql-text.ts'
+import type { StatementRules } from './text/statement-effects.ts'
 
 /** How long a statement waits for another sender's nested transaction while that is idle, in ms. */
 export const NESTED_WAIT_MS = 5_000
@@ -73,6 +75,8 @@ interface QueueParts {
   /** The name of the database, for error messages. */
   readonly resource: string
   readonly rules: StatementRules
+  /** Replaces that of `rules`. The driver may update it when the session's mode changes. */
+  readonly syntax?: Syntax | undefined
   readonly clock?: Clock
   readonly opening?: DeferredOpening | undefined
   /** Whether the server has reported the end of the branch's transaction. */
@@ -112,7 +116,8 @@ export class StatementQueue {
   constructor(parts: QueueParts) {
     const { gid, resource, rules, clock = systemClock } = parts
     this.gid = gid
-    this.work = new BranchWork(rules, () => this.#waiting?.list(this.#admitted()).map(({ sender }) => sender) ?? [])
+    const waitingSenders = () => this.#waiting?.list(this.#admitted()).map(({ sender }) => sender) ?? []
+    this.work = new BranchWork(rules, waitingSenders, parts.syntax)
     this.resource = resource
     this.#clock = clock
     this.#parts = parts

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { BranchStatementRefusedError } from '../errors.ts'
-import type { Syntax } from '../split-statements.ts'
+import type { Syntax } from '../text/split-statements.ts'
 import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
 import { ambientTransaction } from './context.ts'
 import { refuseLateHelper, refuseLateWork } from './late-work.ts'

@@ -1,5 +1,5 @@
 import { UnsafeCallError } from '../errors.ts'
-import { LEADING } from '../sql-text.ts'
+import { LEADING } from '../text/sql-text.ts'
 import { warnOnce } from '../warn-once.ts'
 
 const CERTAIN_WRITE = new RegExp(String.raw`${LEADING}(?:insert|update|delete|replace|merge)\b`, 'i')

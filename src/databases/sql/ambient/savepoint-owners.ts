@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { UnsafeCallError } from '../errors.ts'
-import { isPlainRead } from '../sql-text.ts'
+import { isPlainRead } from '../text/sql-text.ts'
 import { warnOnce } from '../warn-once.ts'
 import { ambientTransaction } from './context.ts'
 import type { SavepointEvent } from './savepoints.ts'

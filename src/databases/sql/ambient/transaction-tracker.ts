@@ -1,5 +1,5 @@
 import type { Txid } from '../../../base/index.ts'
-import { POSTGRES_SYNTAX, type Syntax, splitStatements } from '../split-statements.ts'
+import { POSTGRES_SYNTAX, type Syntax, splitStatements } from '../text/split-statements.ts'
 import type { Method } from './proxies.ts'
 
 const BEGINS = /^(?:begin(?!\s+not\b)|start\s+transaction|xa\s+(?:start|begin))\b/i

@@ -1,12 +1,13 @@
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { amount, SEED } from '../../../lab/support/base/extent.ts'
-import { MYSQL_STATEMENTS } from '../mysql/branch.ts'
-import { PostgresSettings } from '../postgres/local-settings.ts'
-import { POSTGRES_STATEMENTS } from '../postgres/statement-rules.ts'
-import { changesSession, savepointEvent } from './branch-work.ts'
+import { amount, SEED } from '../../../../lab/support/base/extent.ts'
+import { MYSQL_STATEMENTS } from '../../mysql/branch.ts'
+import { PostgresSettings } from '../../postgres/local-settings.ts'
+import { POSTGRES_STATEMENTS } from '../../postgres/statement-rules.ts'
+import { savepointEvent } from '../branch-work.ts'
 import { isPlainRead, LEADING, markStarts, START, statementHead } from './sql-text.ts'
+import { changesSession } from './statement-effects.ts'
 
 test('a statement is shown up to the first thing that may be a value', () => {
   expect(statementHead("update seats set taken_by = 'Ann' where id = 7")).toBe('update seats set taken_by = …')
