@@ -90,7 +90,7 @@ export function gatewayOpenApi(): object {
         }),
       },
       '/v1/transactions/{txid}/outcome': {
-        post: inTransaction('outcome', 'Asks for the outcome, and aborts what no coordinator has heard of', undefined, {
+        post: inTransaction('outcome', 'Asks for the outcome, and presumes an abort where that is safe', undefined, {
           '200': answer('State', 'The outcome.'),
           ...UNKNOWN,
         }),

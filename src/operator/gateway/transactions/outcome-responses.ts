@@ -1,6 +1,6 @@
 import type { Txid } from '../../../base/index.ts'
 import type { AbortReason, Knowledge, Outcome, Reply } from '../../../protocol/index.ts'
-import { resourceOfJoined } from '../../../protocol/index.ts'
+import { refusal, resourceOfJoined } from '../../../protocol/index.ts'
 import { type GatewayResponse, json } from '../http/response.ts'
 
 type Aborted = Extract<Outcome, { kind: 'aborted' }>
@@ -60,6 +60,7 @@ function abortedBody(txid: Txid, { reason, participant }: Aborted): object {
 
 /** The outcome is unknown: an earlier attempt may have been decided, whatever happened to this one. */
 function unknown(txid: Txid, reply: Reply): GatewayResponse {
+  if (reply.kind === 'outcome' && reply.outcome.kind === 'forgotten') return unknown(txid, refusal('TXN_TOO_OLD'))
   const { code, message, retryable } =
     reply.kind === 'refused'
       ? reply

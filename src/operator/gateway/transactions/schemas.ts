@@ -89,7 +89,7 @@ const reason = z.enum(['votedAbort', 'deadline', 'requested', 'presumed', 'unrea
 
 export const committedResponse = z
   .object({ txid: txidText, outcome: committed })
-  .meta({ description: 'Committed, on a majority of the coordinators’ disks.' })
+  .meta({ description: 'Committed. The decision is durable.' })
 
 export const abortedResponse = z
   .object({
@@ -111,7 +111,10 @@ export const unknownResponse = z
     retryable: z.boolean().describe('Repeat the same request. It has the same effect once.'),
     message: z.string(),
   })
-  .meta({ description: 'Committed or aborted: no coordinator could tell in time. Touch nothing, and ask again.' })
+  .meta({
+    description:
+      'Committed or aborted: no coordinator could tell. Leave the branches alone, and ask again if retryable is true.',
+  })
 
 export const stateResponse = z
   .object({
@@ -160,4 +163,4 @@ export const doneResponse = z.object({ message: z.string() }).meta({ description
 
 export const problemSchema = z
   .object({ code: z.string(), message: z.string(), retryable: z.boolean() })
-  .meta({ description: 'Nothing was done.' })
+  .meta({ description: 'The request was not completed. With status 202 or 5xx, it may still take effect.' })
