@@ -10,7 +10,7 @@ export const DEFAULT_DECISION_TABLE = 'concordat_decision'
 export interface DecidingDatabaseOptions extends CommonOptions {
   /**
    * The deciding database. It commits its share of a transaction together with the decision, so it needs no PREPARE. With a list of SQL
-   * databases, such as shards, each transaction is decided by one that it uses anyway.
+   * databases, such as shards, each transaction is decided by one of them, if possible by one that it uses anyway.
    */
   readonly decideIn: AnyResource<unknown> | readonly AnyResource<unknown>[]
   /**

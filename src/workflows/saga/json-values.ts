@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { SagaValueError } from './errors.ts'
 
 /** The type of a value after a JSON round trip: a `Date` is a string, a `Map` is empty, and functions are gone. */
@@ -42,6 +43,11 @@ export function toStoredJson(value: unknown, what: string): string {
 /** The inverse of `toStoredJson`. An empty string means `undefined`. */
 export function fromStoredJson(text: string): unknown {
   return text === '' ? undefined : JSON.parse(text)
+}
+
+/** Ignores the order of keys. */
+export function isSameJson(a: string, b: string): boolean {
+  return isDeepStrictEqual(fromStoredJson(a), fromStoredJson(b))
 }
 
 /** Whether a receipt's `result` is a JSON value rather than the reason for a refusal. */

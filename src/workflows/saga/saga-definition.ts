@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util'
 import { awake, type Clock, ConcordatError, InvalidOptionsError, sleep, waitAtMost } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
@@ -17,7 +16,7 @@ import { FUNCTION, KEYS_NOTE, type Note, rowOf, stepNoteIn, VERSION_NOTE } from 
 import { assertSameId, type SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
 import { MISSING_TABLE_CODES } from './journal/tables.ts'
-import { checkId, checkName, fromStoredJson, type Stored, toStoredJson, wellFormed } from './json-values.ts'
+import { checkId, checkName, fromStoredJson, isSameJson, type Stored, toStoredJson, wellFormed } from './json-values.ts'
 import type { OverrideAuthor, StepOverride } from './operator-tools/step-override.ts'
 import { applyOverride } from './operator-tools/step-override.ts'
 import { restoreRefusal } from './replay/stored-error.ts'
@@ -218,7 +217,7 @@ export class SagaDefinition<Input, Result> {
     if (row === undefined || row.input === text) return undefined
     // Compare by value: an input that was read from a jsonb column, for example, may have its fields in a different
     // order.
-    if (isDeepStrictEqual(fromStoredJson(row.input), fromStoredJson(text))) return undefined
+    if (isSameJson(row.input, text)) return undefined
     const message = `${this.name} ${JSON.stringify(row.id)} was begun with another input. Use a different id for different work`
     throw new SagaOtherInputError(message)
   }

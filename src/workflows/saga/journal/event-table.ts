@@ -1,5 +1,6 @@
 import { frequent, type Send } from '../../../databases/sql/index.ts'
 import { NotWritten } from '../errors.ts'
+import { isSameJson } from '../json-values.ts'
 import type { Note } from './notes.ts'
 import { type EventRow, eventOf, type Owned } from './saga-rows.ts'
 import { type SagaTables, WAKE } from './tables.ts'
@@ -107,10 +108,10 @@ export class EventTable {
     return (await send(text, name, id, event, data)).count === 1
   }
 
-  /** Whether the event was resolved with exactly this data. */
+  /** Whether the event was resolved with equal data. */
   async has(send: Send, name: string, id: string, event: string, data: string): Promise<boolean> {
     const [row] = await this.#find(send, name, id, 'AND event = ?', event)
-    return row?.state === 'told' && row.data === data
+    return row?.state === 'told' && isSameJson(row.data, data)
   }
 
   /** The events and the notes of a saga. */

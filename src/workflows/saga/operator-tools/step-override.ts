@@ -41,7 +41,7 @@ export function planOverride(
   }
   if (saga.hasDiverged === true) {
     throw new SagaOverrideError(
-      `${what} is stuck because its code does not match its steps; deploy code that does, or cancel it`,
+      `${what} is not stuck in a compensation or confirmation, so no step can be overridden; fix the problem that it reports, or cancel it`,
     )
   }
   const { hasReturned } = saga

@@ -177,6 +177,15 @@ eachDriver()('sagas in ordinary application code over $driver', ({ open }) => {
     expect(await order.run('1', {})).toBe(10)
   })
 
+  test('a repeated event is accepted if only the order of its keys differs', async () => {
+    const trips = application.start()
+    const order = trips.define('reordered', (saga, _: object) => saga.event('paid'))
+    await trips.open()
+    expect(await order.tell('1', 'paid', { amount: 10, by: 'card' })).toBe(true)
+    expect(await order.tell('1', 'paid', { by: 'card', amount: 10 })).toBe(true)
+    expect(await order.tell('1', 'paid', { by: 'card', amount: 11 })).toBe(false)
+  })
+
   test('a callback that outlives its transaction neither begins nor tells a saga', async () => {
     const saga = await deploy('late', () => {})
     let late: Promise<PromiseSettledResult<boolean>[]> | undefined
