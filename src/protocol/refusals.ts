@@ -12,7 +12,7 @@ const MESSAGES: Record<RefusalCode, string> = {
     'only the space reserved for decisions is left on the coordinator’s disk, so nothing was done; free space, then repeat the request',
   WRONG_CLUSTER: 'the request names another cluster, so nothing was done; check which coordinators the client talks to',
   TXN_TOO_OLD:
-    'the txid is older than what the coordinators remember, so it cannot be committed any more; begin a new transaction',
+    'the txid is older than what the coordinators remember. An earlier request may have committed it, so check that before you begin a new transaction',
   TXN_TOO_NEW:
     'the txid is too far ahead of this coordinator’s clock, so nothing was done; correct the clocks, then begin a new transaction',
   TXN_FOREIGN:

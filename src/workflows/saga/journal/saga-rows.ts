@@ -27,7 +27,7 @@ export interface SagaRow {
   readonly result: string
   /** Whether its function has returned `result`. From then on the saga can't compensate. */
   readonly hasReturned: boolean
-  /** Whether it is stuck because its code does not match its history. */
+  /** Whether its function was stopped: its code does not match its history, it makes no progress, or a step has escaped. */
   readonly hasDiverged: boolean
   /** Why it compensates or is stuck. */
   readonly problem: string | undefined

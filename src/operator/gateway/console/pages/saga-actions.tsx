@@ -23,7 +23,7 @@ export function Retry({ target, saga }: Props) {
     <>
       <p class="quiet">
         {saga.hasDiverged
-          ? 'Deploy code that matches its steps. It then continues by itself within a minute, or at once if you retry it.'
+          ? 'Fix the problem that it reports, then retry. If its code has changed, deploy code that matches its steps.'
           : 'Fix the cause, then retry. A running process of the application continues the saga.'}{' '}
         {saga.hasDiverged && <ManualLink text="Changing the code" path="guides/sagas.md#changing-the-code" />}
       </p>
