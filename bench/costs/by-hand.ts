@@ -12,15 +12,13 @@ import type { Shared, Transfers } from './rows.ts'
 
 const { openingSql } = await builtFile<typeof openingModule>('databases/postgres/branch/opening')
 const { PgPipeline } = await builtFile<typeof pipelineModule>('databases/postgres/pg/pipeline')
-const { CACHE_POSITION, WITH_CACHED_POSITION } = await builtFile<typeof positionModule>(
-  'databases/postgres/wal-position',
-)
+const { WITH_LSN } = await builtFile<typeof positionModule>('databases/postgres/wal-position')
 const { writeBatch } = await built<typeof sqlModule>('databases/sql')
 
 // The statements that src/databases/postgres/branch/branch-statements.ts sends with PREPARE.
 const MARKER = { text: `SELECT current_setting('concordat.branch', true) AS branch` }
 const IDENTIFY = `${MARKER.text}, pg_current_xact_id_if_assigned()::text AS xid`
-const EVIDENCE = { text: `${IDENTIFY}${WITH_CACHED_POSITION}` }
+const EVIDENCE = { text: `${IDENTIFY}${WITH_LSN}` }
 const WITH_ROLE_RESET = [EVIDENCE, { text: 'SET CONSTRAINTS ALL IMMEDIATE' }, { text: `SET LOCAL role = 'none'` }]
 
 type Prepare = (session: pg.PoolClient, gid: Gid) => Promise<unknown>
@@ -75,7 +73,5 @@ function prepareAfter(statements: readonly driverModule.OwnStatement[]): Prepare
       .run([...statements, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }])
       .then(({ rows: [row] }) => {
         if (row?.branch !== gid) throw new Error(`the transaction of ${gid} has ended before its PREPARE`)
-        // Once in each session.
-        return row.server ? undefined : session.query(CACHE_POSITION)
       })
 }

@@ -44,6 +44,8 @@ export interface DriverSession<Client> extends ApplicationSession {
   /** The application's client in that transaction. */
   guarded(lendable: Lendable): Client
   readonly run: Run
+  /** The same object for as long as the connection stays open, across its uses. Undefined if the driver has not told yet. */
+  readonly backend: object | undefined
   /** How often the connection was warned of a cancelled wait for a standby. Undefined if the driver hides warnings. */
   readonly cancelledWaits: number | undefined
   /** Whether `discard` can stop a running statement. */

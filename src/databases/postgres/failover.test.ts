@@ -1,4 +1,6 @@
 import pg from 'pg'
+import postgresJs from 'postgres'
+import postgresJs4 from 'postgres-4'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
 import { standbyOf } from '../../../lab/support/databases/standby.ts'
@@ -42,7 +44,7 @@ async function commitOne(user = 'postgres', witness = true): Promise<Done> {
 async function commitIn(flights: ReturnType<typeof postgres<pg.Pool>>): Promise<Done> {
   const identity = newIdentity()
   const branch = await flights.begin(identity)
-  await branch.session.query('INSERT INTO t VALUES (1)')
+  await branch.session[('unsafe' in branch.session ? 'unsafe' : 'query') as 'query']('INSERT INTO t VALUES (1)')
   const vote = await branch.prepare()
   expect(await branch.commit()).toEqual({ kind: 'done' })
   return { identity, token: vote.kind === 'commit' ? vote.evidence : undefined }
@@ -79,6 +81,24 @@ test.each([
   expect(await inDoubt.witnesses?.missing([there!, gone!], '')).toEqual([gone])
   await inDoubt.forgetEvidence(kept.identity.cluster, Date.now() + 1_000)
   expect(await inDoubt.witnesses?.missing([there!], ''), 'old rows go').toEqual([there])
+})
+
+test.each([
+  ['pg', () => new pg.Pool({ connectionString: server.url(), max: 1 }).on('error', () => {})],
+  ['postgres.js 3', () => postgresJs(server.url(), { max: 1 })],
+  ['postgres.js 4', () => postgresJs4(server.url(), { max: 1 })],
+])('a pool of %s that outlives a failover records the position of the new server', async (_driver, open) => {
+  await sql('DROP TABLE IF EXISTS t; CREATE TABLE t (n int)')
+  const data = (await sql("SELECT current_setting('data_directory') AS data")).rows[0].data
+  const goOnWithCopy = await standbyOf(server, data)
+  const pool = open()
+  onTestFinished(() => pool.end())
+  const flights = postgres(pool as pg.Pool, { name: 'flights', witness: false })
+  const lost = [await commitIn(flights), await commitIn(flights)]
+  await goOnWithCopy('takesOver')
+  const kept = [await commitIn(flights), await commitIn(flights)]
+  for (const branch of lost) expect(await evidenceOf(branch, 'postgres')).toBe('none')
+  for (const branch of kept) expect(await evidenceOf(branch, 'postgres')).toBe('committed')
 })
 
 test('where the server hides its place, a number proves something only while the server runs', async () => {

@@ -140,9 +140,10 @@ describe('a pipelined branch', () => {
   test('belongs to that user also where set_config is revoked', async () => {
     await admin.query('REVOKE EXECUTE ON FUNCTION set_config FROM public')
     onTestFinished(async () => void (await admin.query('GRANT EXECUTE ON FUNCTION set_config TO public')))
-    const { branch } = await afterFirstBranch("SELECT become('tenant')")
+    const { branch, vote } = await afterFirstBranch("SELECT become('tenant')")
     expect(await all('SELECT owner FROM pg_prepared_xacts')).toEqual(['app'])
     await branch.abort()
+    expect(vote, 'with its WAL position').toMatchObject({ evidence: expect.stringMatching(/^\d+@\d+ /) })
   })
 
   test('still prepares after set_config is revoked from a running application', async () => {

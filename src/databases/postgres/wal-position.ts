@@ -1,4 +1,5 @@
-import type { Row, Run } from './driver.ts'
+import { hasServerSessionId } from '../sql/index.ts'
+import type { DriverSession, Run } from './driver.ts'
 import { firstRowIfAllowed } from './privileges.ts'
 
 // An xid is evidence only on the server that assigned it. After a failover to a standby that lacked the last
@@ -26,24 +27,32 @@ export interface ServerHistory extends WalPosition {
   readonly checkpoint: { readonly timeline: string; readonly previousTimeline: string; readonly position: bigint }
 }
 
-const positionAt = (position: string): string => `concat_ws(' ', system_identifier,
-  left(pg_walfile_name(pg_current_wal_insert_lsn()), 8), ${position}, (extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint)`
-const POSITION = positionAt('pg_current_wal_insert_lsn()')
+const POSITION = `concat_ws(' ', system_identifier, left(pg_walfile_name(pg_current_wal_insert_lsn()), 8),
+  pg_current_wal_insert_lsn(), (extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint)`
 
 /** Continues a SELECT list with the server's WAL position, as column `place`. */
 export const WITH_POSITION = `, ${POSITION} AS place FROM pg_control_system()`
 
-/**
- * A much cheaper form for a session that has run CACHE_POSITION: everything but the LSN is constant for the life of a session. Pass the
- * row of either to `cachedPosition`.
- */
-export const WITH_CACHED_POSITION = `, current_setting('concordat.server', true) AS server, pg_current_wal_insert_lsn()::text AS lsn`
-export const CACHE_POSITION = `SELECT set_config('concordat.server', ${positionAt(`'$'`)}, false) AS server,
-  pg_current_wal_insert_lsn()::text AS lsn FROM pg_control_system()`
+/** A much cheaper form, for `cachedPosition`. The rest of a position is constant once a backend can write. */
+export const WITH_LSN = ', pg_current_wal_insert_lsn()::text AS lsn'
 
-/** Undefined if the session has not run CACHE_POSITION, or was reset since. */
-export function cachedPosition({ server, lsn }: Row = {}): string | undefined {
-  return typeof server === 'string' && server !== '' ? server.replace('$', String(lsn)) : undefined
+/** By `DriverSession.backend`. */
+const positions = new WeakMap<object, WalPosition>()
+
+/** Undefined until `readPosition` has run in the session's backend. */
+export function cachedPosition({ backend }: DriverSession<unknown>, lsn: unknown): string | undefined {
+  const known = backend && positions.get(backend)
+  return known && `${known.system} ${known.timeline} ${String(lsn)} ${known.run}`
+}
+
+/** It follows a PREPARE, so an error must not abort the branch. Behind a proxy, another server might answer. */
+export async function readPosition(session: DriverSession<unknown>): Promise<string> {
+  const reply = await session.run(`SELECT pg_backend_pid() AS id${WITH_POSITION}`).catch(() => undefined)
+  const { id, place } = reply?.rows[0] ?? {}
+  const position = parsePosition(String(place))
+  if (position === undefined || !hasServerSessionId(session, id)) return UNKNOWN_POSITION
+  if (session.backend !== undefined) positions.set(session.backend, position)
+  return String(place)
 }
 
 const RUN = `concat('run ', (extract(epoch FROM pg_postmaster_start_time()) * 1000)::bigint)`
@@ -51,7 +60,7 @@ const RUN = `concat('run ', (extract(epoch FROM pg_postmaster_start_time()) * 10
 export const WITH_START_TIME = `, ${RUN} AS place`
 
 /** A position that proves nothing. */
-export const UNKNOWN_POSITION = 'unknown'
+const UNKNOWN_POSITION = 'unknown'
 
 /**
  * Whether `noted`, the position that an earlier branch recorded, is in the history of the connected server. False also

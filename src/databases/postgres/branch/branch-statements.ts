@@ -7,7 +7,7 @@ import { orderedRules } from '../ordering/ordered-branch.ts'
 import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
 import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { postgresRules } from '../statement-rules.ts'
-import { WITH_CACHED_POSITION, WITH_POSITION } from '../wal-position.ts'
+import { WITH_LSN, WITH_POSITION } from '../wal-position.ts'
 import type { PostgresWitness } from '../witness.ts'
 
 const BRANCH = `current_setting('concordat.branch', true) AS branch`
@@ -81,7 +81,7 @@ export class BranchStatements {
     this.orderedRules = orderedRules(this.rules)
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
-    this.#beforePrepare = this.cachesPosition ? WITH_CACHED_POSITION : profile.withPosition
+    this.#beforePrepare = this.cachesPosition ? WITH_LSN : profile.withPosition
     this.#identify = { text: `SELECT ${XID}${this.#beforePrepare}` }
     this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${literal(profile.role)}` }]
   }

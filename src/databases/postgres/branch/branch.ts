@@ -22,7 +22,7 @@ import type { DriverSession, PostgresDriver, PostgresResult } from '../driver.ts
 import { explainPrepare } from '../errors.ts'
 import { evidenceToken, findPrepared } from '../in-doubt.ts'
 import { confirmWait, readDurably, readProbe } from '../standby-wait.ts'
-import { CACHE_POSITION, cachedPosition, UNKNOWN_POSITION } from '../wal-position.ts'
+import { cachedPosition, readPosition } from '../wal-position.ts'
 import { BranchSender, type SenderParts } from './branch-sender.ts'
 import { OnePhase } from './one-phase.ts'
 import { endPrepared } from './phase-two.ts'
@@ -189,7 +189,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can be rolled back.
     if (xid === undefined) return (await this.#dropPrepared(held)) ? READ_ONLY : { kind: 'commit', evidence: undefined }
     if (!statements.cachesPosition) return this.#voteCommit(xid, row?.place)
-    return this.#voteCommit(xid, cachedPosition(row) ?? (await cachePosition(held)))
+    return this.#voteCommit(xid, cachedPosition(held, row?.lsn) ?? (await readPosition(held)))
   }
 
   #sendPrepare(held: DriverSession<unknown>, countsSlots: boolean): Promise<PostgresResult> {
@@ -215,12 +215,6 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const result = await this.finish(held, 'ROLLBACK').catch(() => undefined)
     return result?.kind === 'done'
   }
-}
-
-/** Runs for the first branch of a session. The branch is already prepared, so an error here must not abort it. */
-async function cachePosition(held: DriverSession<unknown>): Promise<string> {
-  const reply = await held.run(CACHE_POSITION).catch(() => undefined)
-  return cachedPosition(reply?.rows[0]) ?? UNKNOWN_POSITION
 }
 
 function aborted(cause: Error): PrepareResult {

@@ -140,6 +140,11 @@ class PgSession<Client> implements DriverSession<Client> {
     return this.#client.processID?.toString()
   }
 
+  /** A client never reconnects. */
+  get backend(): object {
+    return this.#client
+  }
+
   get lost(): Error | undefined {
     return this.#lost
   }

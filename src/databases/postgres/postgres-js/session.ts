@@ -43,7 +43,7 @@ export class JsSession<Client> implements DriverSession<Client> {
   #state: 'unused' | 'used' | 'returned' = 'unused'
   #lost: Error | undefined
   #branch: BranchSql | undefined
-  #id: string | undefined
+  #backend: BackendKey | undefined
   /** The statement of `sendFirst`. */
   #first: Promise<unknown> | undefined
   /** Concordat's latest statement, until the server has answered it. */
@@ -58,7 +58,11 @@ export class JsSession<Client> implements DriverSession<Client> {
   }
 
   get id(): string | undefined {
-    return this.#id
+    return this.#backend?.pid?.toString()
+  }
+
+  get backend(): object | undefined {
+    return this.#backend
   }
 
   get lost(): Error | undefined {
@@ -172,7 +176,7 @@ export class JsSession<Client> implements DriverSession<Client> {
       this.#connection.assertWatched()
       const results = isList(result) ? result : [result as JsResult]
       const [first] = results
-      this.#id = results.at(-1)?.state?.pid?.toString()
+      this.#backend = backendOf(results.at(-1)?.state)
       const parserOf = (type: number) => (text: string) => {
         const value = parsers?.[type] === undefined ? text : parsers[type](text)
         return transform?.value?.from === undefined ? value : transform.value.from(value, { name: '', type })
@@ -198,7 +202,25 @@ export class JsSession<Client> implements DriverSession<Client> {
 interface JsResult extends JsListResult {
   readonly command?: string
   /** The state of the connection that delivered the result. */
-  readonly state?: { readonly pid?: number | null }
+  readonly state?: BackendKey
+}
+
+/** A pid alone may repeat, as after the restart of a container. */
+interface BackendKey {
+  readonly pid?: number | null
+  readonly secret?: unknown
+}
+
+const backends = new WeakMap<BackendKey, BackendKey>()
+
+/** A stable copy, because version 3 overwrites the state when it reconnects. */
+function backendOf(state: BackendKey | undefined): BackendKey | undefined {
+  if (!state) return undefined
+  const known = backends.get(state)
+  if (known !== undefined && known.pid === state.pid && known.secret === state.secret) return known
+  const backend = { ...state }
+  backends.set(state, backend)
+  return backend
 }
 
 /** A string of several statements has a plain list of results. */
