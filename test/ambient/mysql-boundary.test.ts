@@ -409,6 +409,48 @@ eachProduct(
       })
     })
 
+    /** Such a user may not run SHOW CREATE TABLE. */
+    async function openWithColumnPrivileges(grantee: 'clerk' | 'clerks', connectionsMax = 0) {
+      await admin.query(`CREATE USER clerk WITH MAX_USER_CONNECTIONS ${connectionsMax}; CREATE ROLE clerks; GRANT clerks TO clerk;
+        GRANT INSERT ON front TO clerk;
+        GRANT SELECT (id), INSERT (id), UPDATE (n) ON t TO ${grantee}; GRANT SELECT (id), INSERT (id), UPDATE (old) ON legacy TO ${grantee}`)
+      onTestFinished(async () => void (await admin.query('DROP USER clerk; DROP ROLE clerks')))
+      const { core, pool } = open({ uri: uri.replace(/\/\/[^@]*@/, '//clerk@') })
+      if (grantee === 'clerks') core.on('connection', (connection) => connection.query('SET ROLE clerks'))
+      return mysql(pool, { name: 'hotels', witness: false })
+    }
+
+    test.each(['clerk', 'clerks'] as const)(
+      'P10: the engine is found if %s has only column privileges',
+      async (who) => {
+        const hotels = await openWithColumnPrivileges(who)
+        const refused = { ...UNSAFE, message: expect.stringContaining('MyISAM') }
+        const error = await abort(async () => {
+          await hotels.query(INSERT, [1])
+          await admin.query(INSERT, [2])
+          expect((await hotels.query('SELECT id FROM t'))[0], 'no early snapshot').toEqual([{ id: 1 }, { id: 2 }])
+          await hotels.query('UPDATE legacy, t SET n = 1')
+        })
+        expect(error).toBe(BREAK)
+        for (const sql of [
+          'INSERT legacy SET id = 1',
+          'INSERT `app`.legacy SET id = 1',
+          'UPDATE t, legacy SET OLD = 1',
+        ])
+          expect(await abort(() => hotels.query(sql)), sql).toMatchObject(refused)
+        expect(await abort(() => hotels.query('INSERT front SET id = 1')), 'a view').toMatchObject(ESCAPED)
+        await admin.query('DELETE FROM legacy LIMIT 1')
+        expect(await abort(() => hotels.query('DELETE FROM ballast'))).toMatchObject({ errno: 1142 })
+        expect(await ids('legacy')).toEqual([])
+      },
+    )
+
+    test('P10: strict refuses such a write also if the user may open no other connection', async () => {
+      const hotels = await openWithColumnPrivileges('clerk', 1)
+      expect(await abort(() => hotels.query('INSERT legacy SET id = 1'))).toMatchObject(UNSAFE)
+      expect(await ids('legacy')).toEqual([])
+    })
+
     test('P10: a table that is created or altered later is noticed', async () => {
       const { hotels } = open()
       const write = () => abort(() => hotels.execute('INSERT INTO later VALUES (1)'))

@@ -17,7 +17,7 @@ import { destroySocket, sendQueued } from './internals.ts'
 import { IDENTIFY_SESSION, type Killer } from './killer.ts'
 import {
   overridesFor,
-  ownValue,
+  ownQuery,
   PLAIN_ROLLBACK,
   READ_STATUS,
   type SessionOverrides,
@@ -28,12 +28,12 @@ import type {
   CorePoolShape,
   PromiseConnectionShape,
   PromisePoolShape,
-  QueryOptions,
   Row,
   Run,
 } from './shapes.ts'
 import type { HiddenRollbacks } from './statements/hidden-rollbacks.ts'
 import { okPacketsIn } from './statements/session-status.ts'
+import { runAside } from './statements/side-connection.ts'
 import { SENDER, StatementSender } from './statements/statement-sender.ts'
 import { type WatchedPool, WatchedSession, watchPool } from './watched-session.ts'
 
@@ -196,6 +196,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       status: watched.status,
       engines: watched.pool.engines,
       run: (sql) => this.#send(sql).then(rowsOf),
+      runAside: (statements) => runAside(this.#core, statements, this.#clock),
       pass: (method, args) => watched.pass('application', method, args),
       interrupt: () => this.interrupt(),
     })
@@ -310,9 +311,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   #send(sql: string): Promise<unknown> {
-    const query: string | QueryOptions = WITHOUT_ROWS.test(sql)
-      ? sql
-      : { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }
+    const query = WITHOUT_ROWS.test(sql) ? sql : ownQuery(sql)
     return new Promise((resolve, reject) => {
       const answer = (error: unknown, result: unknown): void => {
         if (this.#unanswered === sql) this.#unanswered = undefined

@@ -1,7 +1,8 @@
 import { type Clock, waitAtMost } from '../../base/index.ts'
 import { CANCEL_MS_MAX, detached } from '../sql/index.ts'
-import { connectLike, destroySocket } from './internals.ts'
+import { connectLike } from './internals.ts'
 import type { CoreConnectionShape, Row } from './shapes.ts'
+import { closeAside } from './statements/side-connection.ts'
 
 /** Identifies one run of one server. The high bits of UUID_SHORT() are its start time. */
 const SERVER = "HEX(CONCAT_WS(' ', @@hostname, @@port, @@server_id, UUID_SHORT() >> 24))"
@@ -56,11 +57,7 @@ export class Killer {
     const isKilled = await waitAtMost(clock, CANCEL_MS_MAX, answer).catch(() => false)
     shared.users -= 1
     if (this.#shared === shared && (shared.users === 0 || isKilled === undefined)) this.#shared = undefined
-    if (shared.users === 0) {
-      // Without a goodbye the server would count an aborted client.
-      if (isKilled !== undefined) connection.end(() => {})
-      clock.after(isKilled === undefined ? 0 : CANCEL_MS_MAX, () => destroySocket(connection))
-    }
+    if (shared.users === 0) closeAside(connection, isKilled !== undefined, clock)
     return isKilled === true
   }
 

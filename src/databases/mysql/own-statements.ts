@@ -1,6 +1,6 @@
 // Makes Concordat's own statements independent of the settings of the application's sessions and pools. Sagas and messages import this
 // file by name, so that they do not load the adapter.
-import type { FieldShape } from './shapes.ts'
+import type { FieldShape, QueryOptions } from './shapes.ts'
 
 /** Returns the rows that `overridesFor` takes. */
 export const SHOW_SETTINGS =
@@ -49,6 +49,11 @@ export { WITHOUT_SAFE_UPDATES } from '../sql/index.ts'
 
 /** Marks a statement of Concordat's own that locks only to read the latest version of a row. */
 export const NO_GUARD = '/* no guard */'
+
+/** A query whose rows do not depend on the pool's options. */
+export function ownQuery(sql: string): QueryOptions {
+  return { sql, rowsAsArray: false, nestTables: false, typeCast: ownValue }
+}
 
 const NUMBERS: ReadonlySet<string> = new Set('TINY SHORT INT24 LONG LONGLONG YEAR FLOAT DOUBLE'.split(' '))
 

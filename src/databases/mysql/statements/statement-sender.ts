@@ -6,6 +6,7 @@ import {
   type StatementQueue,
   splitStatements,
   UnsafeCallError,
+  warnOnce,
 } from '../../sql/index.ts'
 import { Errno, errnoOf, failsOnlyStatement, isStillRunning } from '../errors.ts'
 import { parseInCallerContext } from '../internals.ts'
@@ -13,9 +14,10 @@ import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { HiddenRollbacks } from './hidden-rollbacks.ts'
 import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
+import type { RunAside } from './side-connection.ts'
 import { watchInfile } from './stalled-streams.ts'
 import { isPlain } from './statement-text.ts'
-import { kindOf, type TableEngines, wroteOnlyTemporary } from './table-engines.ts'
+import { hiddenKindOf, kindOf, type TableEngines, type TableKind, wroteOnlyTemporary } from './table-engines.ts'
 import { type Target, writtenTables } from './written-tables.ts'
 
 /** The key under which a lent connection has its sender. Two copies of this package share it. */
@@ -39,6 +41,7 @@ interface Parts {
   readonly engines: TableEngines
   /** Sends one of Concordat's statements. */
   readonly run: Run
+  readonly runAside: RunAside
   /** Calls the driver for the application. */
   readonly pass: (method: string, args: readonly unknown[]) => unknown
   /** Stops the running statement. @returns whether the server has accepted that */
@@ -160,7 +163,7 @@ export class StatementSender {
     for (const target of targets) {
       if (this.#isKnown(target)) continue
       const { table } = target
-      const found = await kindOf(this.#parts.run, target).catch((error: unknown) => this.failed([], error))
+      const found = await this.#kindOf(target)
       if (found.kind === 'accepted') this.#parts.engines.trust(this.#keyOf(table))
       if (found.kind === 'temporary') this.#temporary = new Set(this.#temporary).add(table)
       if (found.kind !== 'nonTransactional') continue
@@ -169,6 +172,20 @@ export class StatementSender {
           `Run "ALTER TABLE ${table} ENGINE = InnoDB", or write to it in outside(() => …).`,
       )
     }
+  }
+
+  async #kindOf(target: Target): Promise<TableKind> {
+    const { run, runAside } = this.#parts
+    const found = await kindOf(run, target)
+      .then((shown) => (shown.kind === 'hidden' ? hiddenKindOf(run, runAside, target) : shown))
+      .catch((error: unknown) => this.failed([], error))
+    if (found.kind !== 'hidden') return found
+    const message =
+      `the engine of ${target.table} in "${this.queue.resource}" is unknown, so a rollback might not undo a write. ` +
+      'Allow the user to run SHOW CREATE TABLE on it, or to open a connection outside of its pool.'
+    if (ambientTransaction()?.isStrict === true) throw new UnsafeCallError(message)
+    warnOnce(message)
+    return { kind: 'accepted' }
   }
 
   #record(statements: readonly string[]): void {

@@ -3,6 +3,7 @@ import { errnoOf, isDenied, isInaccessible } from '../errors.ts'
 import { NO_LIMIT } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { CREATES_TEMPORARY } from './session-status.ts'
+import type { RunAside } from './side-connection.ts'
 import { namesIn, type Target, writtenTables } from './written-tables.ts'
 
 /** For this long, a change of a table's engine by another pool goes unnoticed. A rollback still reports a write that stayed. */
@@ -27,9 +28,10 @@ const STORED_PROGRAMS = [
 /**
  * - `accepted`: it is transactional, or only a rollback can tell, as for a view.
  * - `unwritten`: it does not exist, or lacks the target's column.
+ * - `hidden`: the user may not read its definition, or `hiddenKindOf` has failed.
  */
 export type TableKind =
-  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' }
+  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' | 'hidden' }
   | { readonly kind: 'nonTransactional'; readonly engine: string }
 
 /** The tables of a pool that were recently accepted. Other findings are not kept, so a converted table works at once. */
@@ -53,9 +55,10 @@ export class TableEngines {
 /** It avoids `information_schema.tables`, which lacks temporary tables, and in MySQL would start the transaction's snapshot early. */
 export async function kindOf(run: Run, { table, column }: Target): Promise<TableKind> {
   let definition = await definitionOf(run, table)
-  if (definition === undefined) return { kind: 'unwritten' }
+  if (typeof definition !== 'string') return definition
   if (definition.startsWith('CREATE TEMPORARY')) return { kind: 'temporary' }
-  if (definition !== '' && !ENGINE.test(definition)) definition = (await fullDefinitionOf(run, table)) ?? ''
+  if (!ENGINE.test(definition)) definition = await fullDefinitionOf(run, table)
+  if (typeof definition !== 'string') return definition
   const engine = ENGINE.exec(definition)?.[1]
   if (engine === undefined || engine === 'InnoDB') return { kind: 'accepted' }
   const columns = definition.split('\n').map((line) => namesIn(line.toLowerCase())[0])
@@ -64,20 +67,44 @@ export async function kindOf(run: Run, { table, column }: Target): Promise<Table
   return found.length === 0 ? { kind: 'accepted' } : { kind: 'nonTransactional', engine }
 }
 
-/** @returns an empty string for a view or a hidden definition, and undefined if there is no such table */
-async function definitionOf(run: Run, table: string): Promise<string | undefined> {
+/** For a user with only column privileges. In MySQL, another connection must ask, for the sake of the snapshot. */
+export async function hiddenKindOf(run: Run, runAside: RunAside, { table, column }: Target): Promise<TableKind> {
+  const [session = {}] = await run('SELECT DATABASE() AS db, CURRENT_ROLE() AS roles, VERSION() AS version LIMIT 1')
+  const [name = '', database = String(session.db)] = namesIn(table).toReversed()
+  const where = `WHERE table_schema = ${literal(database)} AND table_name = ${literal(name)}`
+  const isWritten =
+    column === undefined
+      ? 'TRUE'
+      : `EXISTS (SELECT 1 FROM information_schema.columns ${where} AND column_name = ${literal(column)})`
+  const sql = `SELECT engine AS name, engine IN (${NON_TRANSACTIONAL_ENGINES}) AS unsafe, ${isWritten} AS written
+    FROM information_schema.tables ${where} LIMIT 1`
+  const isMariadb = /mariadb/i.test(String(session.version))
+  const rows = await (isMariadb ? run(sql) : runAside([`SET ROLE ${String(session.roles)}`, sql]))
+  if (rows === undefined) return { kind: 'hidden' }
+  const [row] = rows
+  if (row !== undefined && row.unsafe !== 1) return { kind: 'accepted' }
+  return row?.written === 1 ? { kind: 'nonTransactional', engine: String(row.name) } : { kind: 'unwritten' }
+}
+
+/** Valid in every SQL mode and character set. */
+function literal(name: string): string {
+  return `_utf8mb3 X'${Buffer.from(name).toString('hex')}'`
+}
+
+/** @returns the table's kind if there is no definition to read */
+async function definitionOf(run: Run, table: string): Promise<string | TableKind> {
   try {
-    const [row] = await run(`SHOW CREATE TABLE ${table}`)
-    return String(row?.['Create Table'] ?? '')
+    const definition = (await run(`SHOW CREATE TABLE ${table}`))[0]?.['Create Table']
+    return definition === undefined ? { kind: 'accepted' } : String(definition)
   } catch (error) {
-    if (isDenied(error)) return ''
-    if (isInaccessible(error) || BAD_NAME.has(errnoOf(error))) return undefined
+    if (isDenied(error)) return { kind: 'hidden' }
+    if (isInaccessible(error) || BAD_NAME.has(errnoOf(error))) return { kind: 'unwritten' }
     throw error
   }
 }
 
 /** SQL modes such as ANSI omit the engine. The statements are queued together, so that nothing else runs in the other mode. */
-async function fullDefinitionOf(run: Run, table: string): Promise<string | undefined> {
+async function fullDefinitionOf(run: Run, table: string): Promise<string | TableKind> {
   const changing = run("SET @concordat_mode = @@SESSION.sql_mode, SESSION sql_mode = 'ANSI_QUOTES'")
   const reading = definitionOf(run, table)
   await Promise.all([changing, reading.catch(() => {}), run('SET SESSION sql_mode = @concordat_mode')])
