@@ -100,6 +100,9 @@ describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
       const raw = () => Guest.collection.find().sort({ visits: 1 }).batchSize(1)
       const cursors = [Guest.find().sort('visits').cursor({ batchSize: 1 }), Guest.aggregate().sort('visits').cursor()]
       for (const cursor of [...cursors, raw(), raw().stream()]) expect(await collect(cursor)).toEqual([1, 2, 4])
+      // Only version 6 of the driver has this option.
+      const transformed = await collect((raw() as Untyped).stream({ transform: () => ({ visits: 0 }) }))
+      expect(transformed).toEqual(mongoose.version.startsWith('8.') ? [0, 0, 0] : [1, 2, 4])
       expect([await Guest.distinct('visits'), await Other.countDocuments()]).toEqual([[1, 2, 4], 1])
       expect(await outside(() => Guest.countDocuments())).toBe(0)
       throw CONFLICT

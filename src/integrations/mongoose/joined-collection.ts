@@ -73,14 +73,14 @@ function lazyCursor(
     real ??= configured.reduce((cursor, [key, args]) => cursor[key]!(...args) as Methods, create(session) as Methods)
     return real
   }
-  async function* documents(): AsyncGenerator<unknown> {
-    yield* (await withBranch(opened)) as AsyncIterable<unknown>
+  async function* documents(read = (cursor: Methods): unknown => cursor): AsyncGenerator<unknown> {
+    yield* read((await withBranch(opened)) as Methods) as AsyncIterable<unknown>
   }
   const lazy: object = new Proxy(draft, {
     get(_, key) {
       if (FETCHES.has(key)) return (...args: unknown[]) => withBranch((session) => opened(session)[key]!(...args))
       if (key === Symbol.asyncIterator) return documents
-      if (key === 'stream') return () => Readable.from(documents())
+      if (key === 'stream') return (options: unknown) => Readable.from(documents((cursor) => cursor.stream!(options)))
       const cursor = real ?? draft
       const member = cursor[key]
       if (typeof member !== 'function' || key === 'constructor') return member
