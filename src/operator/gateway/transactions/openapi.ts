@@ -97,7 +97,10 @@ export function gatewayOpenApi(): object {
       },
       '/v1/transactions/{txid}/branches/{branch}/settle': {
         post: {
-          ...operation('settle', 'Ends a branch by hand. For operators', 'Settle', OVERRIDE_RESPONSES),
+          ...operation('settle', 'Ends a branch by hand. For operators', 'Settle', {
+            ...OVERRIDE_RESPONSES,
+            '202': answer('Problem', 'APPROVAL_NEEDED: the override awaits a second operator’s approval.'),
+          }),
           parameters: [txid, openApiParameter('branch', 'path', branchNumberSchema)],
         },
       },
@@ -130,7 +133,6 @@ const UNKNOWN = {
 
 const OVERRIDE_RESPONSES = {
   '200': answer('Done', 'The override was applied.'),
-  '202': answer('Problem', 'APPROVAL_NEEDED: the override awaits a second operator’s approval.'),
   '409': answer('Problem', 'Refused; the message says why.'),
   '503': answer('Problem', 'Temporarily refused, or not confirmed: check the transaction, then repeat the request.'),
 }

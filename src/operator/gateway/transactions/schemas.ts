@@ -123,7 +123,7 @@ export const stateResponse = z
     state: z
       .enum(['committed', 'aborted', 'preparing', 'unknown', 'forgotten'])
       .describe(
-        'preparing: not decided yet; unknown: no coordinator has heard of it; forgotten: it ended too long ago.',
+        'preparing: not decided yet; unknown: no record, which does not prove an abort; forgotten: it ended too long ago.',
       ),
     reason: reason.optional(),
     participant: z.string().optional(),
