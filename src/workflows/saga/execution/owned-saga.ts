@@ -163,8 +163,7 @@ export class OwnedSaga {
   }
 
   /**
-   * Waits for the running attempts, then stops a saga whose code does not match its history. If it was cancelled, the
-   * next run compensates it.
+   * Waits for the running attempts, then stops the saga as `DIVERGED`. If it was cancelled, the next run compensates it.
    *
    * @param rechecks false if only an operator may resume it
    */

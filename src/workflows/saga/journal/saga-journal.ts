@@ -246,10 +246,7 @@ export class SagaJournal extends ApplicationTables {
     return false
   }
 
-  /**
-   * Stops a running saga whose code does not match its history. @returns false if it was cancelled or has another
-   * runner
-   */
+  /** Stops a running saga as `DIVERGED`. @returns false if it was cancelled or has another runner */
   async diverge(send: Send, { name, id, epoch }: Owned, problem: string, rechecks = true): Promise<boolean> {
     const { saga, now } = this.#tables
     const text = `UPDATE ${saga} SET state = '${DIVERGED}', problem = ?, runner = NULL, changed_ms = ${now}

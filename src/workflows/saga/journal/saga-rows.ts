@@ -48,8 +48,8 @@ export type SagaEnd = Pick<SagaRow, 'state' | 'result' | 'problem'>
 export const UNCONFIRMED = 'unconfirmed'
 
 /**
- * The stored state of a saga that is stuck because its code does not match its history. It resumes once matching code
- * is deployed. A saga whose step escaped its transaction has this state too, but waits for an operator.
+ * The stored state of a saga that is stuck because its function was stopped; see `hasDiverged`. It resumes once corrected code
+ * is deployed. After an escape, it waits for an operator.
  */
 export const DIVERGED = 'diverged'
 
