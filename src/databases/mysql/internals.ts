@@ -7,6 +7,7 @@ import {
   type Own,
   UnsafeCallError,
   versionOf,
+  warnOfMissingMember,
   writeBatch,
 } from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -95,7 +96,9 @@ export function closedInternals(refuse: (what: string) => Error): Own {
 
 /** Makes a command call `typeCast` in the present async context. `execute` handles each packet of its answer. */
 export function parseInCallerContext(command: unknown): void {
-  if (isQueryObject(command)) keepContext(command, ['execute'])
+  if (!isQueryObject(command)) return
+  if ('execute' in command) keepContext(command, ['execute'])
+  else warnOfMissingMember('mysql2', 'the queries of a type parser')
 }
 
 /** Whether the application passes the result of `createQuery` instead of SQL. */

@@ -3,7 +3,7 @@
 import type { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
-import { intercept, type Method, type Own, type WatchedConnections } from '../../sql/index.ts'
+import { intercept, type Method, type Own, type WatchedConnections, warnOfMissingMember } from '../../sql/index.ts'
 import type { CancelTarget } from '../cancel-request.ts'
 import type { PgPoolShape, PgSubmittableShape } from './shapes.ts'
 
@@ -32,9 +32,10 @@ export const watchSuperCalls: NonNullable<WatchedConnections<object>['watchSuper
   const base = Object.getPrototypeOf(Object.getPrototypeOf(client)) as object | null
   // Newer versions warn about the second name.
   const queue: unknown = Reflect.get(client, '_queryQueue') ?? Reflect.get(client, 'queryQueue')
-  if (base === null || !('query' in base) || !Array.isArray(queue)) return false
-  intercept(queue, 'push', called)
-  return true
+  if (base === null || !('query' in base)) return false
+  if (Array.isArray(queue)) intercept(queue, 'push', called)
+  else warnOfMissingMember('pg', "a subclass's super.query()")
+  return Array.isArray(queue)
 }
 
 /** Wraps the function that calls the type parsers. The option `types` can't do that: pg-native ignores it. */
@@ -46,6 +47,7 @@ export function wrapRowParsing(client: object, wrapper: (parse: Method, self: ob
     connection.off('dataRow', onRow).prependListener('dataRow', (row) => wrapper(onRow, connection, row))
   const onResult = native?._consumeQueryResults
   if (native && onResult) native._consumeQueryResults = (result) => wrapper(onResult, native, result)
+  if (!onRow && !onResult) warnOfMissingMember('pg', 'the queries of a type parser')
 }
 
 export function canCancel(client: object): boolean {
