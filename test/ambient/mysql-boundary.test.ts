@@ -410,17 +410,21 @@ eachProduct(
     })
 
     /** Such a user may not run SHOW CREATE TABLE. */
-    async function openWithColumnPrivileges(grantee: 'clerk' | 'clerks', connectionsMax = 0) {
-      await admin.query(`CREATE USER clerk WITH MAX_USER_CONNECTIONS ${connectionsMax}; CREATE ROLE clerks; GRANT clerks TO clerk;
-        GRANT INSERT ON front TO clerk;
-        GRANT SELECT (id), INSERT (id), UPDATE (n) ON t TO ${grantee}; GRANT SELECT (id), INSERT (id), UPDATE (old) ON legacy TO ${grantee}`)
-      onTestFinished(async () => void (await admin.query('DROP USER clerk; DROP ROLE clerks')))
-      const { core, pool } = open({ uri: uri.replace(/\/\/[^@]*@/, '//clerk@') })
-      if (grantee === 'clerks') core.on('connection', (connection) => connection.query('SET ROLE clerks'))
+    async function openWithColumnPrivileges(holder: 'a user' | 'a role', connectionsMax = 0, connectionLimit = 1) {
+      // The server may still count the connections of an earlier test's user.
+      const user = `clerk${connectionsMax}`
+      const grantee = holder === 'a user' ? user : 'clerks'
+      await admin.query(`CREATE USER ${user} WITH MAX_USER_CONNECTIONS ${connectionsMax};
+        CREATE ROLE clerks; GRANT clerks TO ${user}; GRANT INSERT ON front TO ${user};
+        GRANT SELECT (id), INSERT (id), UPDATE (n) ON t TO ${grantee};
+        GRANT SELECT (id), INSERT (id), UPDATE (old) ON legacy TO ${grantee}`)
+      onTestFinished(async () => void (await admin.query(`DROP USER ${user}; DROP ROLE clerks`)))
+      const { core, pool } = open({ uri: uri.replace(/\/\/[^@]*@/, `//${user}@`), connectionLimit })
+      if (holder === 'a role') core.on('connection', (connection) => connection.query('SET ROLE clerks'))
       return mysql(pool, { name: 'hotels', witness: false })
     }
 
-    test.each(['clerk', 'clerks'] as const)(
+    test.each(['a user', 'a role'] as const)(
       'P10: the engine is found if %s has only column privileges',
       async (who) => {
         const hotels = await openWithColumnPrivileges(who)
@@ -446,9 +450,45 @@ eachProduct(
     )
 
     test('P10: strict refuses such a write also if the user may open no other connection', async () => {
-      const hotels = await openWithColumnPrivileges('clerk', 1)
+      const hotels = await openWithColumnPrivileges('a user', 1)
+      const lenient = await hotels.begin(newIdentity())
+      await lenient.session.query('UPDATE legacy SET old = 1').catch(ignore)
+      await lenient.abort()
       expect(await abort(() => hotels.query('INSERT legacy SET id = 1'))).toMatchObject(UNSAFE)
       expect(await ids('legacy')).toEqual([])
+    })
+
+    test('parallel transactions of such a user need only one more connection', async () => {
+      const hotels = await openWithColumnPrivileges('a user', 5, 4)
+      const branches = await Promise.all([1, 2, 3, 4].map(() => hotels.begin(newIdentity())))
+      const writes = branches.map(({ session }) => session.query('INSERT legacy SET id = 1').catch(String))
+      const errors = await Promise.all(writes)
+      await Promise.all(branches.map((branch) => branch.abort()))
+      for (const error of errors) expect(error).toContain('MyISAM')
+    })
+
+    test('a write is not sent if its branch was aborted during the lookup', async () => {
+      const { core, pool } = open()
+      const [asked, sent] = [deferred<() => void>(), [] as unknown[]]
+      core.on('connection', (connection) => {
+        const query = connection.query.bind(connection) as (...args: unknown[]) => unknown
+        Reflect.set(connection, 'query', (given: { sql?: string }, ...rest: unknown[]) => {
+          sent.push(given.sql ?? given)
+          return given.sql?.startsWith('SHOW CREATE TABLE audited')
+            ? asked.resolve(() => query(given, ...rest))
+            : query(given, ...rest)
+        })
+      })
+      const branch = await mysql(pool, { name: 'hotels', clock: PATIENT }).begin(newIdentity())
+      const kills = async () => (await admin.query("SHOW GLOBAL STATUS LIKE 'Com_kill'"))[0]
+      const before = await kills()
+      branch.session.query('INSERT INTO audited VALUES (1)').catch(ignore)
+      const resume = await asked.promise
+      const aborting = branch.abort()
+      await expect.poll(kills).not.toEqual(before)
+      resume()
+      await aborting
+      expect(sent).not.toContain('INSERT INTO audited VALUES (1)')
     })
 
     test('P10: a table that is created or altered later is noticed', async () => {

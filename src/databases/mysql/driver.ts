@@ -33,7 +33,6 @@ import type {
 } from './shapes.ts'
 import type { HiddenRollbacks } from './statements/hidden-rollbacks.ts'
 import { okPacketsIn } from './statements/session-status.ts'
-import { runAside } from './statements/side-connection.ts'
 import { SENDER, StatementSender } from './statements/statement-sender.ts'
 import { type WatchedPool, WatchedSession, watchPool } from './watched-session.ts'
 
@@ -196,7 +195,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       status: watched.status,
       engines: watched.pool.engines,
       run: (sql) => this.#send(sql).then(rowsOf),
-      runAside: (statements) => runAside(this.#core, statements, this.#clock),
+      runAside: (statements) => watched.pool.engines.sideQueries.run(this.#core, statements, this.#clock),
       pass: (method, args) => watched.pass('application', method, args),
       interrupt: () => this.interrupt(),
     })

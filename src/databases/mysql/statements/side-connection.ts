@@ -1,29 +1,48 @@
-import { type Clock, waitAtMost } from '../../../base/index.ts'
+import { type Clock, toError, withinTime } from '../../../base/index.ts'
 import { CALL_MS_MAX, CANCEL_MS_MAX, detached } from '../../sql/index.ts'
 import { connectLike, destroySocket } from '../internals.ts'
 import { ownQuery } from '../own-statements.ts'
 import type { CoreConnectionShape, Row } from '../shapes.ts'
 
-/** Runs statements in a new connection, since the pool may be full. @returns the rows of the last one, or undefined after a failure */
-export type RunAside = (statements: readonly string[]) => Promise<readonly Row[] | undefined>
+/** Runs statements in a new connection, since the pool may be full. @returns the rows of the last one, or the failure */
+export type RunAside = (statements: readonly string[]) => Promise<Answer>
+type Answer = readonly Row[] | Error
 
-/** See `RunAside`. @param model a connection whose settings lead to the server */
-export async function runAside(
-  model: CoreConnectionShape,
-  statements: readonly string[],
-  clock: Clock,
-): ReturnType<RunAside> {
+/** For this long after an answer, the same statements get it again. That limits the rate of new connections. */
+const SHARED_MS = 1_000
+
+/** Serves `RunAside` for the sessions of a pool, with one connection at a time. */
+export class SideQueries {
+  readonly #answers = new Map<string, Promise<Answer>>()
+  #last: Promise<unknown> = Promise.resolve()
+
+  /** @param model a connection whose settings lead to the server */
+  run(model: CoreConnectionShape, statements: readonly string[], clock: Clock): Promise<Answer> {
+    const key = statements.join(';')
+    const shared = this.#answers.get(key)
+    if (shared !== undefined) return shared
+    const answer = this.#last.then(() => ask(model, statements, clock)).catch(toError)
+    this.#answers.set(key, answer)
+    this.#last = answer.then(() => clock.after(SHARED_MS, () => this.#answers.delete(key)))
+    return answer
+  }
+}
+
+async function ask(model: CoreConnectionShape, statements: readonly string[], clock: Clock): Promise<Answer> {
   const connection = detached(() => connectLike(model))
-  if (connection === undefined) return undefined
+  if (connection === undefined) return new Error('the settings of the pool allow no other connection')
   // Each statement gets the error too.
   connection.on('error', () => {})
   const send = (sql: string): Promise<unknown> =>
     new Promise((resolve, reject) =>
       connection.query(ownQuery(sql), [], (error, result) => (error ? reject(error) : resolve(result))),
     )
-  const results = await waitAtMost(clock, CALL_MS_MAX, Promise.all(statements.map(send))).catch(() => undefined)
-  closeAside(connection, results !== undefined, clock)
-  return results?.at(-1) as readonly Row[] | undefined
+  const asking = Promise.all(statements.map(send)).then((results) => results.at(-1) as readonly Row[])
+  const answer = await withinTime(clock, CALL_MS_MAX, asking, () => new Error('the server did not answer')).catch(
+    toError,
+  )
+  closeAside(connection, !(answer instanceof Error), clock)
+  return answer
 }
 
 /** Closes a result of `connectLike`. */

@@ -1,6 +1,7 @@
 import { toError } from '../../../base/index.ts'
 import {
   ambientTransaction,
+  BranchEndedError,
   BranchEscapedError,
   isRetryable,
   type StatementQueue,
@@ -179,13 +180,14 @@ export class StatementSender {
     const found = await kindOf(run, target)
       .then((shown) => (shown.kind === 'hidden' ? hiddenKindOf(run, runAside, target) : shown))
       .catch((error: unknown) => this.failed([], error))
+    if (this.queue.isStopped) throw new BranchEndedError(this.queue.gid)
     if (found.kind !== 'hidden') return found
     const message =
       `the engine of ${target.table} in "${this.queue.resource}" is unknown, so a rollback might not undo a write. ` +
       'Allow the user to run SHOW CREATE TABLE on it, or to open a connection outside of its pool.'
-    if (ambientTransaction()?.isStrict === true) throw new UnsafeCallError(message)
+    if (ambientTransaction()?.isStrict === true) throw new UnsafeCallError(message, { cause: found.cause })
     warnOnce(message)
-    return { kind: 'accepted' }
+    return found
   }
 
   #record(statements: readonly string[]): void {

@@ -3,7 +3,7 @@ import { errnoOf, isDenied, isInaccessible } from '../errors.ts'
 import { NO_LIMIT } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { CREATES_TEMPORARY } from './session-status.ts'
-import type { RunAside } from './side-connection.ts'
+import { type RunAside, SideQueries } from './side-connection.ts'
 import { namesIn, type Target, writtenTables } from './written-tables.ts'
 
 /** For this long, a change of a table's engine by another pool goes unnoticed. A rollback still reports a write that stayed. */
@@ -31,11 +31,13 @@ const STORED_PROGRAMS = [
  * - `hidden`: the user may not read its definition, or `hiddenKindOf` has failed.
  */
 export type TableKind =
-  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' | 'hidden' }
+  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' }
+  | { readonly kind: 'hidden'; readonly cause: Error }
   | { readonly kind: 'nonTransactional'; readonly engine: string }
 
 /** The tables of a pool that were recently accepted. Other findings are not kept, so a converted table works at once. */
 export class TableEngines {
+  readonly sideQueries = new SideQueries()
   readonly #trustedUntilMs = new Map<string, number>()
 
   isTrusted(key: string): boolean {
@@ -80,7 +82,7 @@ export async function hiddenKindOf(run: Run, runAside: RunAside, { table, column
     FROM information_schema.tables ${where} LIMIT 1`
   const isMariadb = /mariadb/i.test(String(session.version))
   const rows = await (isMariadb ? run(sql) : runAside([`SET ROLE ${String(session.roles)}`, sql]))
-  if (rows === undefined) return { kind: 'hidden' }
+  if (rows instanceof Error) return { kind: 'hidden', cause: rows }
   const [row] = rows
   if (row !== undefined && row.unsafe !== 1) return { kind: 'accepted' }
   return row?.written === 1 ? { kind: 'nonTransactional', engine: String(row.name) } : { kind: 'unwritten' }
@@ -97,7 +99,7 @@ async function definitionOf(run: Run, table: string): Promise<string | TableKind
     const definition = (await run(`SHOW CREATE TABLE ${table}`))[0]?.['Create Table']
     return definition === undefined ? { kind: 'accepted' } : String(definition)
   } catch (error) {
-    if (isDenied(error)) return { kind: 'hidden' }
+    if (isDenied(error)) return { kind: 'hidden', cause: error as Error }
     if (isInaccessible(error) || BAD_NAME.has(errnoOf(error))) return { kind: 'unwritten' }
     throw error
   }
