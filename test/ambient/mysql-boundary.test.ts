@@ -29,6 +29,9 @@ const SCHEMA = `
   CREATE TABLE ballast (id int);
   CREATE TABLE legacy (id int, old int) ENGINE = MyISAM;
   CREATE TABLE \`in memory\` (id int) ENGINE = MEMORY;
+  CREATE DATABASE archive;
+  CREATE TABLE archive.t (id int) ENGINE = MyISAM;
+  CREATE TABLE archive.legacy (id int);
   CREATE TABLE audited (id int);
   CREATE TRIGGER audit AFTER INSERT ON audited FOR EACH ROW INSERT INTO legacy VALUES (1, 1);
   CREATE VIEW front AS SELECT * FROM legacy;
@@ -376,6 +379,12 @@ eachProduct(
       'DELETE FROM l USING t LEFT JOIN legacy l USING (id)',
       "LOAD DATA LOCAL INFILE 'rows' REPLACE INTO TABLE legacy",
       'SET STATEMENT max_statement_time = 9 FOR DELETE FROM legacy',
+      'INSERT INTO legacy VALUES (1, ROW_COUNT())',
+      'UPDATE "legacy" SET old = FOUND_ROWS()',
+      'SELECT @@warning_count; INSERT INTO legacy VALUES (1, 1)',
+      'USE archive; INSERT INTO t VALUES (1)',
+      'use`archive`; INSERT INTO app.legacy VALUES (1, 1)',
+      'USE archive; USE app; INSERT INTO legacy VALUES (1, 1)',
     ])('P10: %s is refused', async (sql) => {
       const { hotels } = open()
       if (sql.includes('"')) await hotels.query("SET sql_mode = 'ANSI'")
@@ -393,6 +402,9 @@ eachProduct(
       'CREATE TEMPORARY TABLE legacy (id int) ENGINE = MEMORY | INSERT INTO legacy VALUES (1)',
       'CREATE TEMPORARY TABLE copy ENGINE = MyISAM SELECT * FROM legacy; INSERT INTO copy VALUES (1, 1)',
       'SAVEPOINT a | CALL computes() | ROLLBACK TO a | SAVEPOINT b',
+      'USE archive; INSERT INTO legacy VALUES (1)',
+      'USE archive | INSERT INTO legacy VALUES (ROW_COUNT())',
+      'CREATE TEMPORARY TABLE legacy (n int) | INSERT INTO legacy VALUES (ROW_COUNT())',
     ])('%s causes no false alarm', async (script) => {
       const { hotels } = open()
       expect(await abort(() => Promise.all(script.split('|').map((sql) => hotels.query(sql))))).toBe(BREAK)
@@ -407,6 +419,24 @@ eachProduct(
         await admin.query(INSERT, [3])
         expect((await hotels.query('SELECT id FROM t'))[0]).toEqual([{ id: 2 }, { id: 3 }])
       })
+    })
+
+    test('P10: a write that reads ROW_COUNT() is looked up in the database of its session', async () => {
+      const { hotels } = open()
+      await hotels.query('USE archive')
+      expect(await abort(() => hotels.query('INSERT INTO t VALUES (ROW_COUNT())'))).toMatchObject(UNSAFE)
+      expect(await abort(() => hotels.query('USE nowhere; DELETE FROM t'))).toMatchObject({ errno: 1049 })
+      expect(await ids('archive.t')).toEqual([])
+    })
+
+    test('P10: databases that USE selects by a placeholder are not confused', async () => {
+      const { hotels } = open()
+      await hotels.query('USE ??', ['app'])
+      expect(await abort(() => hotels.query(INSERT, [1]))).toBe(BREAK)
+      await hotels.query('USE ??', ['archive'])
+      expect(await abort(() => hotels.query(INSERT, [1]))).toMatchObject(UNSAFE)
+      expect(await abort(() => hotels.query('INSERT INTO t VALUES (ROW_COUNT())'))).toMatchObject(UNSAFE)
+      expect(await abort(() => hotels.query('USE ??; INSERT INTO t (id) VALUES (1)', ['app']))).toBe(BREAK)
     })
 
     /** Such a user may not run SHOW CREATE TABLE. */
@@ -429,6 +459,7 @@ eachProduct(
       async (who) => {
         const hotels = await openWithColumnPrivileges(who)
         const refused = { ...UNSAFE, message: expect.stringContaining('MyISAM') }
+        expect(await abort(() => hotels.query('INSERT t SET id = ROW_COUNT()'))).toBe(BREAK)
         const error = await abort(async () => {
           await hotels.query(INSERT, [1])
           await admin.query(INSERT, [2])

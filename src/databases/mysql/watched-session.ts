@@ -14,6 +14,7 @@ import { Killer, type SessionIdentity } from './killer.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { isOkPacket, SessionStatus } from './statements/session-status.ts'
 import { watchPauses } from './statements/stalled-streams.ts'
+import { withNames } from './statements/statement-arguments.ts'
 import { commandsOf, sqlOf } from './statements/statement-text.ts'
 import { TableEngines } from './statements/table-engines.ts'
 
@@ -21,6 +22,7 @@ import { TableEngines } from './statements/table-engines.ts'
 const SESSION = Symbol.for('concordat.mysqlSession.1')
 
 const METHODS: readonly QueryMethod[] = ['query', 'execute']
+const USE_PLACEHOLDER = /\buse\s*\?\?/i
 
 /** What the sessions of a pool share. */
 export interface WatchedPool {
@@ -68,7 +70,7 @@ export class WatchedSession {
     this.watch = ConnectionWatch.start(connection, pool.core, {
       syntax: status.syntax,
       methods: METHODS,
-      follow: (args, send) => this.#follow(args[0], send),
+      follow: (args, send) => this.#follow(this.#withDatabaseName(args), send),
       // Without autocommit, a read begins a transaction too.
       isInTransaction: () => status.isInTransaction ?? (status.hasAutocommit === false || undefined),
       divert: (lendable, method, args) =>
@@ -94,10 +96,16 @@ export class WatchedSession {
     return method === 'prepare' ? send() : this.watch.pass(author, method, send)
   }
 
-  #follow(statement: unknown, send: () => unknown): unknown {
+  /** Formatting every statement would be costly. */
+  #withDatabaseName(args: readonly unknown[]): string | undefined {
+    const sql = sqlOf(args[0])
+    return sql?.includes('??') && USE_PLACEHOLDER.test(sql) ? withNames(this.#connection, args) : sql
+  }
+
+  #follow(sql: string | undefined, send: () => unknown): unknown {
     const { status, watch } = this
     const number = ++this.#sent
-    status.sent(sqlOf(statement) ?? '')
+    status.sent(sql ?? '')
     const command = send()
     if (this.isHeld || status.isInTransaction !== undefined || !(command instanceof EventEmitter)) return command
     return command.on('result', (result: unknown) => {
@@ -134,7 +142,7 @@ export class WatchedSession {
     if (branch !== undefined && method !== 'destroy')
       return refuseCall({ lendable: branch }, 'connection', method, args)
     const { database } = (args[0] ?? {}) as { readonly database?: string }
-    if (database !== undefined) this.status.databaseKey = database
+    if (database !== undefined) this.status.useStatement = `USE \`${String(database).replaceAll('`', '``')}\``
     this.#sent += 1
     tracker.end()
     if (method === 'reset') this.status.reset()

@@ -1,5 +1,12 @@
 import { expect, test } from 'vitest'
-import { isInHistory, parsePosition, type ServerHistory, type WalPosition } from './wal-position.ts'
+import {
+  cachedPosition,
+  isInHistory,
+  parsePosition,
+  readPosition,
+  type ServerHistory,
+  type WalPosition,
+} from './wal-position.ts'
 
 const HISTORY = '1\t0/5000\tno recovery target specified\n2\t0/9000\tno recovery target specified\n'
 
@@ -54,4 +61,13 @@ test('a place is read as the server writes it', () => {
     run: '1797760065391',
   })
   expect(parsePosition('7721320641596793574 0000000A 1/1765CC0')).toBeUndefined()
+})
+
+test('a position is cached only if the backend of the session reports it, and no other behind a proxy', async () => {
+  const place = '7 00000001 0/5000 99'
+  const answeredBy = (id: number) => ({ id: '41', backend: {}, run: async () => ({ rows: [{ id, place }] }) }) as never
+  const [direct, proxied] = [answeredBy(41), answeredBy(42)]
+  expect([await readPosition(direct), await readPosition(proxied)]).toEqual([place, 'unknown'])
+  expect(cachedPosition(direct, '0/6000')).toBe('7 00000001 0/6000 99')
+  expect(cachedPosition(proxied, '0/6000')).toBeUndefined()
 })

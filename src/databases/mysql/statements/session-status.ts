@@ -47,8 +47,8 @@ export class SessionStatus {
   /** No flag shows LOCK TABLES. */
   mayHoldTableLocks = true
   mayHaveTemporaryTables = false
-  /** Differs between two sessions of a pool if their default databases do. */
-  databaseKey = ''
+  /** A USE statement for the session's default database, or empty if that is still the pool's. */
+  useStatement = ''
   /** The number of answers that reported a changed row. No answer reports those of triggers and functions. */
   reportedChanges = 0
   readonly #onTableChange: () => void
@@ -73,7 +73,7 @@ export class SessionStatus {
       if (isPlain(statement)) continue
       this.forget()
       if (MAY_LOCK_TABLES.test(statement)) this.mayHoldTableLocks = true
-      else if (USE.test(statement)) this.databaseKey = statement
+      else if (USE.test(statement)) this.useStatement = statement
       else if (CREATES_TEMPORARY.test(statement)) this.mayHaveTemporaryTables = true
       else if (CHANGES_TABLES.test(statement)) this.#onTableChange()
     }

@@ -26,6 +26,10 @@ export class SideQueries {
     this.#last = answer.then(() => clock.after(SHARED_MS, () => this.#answers.delete(key)))
     return answer
   }
+
+  forget(): void {
+    this.#answers.clear()
+  }
 }
 
 async function ask(model: CoreConnectionShape, statements: readonly string[], clock: Clock): Promise<Answer> {

@@ -74,5 +74,6 @@ export function withNames(
 ): string | undefined {
   const sql = sqlOf(statement)
   if (sql?.includes('??') !== true) return sql
-  return connection.format(sql, values ?? (statement as { readonly values?: unknown }).values ?? [])
+  const given = typeof values === 'function' ? undefined : values
+  return connection.format(sql, given ?? (statement as { readonly values?: unknown }).values ?? [])
 }

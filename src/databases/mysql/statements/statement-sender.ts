@@ -18,16 +18,22 @@ import { type OkPacket, type SessionStatus, showsTransaction } from './session-s
 import type { RunAside } from './side-connection.ts'
 import { watchInfile } from './stalled-streams.ts'
 import { isPlain } from './statement-text.ts'
-import { hiddenKindOf, kindOf, type TableEngines, type TableKind, wroteOnlyTemporary } from './table-engines.ts'
-import { type Target, writtenTables } from './written-tables.ts'
+import {
+  hiddenKindOf,
+  kindAside,
+  kindOf,
+  type TableEngines,
+  type TableKind,
+  wroteOnlyTemporary,
+} from './table-engines.ts'
+import { type Target, writtenTablesOfString } from './written-tables.ts'
 
 /** The key under which a lent connection has its sender. Two copies of this package share it. */
 export const SENDER = Symbol.for('concordat.mysqlSender.1')
 
-/** A lookup would change what these return. */
+/** A lookup in the same session would change what these return. */
 const READS_LAST_RESULT = /\b(?:row_count|found_rows)\s*\(|@@(?:session\.)?(?:warning|error)_count/i
 const ROLLBACK = /^rollback\b/i
-const USE = /^use\b/i
 
 /** How much SQL a transaction keeps for `wroteOnlyTemporary`. */
 const HISTORY_CHARACTERS_MAX = 4_000_000
@@ -35,6 +41,9 @@ const HISTORY_CHARACTERS_MAX = 4_000_000
 const INCOMPLETE_ROLLBACK =
   'The server could not roll back its changes to a non-transactional table (warning 1196), so those have stayed. ' +
   'Look for a trigger, a routine or a view that writes to a MyISAM, Aria or MEMORY table, and convert that table to InnoDB.'
+
+/** Where the engine of a table is looked up. */
+type LookupPlace = 'session' | 'aside'
 
 interface Parts {
   readonly queue: StatementQueue
@@ -90,9 +99,10 @@ export class StatementSender {
     if (this.stream !== undefined) return this.stream.then(() => this.admit(statements))
     const obstacle = this.queue.work.escapedBy ?? this.#rollback?.cause
     if (obstacle !== undefined) return Promise.reject(obstacle)
-    const unknown = this.#unknownTargets(statements)
-    if (unknown.length === 0 || READS_LAST_RESULT.test(statements[0]!)) return void this.#record(statements)
-    return this.#assertTransactional(unknown).then(() => this.#record(statements))
+    const targets = writtenTablesOfString(statements)
+    if (targets.every((target) => this.#isKnown(target))) return void this.#record(statements)
+    const place = READS_LAST_RESULT.test(statements[0]!) ? 'aside' : 'session'
+    return this.#assertTransactional(targets, place).then(() => this.#record(statements))
   }
 
   succeeded(statements: readonly string[], packets: readonly OkPacket[]): Promise<void> | undefined {
@@ -142,29 +152,19 @@ export class StatementSender {
     if (this.#rollback?.isIncomplete) this.#reportIncomplete()
   }
 
-  #unknownTargets(statements: readonly string[]): readonly Target[] {
-    const unknown: Target[] = []
-    for (const statement of statements) {
-      // A lookup would search the wrong database.
-      if (USE.test(statement)) break
-      for (const target of writtenTables(statement)) if (!this.#isKnown(target)) unknown.push(target)
-    }
-    return unknown
-  }
-
   #isKnown({ table }: Target): boolean {
     return this.#parts.engines.isTrusted(this.#keyOf(table)) || this.#temporary?.has(table) === true
   }
 
   #keyOf(table: string): string {
-    return `${this.#parts.status.databaseKey};${table}`
+    return `${this.#parts.status.useStatement};${table}`
   }
 
-  async #assertTransactional(targets: readonly Target[]): Promise<void> {
+  async #assertTransactional(targets: readonly Target[], place: LookupPlace): Promise<void> {
     for (const target of targets) {
       if (this.#isKnown(target)) continue
       const { table } = target
-      const found = await this.#kindOf(target)
+      const found = await this.#kindOf(target, place)
       if (found.kind === 'accepted') this.#parts.engines.trust(this.#keyOf(table))
       if (found.kind === 'temporary') this.#temporary = new Set(this.#temporary).add(table)
       if (found.kind !== 'nonTransactional') continue
@@ -175,11 +175,16 @@ export class StatementSender {
     }
   }
 
-  async #kindOf(target: Target): Promise<TableKind> {
-    const { run, runAside } = this.#parts
-    const found = await kindOf(run, target)
+  #lookUp(target: Target, place: LookupPlace): Promise<TableKind> {
+    const { run, runAside, status } = this.#parts
+    if (place === 'aside') return kindAside(runAside, status, target)
+    return kindOf(run, target)
       .then((shown) => (shown.kind === 'hidden' ? hiddenKindOf(run, runAside, target) : shown))
       .catch((error: unknown) => this.failed([], error))
+  }
+
+  async #kindOf(target: Target, place: LookupPlace): Promise<TableKind> {
+    const found = await this.#lookUp(target, place)
     if (this.queue.isStopped) throw new BranchEndedError(this.queue.gid)
     if (found.kind !== 'hidden') return found
     const message =

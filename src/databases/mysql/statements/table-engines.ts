@@ -2,7 +2,7 @@ import { systemClock } from '../../../base/index.ts'
 import { errnoOf, isDenied, isInaccessible } from '../errors.ts'
 import { NO_LIMIT } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
-import { CREATES_TEMPORARY } from './session-status.ts'
+import { CREATES_TEMPORARY, type SessionStatus } from './session-status.ts'
 import { type RunAside, SideQueries } from './side-connection.ts'
 import { namesIn, type Target, writtenTables } from './written-tables.ts'
 
@@ -29,9 +29,10 @@ const STORED_PROGRAMS = [
  * - `accepted`: it is transactional, or only a rollback can tell, as for a view.
  * - `unwritten`: it does not exist, or lacks the target's column.
  * - `hidden`: the user may not read its definition, or `hiddenKindOf` has failed.
+ * - `unchecked`: `kindAside` cannot tell, so only a rollback can.
  */
 export type TableKind =
-  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' }
+  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' | 'unchecked' }
   | { readonly kind: 'hidden'; readonly cause: Error }
   | { readonly kind: 'nonTransactional'; readonly engine: string }
 
@@ -51,6 +52,7 @@ export class TableEngines {
 
   forget(): void {
     this.#trustedUntilMs.clear()
+    this.sideQueries.forget()
   }
 }
 
@@ -67,6 +69,19 @@ export async function kindOf(run: Run, { table, column }: Target): Promise<Table
   if (column !== undefined && !columns.includes(column.toLowerCase())) return { kind: 'unwritten' }
   const found = await run(`${NON_TRANSACTIONAL_ENGINES} AND engine = '${engine}' LIMIT 1`)
   return found.length === 0 ? { kind: 'accepted' } : { kind: 'nonTransactional', engine }
+}
+
+/** Leaves the session undisturbed, but lacks its temporary tables and roles. So a failure is no reason to refuse a write. */
+export async function kindAside(runAside: RunAside, status: SessionStatus, target: Target): Promise<TableKind> {
+  if (status.mayHaveTemporaryTables) return { kind: 'unchecked' }
+  const setUp = ["SET SESSION sql_mode = 'ANSI_QUOTES'", status.useStatement].filter(Boolean)
+  const run: Run = async (sql) => {
+    const rows = await runAside([...setUp, sql])
+    if (rows instanceof Error) throw rows
+    return rows
+  }
+  const found = await kindOf(run, target).catch(() => undefined)
+  return found === undefined || found.kind === 'hidden' ? { kind: 'unchecked' } : found
 }
 
 /** For a user with only column privileges. In MySQL, another connection must ask, for the sake of the snapshot. */

@@ -24,6 +24,7 @@ const ONE_TABLE = new RegExp(
   ].join('|'),
   'i',
 )
+const USE = new RegExp(String.raw`^use\b\s*(${PART})`, 'i')
 const MAY_JOIN = /^(?:update|delete|with)\b/i
 const PARTS = new RegExp(PART, 'g')
 const TOKENS = new RegExp(String.raw`${STRING}|${NAME}|\S`, 'g')
@@ -54,6 +55,20 @@ export function writtenTables(statement: string): readonly Target[] {
   const [clauses] = split(rest, /^(?:where|limit|returning)$/i)
   if (is(nodes[start], /^update$/i)) return updated(clauses!)
   return is(nodes[start], /^delete$/i) ? deleted(clauses!) : []
+}
+
+/** The tables that the statements of one string write. After a USE, each name includes its database. */
+export function writtenTablesOfString(statements: readonly string[]): readonly Target[] {
+  const targets: Target[] = []
+  let database: string | undefined
+  for (const statement of statements) {
+    database = USE.exec(statement)?.[1] ?? database
+    for (const target of writtenTables(statement)) {
+      const isComplete = database === undefined || namesIn(target.table).length > 1
+      targets.push(isComplete ? target : { ...target, table: `${database}.${target.table}` })
+    }
+  }
+  return targets
 }
 
 /** The unquoted names in a text, such as the parts of a qualified name. */
