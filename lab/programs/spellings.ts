@@ -62,6 +62,7 @@ const NON_TRANSACTIONAL_WRITES = [
   'insert low_priority into SIDE.TABLE select ROW',
   'insert into `SIDE` . `TABLE` values (ROW)',
   'do 1; insert into TABLE values (ROW)',
+  'do row_count(); insert into TABLE values (ROW)',
   'use SIDE; insert into TABLE values (ROW)',
 ]
 

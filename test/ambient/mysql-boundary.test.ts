@@ -485,6 +485,7 @@ eachProduct(
       const lenient = await hotels.begin(newIdentity())
       await lenient.session.query('UPDATE legacy SET old = 1').catch(ignore)
       await lenient.abort()
+      expect(await abort(() => hotels.query('INSERT legacy SET id = ROW_COUNT()'))).toMatchObject(UNSAFE)
       expect(await abort(() => hotels.query('INSERT legacy SET id = 1'))).toMatchObject(UNSAFE)
       expect(await ids('legacy')).toEqual([])
     })

@@ -43,6 +43,26 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(MYSQL_SENDER, "if (found.kind !== 'nonTransactional') continue", 'continue')],
   },
   {
+    name: 'a write to a MyISAM or Aria table that is sent after USE',
+    cell: MARIADB,
+    hazard: 'non-transactional',
+    check: 'needless-escape',
+    edits: [
+      edit(
+        'src/databases/mysql/statements/written-tables.ts',
+        'database = USE.exec(statement)?.[1] ?? database',
+        'if (USE.test(statement)) break',
+      ),
+    ],
+  },
+  {
+    name: 'a write to a MyISAM or Aria table that is sent after ROW_COUNT()',
+    cell: MARIADB,
+    hazard: 'non-transactional',
+    check: 'needless-escape',
+    edits: [edit(MYSQL_SENDER, 'kindAside(runAside, status, target)', "Promise.resolve({ kind: 'unchecked' })")],
+  },
+  {
     name: "a trigger's write that silently survives an abort",
     cell: MARIADB,
     hazard: 'trigger',

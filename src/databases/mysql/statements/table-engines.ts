@@ -28,7 +28,7 @@ const STORED_PROGRAMS = [
 /**
  * - `accepted`: it is transactional, or only a rollback can tell, as for a view.
  * - `unwritten`: it does not exist, or lacks the target's column.
- * - `hidden`: the user may not read its definition, or `hiddenKindOf` has failed.
+ * - `hidden`: the user may not read its definition, or a lookup in another connection has failed.
  * - `unchecked`: `kindAside` cannot tell, so only a rollback can.
  */
 export type TableKind =
@@ -71,7 +71,7 @@ export async function kindOf(run: Run, { table, column }: Target): Promise<Table
   return found.length === 0 ? { kind: 'accepted' } : { kind: 'nonTransactional', engine }
 }
 
-/** Leaves the session undisturbed, but lacks its temporary tables and roles. So a failure is no reason to refuse a write. */
+/** Leaves the session undisturbed, but lacks its temporary tables and roles. So a missing privilege is no reason to refuse a write. */
 export async function kindAside(runAside: RunAside, status: SessionStatus, target: Target): Promise<TableKind> {
   if (status.mayHaveTemporaryTables) return { kind: 'unchecked' }
   const setUp = ["SET SESSION sql_mode = 'ANSI_QUOTES'", status.useStatement].filter(Boolean)
@@ -80,8 +80,10 @@ export async function kindAside(runAside: RunAside, status: SessionStatus, targe
     if (rows instanceof Error) throw rows
     return rows
   }
-  const found = await kindOf(run, target).catch(() => undefined)
-  return found === undefined || found.kind === 'hidden' ? { kind: 'unchecked' } : found
+  return kindOf(run, target).then(
+    (found) => (found.kind === 'hidden' ? { kind: 'unchecked' } : found),
+    (cause: Error) => ({ kind: 'hidden', cause }),
+  )
 }
 
 /** For a user with only column privileges. In MySQL, another connection must ask, for the sake of the snapshot. */
