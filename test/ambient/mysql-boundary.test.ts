@@ -404,7 +404,7 @@ eachProduct(
       'SAVEPOINT a | CALL computes() | ROLLBACK TO a | SAVEPOINT b',
       'USE archive; INSERT INTO legacy VALUES (1)',
       'USE archive | INSERT INTO legacy VALUES (ROW_COUNT())',
-      'CREATE TEMPORARY TABLE legacy (n int) | INSERT INTO legacy VALUES (ROW_COUNT())',
+      'CREATE TEMPORARY TABLE copy (n int) | INSERT INTO copy VALUES (ROW_COUNT()) | INSERT t SET id = ROW_COUNT()',
     ])('%s causes no false alarm', async (script) => {
       const { hotels } = open()
       expect(await abort(() => Promise.all(script.split('|').map((sql) => hotels.query(sql))))).toBe(BREAK)
@@ -427,6 +427,27 @@ eachProduct(
       expect(await abort(() => hotels.query('INSERT INTO t VALUES (ROW_COUNT())'))).toMatchObject(UNSAFE)
       expect(await abort(() => hotels.query('USE nowhere; DELETE FROM t'))).toMatchObject({ errno: 1049 })
       expect(await ids('archive.t')).toEqual([])
+    })
+
+    test('P10: strict refuses such a write also if a temporary table might have the same name', async () => {
+      const { hotels } = open()
+      await hotels.query('CREATE TEMPORARY TABLE copy (n int)')
+      expect(await abort(() => hotels.query('INSERT legacy SET id = ROW_COUNT()'))).toMatchObject(UNSAFE)
+      const lenient = await hotels.begin(newIdentity())
+      await lenient.session.query('CREATE TEMPORARY TABLE legacy (id int)')
+      await lenient.session.query('INSERT legacy SET id = ROW_COUNT()')
+      await lenient.abort()
+      expect(await ids('legacy')).toEqual([])
+    })
+
+    test('P10: such a lookup is repeated after the pool has changed a table', async () => {
+      const { hotels } = open()
+      onTestFinished(async () => void (await admin.query('DROP TABLE converted')))
+      const write = () => abort(() => hotels.query('INSERT converted SET id = ROW_COUNT()'))
+      await hotels.query('CREATE TABLE converted (id int)')
+      expect(await write()).toBe(BREAK)
+      await hotels.query('ALTER TABLE converted ENGINE = MyISAM')
+      expect(await write()).toMatchObject(UNSAFE)
     })
 
     test('P10: databases that USE selects by a placeholder are not confused', async () => {
@@ -459,7 +480,11 @@ eachProduct(
       async (who) => {
         const hotels = await openWithColumnPrivileges(who)
         const refused = { ...UNSAFE, message: expect.stringContaining('MyISAM') }
-        expect(await abort(() => hotels.query('INSERT t SET id = ROW_COUNT()'))).toBe(BREAK)
+        expect(await abort(() => hotels.query('INSERT legacy SET id = ROW_COUNT()'))).toMatchObject(UNSAFE)
+        // Another connection lacks the session's role.
+        expect(await abort(() => hotels.query('INSERT t SET id = ROW_COUNT()'))).toMatchObject(
+          who === 'a user' ? BREAK : UNSAFE,
+        )
         const error = await abort(async () => {
           await hotels.query(INSERT, [1])
           await admin.query(INSERT, [2])

@@ -45,6 +45,11 @@ const INCOMPLETE_ROLLBACK =
 /** Where the engine of a table is looked up. */
 type LookupPlace = 'session' | 'aside'
 
+const ADVICE_FOR_HIDDEN: Readonly<Record<LookupPlace, string>> = {
+  session: 'Allow the user to run SHOW CREATE TABLE on it, or to open a connection outside of its pool.',
+  aside: 'Select ROW_COUNT() or the like in a query of its own, and pass its value to the write.',
+}
+
 interface Parts {
   readonly queue: StatementQueue
   readonly status: SessionStatus
@@ -189,7 +194,7 @@ export class StatementSender {
     if (found.kind !== 'hidden') return found
     const message =
       `the engine of ${target.table} in "${this.queue.resource}" is unknown, so a rollback might not undo a write. ` +
-      'Allow the user to run SHOW CREATE TABLE on it, or to open a connection outside of its pool.'
+      ADVICE_FOR_HIDDEN[place]
     if (ambientTransaction()?.isStrict === true) throw new UnsafeCallError(message, { cause: found.cause })
     warnOnce(message)
     return found

@@ -1,4 +1,4 @@
-import { systemClock } from '../../../base/index.ts'
+import { systemClock, toError } from '../../../base/index.ts'
 import { errnoOf, isDenied, isInaccessible } from '../errors.ts'
 import { NO_LIMIT } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
@@ -28,11 +28,10 @@ const STORED_PROGRAMS = [
 /**
  * - `accepted`: it is transactional, or only a rollback can tell, as for a view.
  * - `unwritten`: it does not exist, or lacks the target's column.
- * - `hidden`: the user may not read its definition, or a lookup in another connection has failed.
- * - `unchecked`: `kindAside` cannot tell, so only a rollback can.
+ * - `hidden`: the user may not read its definition, or a lookup in another connection has failed or cannot tell.
  */
 export type TableKind =
-  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' | 'unchecked' }
+  | { readonly kind: 'accepted' | 'temporary' | 'unwritten' }
   | { readonly kind: 'hidden'; readonly cause: Error }
   | { readonly kind: 'nonTransactional'; readonly engine: string }
 
@@ -71,19 +70,24 @@ export async function kindOf(run: Run, { table, column }: Target): Promise<Table
   return found.length === 0 ? { kind: 'accepted' } : { kind: 'nonTransactional', engine }
 }
 
-/** Leaves the session undisturbed, but lacks its temporary tables and roles. So a missing privilege is no reason to refuse a write. */
+/** Leaves the session undisturbed, but lacks its temporary tables and roles. */
 export async function kindAside(runAside: RunAside, status: SessionStatus, target: Target): Promise<TableKind> {
-  if (status.mayHaveTemporaryTables) return { kind: 'unchecked' }
   const setUp = ["SET SESSION sql_mode = 'ANSI_QUOTES'", status.useStatement].filter(Boolean)
   const run: Run = async (sql) => {
     const rows = await runAside([...setUp, sql])
     if (rows instanceof Error) throw rows
     return rows
   }
-  return kindOf(run, target).then(
-    (found) => (found.kind === 'hidden' ? { kind: 'unchecked' } : found),
-    (cause: Error) => ({ kind: 'hidden', cause }),
-  )
+  try {
+    const shown = await kindOf(run, target)
+    const found = shown.kind === 'hidden' ? await hiddenKindOf(run, runAside, target) : shown
+    // A role of the session may see more.
+    if (found.kind === 'unwritten') return shown
+    if (found.kind !== 'nonTransactional' || !status.mayHaveTemporaryTables) return found
+    return { kind: 'hidden', cause: new Error(`it is ${found.engine}, unless a temporary table has the same name`) }
+  } catch (error) {
+    return { kind: 'hidden', cause: toError(error) }
+  }
 }
 
 /** For a user with only column privileges. In MySQL, another connection must ask, for the sake of the snapshot. */
