@@ -1,7 +1,7 @@
 /** One transaction over many databases: what applications import as `concordat`. */
 
 export type { RecoveryProblem, ResolveReport, UnresolvedBranch } from '../protocol/index.ts'
-export { afterCommit, afterRollback, currentTransaction, refuseAfterFailure } from './ambient.ts'
+export { afterCommit, afterRollback, currentTransaction, pendingCommit, refuseAfterFailure } from './ambient.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { WriteWatch } from './branches/write-watch.ts'
 export type { AnswerHeaders } from './calls/answer-headers.ts'

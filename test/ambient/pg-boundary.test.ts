@@ -36,7 +36,7 @@ function open(
   const transaction = <T>(work: (tx: Transaction) => Promise<T>) => concordat.transaction(work)
   const aborted = (work: (tx: Transaction) => Promise<unknown>) =>
     expect(transaction((tx) => work(tx).then(() => Promise.reject(new Error('sold out'))))).rejects.toThrow('sold out')
-  return { pool, database, transaction, aborted }
+  return { pool, database, concordat, transaction, aborted }
 }
 
 test.each([false, true])(
@@ -807,4 +807,28 @@ test('the client of a committed nested transaction is lent again, so an ORM does
     next.release()
     expect(next === first).toBe(true)
   })
+})
+
+test('P10: strict lets no forgotten work commit by itself while its transaction fails to commit', async () => {
+  const { pool, database, concordat, transaction } = open(true, { max: 4 })
+  const billing = inbox(concordat, { database, name: 'billing', create: true })
+  const earlier = await pool.connect()
+  onTestFinished(() => earlier.release())
+  const calls = [
+    () => pool.query(INSERT, ['late']),
+    () => earlier.query(INSERT, ['late']),
+    () => billing.deleteBefore(new Date()),
+  ]
+  const duringCommit = async () => {
+    while (currentTransaction() !== undefined) await new Promise((resolve) => process.nextTick(resolve))
+    return Promise.allSettled(calls.map(async (call) => call()))
+  }
+  let late: Promise<unknown> | undefined
+  const doomed = transaction(async () => {
+    await database.query('CREATE TABLE doomed (n int UNIQUE INITIALLY DEFERRED); INSERT INTO doomed VALUES (1), (1)')
+    late = duringCommit()
+  })
+  await expect(doomed).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { code: '23505' } })
+  expect(await late).toMatchObject(calls.map(() => ({ reason: UNSAFE })))
+  expect(await notes()).toEqual([])
 })

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import type { Pool } from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { silentLogger } from '../../src/base/index.ts'
@@ -42,6 +43,40 @@ export function testStrict(servers: TableServers): void {
       }
       await pool.transaction((transaction) => events.send(MESSAGE, { transaction }))
       expect(await events.list()).toHaveLength(2)
+    })
+
+    test('P10: refuses the methods that cannot join a transaction, also after that has failed', async () => {
+      const { concordat, database, trips, outboxWith } = await open()
+      const events = outboxWith()
+      const id = await outside(() => events.send(MESSAGE))
+      const trip = trips.define('trip', (_saga, input: number) => input)
+      await trips.start()
+      const author = { by: 'operator', reason: 'done by hand' }
+      const calls: readonly (() => Promise<unknown>)[] = [
+        () => trip.run('1', 1),
+        () => trip.cancel('1', 'too late'),
+        () => trip.retry('1'),
+        () => trip.skip('1', 'seat', author),
+        () => trip.answer('1', 'seat', 1, author),
+        () => trips.deleteEnded(new Date()),
+        () => events.setAside(id),
+        () => events.putBack(id),
+        () => events.delete(id),
+        () => inbox(concordat, { database, name: 'billing', create: true }).deleteBefore(new Date()),
+      ]
+      for (const call of calls) {
+        let late = call
+        const work = () => {
+          late = AsyncResource.bind(call)
+          return call().catch(() => {})
+        }
+        await expect(concordat.transaction(work)).rejects.toMatchObject(UNSAFE)
+        await expect(late()).rejects.toMatchObject(UNSAFE)
+      }
+      expect(await events.list()).toHaveLength(1)
+      expect(await concordat.transaction(() => outside(() => trip.run('1', 2)))).toBe(2)
+      await concordat.transaction(async (tx) => tx.afterCommit(() => trip.run('2', 2)))
+      expect(await outside(() => trip.begin('2', 2))).toBe(false)
     })
 
     test("does not count a saga's call as outside()", async () => {

@@ -2,7 +2,14 @@ import { consoleLogger, InvalidOptionsError, type Logger, option, systemClock } 
 import type { Concordat } from '../../client/index.ts'
 import type { Resource, Send } from '../../databases/sql/index.ts'
 import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
-import { checkConcordat, isOutcomeUnknown, type JoinOptions, Retention, retentionOption } from '../sql-tables/index.ts'
+import {
+  assertOutsideTransaction,
+  checkConcordat,
+  isOutcomeUnknown,
+  type JoinOptions,
+  Retention,
+  retentionOption,
+} from '../sql-tables/index.ts'
 import { InboxSweep } from './inbox-sweep.ts'
 import { InboxTable } from './inbox-table.ts'
 import { checkText } from './message.ts'
@@ -118,6 +125,7 @@ export class Inbox {
    * @returns the number of deleted ids
    */
   async deleteBefore(before: Date): Promise<number> {
+    await assertOutsideTransaction('deleteBefore')
     const beforeMs = before instanceof Date ? before.getTime() : Number.NaN
     if (Number.isNaN(beforeMs)) throw new InvalidOptionsError('before', 'a valid Date', before)
     await this.#table.open(this.#create)

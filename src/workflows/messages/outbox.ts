@@ -1,7 +1,13 @@
 import { awake, type Clock, InvalidOptionsError, option, systemClock } from '../../base/index.ts'
 import type { Concordat } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
-import { callApplication, checkConcordat, type JoinOptions, listLimit } from '../sql-tables/index.ts'
+import {
+  assertOutsideTransaction,
+  callApplication,
+  checkConcordat,
+  type JoinOptions,
+  listLimit,
+} from '../sql-tables/index.ts'
 import { MessageValueError } from './errors.ts'
 import { newMessageId, newPublisherId, sentAtMs } from './ids.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
@@ -184,7 +190,8 @@ export class Outbox {
    *
    * @returns false if no message has this id
    */
-  setAside(id: string): Promise<boolean> {
+  async setAside(id: string): Promise<boolean> {
+    await assertOutsideTransaction('setAside')
     return this.#change(id, (send) => this.#table.marks.setAside(send, id).then(() => true))
   }
 
@@ -194,12 +201,14 @@ export class Outbox {
    *
    * @returns false when no message with this id is set aside
    */
-  putBack(id: string): Promise<boolean> {
+  async putBack(id: string): Promise<boolean> {
+    await assertOutsideTransaction('putBack')
     return this.#change(id, (send) => this.#table.marks.putBack(send, id))
   }
 
   /** Permanently deletes a message, whether pending or set aside. @returns false if no message has this id */
-  delete(id: string): Promise<boolean> {
+  async delete(id: string): Promise<boolean> {
+    await assertOutsideTransaction('delete')
     return this.#change(id, async (send, number) => (await this.#table.remove(send, [{ number, id }])) === 1)
   }
 

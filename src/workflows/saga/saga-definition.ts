@@ -1,7 +1,7 @@
 import { awake, type Clock, ConcordatError, InvalidOptionsError, sleep, waitAtMost } from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
-import type { JoinOptions } from '../sql-tables/index.ts'
+import { assertOutsideTransaction, type JoinOptions } from '../sql-tables/index.ts'
 import { assertNotInCheckMode } from './code-changes/check-mode.ts'
 import {
   Refused,
@@ -66,6 +66,7 @@ export class SagaDefinition<Input, Result> {
       const { journal, runner } = this.#parts
       const [stored, text] = [this.#checkId(id), this.#checkInput(input)]
       if (Number.isNaN(Number(waitMs))) throw new InvalidOptionsError('waitMs', 'a number of milliseconds', waitMs)
+      await assertOutsideTransaction('run', 'begin')
       await runner.begin(this.name, stored, (owner) => {
         const insert = (send: Send): Promise<SagaHistory | undefined> => this.#insert(send, stored, text, owner)
         return this.#notesOf(stored).length === 0 ? journal.runPlain(insert) : journal.run(insert)
@@ -97,6 +98,7 @@ export class SagaDefinition<Input, Result> {
   async cancel(id: string, reason: string): Promise<boolean> {
     const stored = this.#checkId(id)
     if (typeof reason !== 'string' || reason === '') throw new InvalidOptionsError('reason', 'a string', reason)
+    await assertOutsideTransaction('cancel')
     const { journal, runner } = this.#parts
     const isCancelled = await journal.runOnce(
       journal.visibly((send) =>
@@ -126,6 +128,7 @@ export class SagaDefinition<Input, Result> {
   /** Resumes a stuck saga, for example after its code was fixed. @returns false if it is not stuck */
   async retry(id: string): Promise<boolean> {
     this.#checkId(id)
+    await assertOutsideTransaction('retry')
     const { journal, runner } = this.#parts
     const isStuck = await journal.runOnce(journal.visibly((send) => journal.operations.retry(send, this.name, id)))
     runner.look()
@@ -154,6 +157,7 @@ export class SagaDefinition<Input, Result> {
 
   async #override(id: string, decision: StepOverride, author: OverrideAuthor): Promise<void> {
     this.#checkId(id)
+    await assertOutsideTransaction(decision.action)
     await applyOverride(this.#parts.journal, this.name, id, decision, author)
     this.#parts.runner.look()
   }

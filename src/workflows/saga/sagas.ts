@@ -10,7 +10,14 @@ import {
 import type { Concordat } from '../../client/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
-import { checkConcordat, FailureLog, listLimit, type Retention, retentionOption } from '../sql-tables/index.ts'
+import {
+  assertOutsideTransaction,
+  checkConcordat,
+  FailureLog,
+  listLimit,
+  type Retention,
+  retentionOption,
+} from '../sql-tables/index.ts'
 import { checkSagaOptions } from './argument-checks.ts'
 import { assertNotInCheckMode, checkMode } from './code-changes/check-mode.ts'
 import { checkSagas, type SagaCheck } from './code-changes/saga-check.ts'
@@ -229,6 +236,7 @@ export class Sagas {
    * @returns the number of deleted sagas
    */
   async deleteEnded(before: Date): Promise<number> {
+    await assertOutsideTransaction('deleteEnded')
     assertNotInCheckMode()
     const beforeMs = before instanceof Date ? before.getTime() : Number.NaN
     if (Number.isNaN(beforeMs)) throw new InvalidOptionsError('before', 'a valid Date', before)

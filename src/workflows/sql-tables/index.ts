@@ -12,6 +12,7 @@ export {
 export { openDatabaseUrl, type UrlDatabase, withTimeLimit } from './database-url.ts'
 export { FailureLog } from './failure-log.ts'
 export { type FoundTable, findApplicationTables, type TableKind } from './find-tables.ts'
+export { assertOutsideTransaction } from './outside-transaction.ts'
 export { answerThroughPrisma } from './prisma-mysql.ts'
 export { isDenied, RowVisibility } from './row-visibility.ts'
 export { callApplication, type JoinOptions } from './transaction-joiner.ts'
