@@ -71,6 +71,10 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return this.parts.numbers !== undefined
   }
 
+  get isStrict(): boolean {
+    return this.parts.isStrict === true
+  }
+
   enlist(service: Service): Promise<ServiceBranch>
   enlist(store: KeyValueStore): Promise<KeyValueBranch>
   enlist<Session>(resource: AnyResource<Session>): Promise<Session>

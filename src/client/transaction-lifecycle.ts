@@ -22,6 +22,7 @@ export interface TransactionParts {
   readonly isolation?: TransactionOptions['isolation']
   /** Defined at the level `globally serializable`. */
   readonly serializable?: SerializableCall | undefined
+  readonly isStrict?: boolean | undefined
   readonly clock: Clock
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>

@@ -153,7 +153,7 @@ export class TransactionRunner {
     serializable: SerializableCall | undefined,
   ): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
-    const { txids, clock, clusterId, deciders } = this.#parts
+    const { txids, clock, clusterId, deciders, isStrict } = this.#parts
     const { txid, issuer, sharedIssuer } = txids.next()
     const tx = new ActiveTransaction({
       txid,
@@ -163,6 +163,7 @@ export class TransactionRunner {
       signal,
       isolation,
       serializable,
+      isStrict,
       clock,
       clusterId,
       deciders,

@@ -29,6 +29,7 @@ interface EnlistingTransaction {
   readonly isOpen: boolean
   readonly remainingMs: number
   readonly hasDeciders: boolean
+  readonly isStrict: boolean
   readonly serializable: SerializableCall | undefined
   cluster(): ClusterId | Promise<ClusterId>
   databaseCluster(resource: AnyResource<unknown>): ClusterId | Promise<ClusterId>
@@ -58,7 +59,7 @@ export function openBranch(
     store.opening.catch(onFailure)
     return store
   }
-  const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name), tx.hasDeciders)
+  const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name), tx.hasDeciders, tx.isStrict)
   const opening = begin(
     tx,
     branch,

@@ -90,6 +90,7 @@ export class JoinedTransaction {
       clock,
       clusterId: () => ticket.cluster,
       numbers: ticket.numbers,
+      isStrict: parts.isStrict,
     })
     this.tx = this.#tx
     this.#ambient = new Ambient(this.#tx, parts.isStrict)

@@ -47,6 +47,7 @@ import {
 } from '../sql/index.ts'
 import { postgresBranch } from './branch/branch.ts'
 import { BranchStatements, SLOTS } from './branch/branch-statements.ts'
+import { checkForeignTables } from './branch/foreign-writes.ts'
 import { Opening, openingSql } from './branch/opening.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
@@ -310,7 +311,10 @@ export class PostgresResource<Client> implements Resource<Client> {
       const admit = (): Promise<void> | undefined => this.#gate?.admit(() => this.#slots(held), signal)
       const isChecked = this.#statements !== undefined && (this.#canPrepare || !mustPrepare)
       const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
-      const open = () => this.#open(held, identity, options)
+      const open = () =>
+        options.isStrict === true && this.#statements!.foreignTables === 'invisible'
+          ? this.#openAfterForeignCheck(held, identity, options)
+          : this.#open(held, identity, options)
       return ready === undefined ? open() : ready.then(open)
     })
   }
@@ -320,10 +324,20 @@ export class PostgresResource<Client> implements Resource<Client> {
     if (!this.#canPrepare && mustPrepare) await this.#assertCanPrepare(held)
   }
 
+  /** Asks again each time, because a foreign table may have been created, or the privileges granted. */
+  async #openAfterForeignCheck(
+    held: DriverSession<Client>,
+    identity: BranchIdentity,
+    options: BeginOptions,
+  ): Promise<BranchSession<Client>> {
+    this.#statements!.foreignTables = await checkForeignTables(this.name, held.run)
+    return this.#open(held, identity, options)
+  }
+
   #open(
     held: DriverSession<Client>,
     identity: BranchIdentity,
-    { isolation, mayDeferBegin, ordering }: BeginOptions,
+    { isolation, mayDeferBegin, ordering, isStrict }: BeginOptions,
   ): BranchSession<Client> | Promise<BranchSession<Client>> {
     const { resource, clock } = this.#access
     const statements = this.#statements!
@@ -338,6 +352,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
     const rules = ordering === undefined ? statements.rules : statements.orderedRules
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded })
+    const foreignWrites = isStrict === true ? 'refused' : 'allowed'
     const branch = postgresBranch({
       gid,
       queue,
@@ -345,6 +360,7 @@ export class PostgresResource<Client> implements Resource<Client> {
       access: this.#access,
       held,
       statements,
+      foreignWrites: statements.foreignTables === 'invisible' ? 'invisible' : foreignWrites,
       slots: this.#gate,
       slotsOf: this.#slotsOf,
       prepareObstacle: this.#prepareObstacle,

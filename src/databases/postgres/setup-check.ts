@@ -1,5 +1,6 @@
 import type { SetupProblem } from '../sql/index.ts'
 import { hasServerSessionId } from '../sql/index.ts'
+import { type ForeignTables, readForeignTables } from './branch/foreign-writes.ts'
 import type { DriverSession, Run } from './driver.ts'
 import { PREPARED_OFF } from './errors.ts'
 import { firstRowIfAllowed, unprivilegedCoordinators } from './privileges.ts'
@@ -46,8 +47,7 @@ export interface ServerProfile {
   readonly role: string
   /** Whether every role may call `set_config`. Some databases revoke that, so that no query can change its role. */
   readonly maySetConfig: boolean
-  /** Whether every role has the privileges for `IDENTIFY_READER` and `IDENTIFY_FOREIGN_WRITER`. */
-  readonly seesForeignWrites: boolean
+  readonly foreignTables: ForeignTables
   /** Whether the pool's sessions have `standard_conforming_strings` off. */
   readonly hasBackslashEscapes: boolean
   /** See WITH_POSITION and WITH_START_TIME. */
@@ -67,19 +67,16 @@ const TRY_CHECK = `SELECT ${CHECK_CONNECTION} AS checks WHERE current_setting('$
 
 const SESSION = `SELECT pg_backend_pid() AS id, current_setting('role') AS role,
   current_setting('standard_conforming_strings') AS standard,
-  has_function_privilege('public', 'pg_catalog.set_config(text, text, boolean)', 'execute') AS may_set,
-  has_function_privilege('public', 'pg_catalog.pg_lock_status()', 'execute')
-    AND has_function_privilege('public', 'pg_catalog.pg_relation_size(regclass, text)', 'execute')
-    AND has_table_privilege('public', 'pg_catalog.pg_foreign_table', 'select') AS sees_foreign`
+  has_function_privilege('public', 'pg_catalog.set_config(text, text, boolean)', 'execute') AS may_set`
 
 export async function readServerProfile(resource: string, session: DriverSession<unknown>): Promise<ServerProfile> {
   const { run } = session
-  const { id, role, standard, may_set, sees_foreign } = (await run(SESSION)).rows[0] ?? {}
+  const { id, role, standard, may_set } = (await run(SESSION)).rows[0] ?? {}
   const known = {
     hasServerSessionId: hasServerSessionId(session, id),
     role: String(role),
     maySetConfig: may_set === true,
-    seesForeignWrites: sees_foreign === true,
+    foreignTables: await readForeignTables(run),
     hasBackslashEscapes: standard === 'off',
     checksConnection: (await firstRowIfAllowed(run, TRY_CHECK)) !== undefined,
   }

@@ -74,10 +74,17 @@ export class LazyBeginOptions implements BeginOptions {
   declare readonly signal: AbortSignal
   readonly isolation: IsolationLevel | undefined
   readonly mayStayUnprepared: boolean
+  readonly isStrict: boolean
   readonly mayDeferBegin: boolean = true
   readonly #cancellation: Cancellation
 
-  constructor(cancellation: Cancellation, isolation: IsolationLevel | undefined, mayStayUnprepared = false) {
+  constructor(
+    cancellation: Cancellation,
+    isolation: IsolationLevel | undefined,
+    mayStayUnprepared = false,
+    isStrict = false,
+  ) {
+    this.isStrict = isStrict
     this.mayStayUnprepared = mayStayUnprepared
     this.#cancellation = cancellation
     this.isolation = isolation

@@ -80,6 +80,8 @@ export interface BeginOptions {
   readonly mayUseReserved?: boolean
   /** Whether the database's transaction may begin only with the branch's first statement. A failure to begin is then that statement's. */
   readonly mayDeferBegin?: boolean
+  /** Whether the transaction runs with the option `strict`. */
+  readonly isStrict?: boolean
 }
 
 /** The levels of the SQL standard, weakest first. */

@@ -14,6 +14,8 @@ export interface SenderParts {
   /** Undefined if the transaction has begun already. */
   readonly opening: Opening | undefined
   readonly ordered?: PostgresOrderedBranch | undefined
+  /** What a plain COMMIT does about writes to foreign tables. `invisible`: a privilege was missing when the branch began. */
+  readonly foreignWrites: 'refused' | 'allowed' | 'invisible'
 }
 
 /** What `IDENTIFY` selects. */
@@ -113,7 +115,7 @@ export class BranchSender {
 
   /** Identifies a branch that has sent only SELECTs. It has an xid if they have written, also to a foreign table. */
   async identifyReader(held: DriverSession<unknown>): Promise<Identity> {
-    const reply = await this.send(held, [this.#parts.statements.profile.seesForeignWrites ? IDENTIFY_READER : IDENTIFY])
+    const reply = await this.send(held, [this.#parts.foreignWrites === 'invisible' ? IDENTIFY : IDENTIFY_READER])
     const identity = this.identify(reply)
     if (identity.xid !== undefined || reply.rows[0]?.has_foreign !== true) return identity
     const writer = await this.send(held, [IDENTIFY_FOREIGN_WRITER])

@@ -9,6 +9,13 @@ import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { postgresRules } from '../statement-rules.ts'
 import { WITH_LSN, WITH_POSITION } from '../wal-position.ts'
 import type { PostgresWitness } from '../witness.ts'
+import {
+  FOREIGN_CHECKS,
+  type ForeignTables,
+  foreignTablesAfter,
+  MAY_HAVE_FOREIGN_TABLES,
+  WRITTEN_FOREIGN_TABLES,
+} from './foreign-writes.ts'
 
 const BRANCH = `current_setting('concordat.branch', true) AS branch`
 const XID = 'pg_current_xact_id_if_assigned()::text AS xid'
@@ -18,18 +25,14 @@ const ASSIGNED_XID = 'pg_current_xact_id()::text AS xid'
 /** Selects the transaction's `xid`, and the `branch` that it belongs to. */
 export const IDENTIFY: OwnStatement = { text: `SELECT ${XID}, ${BRANCH}` }
 
-/** As `IDENTIFY`, and whether the database may have foreign tables. Reading that catalog would lock it until the branch ends. */
+/** As `IDENTIFY`, and whether the database may have foreign tables. */
 export const IDENTIFY_READER: OwnStatement = {
-  text: `${IDENTIFY.text}, pg_relation_size('pg_catalog.pg_foreign_table', 'main') > 0 AS has_foreign`,
+  text: `${IDENTIFY.text}, ${MAY_HAVE_FOREIGN_TABLES} AS has_foreign`,
 }
 
-/**
- * A write to a foreign table assigns no xid, and only its lock shows it. This has a row if there was one, and assigns the xid. It reads
- * the locks of all sessions, so it is too slow for every branch.
- */
+/** Has a row if the branch has written to a foreign table, and then assigns the xid. */
 export const IDENTIFY_FOREIGN_WRITER: OwnStatement = {
-  text: `SELECT ${ASSIGNED_XID}, ${BRANCH} FROM pg_catalog.pg_lock_status() JOIN pg_catalog.pg_foreign_table ON ftrelid = relation
-    WHERE pid = pg_backend_pid() AND mode IN ('RowExclusiveLock', 'AccessExclusiveLock') LIMIT 1`,
+  text: `SELECT ${ASSIGNED_XID}, ${BRANCH} FROM ${WRITTEN_FOREIGN_TABLES}`,
 }
 
 /**
@@ -63,6 +66,8 @@ export class BranchStatements {
   readonly probes: ProbeSchedule
   /** Whether every role may call `set_config`. If not, no ending calls it before it has reset the role. */
   maySetConfig: boolean
+  /** While they are `invisible`, each branch under `strict` begins with `checkForeignTables`. */
+  foreignTables: ForeignTables
   /** Ends the SELECT before a PREPARE. */
   readonly #beforePrepare: string
   readonly #identify: OwnStatement
@@ -77,6 +82,7 @@ export class BranchStatements {
     this.probes = new ProbeSchedule(clock)
     this.profile = profile
     this.maySetConfig = profile.maySetConfig
+    this.foreignTables = profile.foreignTables
     this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
     this.orderedRules = orderedRules(this.rules)
     this.witness = witness
@@ -100,9 +106,10 @@ export class BranchStatements {
     return [identify, ...this.#resetRole, ...witness, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }]
   }
 
-  /** Call it when an ending was refused: a privilege may have been revoked since the profile was read. */
+  /** Call it when an ending was refused: the database may have changed since the profile was read. */
   noteRefusal(refusal: unknown): void {
     if (sqlStateOf(refusal) === '42501' && String(refusal).includes('set_config')) this.maySetConfig = false
+    this.foreignTables = foreignTablesAfter(refusal) ?? this.foreignTables
   }
 
   /** A one-phase commit. @param identifies whether to select what `IDENTIFY` does */
@@ -134,6 +141,13 @@ export class BranchStatements {
     const last = ending.at(-1)!
     const resetRole = ending.includes(FIRE_TRIGGERS) ? [] : this.#resetRole
     return [...ending.slice(0, -1), ...resetRole, ...writes, last]
+  }
+
+  /** Adds one of `FOREIGN_CHECKS` before the last of `ending`. A deferred trigger may write too. */
+  withForeignCheck(ending: readonly OwnStatement[]): readonly OwnStatement[] {
+    if (this.foreignTables === 'none') return ending.toSpliced(-1, 0, FOREIGN_CHECKS.none)
+    const triggers = ending.includes(FIRE_TRIGGERS) ? [] : [FIRE_TRIGGERS]
+    return ending.toSpliced(-1, 0, ...triggers, FOREIGN_CHECKS.possible)
   }
 
   /**
