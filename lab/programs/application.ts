@@ -5,9 +5,11 @@ import { freePorts } from '../../src/demo/local-databases/free-ports.ts'
 import type * as Core from '../../src/exports/concordat.ts'
 import type { KeyValueStore } from '../../src/exports/kv.ts'
 import type { Inbox, Outbox } from '../../src/exports/messages.ts'
+import type { SagaDefinition, Sagas } from '../../src/exports/saga.ts'
 import { FaultProxy } from './fault-proxy.ts'
+import { MYSQL_USER } from './inspector.ts'
 import { type Setup, SIDES, type Side } from './program.ts'
-import type { Untyped } from './stacks/client.ts'
+import type { Row, Untyped } from './stacks/client.ts'
 import { type Database, openDatabase } from './stacks/database.ts'
 
 /** Where an application runs. */
@@ -32,8 +34,15 @@ export interface Application {
   readonly inboxes: Readonly<Record<Side, Inbox | undefined>>
   /** Calls `work` as a NestJS method with the propagation `nested`. */
   readonly nestedMethod: (work: () => Promise<unknown>) => Promise<unknown>
+  /** A saga whose step inserts `row` in `side`. The first call starts its runner. */
+  readonly bookingSaga: () => Promise<SagaDefinition<Booking, void>>
   readonly proxies: Readonly<Record<Side, FaultProxy>>
   close(): Promise<void>
+}
+
+interface Booking {
+  readonly side: Side
+  readonly row: Row
 }
 
 interface Fleet {
@@ -51,7 +60,11 @@ export async function bySide<T>(make: (side: Side) => T | Promise<T>): Promise<R
 /** Sets an environment variable, so a process can have only one application at a time. */
 export async function openApplication(setup: Setup, environment: Environment): Promise<Application> {
   const { cell, stacks, poolSize } = setup
-  const { urls, patienceMs } = environment
+  const { patienceMs } = environment
+  const urls = await bySide((side) => {
+    const url = environment.urls[side]
+    return kindOf(setup, side) === 'mysql' ? url.replace(/\/\/[^@]*@/, `//${MYSQL_USER}@`) : url
+  })
   if (cell.internals === 'off') process.env.CONCORDAT_DRIVER_INTERNALS = 'off'
   else delete process.env.CONCORDAT_DRIVER_INTERNALS
   const proxies = await bySide((side) => new FaultProxy(urls[side]))
@@ -102,7 +115,19 @@ export async function openApplication(setup: Setup, environment: Environment): P
     GlobalTransaction({ propagation: 'nested' })(class Service {}.prototype, 'work', descriptor)
     return descriptor.value()
   }
+  let runner: Sagas | undefined
+  let booking: Promise<SagaDefinition<Booking, void>> | undefined
+  const startSaga = async (): Promise<SagaDefinition<Booking, void>> => {
+    const { sagas } = await load(environment, 'saga')
+    runner = sagas(concordat, { journal: databases.a.resource, create: true, logger }) as Sagas
+    const defined = runner.define('booking', (saga, { side, row }: Booking) =>
+      saga.step('insert', async () => void (await databases[side].pool.insert(row, 'query'))),
+    )
+    await runner.start()
+    return defined
+  }
   const close = async (): Promise<void> => {
+    await runner?.close()
     await bySide((side) => outboxes[side]?.close())
     await concordat.close()
     await participant?.close()
@@ -121,6 +146,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
     outboxes,
     inboxes,
     nestedMethod,
+    bookingSaga: () => (booking ??= outside(startSaga)),
     proxies,
     close,
   }

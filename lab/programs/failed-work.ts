@@ -43,7 +43,7 @@ export function failWork(
     case 'detached':
       return detached(interpreter, operation)
     case 'doomed':
-      return doomed(interpreter, operation.side, context)
+      return doomed(interpreter, operation, context)
     case 'missing':
       return missing(interpreter, operation.side, context)
     case 'unmarked':
@@ -218,16 +218,21 @@ async function lateHandle(
 }
 
 /** A handler that the callback has started begins a transaction while the commit runs, which then fails. */
-async function doomed(interpreter: Interpreter, side: Side, context: Context): Promise<void> {
+async function doomed(interpreter: Interpreter, { side, late }: Of<'doomed'>, context: Context): Promise<void> {
   const { databases, concordat, currentTransaction } = interpreter.app
-  const { pool } = databases[side]
+  const { pool, original } = databases[side]
+  const booking = late === 'saga' ? await interpreter.app.bookingSaga() : undefined
   permitAbort(context)
   for (const sql of DOOMING) await pool.sql(sql)
   const handler = async (): Promise<void> => {
     while (currentTransaction() !== undefined) await nextTurn()
-    await concordat.transaction(() =>
-      replied((reply) => pool.insert(interpreter.newRow(side, reply, context), 'query')),
-    )
+    await replied((reply) => {
+      const row = interpreter.newRow(side, reply, context)
+      if (booking !== undefined) return booking.run(crypto.randomUUID(), { side, row })
+      return late === 'original'
+        ? original.insert(row, 'query')
+        : concordat.transaction(async () => pool.insert(row, 'query'))
+    })
   }
   void interpreter.track(handler())
 }

@@ -4,6 +4,8 @@ import type { Fault } from './program.ts'
 
 /** Long enough for the program's other statements to overtake the reply. */
 const DELAY_MS = 15
+/** Longer than an abort waits for a running statement. */
+const STALL_MS = 1_000
 /** A word of the query with which the first branch surveys a PostgreSQL server. Other branches hold unused sessions meanwhile. */
 const SURVEY = 'server_version_num'
 /** Long enough for those sessions to connect. */
@@ -66,9 +68,9 @@ export class FaultProxy {
     })
     server.on('data', (reply: Buffer) => {
       if (due === 'drop-reply') return drop()
-      if (due === 'delay-reply') {
+      if (due === 'delay-reply' || due === 'stall-reply') {
         driver.cork()
-        setTimeout(() => driver.uncork(), DELAY_MS)
+        setTimeout(() => driver.uncork(), due === 'delay-reply' ? DELAY_MS : STALL_MS)
       }
       due = undefined
       this.#idle.add(drop)

@@ -60,8 +60,10 @@ export const ON_REQUEST: readonly Hazard[] = [
   'self-wait',
   'fan-out',
   'slow',
-  // Each round would have to start a store.
+  'lookup',
+  // Each round would have to start a store, or a runner of sagas.
   'key-value',
+  'saga',
 ]
 export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => !ON_REQUEST.includes(hazard))
 
@@ -82,7 +84,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
     isStrict: isStrict ?? drawnStrict,
     decideIn: hasSql ? random.pick(SIDES) : 'a',
     poolSize: random.pick([3, 6]),
-    hasProxy: hasSql && (isCold || (only?.includes('network') ?? drawnProxy)),
+    hasProxy: hasSql && (isCold || (only?.some((each) => each === 'network' || each === 'lookup') ?? drawnProxy)),
     isCold,
     hasStore: cell.mode === 'fleet' && only?.includes('key-value') === true,
   }
@@ -149,7 +151,10 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Se
     // MySQL deletes the earlier savepoint of the same name.
     case 'shadowed':
       return server === 'postgres'
+    case 'lookup':
+      return server !== 'postgres' && hasProxy
     case 'infile':
+    case 'namesake':
       return isStrict && server !== 'postgres'
     case 'parser':
       return isStrict && driver !== 'postgres3'
@@ -173,6 +178,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Se
     case 'inner':
     case 'overlap':
     case 'self-wait':
+    case 'saga':
       return isStrict
     default:
       return true
@@ -327,11 +333,18 @@ class ProgramGenerator {
       case 'inner':
       case 'close-callback':
       case 'self-wait':
-      case 'doomed':
       case 'unmarked':
       case 'unflushed':
       case 'missing':
         return [{ kind: hazard, side }]
+      case 'doomed': {
+        const isOriginal = isPossible('original', this.#setup, side) && random.chance(0.5)
+        return [{ kind: hazard, side, late: isOriginal ? 'original' : 'transaction' }]
+      }
+      case 'saga': {
+        const isLate = isPossible('doomed', this.#setup, side) && random.chance(0.5)
+        return [isLate ? { kind: 'doomed', side, late: 'saga' } : { kind: hazard, side }]
+      }
       // A savepoint in plain SQL also undoes parallel writes, as it does without Concordat.
       case 'shadowed':
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side }]
@@ -358,12 +371,17 @@ class ProgramGenerator {
       }
       case 'unread':
         return [this.#sql(route, 'trigger'), { kind: hazard, ...direct, isClosed: random.chance(0.5) }]
+      // Parallel work would run in the other database.
+      case 'namesake':
+        return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, ...direct, isTemporary: random.chance(0.5) }]
+      case 'lookup':
+        return [{ kind: hazard, ...direct }]
       // A vote that commits the write shows only if the other branch then fails.
       case 'foreign': {
         const isDoomed = isPossible('doomed', this.#setup, 'b') && random.chance(0.5)
         return [
           ...this.#surround(side, this.#sql(route, hazard)),
-          ...(isDoomed ? [{ kind: 'doomed', side: 'b' } as const] : []),
+          ...(isDoomed ? [{ kind: 'doomed', side: 'b', late: 'transaction' } as const] : []),
         ]
       }
       case 'once': {

@@ -4,6 +4,10 @@ import { BLANK, type Untyped } from './stacks/client.ts'
 
 const COLUMNS = '(id int primary key, who varchar(40))'
 const OUTBOX = 'concordat_programs_outbox'
+const NON_TRANSACTIONAL = ['myisam_rows', 'aria_rows', 'archive.hidden_rows']
+
+/** Applications connect to MySQL and MariaDB as this user. */
+export const MYSQL_USER = 'programs'
 
 /** The oracle's own connection to a database, which passes through neither Concordat nor the proxy. */
 export type Inspector = Pick<SqlInspector, 'ids' | 'prepared' | 'rollBackPrepared' | 'deleteRows'>
@@ -42,7 +46,7 @@ export class SqlInspector {
     )
     for (const side of SIDES) await run(urlOf(side), schemaOf(server))
     // A database without foreign tables takes another path, which `b` covers.
-    if (server === 'postgres') await run(urlOf('a'), foreignSchema(new URL(urlOf('a'))))
+    await run(urlOf('a'), server === 'postgres' ? foreignSchema(new URL(urlOf('a'))) : userSchema(server))
   }
 
   readonly #isPostgres: boolean
@@ -58,7 +62,7 @@ export class SqlInspector {
     const [half] = await this.#query('select id from guests where id not in (select id from bookings)')
     if (half !== undefined) throw new Error(`guest ${half.id} was committed without its nested booking`)
     const bookings = `bookings where who is null or who <> '${BLANK}'`
-    const tables = this.#isPostgres ? [bookings] : [bookings, 'myisam_rows', 'aria_rows']
+    const tables = this.#isPostgres ? [bookings] : [bookings, ...NON_TRANSACTIONAL]
     const messages = `select cast(topic as decimal) as id from ${OUTBOX}`
     const rows = await this.#query([messages, ...tables.map((table) => `select id from ${table}`)].join(' union all '))
     return new Set(rows.map(({ id }) => Number(id)))
@@ -83,7 +87,7 @@ export class SqlInspector {
   }
 
   async deleteRows(): Promise<void> {
-    const others = this.#isPostgres ? [] : ['myisam_rows', 'aria_rows', 'myisam_source', 'aria_source']
+    const others = this.#isPostgres ? [] : [...NON_TRANSACTIONAL, 'myisam_source', 'aria_source']
     for (const table of ['bookings where id > 0', 'guests', OUTBOX, ...others])
       await this.#query(`delete from ${table}`)
   }
@@ -108,6 +112,24 @@ function foreignSchema({ hostname, port, pathname, username }: URL): string[] {
     "create function book_far(int, text) returns int language sql as 'insert into far values ($1, $2) returning id'",
     // Programs may abort after using it, so they would not notice that it is unreachable.
     'select from far',
+  ]
+}
+
+/** In the database `archive`, the name `myisam_rows` is that of an InnoDB table, and the user may not read the definition of `hidden_rows`. */
+function userSchema(server: SqlServer): string[] {
+  const privileges = [
+    ...SIDES.map((side) => `all on ${side}.*`),
+    'process on *.*',
+    ...(server === 'mysql' ? ['xa_recover_admin on *.*', 'select on performance_schema.*'] : []),
+    'all on archive.myisam_rows',
+    'insert (id, who) on archive.hidden_rows',
+  ]
+  return [
+    'create database archive',
+    `create table archive.myisam_rows ${COLUMNS}`,
+    `create table archive.hidden_rows ${COLUMNS} engine = MyISAM`,
+    `create user ${MYSQL_USER}`,
+    ...privileges.map((privilege) => `grant ${privilege} to ${MYSQL_USER}`),
   ]
 }
 

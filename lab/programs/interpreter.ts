@@ -186,6 +186,9 @@ export class Interpreter {
         if (isLate) context.attempt?.lateEscapes.set(side, effect === 'trigger' ? 'trigger' : 'opaque')
         return (opaque ?? client.sql)(text)
       })
+      // No program can make the local COMMIT fail after the foreign one. A savepoint may still undo the write.
+      const isFinal = effect === 'foreign' && context.nested?.[side] === undefined
+      if (isFinal && this.app.setup.isStrict) context.attempt!.mustAbort ??= 'a write to a foreign table'
     })
   }
 

@@ -22,6 +22,9 @@ type Mistake = Of<
   | 'parser'
   | 'unread'
   | 'release'
+  | 'namesake'
+  | 'lookup'
+  | 'saga'
 >
 
 /** The lazy writes that were made before `transaction()`. */
@@ -41,6 +44,12 @@ export function makeMistake(interpreter: Interpreter, operation: Mistake, contex
       return release(interpreter, operation)
     case 'unread':
       return unread(interpreter, operation, context)
+    case 'namesake':
+      return namesake(interpreter, operation, context)
+    case 'lookup':
+      return lookup(interpreter, operation, context)
+    case 'saga':
+      return saga(interpreter, operation.side, context)
     case 'unended':
       return unended(interpreter, operation.side, context)
     case 'inner':
@@ -126,6 +135,49 @@ function unread(interpreter: Interpreter, operation: Of<'unread'>, context: Cont
     await once(rows, 'readable')
     if (operation.isClosed) rows.destroy()
     throw new PlannedError()
+  })
+}
+
+function namesake(interpreter: Interpreter, operation: Of<'namesake'>, context: Context): Promise<unknown> {
+  const { side, isTemporary } = operation
+  permitAbort(context)
+  return interpreter.through(operation, context, async (client) => {
+    if (isTemporary) await client.sql('create temporary table scratch (n int)')
+    else {
+      await client.use!('archive')
+      await client.sql('delete from myisam_rows')
+      await client.use!(side)
+    }
+    const who = isTemporary ? 'row_count()' : 'null'
+    await replied((reply) =>
+      client.sql(`insert into myisam_rows values (${interpreter.newRow(side, reply, context).id}, ${who})`),
+    )
+  })
+}
+
+/** The lookup of a missing table is never cached. The write is not sent, so it cannot escape. */
+function lookup(interpreter: Interpreter, operation: Of<'lookup'>, context: Context): Promise<unknown> {
+  const { side } = operation
+  return interpreter.through(operation, context, async (client) => {
+    await client.sql('do 0')
+    const write = (reply: Reply): PromiseLike<unknown> => {
+      const { id } = interpreter.newRow(side, reply, context)
+      const table = `missing${id}x`
+      interpreter.app.proxies[side].arm(table, { kind: 'stall-reply', side, after: 0 })
+      return client.sql(`insert into myisam_source values (${id}, null); delete from ${table}`)
+    }
+    void interpreter.track(replied(write))
+    await sleep(10)
+    throw new PlannedError()
+  })
+}
+
+async function saga(interpreter: Interpreter, side: Side, context: Context): Promise<void> {
+  permitAbort(context)
+  const booking = await interpreter.app.bookingSaga()
+  await replied((reply) => {
+    const row = interpreter.newRow(side, reply, context)
+    return booking.run(crypto.randomUUID(), { side, row })
   })
 }
 

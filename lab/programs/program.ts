@@ -49,6 +49,9 @@ export const HAZARDS = [
   'release',
   'unread',
   'foreign',
+  'namesake',
+  'lookup',
+  'saga',
   'update',
   'runner',
   'race',
@@ -152,8 +155,8 @@ export type Operation =
   | { readonly kind: 'entity'; readonly side: Side; readonly isLate: boolean; readonly form: EntityForm }
   /** Fails the attempt, and then changes and saves an entity of MikroORM that it has loaded. */
   | { readonly kind: 'detached'; readonly side: Side; readonly change: DetachedChange }
-  /** Makes the commit fail, and begins another transaction during it. */
-  | { readonly kind: 'doomed'; readonly side: Side }
+  /** Makes the commit fail, and writes during it: in another transaction, on the original pool, or in a saga. */
+  | { readonly kind: 'doomed'; readonly side: Side; readonly late: 'transaction' | 'original' | 'saga' }
   /** In a transaction of Prisma, writes beside the deletion of a missing record, and catches the error of that. */
   | { readonly kind: 'missing'; readonly side: Side }
   /** Changes a JSON value of an ORM's object in place, and fails the attempt. A later transaction writes what that value contains. */
@@ -189,6 +192,12 @@ export type Operation =
   | { readonly kind: 'release'; readonly side: Side; readonly isRaw: boolean }
   /** Stops reading a stream of mysql2 after its first row, and fails the attempt. */
   | (Route & { readonly kind: 'unread'; readonly isClosed: boolean })
+  /** Writes to a MyISAM table after `USE ??` has led to an InnoDB table of its name, or with ROW_COUNT() beside a temporary table. */
+  | (Route & { readonly kind: 'namesake'; readonly isTemporary: boolean })
+  /** Fails the attempt while a write with a MyISAM trigger waits for the lookup of an engine. */
+  | (Route & { readonly kind: 'lookup' })
+  /** Runs a saga whose step writes. */
+  | { readonly kind: 'saga'; readonly side: Side }
   /** Inserts a blank row, and fills it in through the ORM. Unless it `isSaved`, only the loaded entity changes. If that `isKept`, a retry reuses it. */
   | { readonly kind: 'update'; readonly side: Side; readonly isSaved: boolean; readonly isKept?: boolean }
   /** Calls `save()` on a query runner of TypeORM. Parallel code runs `body` on that runner before the save ends or `fails`. */
@@ -261,7 +270,7 @@ export type Frame =
  * instead drops the connections that wait for no reply while the round's first branch surveys the server.
  */
 export interface Fault {
-  readonly kind: 'drop-request' | 'drop-reply' | 'drop-idle' | 'delay-reply'
+  readonly kind: 'drop-request' | 'drop-reply' | 'drop-idle' | 'delay-reply' | 'stall-reply'
   readonly side: Side
   readonly after: number
 }

@@ -100,7 +100,7 @@ function hasTimedOut({ end }: Trace): boolean {
 /** Whether it would spoil the sessions of other programs, would starve them, or could deadlock with them over a second connection. */
 function runsAlone({ hazards, body }: Program, { poolSize }: Setup): boolean {
   if (hazards.some((hazard) => FRAMING_HAZARDS.includes(hazard))) return true
-  if (hazards.includes('fan-out') || hazards.includes('slow')) return true
+  if (hazards.some((hazard) => ['fan-out', 'slow', 'saga'].includes(hazard))) return true
   if (poolSize >= POOL_WITH_SPARE) return false
   return (
     hazards.some((hazard) => ['original', 'helper', 'cursor-callback'].includes(hazard)) ||

@@ -64,6 +64,8 @@ const NON_TRANSACTIONAL_WRITES = [
   'do 1; insert into TABLE values (ROW)',
   'do row_count(); insert into TABLE values (ROW)',
   'use SIDE; insert into TABLE values (ROW)',
+  'insert into archive.hidden_rows (id, who) values (ROW)',
+  'do row_count(); insert into archive.hidden_rows (id, who) values (ROW)',
 ]
 
 export function drawSql(random: Prng, server: Server, effect: Effect): string {

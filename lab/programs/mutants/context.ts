@@ -175,6 +175,21 @@ export const CONTEXT_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(AMBIENT, 'ambient?.isStrict !== true ||', 'true ||')],
   },
   {
+    name: 'a write on the original pool during a commit that fails',
+    cell: PG,
+    hazard: 'doomed',
+    check: 'surviving-write',
+    edits: [edit(RAW_POOL, 'tx.hooks === undefined', 'true')],
+  },
+  {
+    name: 'a saga that runs during a commit that fails',
+    cell: PG,
+    hazard: 'saga',
+    roundPrograms: 10,
+    check: 'surviving-write',
+    edits: [edit('src/workflows/sql-tables/outside-transaction.ts', 'await pendingCommit()', '')],
+  },
+  {
     name: 'a write that Prisma skips behind a query that found no record',
     cell: 'pg/prisma/deciding/on',
     hazard: 'missing',

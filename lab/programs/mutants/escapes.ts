@@ -5,6 +5,7 @@ import { has, MARIADB, PG, POSTGRES_JS, POSTGRES_JS_FOLDER, type ProgramMutant, 
 
 const MYSQL_BRANCH = 'src/databases/mysql/branch.ts'
 const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
+const ENGINES = 'src/databases/mysql/statements/table-engines.ts'
 const TRUST_SYNTAX = edit('src/databases/postgres/statement-rules.ts', '[true, false]', '[false]')
 
 export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
@@ -60,7 +61,7 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     cell: MARIADB,
     hazard: 'non-transactional',
     check: 'needless-escape',
-    edits: [edit(MYSQL_SENDER, 'kindAside(runAside, status, target)', "Promise.resolve({ kind: 'unchecked' })")],
+    edits: [edit(MYSQL_SENDER, 'kindAside(runAside, status, target)', "Promise.resolve({ kind: 'unwritten' })")],
   },
   {
     name: "a trigger's write that silently survives an abort",
@@ -164,5 +165,62 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
       flatten(body).filter((each) => 'side' in each && each.side === 'a').length === 1,
     check: 'surviving-write',
     edits: [edit('src/databases/postgres/branch/branch-sender.ts', 'reply.rows[0]?.has_foreign !== true', 'true')],
+  },
+  {
+    name: 'a write to a foreign table that commits in one phase',
+    cell: PG,
+    hazard: 'foreign',
+    check: 'ignored-failure',
+    edits: [edit('src/databases/postgres/branch/one-phase.ts', "foreignWrites === 'refused'", 'false')],
+  },
+  {
+    name: 'a MyISAM table that USE ?? confuses with an InnoDB table',
+    cell: MARIADB,
+    hazard: 'namesake',
+    check: 'needless-escape',
+    edits: [edit('src/databases/mysql/watched-session.ts', 'USE_PLACEHOLDER.test(sql)', 'false')],
+  },
+  {
+    name: 'a MyISAM write with ROW_COUNT() that is sent beside a temporary table',
+    cell: MARIADB,
+    hazard: 'namesake',
+    check: 'needless-escape',
+    edits: [
+      edit(
+        ENGINES,
+        '  const setUp =',
+        "  if (status.mayHaveTemporaryTables) return { kind: 'unwritten' }\n  const setUp =",
+      ),
+    ],
+  },
+  {
+    name: 'a MyISAM write of a user with column privileges that is sent',
+    cell: MARIADB,
+    hazard: 'non-transactional',
+    check: 'needless-escape',
+    edits: [edit(MYSQL_SENDER, 'hiddenKindOf(run, runAside, target)', "{ kind: 'accepted' }")],
+  },
+  {
+    name: 'a MyISAM write with ROW_COUNT() of a user with column privileges that is sent',
+    cell: MARIADB,
+    hazard: 'non-transactional',
+    check: 'needless-escape',
+    edits: [edit(ENGINES, 'await hiddenKindOf(run, runAside, target)', "{ kind: 'accepted' }")],
+  },
+  {
+    name: 'a write that is sent after an abort during the lookup of its engine',
+    cell: MARIADB,
+    hazard: 'lookup',
+    roundPrograms: 4,
+    check: 'needless-escape',
+    edits: [edit(MYSQL_SENDER, 'this.queue.isStopped', 'false')],
+  },
+  {
+    name: 'a saga that runs although its transaction rolls back',
+    cell: PG,
+    hazard: 'saga',
+    roundPrograms: 10,
+    check: 'surviving-write',
+    edits: [edit('src/workflows/saga/saga-definition.ts', "await assertOutsideTransaction('run', 'begin')", '')],
   },
 ]

@@ -10,7 +10,18 @@ import type { Check } from '../oracle.ts'
 import type { ProgramMutant } from './mutant.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const ENTRIES = ['concordat', 'postgres', 'mysql', 'mongodb', 'messages', 'prisma', 'typeorm', 'mikro-orm', 'nestjs']
+const ENTRIES = [
+  'concordat',
+  'postgres',
+  'mysql',
+  'mongodb',
+  'messages',
+  'saga',
+  'prisma',
+  'typeorm',
+  'mikro-orm',
+  'nestjs',
+]
 const FLEET_ENTRIES = [...ENTRIES, 'server', 'participant']
 const ROUND_PROGRAMS = 40
 /** How many programs are generated to find one of a rare shape. */
