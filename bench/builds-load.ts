@@ -8,8 +8,11 @@ import type * as adapter from '../src/exports/postgres.ts'
 import { credit, debit, driveAccounts, MARIADB_CREDIT, openPool } from './lib/accounts.ts'
 import { perSecondOf } from './lib/samples.ts'
 
-/** `single` is no transfer: it has a deciding database, and only debits an account there. `orm` first reads the account five times. */
-export type Mode = 'deciding' | 'embedded' | 'fleet' | 'single' | 'orm'
+/**
+ * `single` is no transfer: it has a deciding database, and only debits an account there. `orm` first reads the account five times.
+ * `keyed` only credits an account, with an idempotency key in that database.
+ */
+export type Mode = 'deciding' | 'embedded' | 'fleet' | 'single' | 'orm' | 'keyed'
 
 const ORM_READS = 5
 
@@ -56,19 +59,27 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
   }
   const [left, right] = [connect('left', urls[0]!), connectCredited(urls[1]!)]
   const resources = [left, right.resource]
+  // Earlier builds refuse this option.
+  const strict = process.env.STRICT === '1' && { strict: true }
   const concordat =
     mode === 'embedded'
       ? // Earlier builds know only this name of `data`.
-        await Concordat.embedded({ dataDir, resources })
-      : new Concordat(mode === 'fleet' ? { coordinators } : { decideIn: left, resources, create: true })
+        await Concordat.embedded({ ...strict, dataDir, resources })
+      : new Concordat(
+          mode === 'fleet' ? { ...strict, coordinators } : { ...strict, decideIn: left, resources, create: true },
+        )
   const transfer = (account: number): Promise<void> =>
     concordat.transaction(async () => {
       if (mode === 'orm') for (let count = 0; count < ORM_READS; count++) await left.query(ormRead(account))
       await Promise.all([left.query(debit(account)), mode !== 'single' && mode !== 'orm' && right.credit(account)])
     })
+  const keyed = (account: number): Promise<void> =>
+    concordat.transaction({ key: crypto.randomUUID(), keyHome: right.resource }, async () => {
+      await right.credit(account)
+    })
   return {
     rate: async (callers: number, seconds: number): Promise<number> =>
-      perSecondOf(await driveAccounts(callers, seconds, transfer)),
+      perSecondOf(await driveAccounts(callers, seconds, mode === 'keyed' ? keyed : transfer)),
     close: (): Promise<void> => concordat.close(),
   }
 }

@@ -23,7 +23,7 @@ percent, so each build has --processes of them, and each makes --warm-up transac
 filters narrow the intervals. The fleet runs this clone.
 Transfers go from one PostgreSQL server to another, or with --mariadb to a MariaDB server.
 The further mode "single" measures a transaction with one statement in one database, and "orm" adds five long queries to it.
-The variable DRIVER=postgres selects postgres.js instead of pg.
+The variable DRIVER=postgres selects postgres.js instead of pg, and STRICT=1 sets the option strict.
 
 --without compares this clone with builds that each lack one optimization. --write then updates the table in docs/reference/benchmarks.md.
 The ids are ${OPTIMIZATIONS.map(({ id }) => id).join(', ')}.`
@@ -67,7 +67,8 @@ const effort = { processes, warmUpCount }
 async function compareGiven(run: Run): Promise<string> {
   const builds = positionals.length > 0 ? positionals : ['previous', '.']
   const seconds = run.seconds / modes.length / builds.length
-  const results = await compareBuilds(run, { ...effort, builds, modes, levels, seconds, hasMariadb: values.mariadb })
+  const credited = values.mariadb ? 'mariadb' : 'postgres'
+  const results = await compareBuilds(run, { ...effort, builds, modes, levels, seconds, credited })
   const rows = results.map(({ mode, callers, build, perSecond, ratio }) => [
     mode,
     String(callers),
@@ -84,12 +85,12 @@ async function compareWithout(run: Run): Promise<string> {
   const whole = await buildEdited(run.directory, [])
   const rows: string[][] = []
   for (const scenario of scenarios) {
-    const { mode, callers, hasMariadb, driver } = scenario
+    const { mode, callers, credited, driver } = scenario
     const group = removed.filter((each) => each.scenario === scenario)
     const paths = [whole]
     for (const { edits } of group) paths.push(await buildEdited(run.directory, edits))
     const builds = paths.map((path) => `${path},DRIVER=${driver}`)
-    const comparison = { ...effort, builds, modes: [mode], levels: [callers], seconds, hasMariadb }
+    const comparison = { ...effort, builds, modes: [mode], levels: [callers], seconds, credited }
     const [, ...results] = await inRun(run, (part) => compareBuilds(part, comparison))
     for (const [index, { ratio }] of results.entries()) {
       const [value, low, high] = [ratio.value, ratio.low, ratio.high].map((each) => each.toFixed(2))

@@ -22,21 +22,22 @@ export async function openAccounts(url: string, callers: number): Promise<void> 
 
 /** Makes the accounts in a new database of the server. */
 export async function openAccountsIn(server: LocalServer, name: string, callers: number): Promise<void> {
-  if (server.kind === 'mariadb') return openMariadbAccounts(server, name, callers)
+  if (server.kind !== 'postgres') return openMysqlAccounts(server, name, callers)
   const sql = postgresJs(server.url(), { max: 1 })
   await sql.unsafe(`create database "${name}"`)
   await sql.end()
   await openAccounts(server.url(name), callers)
 }
 
-async function openMariadbAccounts(server: LocalServer, name: string, callers: number): Promise<void> {
+async function openMysqlAccounts(server: LocalServer, name: string, callers: number): Promise<void> {
   // Most load processes import this file and never need the driver.
   const { createConnection } = await import('mysql2/promise')
   const session = await createConnection(server.url())
   await session.query('create database ??', [name])
   await session.query('use ??', [name])
   await session.query('create table accounts (id int primary key, balance bigint not null)')
-  await session.query(`insert into accounts select seq, ${BALANCE} from seq_0_to_${callers * ACCOUNTS_PER_CALLER}`)
+  const rows = Array.from({ length: callers * ACCOUNTS_PER_CALLER + 1 }, (_, id) => [id, BALANCE])
+  await session.query('insert into accounts values ?', [rows])
   await session.end()
 }
 

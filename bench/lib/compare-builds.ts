@@ -10,7 +10,7 @@ import { type Load, startLoad } from './load.ts'
 import { progress } from './report.ts'
 import { inRun, LONG_WAIT_FLAGS, type Run } from './run.ts'
 import { inTurns, warmUp } from './samples.ts'
-import { resolving, startFleet, startMariadb, startPostgres } from './servers.ts'
+import { resolving, startFleet, startMariadb, startMysql, startPostgres } from './servers.ts'
 import { type Median, median, medianRatio, sum } from './statistics.ts'
 
 const WARM_UP_CALLERS = 8
@@ -27,7 +27,8 @@ export interface Comparison {
   readonly seconds: number
   readonly processes: number
   readonly warmUpCount: number
-  readonly hasMariadb: boolean
+  /** The server that transfers credit. */
+  readonly credited: 'postgres' | 'mariadb' | 'mysql'
 }
 
 export interface BuildResult {
@@ -41,11 +42,12 @@ export interface BuildResult {
 }
 
 export async function compareBuilds(run: Run, comparison: Comparison): Promise<BuildResult[]> {
-  const { builds, modes, processes, hasMariadb } = comparison
+  const { builds, modes, processes, credited } = comparison
   const callersMax = callersMaxOf(comparison)
   const settings = { max_connections: String((callersMax + 1) * builds.length * processes + 50) }
   const postgres = () => startPostgres(run, { ...settings, max_prepared_transactions: String(4 * callersMax) })
-  const servers = await Promise.all([postgres(), hasMariadb ? startMariadb(run, settings) : postgres()])
+  const start = { postgres, mariadb: startMariadb, mysql: startMysql }[credited]
+  const servers = await Promise.all([postgres(), start(run, settings)])
   await Promise.all(servers.map((server) => openAccountsIn(server, 'bank', callersMax)))
   const urls = servers.map((server) => server.url('bank'))
   const results: BuildResult[] = []

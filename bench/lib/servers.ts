@@ -56,6 +56,12 @@ export function startMariadb(run: Run, settings: Readonly<Record<string, string>
   return servers.startMariadb({ settings })
 }
 
+export function startMysql(run: Run, settings: Readonly<Record<string, string>>): Promise<LocalServer> {
+  const servers = new LocalServers()
+  run.defer(() => servers.close())
+  return servers.startMysql({ settings })
+}
+
 /** The servers `left` and `right`, with room for the prepared branches of so many callers. */
 export function startTwoPostgres(
   run: Run,

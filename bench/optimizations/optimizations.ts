@@ -1,12 +1,13 @@
 // The mechanisms that exist only for speed, each with the edits that remove it, and the case in which it matters most.
 import { type Edit, edit } from '../../lab/sim/mutants/mutant.ts'
 import type { Mode } from '../builds-load.ts'
+import type { Comparison } from '../lib/compare-builds.ts'
 
 export interface Scenario {
   readonly title: string
   readonly mode: Mode
   readonly callers: number
-  readonly hasMariadb: boolean
+  readonly credited: Comparison['credited']
   readonly driver: 'pg' | 'postgres'
 }
 
@@ -17,9 +18,9 @@ export interface Optimization {
   readonly edits: readonly Edit[]
 }
 
-const SINGLE: Scenario = { title: 'one database', mode: 'single', callers: 32, hasMariadb: false, driver: 'pg' }
+const SINGLE: Scenario = { title: 'one database', mode: 'single', callers: 32, credited: 'postgres', driver: 'pg' }
 const DECIDING: Scenario = { ...SINGLE, title: 'deciding database', mode: 'deciding' }
-const MARIADB: Scenario = { ...DECIDING, title: 'MariaDB', hasMariadb: true }
+const MARIADB: Scenario = { ...DECIDING, title: 'MariaDB', credited: 'mariadb' }
 const POSTGRES_JS: Scenario = { ...SINGLE, title: 'embedded, postgres.js', mode: 'embedded', driver: 'postgres' }
 const FLEET: Scenario = { ...SINGLE, title: 'fleet, 8 callers', mode: 'fleet', callers: 8 }
 
@@ -207,5 +208,11 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
         '',
       ),
     ],
+  },
+  {
+    id: 'queued-keys',
+    title: "Pipelining a key's statements",
+    scenario: { ...SINGLE, title: 'MySQL, 1 caller', mode: 'keyed', credited: 'mysql', callers: 1 },
+    edits: [edit('src/databases/mysql/keys.ts', '  if (hasServerSessionId) held.sendQueued(statements)\n', '')],
   },
 ]
