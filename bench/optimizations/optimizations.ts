@@ -125,6 +125,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     title: 'A compound `XA PREPARE`',
     // It saves two round trips, which other callers would hide.
     scenario: { ...MARIADB, title: 'MariaDB, 1 caller', callers: 1 },
+    // `sentOwnCompound` is a part of it, and is then not reached.
     edits: [edit('src/databases/mysql/branch.ts', ' || (isMariadb && hasServerSessionId)', '')],
   },
   {
@@ -178,6 +179,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     id: 'named-statements',
     title: 'Named statements in the pipeline',
     scenario: DECIDING,
+    // Each statement is then encoded and parsed every time.
     edits: [
       edit(
         'src/databases/postgres/pg/pipeline.ts',

@@ -60,6 +60,8 @@ export class WatchedSession {
   readonly #connection: CoreConnectionShape & Record<string, Method>
   readonly #prepared = new WeakSet<object>()
   #sent = 0
+  /** Concordat's latest statement. */
+  #own: unknown
 
   private constructor(connection: CoreConnectionShape, pool: WatchedPool) {
     this.#connection = connection as CoreConnectionShape & Record<string, Method>
@@ -92,6 +94,7 @@ export class WatchedSession {
   /** Concordat's only call of the driver's methods that send a statement. */
   pass(author: 'concordat' | 'application', method: string, args: readonly unknown[]): unknown {
     this.pool.holdWrites?.(this.#connection)
+    if (author === 'concordat') this.#own = args[0]
     const send = (): unknown => this.#connection[method]!(...args)
     return method === 'prepare' ? send() : this.watch.pass(author, method, send)
   }
@@ -105,7 +108,8 @@ export class WatchedSession {
   #follow(sql: string | undefined, send: () => unknown): unknown {
     const { status, watch } = this
     const number = ++this.#sent
-    status.sent(sql ?? '')
+    if (sql === this.#own && sql?.startsWith('BEGIN NOT ATOMIC ')) status.sentOwnCompound()
+    else status.sent(sql ?? '')
     const command = send()
     if (this.isHeld || status.isInTransaction !== undefined || !(command instanceof EventEmitter)) return command
     return command.on('result', (result: unknown) => {

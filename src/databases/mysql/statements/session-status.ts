@@ -79,6 +79,12 @@ export class SessionStatus {
     }
   }
 
+  /** It only ends a branch. Splitting it would cost a part of the time that it saves. */
+  sentOwnCompound(): void {
+    this.#countsChanges = false
+    this.forget()
+  }
+
   answered(packet: OkPacket): void {
     if (this.#countsChanges ? packet.affectedRows : packet.changedRows) this.reportedChanges += 1
     const flags = packet.serverStatus

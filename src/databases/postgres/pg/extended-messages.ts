@@ -2,13 +2,35 @@ import { createHash } from 'node:crypto'
 import { ByteWriter } from '../../../base/index.ts'
 import type { OwnStatement } from '../driver.ts'
 
-const names = new Map<string, string>()
+/** A prepared statement. */
+interface Named {
+  readonly name: string
+  /** The messages that run it without values. */
+  readonly call: Buffer
+}
+
+const UNNAMED = named('')
+
+const names = new Map<string, Named>()
 
 /** The same text has the same name in every release, because two of them may share a connection. */
-function newName(text: string): string {
-  const name = `concordat_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`
-  names.set(text, name)
-  return name
+function newName(text: string): Named {
+  const own = named(`concordat_${createHash('sha256').update(text).digest('hex').slice(0, 16)}`)
+  names.set(text, own)
+  return own
+}
+
+function named(name: string): Named {
+  const out = new ByteWriter()
+  bind(out, name, [])
+  execute(out)
+  return { name, call: out.finish() }
+}
+
+/** Encodes a statement that shares the Sync of the next query. */
+export function encodePrelude(text: string, prepared: Set<string> | undefined): Buffer {
+  if (prepared?.has(text) === true) return names.get(text)!.call
+  return encodeStatements([{ text }], prepared, { described: undefined, syncs: false })
 }
 
 /**
@@ -30,8 +52,8 @@ export function encodeStatements(
     return out.finish()
   }
   for (const statement of statements) {
-    const { text, values = [], isUnnamed } = statement
-    const name = prepared === undefined || isUnnamed === true ? '' : (names.get(text) ?? newName(text))
+    const { text, values, isUnnamed } = statement
+    const { name, call } = prepared === undefined || isUnnamed === true ? UNNAMED : (names.get(text) ?? newName(text))
     if (name === '') parse(out, name, text)
     else if (prepared?.has(text) === false) {
       // A statement of this name may still exist. To close one that does not is no error.
@@ -39,7 +61,11 @@ export function encodeStatements(
       parse(out, name, text)
       prepared.add(text)
     }
-    bind(out, name, values)
+    if (values === undefined && statement !== described) {
+      out.raw(call)
+      continue
+    }
+    bind(out, name, values ?? [])
     // Asks for the columns of the unnamed portal.
     if (statement === described) end(out, begin(out, 'D', 'P'))
     execute(out)

@@ -4,7 +4,7 @@ import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
 import { noteSurvived, sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
 import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
-import { encodeStatements } from './extended-messages.ts'
+import { encodePrelude, encodeStatements } from './extended-messages.ts'
 import type { PgClientShape } from './shapes.ts'
 
 // The optional use of the private members of `pg`. internals.ts has those that are always used.
@@ -145,7 +145,7 @@ export class PgPipeline implements Pipeline {
   }
 
   precede<T>(text: string, query: () => T, ended: Prelude): T {
-    const bytes = encodeStatements([{ text }], this.#reusable(), { described: undefined, syncs: false })
+    const bytes = encodePrelude(text, this.#reusable())
     this.#prelude = ended
     this.#stream.cork()
     try {
