@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import postgresJs from 'postgres'
 import { freeAddresses } from '../../lab/support/fleet/processes.ts'
+import * as needs from '../../scripts/lib/needs.mjs'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Coordinators, type CoordinatorsPlan } from '../../src/demo/local-fleet/index.ts'
 import { root } from './built.ts'
@@ -59,6 +60,7 @@ export function startMariadb(run: Run, settings: Readonly<Record<string, string>
 export function startMysql(run: Run, settings: Readonly<Record<string, string>>): Promise<LocalServer> {
   const servers = new LocalServers()
   run.defer(() => servers.close())
+  process.env.CONCORDAT_MYSQLD ??= needs.programOf('mysql')
   return servers.startMysql({ settings })
 }
 
