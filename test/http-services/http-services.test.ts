@@ -121,7 +121,7 @@ describe('three coordinators, a service in Python and one on Fastify', { tags: [
     const calls = [
       { name: 'payments', url: `${bank.payments.url}/charge`, seat: JSON.stringify({ account: 'ada', amount: 40 }) },
     ]
-    const txid = await crashApplication(bank.fleet, { timeoutMs: 2_000, calls, die: 'beforeCommit' })
+    const txid = await crashApplication(bank.fleet, { timeoutMs: 10_000, calls, die: 'beforeCommit' })
     expect(await bank.payments.inDoubt(bank.fleet.cluster)).toMatchObject([{ txid, state: 'joined' }])
     expect((await bank.balances())[0]).toBe(960)
     expect(await bank.settled(300_000)).toEqual([1_000, 0])

@@ -219,7 +219,8 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
       const schema = words.resource.kind === 'postgres' ? 'public' : 'app'
       const events = await started(broker, { table: `${schema}.news` })
       await Promise.all(['a', 'a', 'b'].map((key) => events.send({ topic: 'news', key, value: key })))
-      await events.sendAll(Array.from({ length: 1_100 }, (_, value) => ({ topic: 'news', key: `${value}`, value })))
+      const many = Array.from({ length: 1_100 }, (_, value) => ({ topic: 'news', key: `${value}`, value }))
+      await concordat.transaction({ timeoutMs: 300_000 }, () => events.sendAll(many))
       await broker.has('news', 1_103)
       await expect.poll(() => words.count('news_key')).toBe(0)
     })
