@@ -320,7 +320,7 @@ export function refuseAfterFailure(): void {
 /** Under `strict`, late code waits while its transaction commits, because it may begin another one only if that succeeds. */
 export function pendingCommit(): Promise<void> | undefined {
   const ambient = ambientTransaction()
-  if (ambient?.isStrict !== true || ambient.hooks === undefined) return undefined
+  if (ambient?.isStrict !== true || ambient.transaction !== undefined || ambient.hooks === undefined) return undefined
   return new Promise((resolve) => ambient.onRelease!(resolve))
 }
 

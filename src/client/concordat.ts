@@ -271,9 +271,9 @@ export class Concordat {
     // Prisma and others take options last. Ignoring them here would silently drop the caller's timeout.
     if (typeof first === 'function' && second !== undefined)
       throw new InvalidOptionsError('options', 'the first argument, before the callback', second)
-    refuseNested()
     const pending = pendingCommit()
     if (pending !== undefined) return pending.then(() => this.#transaction(first, second))
+    refuseNested()
     const settings = options === first ? checkTransaction(options, this.#settings) : this.#defaultOptions
     checkBelowKeepMs(settings.timeoutMs, this.#timeoutLimitMs)
     const key = checkCallKey(options)

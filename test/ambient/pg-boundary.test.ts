@@ -810,11 +810,20 @@ test('the client of a committed nested transaction is lent again, so an ORM does
 })
 
 test('P10: strict lets no forgotten work commit by itself while its transaction fails to commit', async () => {
-  const { pool, database, concordat, transaction } = open(true, { max: 4 })
+  const { pool, database, concordat, transaction } = open(true, { max: 6 })
   const billing = inbox(concordat, { database, name: 'billing', create: true })
   const earlier = await pool.connect()
   onTestFinished(() => earlier.release())
+  const released = await pool.connect()
+  released.release()
+  const finish = await new Promise<() => Promise<unknown>>((resolve) => {
+    const other: Promise<unknown> = transaction(async () => {
+      await database.query('SELECT 1')
+      await new Promise<void>((end) => resolve(() => Promise.all([end(), other])))
+    })
+  })
   const calls = [
+    () => released.query(INSERT, ['in the other transaction']),
     () => pool.query(INSERT, ['late']),
     () => earlier.query(INSERT, ['late']),
     () => billing.deleteBefore(new Date()),
@@ -829,6 +838,7 @@ test('P10: strict lets no forgotten work commit by itself while its transaction 
     late = duringCommit()
   })
   await expect(doomed).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { code: '23505' } })
+  await finish()
   expect(await late).toMatchObject(calls.map(() => ({ reason: UNSAFE })))
   expect(await notes()).toEqual([])
 })

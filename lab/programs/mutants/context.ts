@@ -18,6 +18,7 @@ const LATE_WORK = `${SQL}/ambient/late-work.ts`
 const COMMAND_MONITOR = 'src/databases/mongodb/command-monitor.ts'
 const JOINER = 'src/workflows/sql-tables/transaction-joiner.ts'
 
+const ALLOW_DURING_COMMIT = edit(LATE_WORK, 'tx.hooks === undefined', 'true')
 const NEVER_RESEND = edit(LATE_WORK, 'sentIn?.hasFailed !== true', 'true')
 
 export const CONTEXT_MUTANTS: readonly ProgramMutant[] = [
@@ -172,14 +173,14 @@ export const CONTEXT_MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'doomed',
     check: 'surviving-write',
-    edits: [edit(AMBIENT, 'ambient?.isStrict !== true ||', 'true ||')],
+    edits: [edit(AMBIENT, 'ambient?.isStrict !== true ||', 'true ||'), ALLOW_DURING_COMMIT],
   },
   {
     name: 'a write on the original pool during a commit that fails',
     cell: PG,
     hazard: 'doomed',
     check: 'surviving-write',
-    edits: [edit(RAW_POOL, 'tx.hooks === undefined', 'true')],
+    edits: [ALLOW_DURING_COMMIT],
   },
   {
     name: 'a saga that runs during a commit that fails',
@@ -187,7 +188,7 @@ export const CONTEXT_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'saga',
     roundPrograms: 10,
     check: 'surviving-write',
-    edits: [edit('src/workflows/sql-tables/outside-transaction.ts', 'await pendingCommit()', '')],
+    edits: [edit('src/workflows/sql-tables/outside-transaction.ts', 'await pendingCommit()', ''), ALLOW_DURING_COMMIT],
   },
   {
     name: 'a write that Prisma skips behind a query that found no record',

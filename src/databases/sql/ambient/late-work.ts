@@ -7,11 +7,17 @@ import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
 import { ambientTransaction } from './context.ts'
 
 /**
- * Refuses work that would commit by itself in code that has outlived a failed attempt. Without `strict` it only warns, because a released
- * program may have started a timer there.
+ * Refuses work that would commit by itself in code that has outlived its callback, unless the attempt has committed. Without `strict` it
+ * only warns after a failure, because a released program may have started a timer there.
  */
 export function refuseLateWork(tx: AmbientTransaction | undefined, what: string): Error | undefined {
-  if (tx?.hasFailed !== true) return undefined
+  if (tx?.hasFailed !== true) {
+    // A transaction has its `hooks` until it has an outcome.
+    if (tx?.isStrict !== true || tx.hooks === undefined) return undefined
+    return new UnsafeCallError(
+      `${what}${atPlace(callSite())} in code whose transaction is still committing, and may yet fail. Run it in afterCommit() or in outside(() => …).`,
+    )
+  }
   const message =
     `${what}${atPlace(callSite())} in code whose transaction has already failed, so this work would not be rolled back. ` +
     'If that is intended, run it in outside(() => …).'

@@ -1,8 +1,7 @@
 import type { Txid } from '../../../base/index.ts'
 import { atPlace, callSite } from '../call-sites.ts'
-import { UnsafeCallError } from '../errors.ts'
 import { warnOnce } from '../warn-once.ts'
-import { type AmbientTransaction, RawUse, refuseUnsafe } from './ambient-transaction.ts'
+import { RawUse, refuseUnsafe } from './ambient-transaction.ts'
 import { callbackOf, withCallback } from './callbacks.ts'
 import { ambientTransaction, calledWithin, detached, surroundingTxid } from './context.ts'
 import { forgetHelperCalls, refuseLateWork } from './late-work.ts'
@@ -77,20 +76,12 @@ export function watchRawPool<Connection extends Taken>(
 /** The error for a call of the unwrapped pool, if it is made in a running, committing or failed transaction under `strict`. */
 export function refuseRawPool(resource: string): Error | undefined {
   const tx = ambientTransaction()
-  if (tx?.transaction === undefined) return tx && refuseAfterCallback(tx, `the original pool of "${resource}" was used`)
+  if (tx?.transaction === undefined) return refuseLateWork(tx, `the original pool of "${resource}" was used`)
   if (tx.isStrict !== true) return undefined
   return refuseUnsafe(
     tx,
     `the original pool of "${resource}" was used in a transaction${atPlace(callSite())}, so its work would commit by itself. ` +
       'Call the database that postgres() or mysql() returned, or, if this is intended, call the pool in outside(() => …).',
-  )
-}
-
-/** A transaction has its `hooks` until it has an outcome. */
-function refuseAfterCallback(tx: AmbientTransaction, what: string): Error | undefined {
-  if (tx.isStrict !== true || tx.hooks === undefined || tx.hasFailed === true) return refuseLateWork(tx, what)
-  return new UnsafeCallError(
-    `${what}${atPlace(callSite())} in code whose transaction is still committing, and may yet fail. Run it in afterCommit() or in outside(() => …).`,
   )
 }
 
@@ -110,7 +101,7 @@ export function checkRawStatement(
   // A transaction that begins in `outside()` is meant to be separate.
   if (tx === undefined && tracker.isOpen !== true) tracker.usedIn = surroundingTxid() ?? tracker.usedIn
   if (tx === undefined || tracker.onlyEnds(text)) return undefined
-  if (tx.transaction === undefined) return refuseAfterCallback(tx, `a connection to "${resource}" was used`)
+  if (tx.transaction === undefined) return refuseLateWork(tx, `a connection to "${resource}" was used`)
   if (tracker.usedIn === tx.txid && tx.isStrict !== true) return undefined
   const what = `a statement${atPlace(callSite())} uses a connection to "${resource}"`
   if (tracker.isOpen === true || isInTransaction === true) {
