@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { deferred, parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
-import { clusterOf, JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
+import { JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
@@ -93,7 +93,7 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
       await branch.prepare()
       return branch
     }
-    const [own, foreign] = [await prepare(await clusterOf(concordat)), await prepare('another')]
+    const [own, foreign] = [await prepare(await concordat.cluster()), await prepare('another')]
     onTestFinished(async () => void (await foreign.abort()))
     const broker = new Broker()
     const events = await started(broker, { database: other.resource, table: 'legacy', waitFor: [words.resource] })

@@ -414,7 +414,13 @@ export class Concordat {
     return this.#settings.strict
   }
 
-  /** @internal See `uncommitted` in commit-order.ts. */
+  /**
+   * @internal The participants in which a committed transaction has not been committed yet.
+   *
+   * @param databases searched for prepared branches, with those of an embedded coordinator, if the coordinators can't tell
+   * @param onSearch called before that search, except with a deciding database, whose `resources` are complete
+   * @throws CoordinatorUnavailableError, ResourceUnavailableError
+   */
   async uncommitted(
     txid: Txid,
     databases: readonly AnyResource<unknown>[],
@@ -432,7 +438,7 @@ export class Concordat {
     )
   }
 
-  /** @internal See `clusterOf` in commit-order.ts. */
+  /** @internal The id of the cluster that decides the transactions. @throws CoordinatorUnavailableError */
   async cluster(): Promise<ClusterId> {
     return this.#clusterId ?? this.#askClusterId(DEFAULTS.outcomeTimeoutMs)
   }

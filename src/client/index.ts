@@ -12,11 +12,9 @@ export { type Carried, carriedString, packReport } from './calls/portable-report
 export { type Service, service } from './calls/service.ts'
 export {
   beforePrepare,
-  clusterOf,
   commitLast,
   hasCommittedEverywhere,
   isJoined,
-  uncommitted,
 } from './commit/commit-order.ts'
 export { Concordat, type ConcordatSeams } from './concordat.ts'
 export type { ParticipantOrder } from './connection/coordinator-connections.ts'

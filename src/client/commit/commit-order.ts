@@ -1,8 +1,6 @@
-import { type ClusterId, parseTxid } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { ActiveTransaction } from '../active-transaction.ts'
 import { hasEnded } from '../branches/branch.ts'
-import type { Concordat } from '../concordat.ts'
 import type { Transaction } from '../transaction.ts'
 
 // Phase two is not atomic: a row may be visible in one database while another branch is still prepared. Sagas and the outbox start work
@@ -38,25 +36,4 @@ export async function beforePrepare(
 /** Whether this process has seen every branch of a committed transaction commit. Otherwise ask `uncommitted`. */
 export function hasCommittedEverywhere(tx: Transaction): boolean {
   return tx instanceof ActiveTransaction && tx.branches.every(hasEnded)
-}
-
-/**
- * The participants in which a committed transaction has not been committed yet.
- *
- * @param databases searched for prepared branches, with those of an embedded coordinator, if the coordinators can't tell
- * @param onSearch called before that search, except with a deciding database, whose `resources` are complete
- * @throws CoordinatorUnavailableError, ResourceUnavailableError
- */
-export async function uncommitted(
-  concordat: Concordat,
-  txid: string,
-  databases: readonly Resource<unknown>[] = [],
-  onSearch?: () => void,
-): Promise<readonly string[]> {
-  return concordat.uncommitted(parseTxid(txid), databases, onSearch)
-}
-
-/** The id of the cluster that decides the transactions of `concordat`. @throws CoordinatorUnavailableError */
-export function clusterOf(concordat: Concordat): Promise<ClusterId> {
-  return concordat.cluster()
 }

@@ -2,13 +2,11 @@ import { expect, test } from 'vitest'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { admissionLimit, PreparedSlotGate, type PreparedSlots } from './prepared-slot-gate.ts'
 
-const OPTIONS = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
-
 /** A gate before a server that says how many places are used. */
 function gate(used: number, limit = 4) {
   const clock = new VirtualClock()
   const server = { used, looks: 0 }
-  const slotGate = new PreparedSlotGate('flights', clock, OPTIONS)
+  const slotGate = new PreparedSlotGate('flights', clock)
   const look = async (): Promise<PreparedSlots> => {
     server.looks++
     return { used: server.used, limit }
@@ -72,7 +70,7 @@ test('many that come at once cause one look', async () => {
 
 test('a look that fails is the caller’s error, and the next one looks again', async () => {
   const clock = new VirtualClock()
-  const slotGate = new PreparedSlotGate('flights', clock, OPTIONS)
+  const slotGate = new PreparedSlotGate('flights', clock)
   await expect(
     slotGate.admit(async () => {
       throw new Error('the connection was lost')

@@ -9,16 +9,12 @@ export interface PreparedSlots {
   readonly limit: number
 }
 
-export interface PreparedSlotGateOptions {
-  /** How long a count of the server's slots is valid. */
-  readonly freshMs: number
-  /** The same while the gate is closed. */
-  readonly closedMs: number
-  /** How long a branch waits for the gate to open before it is refused. */
-  readonly patienceMs: number
-}
-
-const SLOT_GATE_DEFAULTS: PreparedSlotGateOptions = { freshMs: 1_000, closedMs: 50, patienceMs: 250 }
+/** How long a count of the server's slots is valid. */
+const FRESH_MS = 1_000
+/** The same while the gate is closed. */
+const CLOSED_MS = 50
+/** How long a branch waits for the gate to open before it is refused. */
+const PATIENCE_MS = 250
 
 /** The fraction of slots kept free for branches that were admitted but are not prepared yet. */
 const RESERVE = 0.1
@@ -34,17 +30,15 @@ const RESERVE = 0.1
 export class PreparedSlotGate {
   readonly #resource: string
   readonly #clock: Clock
-  readonly #options: PreparedSlotGateOptions
   #seen: PreparedSlots | undefined
   #seenMs = Number.NEGATIVE_INFINITY
   /** Branches that this process prepared since the last count, minus those that it finished. */
   #own = 0
   #counting: Promise<void> | undefined
 
-  constructor(resource: string, clock: Clock, options: PreparedSlotGateOptions = SLOT_GATE_DEFAULTS) {
+  constructor(resource: string, clock: Clock) {
     this.#resource = resource
     this.#clock = clock
-    this.#options = options
   }
 
   /**
@@ -52,24 +46,23 @@ export class PreparedSlotGate {
    *
    * @param count queries the server
    * @returns resolves on admission; undefined when the branch is admitted at once
-   * @throws ResourceExhaustedError when no slot is free within `patienceMs`; what `count` throws
+   * @throws ResourceExhaustedError when no slot is free within `PATIENCE_MS`; what `count` throws
    */
   admit(count: () => Promise<PreparedSlots>, signal?: Cancellable): Promise<void> | undefined {
-    const isKnown = this.#seen !== undefined && this.#isKnown(this.#options.freshMs)
+    const isKnown = this.#seen !== undefined && this.#isKnown(FRESH_MS)
     return isKnown && this.#isOpen() ? undefined : this.#admitLater(count, signal)
   }
 
   async #admitLater(count: () => Promise<PreparedSlots>, signal: Cancellable | undefined): Promise<void> {
-    const { freshMs, closedMs, patienceMs } = this.#options
-    const untilMs = this.#clock.monotonicMs() + patienceMs
+    const untilMs = this.#clock.monotonicMs() + PATIENCE_MS
     for (;;) {
       // Callers that arrive during the first count wait for it.
       if (this.#seen === undefined && this.#counting !== undefined) await this.#counting.catch(() => {})
-      const isKnown = this.#isKnown(this.#isOpen() ? freshMs : closedMs)
+      const isKnown = this.#isKnown(this.#isOpen() ? FRESH_MS : CLOSED_MS)
       if (!isKnown) await this.#refresh(count)
       if (this.#isOpen()) return
       if (signal?.aborted || this.#clock.monotonicMs() >= untilMs) throw this.#refusal()
-      await sleep(this.#clock, closedMs)
+      await sleep(this.#clock, CLOSED_MS)
     }
   }
 
@@ -78,7 +71,7 @@ export class PreparedSlotGate {
    * one.
    */
   get isDue(): boolean {
-    return !this.#isKnown(this.#options.freshMs / 2)
+    return !this.#isKnown(FRESH_MS / 2)
   }
 
   /** Records a count of the server's slots. */

@@ -1,5 +1,5 @@
-import type { Logger } from '../../../base/index.ts'
-import { type Concordat, clusterOf, uncommitted } from '../../../client/index.ts'
+import { type Logger, parseTxid } from '../../../base/index.ts'
+import type { Concordat } from '../../../client/index.ts'
 import { type Resource, UnsafeCallError } from '../../../databases/sql/index.ts'
 
 /** Returns the names of the participants that have not committed yet. Polled until there are none. */
@@ -34,7 +34,7 @@ export function otherBranches(
     return []
   }
   return {
-    of: (txid) => () => uncommitted(concordat, txid, waitFor, needsWaitFor),
+    of: (txid) => async () => concordat.uncommitted(parseTxid(txid), waitFor ?? [], needsWaitFor),
     ofLegacy: () => (waitFor?.length ? preparedNow(concordat, waitFor) : unlisted),
   }
 }
@@ -46,7 +46,7 @@ export function otherBranches(
 function preparedNow(concordat: Concordat, databases: readonly Resource<unknown>[]): Uncommitted {
   let awaited: ReadonlySet<string> | undefined
   return async () => {
-    const cluster = await clusterOf(concordat)
+    const cluster = await concordat.cluster()
     const lists = databases.map(async ({ name, inDoubt }) =>
       (await inDoubt.list(cluster)).map(({ gid }) => ({ name, gid })),
     )

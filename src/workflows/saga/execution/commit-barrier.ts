@@ -1,5 +1,5 @@
-import { sleep } from '../../../base/index.ts'
-import { hasCommittedEverywhere, type Transaction, uncommitted } from '../../../client/index.ts'
+import { parseTxid, sleep } from '../../../base/index.ts'
+import { hasCommittedEverywhere, type Transaction } from '../../../client/index.ts'
 import { commitNote, txidOf } from '../journal/notes.ts'
 import type { EventRow } from '../journal/saga-rows.ts'
 import type { SagaRunParts } from '../runner/runner-parts.ts'
@@ -45,7 +45,7 @@ export class CommitBarrier {
     let pollMs = 1
     await this.#pacer.throughOutages(`the wait for transaction ${txid}`, async () => {
       for (; ; pollMs *= 2) {
-        const left = await uncommitted(concordat, txid)
+        const left = await concordat.uncommitted(parseTxid(txid), [])
         if (left.length === 0) return
         if (pollMs > POLL_MS_MAX) throw new Error(`transaction ${txid} is not committed in ${left.join(', ')} yet`)
         await sleep(clock, pollMs)
