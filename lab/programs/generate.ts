@@ -170,6 +170,8 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Se
       return orm === 'sequelize'
     case 'key-value':
       return hasStore
+    case 'dblink':
+      return isStrict && server === 'postgres' && side === 'a'
     case 'foreign':
       return server === 'postgres' && side === 'a'
     case 'doomed':
@@ -376,6 +378,8 @@ class ProgramGenerator {
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, ...direct, isTemporary: random.chance(0.5) }]
       case 'lookup':
         return [{ kind: hazard, ...direct }]
+      case 'dblink':
+        return this.#surround(side, this.#sql(route, hazard))
       // A vote that commits the write shows only if the other branch then fails.
       case 'foreign': {
         const isDoomed = isPossible('doomed', this.#setup, 'b') && random.chance(0.5)

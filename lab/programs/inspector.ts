@@ -106,6 +106,7 @@ export class SqlInspector {
 function foreignSchema({ hostname, port, pathname, username }: URL): string[] {
   return [
     'create extension postgres_fdw',
+    'create extension dblink',
     `create server own foreign data wrapper postgres_fdw options (host '${hostname}', port '${port}', dbname '${pathname.slice(1)}')`,
     `create user mapping for public server own options (user '${username}')`,
     "create foreign table far (id int, who text) server own options (table_name 'bookings')",

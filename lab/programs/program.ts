@@ -49,6 +49,7 @@ export const HAZARDS = [
   'release',
   'unread',
   'foreign',
+  'dblink',
   'namesake',
   'lookup',
   'saga',
@@ -109,8 +110,8 @@ export interface Route {
 
 /**
  * What a string of SQL does besides its inserts. `opaque` is like `hidden`, but Concordat gets no text to scan. `misread` follows a setting
- * that changes how the server reads quotes. `procedure` rolls its insert back, and hides any error. `foreign` is a SELECT that writes
- * to a foreign table.
+ * that changes how the server reads quotes. `procedure` rolls its insert back, and hides any error. `foreign` writes to a foreign
+ * table, and `dblink` in another session.
  */
 export type Effect =
   | 'harmless'
@@ -121,6 +122,7 @@ export type Effect =
   | 'trigger'
   | 'procedure'
   | 'foreign'
+  | 'dblink'
 
 /** Operations run in order, except in `parallel`. A program stays valid if any of them is removed. */
 export type Operation =

@@ -68,6 +68,14 @@ const NON_TRANSACTIONAL_WRITES = [
   'do row_count(); insert into archive.hidden_rows (id, who) values (ROW)',
 ]
 
+const FOREIGN_WRITES = [
+  'select book_far(ROW)',
+  'with made as (insert into far values (ROW)) select 1',
+  "create foreign table pg_temp.brief (id int, who text) server own options (schema_name 'public', table_name 'bookings'); " +
+    'insert into brief values (ROW); drop foreign table brief',
+]
+const DBLINK_CALLS = ["select dblink_exec ('own', SQL)", "select * from dblink ('own', SQL) as made (status text)"]
+
 export function drawSql(random: Prng, server: Server, effect: Effect): string {
   const { endings, gaps, literals } = server === 'postgres' ? POSTGRES : MYSQL
   const spread = (sql: string): string => ` ${sql}`.replaceAll(' ', () => random.pick(gaps))
@@ -97,7 +105,9 @@ export function drawSql(random: Prng, server: Server, effect: Effect): string {
     case 'procedure':
       return spread(random.pick(['call undoes(ROW)', 'CALL SIDE.undoes(ROW)', 'do 1; call undoes(ROW)']))
     case 'foreign':
-      return spread(random.pick(['select book_far(ROW)', 'with made as (insert into far values (ROW)) select 1']))
+      return spread(random.pick(FOREIGN_WRITES))
+    case 'dblink':
+      return spread(random.pick(DBLINK_CALLS)).replace('SQL', "format('insert into bookings values (%s, %L)', ROW)")
     case 'trigger':
       return `insert into ${random.pick(['myisam', 'aria'])}_source values (ROW)`
   }

@@ -12,6 +12,7 @@ const DRIVER_SUITES = [
   'src/databases/mysql/mysql.test.ts',
   'src/databases/mysql/witness.test.ts',
   'test/ambient/ambient.test.ts',
+  'test/ambient/foreign-tables.test.ts',
   'test/ambient/mysql-boundary.test.ts',
   'test/ambient/pg-boundary.test.ts',
   'test/ambient/pools.test.ts',

@@ -164,7 +164,7 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
       body.some(({ kind }) => kind === 'doomed') &&
       flatten(body).filter((each) => 'side' in each && each.side === 'a').length === 1,
     check: 'surviving-write',
-    edits: [edit('src/databases/postgres/branch/branch-sender.ts', 'reply.rows[0]?.has_foreign !== true', 'true')],
+    edits: [edit('src/databases/postgres/branch/branch-sender.ts', "foreignWrites === 'invisible'", 'true')],
   },
   {
     name: 'a write to a foreign table that commits in one phase',
@@ -172,6 +172,26 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'foreign',
     check: 'ignored-failure',
     edits: [edit('src/databases/postgres/branch/one-phase.ts', "foreignWrites === 'refused'", 'false')],
+  },
+  {
+    name: 'a write to a foreign table that the catalog does not show',
+    cell: PG,
+    hazard: 'foreign',
+    check: 'ignored-failure',
+    edits: [
+      edit(
+        'src/databases/postgres/branch/foreign-writes.ts',
+        "locktype = 'relation'",
+        'relation IN (SELECT ftrelid FROM pg_foreign_table)',
+      ),
+    ],
+  },
+  {
+    name: 'a write through dblink',
+    cell: PG,
+    hazard: 'dblink',
+    check: 'surviving-write',
+    edits: [edit(QUEUE, 'effects?.remoteCall !== undefined', 'false')],
   },
   {
     name: 'a MyISAM table that USE ?? confuses with an InnoDB table',

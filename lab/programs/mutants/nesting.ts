@@ -237,7 +237,9 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     shape: ({ body }) => body.at(-1)?.kind === 'fan-out',
     roundPrograms: 1,
     check: 'needless-abort',
-    edits: [edit(QUEUE, 'this.work.forbids(text)', 'this.#pending > 1_000 ? text : this.work.forbids(text)')],
+    edits: [
+      edit(QUEUE, 'this.work.classify(text)', 'this.#pending > 1_000 ? { ending: text } : this.work.classify(text)'),
+    ],
   },
   {
     name: 'a refusal of a nested transaction beside a slow one',

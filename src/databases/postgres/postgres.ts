@@ -35,6 +35,7 @@ import {
   PoolWatch,
   PreparedSlotGate,
   type PreparedSlots,
+  ResourceMisconfiguredError,
   type SequelizeShape,
   type SharedPool,
   SqlDecisionStore,
@@ -42,12 +43,13 @@ import {
   StatementQueue,
   sessionAllocator,
   sharedPool,
+  warnOnce,
   watchRawPool,
   withSession,
 } from '../sql/index.ts'
 import { postgresBranch } from './branch/branch.ts'
 import { BranchStatements, SLOTS } from './branch/branch-statements.ts'
-import { checkForeignTables } from './branch/foreign-writes.ts'
+import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
 import { Opening, openingSql } from './branch/opening.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
@@ -312,7 +314,7 @@ export class PostgresResource<Client> implements Resource<Client> {
       const isChecked = this.#statements !== undefined && (this.#canPrepare || !mustPrepare)
       const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
       const open = () =>
-        options.isStrict === true && this.#statements!.foreignTables === 'invisible'
+        options.isStrict === true && !this.#statements!.seesForeignWrites
           ? this.#openAfterForeignCheck(held, identity, options)
           : this.#open(held, identity, options)
       return ready === undefined ? open() : ready.then(open)
@@ -321,7 +323,14 @@ export class PostgresResource<Client> implements Resource<Client> {
 
   async #checkServer(held: DriverSession<Client>, mustPrepare: boolean): Promise<void> {
     this.#statements ??= await this.#survey(held)
-    if (!this.#canPrepare && mustPrepare) await this.#assertCanPrepare(held)
+    // It is only for a warning, and the role may be unable to read the catalog.
+    const problem = this.#statements.seesForeignWrites
+      ? undefined
+      : await explainInvisibleWrites(held.run).catch(() => undefined)
+    if (problem !== undefined) warnOnce(`database "${this.name}": ${problem}`)
+    if (this.#canPrepare || !mustPrepare) return
+    assertUsable(this.name, await surveyPostgres(held.run))
+    this.#canPrepare = true
   }
 
   /** Asks again each time, because a foreign table may have been created, or the privileges granted. */
@@ -330,7 +339,10 @@ export class PostgresResource<Client> implements Resource<Client> {
     identity: BranchIdentity,
     options: BeginOptions,
   ): Promise<BranchSession<Client>> {
-    this.#statements!.foreignTables = await checkForeignTables(this.name, held.run)
+    const isVisible = await seesForeignWrites(held.run)
+    const problem = isVisible ? undefined : await explainInvisibleWrites(held.run)
+    if (problem !== undefined) throw new ResourceMisconfiguredError(this.name, problem)
+    this.#statements!.seesForeignWrites = isVisible
     return this.#open(held, identity, options)
   }
 
@@ -351,7 +363,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     const opening = defers ? new Opening(resource, held, isolation) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
     const rules = ordering === undefined ? statements.rules : statements.orderedRules
-    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded })
+    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, isStrict })
     const foreignWrites = isStrict === true ? 'refused' : 'allowed'
     const branch = postgresBranch({
       gid,
@@ -360,7 +372,7 @@ export class PostgresResource<Client> implements Resource<Client> {
       access: this.#access,
       held,
       statements,
-      foreignWrites: statements.foreignTables === 'invisible' ? 'invisible' : foreignWrites,
+      foreignWrites: statements.seesForeignWrites ? foreignWrites : 'invisible',
       slots: this.#gate,
       slotsOf: this.#slotsOf,
       prepareObstacle: this.#prepareObstacle,
@@ -375,11 +387,6 @@ export class PostgresResource<Client> implements Resource<Client> {
   }
 
   /** Asks again each time, because the operator may have changed the setting. */
-  async #assertCanPrepare(session: DriverSession<Client>): Promise<void> {
-    assertUsable(this.name, await surveyPostgres(session.run))
-    this.#canPrepare = true
-  }
-
   readonly #prepareObstacle = ({ run }: DriverSession<unknown>): Promise<string | undefined> | undefined => {
     if (this.#canPrepare) return undefined
     return surveyPostgres(run).then((problems) => {

@@ -250,7 +250,7 @@ describe('a foreign table', () => {
     expect(await all('SELECT who FROM fired')).toEqual([])
   })
 
-  test.each(['SELECT ON pg_foreign_table', 'EXECUTE ON FUNCTION pg_lock_status'])(
+  test.each(['SELECT ON pg_foreign_table', 'EXECUTE ON FUNCTION pg_lock_status', 'EXECUTE ON FUNCTION query_to_xml'])(
     'can be read without %s',
     async (what) => {
       await admin.query(`REVOKE ${what} FROM public`)

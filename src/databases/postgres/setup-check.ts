@@ -1,6 +1,6 @@
 import type { SetupProblem } from '../sql/index.ts'
 import { hasServerSessionId } from '../sql/index.ts'
-import { type ForeignTables, readForeignTables } from './branch/foreign-writes.ts'
+import { seesForeignWrites } from './branch/foreign-writes.ts'
 import type { DriverSession, Run } from './driver.ts'
 import { PREPARED_OFF } from './errors.ts'
 import { firstRowIfAllowed, unprivilegedCoordinators } from './privileges.ts'
@@ -47,7 +47,7 @@ export interface ServerProfile {
   readonly role: string
   /** Whether every role may call `set_config`. Some databases revoke that, so that no query can change its role. */
   readonly maySetConfig: boolean
-  readonly foreignTables: ForeignTables
+  readonly seesForeignWrites: boolean
   /** Whether the pool's sessions have `standard_conforming_strings` off. */
   readonly hasBackslashEscapes: boolean
   /** See WITH_POSITION and WITH_START_TIME. */
@@ -76,7 +76,7 @@ export async function readServerProfile(resource: string, session: DriverSession
     hasServerSessionId: hasServerSessionId(session, id),
     role: String(role),
     maySetConfig: may_set === true,
-    foreignTables: await readForeignTables(run),
+    seesForeignWrites: await seesForeignWrites(run),
     hasBackslashEscapes: standard === 'off',
     checksConnection: (await firstRowIfAllowed(run, TRY_CHECK)) !== undefined,
   }

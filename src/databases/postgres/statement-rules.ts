@@ -1,4 +1,5 @@
 import { POSTGRES_SYNTAX, type StatementRules, type Syntax, splitStatements } from '../sql/index.ts'
+import { dblinkCallIn } from './dblink-calls.ts'
 
 const REFUSED =
   /^(commit|end|abort|rollback(?!\s+(?:(?:work|transaction)\s+)?to\b)|begin|start\s+transaction|prepare\s+transaction)\b/i
@@ -28,6 +29,7 @@ function rulesWith(syntax: Syntax): StatementRules {
     changesSyntax: /standard_conforming_strings/i,
     mayHideEnd,
     binding: BINDING,
+    remoteCallIn: (text) => dblinkCallIn(text, syntax),
     showsEnd(commands, text = '') {
       if (!commands.some(mayEnd)) return false
       const harmless = splitStatements(text, syntax).filter((statement) => HARMLESS.test(statement))

@@ -6,7 +6,7 @@ import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError }
 import { sayRetryable } from './retryable.ts'
 import type { Syntax } from './text/split-statements.ts'
 import { LEADING } from './text/sql-text.ts'
-import { effectsOf, type StatementRules, statementsIn } from './text/statement-effects.ts'
+import { effectsOf, type StatementEffects, type StatementRules, statementsIn } from './text/statement-effects.ts'
 import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-state.ts'
 
 /**
@@ -83,9 +83,8 @@ export class BranchWork {
    * Classifies a statement before it is sent.
    *
    * @param text the SQL; undefined when it is unknown, so it may be anything
-   * @returns the keyword that forbids sending it, if any
    */
-  forbids(text: string | undefined): string | undefined {
+  classify(text: string | undefined): StatementEffects | undefined {
     if (text === undefined) {
       this.#affectsOthers ||= this.#rules.binding !== undefined
       return undefined
@@ -94,7 +93,7 @@ export class BranchWork {
     this.#affectsOthers ||= effects.affectsOthers
     this.#changesSession ||= effects.changesSession
     this.#changesSyntax ||= effects.changesSyntax
-    return effects.ending
+    return effects
   }
 
   /** Whether SQL that was not refused may have ended the transaction. */

@@ -14,6 +14,7 @@ import {
 import type { Syntax } from './text/split-statements.ts'
 import { isPlainRead } from './text/sql-text.ts'
 import type { StatementRules } from './text/statement-effects.ts'
+import { warnOnce } from './warn-once.ts'
 
 /** How long a statement waits for another sender's nested transaction while that is idle, in ms. */
 export const NESTED_WAIT_MS = 5_000
@@ -78,6 +79,7 @@ interface QueueParts {
   /** Replaces that of `rules`. The driver may update it when the session's mode changes. */
   readonly syntax?: Syntax | undefined
   readonly clock?: Clock
+  readonly isStrict?: boolean | undefined
   readonly opening?: DeferredOpening | undefined
   /** Whether the server has reported the end of the branch's transaction. */
   readonly hasServerEnded?: () => boolean
@@ -154,7 +156,7 @@ export class StatementQueue {
   /**
    * Sends a statement when its turn comes, so that its driver only has to send it.
    *
-   * @throws what `send` throws, with the caller's stack; BranchEndedError, BranchStatementRefusedError or
+   * @throws what `send` throws, with the caller's stack; BranchEndedError, BranchStatementRefusedError, UnsafeCallError or
    * NestedTransactionOpenError with nothing sent; BranchEscapedError
    */
   async run<T>(
@@ -162,8 +164,9 @@ export class StatementQueue {
     sender: Sender = this,
   ): Promise<T> {
     if (this.#ended) throw new BranchEndedError(this.gid)
-    const forbidden = this.work.forbids(text)
-    if (forbidden !== undefined) throw this.refuse(forbidden)
+    const effects = this.work.classify(text)
+    if (effects?.ending !== undefined) throw this.refuse(effects.ending)
+    if (effects?.remoteCall !== undefined) this.#checkRemoteCall(effects.remoteCall)
     this.#started()
     const nests = nesting === 'begins'
     let leaves = nesting === 'ends'
@@ -317,6 +320,16 @@ export class StatementQueue {
     for (const { sender, refuse } of this.#waiting?.list() ?? [])
       if (!this.#mayPass(sender)) refuse(new BranchEndedError(this.gid))
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
+  }
+
+  #checkRemoteCall(name: string): void {
+    const message =
+      `a transaction calls ${name}() in "${this.resource}", and whatever that writes would commit by itself. ` +
+      'Make the other database a participant, or send the statement in outside(() => …).'
+    if (this.#parts.isStrict !== true) return warnOnce(message)
+    const error = new UnsafeCallError(message)
+    this.work.poison(error)
+    throw error
   }
 
   #succeeded(commands: readonly string[], text: string | undefined, sender: Sender, isOfScope = false): void {

@@ -3,7 +3,7 @@ import type { CompleteKeyRow, KeyRow, Reservation, StatementQueue } from '../../
 import { asOneString, type DriverSession, type OwnStatement, type PostgresResult } from '../driver.ts'
 import { reserveKey, resultStatement } from '../keys.ts'
 import type { PostgresOrderedBranch } from '../ordering/ordered-branch.ts'
-import { type BranchStatements, IDENTIFY, IDENTIFY_FOREIGN_WRITER, IDENTIFY_READER } from './branch-statements.ts'
+import { type BranchStatements, IDENTIFY, IDENTIFY_READER } from './branch-statements.ts'
 import type { Opening } from './opening.ts'
 
 export interface SenderParts {
@@ -115,11 +115,13 @@ export class BranchSender {
 
   /** Identifies a branch that has sent only SELECTs. It has an xid if they have written, also to a foreign table. */
   async identifyReader(held: DriverSession<unknown>): Promise<Identity> {
-    const reply = await this.send(held, [this.#parts.foreignWrites === 'invisible' ? IDENTIFY : IDENTIFY_READER])
-    const identity = this.identify(reply)
-    if (identity.xid !== undefined || reply.rows[0]?.has_foreign !== true) return identity
-    const writer = await this.send(held, [IDENTIFY_FOREIGN_WRITER])
-    return writer.rows.length === 0 ? identity : this.identify(writer)
+    const { statements, foreignWrites } = this.#parts
+    try {
+      return this.identify(await this.send(held, [foreignWrites === 'invisible' ? IDENTIFY : IDENTIFY_READER]))
+    } catch (error) {
+      statements.noteRefusal(error)
+      throw error
+    }
   }
 
   async rollBack(held: DriverSession<unknown>): Promise<void> {

@@ -9,13 +9,7 @@ import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { postgresRules } from '../statement-rules.ts'
 import { WITH_LSN, WITH_POSITION } from '../wal-position.ts'
 import type { PostgresWitness } from '../witness.ts'
-import {
-  FOREIGN_CHECKS,
-  type ForeignTables,
-  foreignTablesAfter,
-  MAY_HAVE_FOREIGN_TABLES,
-  WRITTEN_FOREIGN_TABLES,
-} from './foreign-writes.ts'
+import { deniesForeignCheck, HAS_FOREIGN_WRITE, REFUSE_FOREIGN_WRITE } from './foreign-writes.ts'
 
 const BRANCH = `current_setting('concordat.branch', true) AS branch`
 const XID = 'pg_current_xact_id_if_assigned()::text AS xid'
@@ -25,14 +19,9 @@ const ASSIGNED_XID = 'pg_current_xact_id()::text AS xid'
 /** Selects the transaction's `xid`, and the `branch` that it belongs to. */
 export const IDENTIFY: OwnStatement = { text: `SELECT ${XID}, ${BRANCH}` }
 
-/** As `IDENTIFY`, and whether the database may have foreign tables. */
+/** As `IDENTIFY`, but assigns an xid if the branch has written to a foreign table. */
 export const IDENTIFY_READER: OwnStatement = {
-  text: `${IDENTIFY.text}, ${MAY_HAVE_FOREIGN_TABLES} AS has_foreign`,
-}
-
-/** Has a row if the branch has written to a foreign table, and then assigns the xid. */
-export const IDENTIFY_FOREIGN_WRITER: OwnStatement = {
-  text: `SELECT ${ASSIGNED_XID}, ${BRANCH} FROM ${WRITTEN_FOREIGN_TABLES}`,
+  text: `SELECT CASE WHEN ${HAS_FOREIGN_WRITE} THEN pg_current_xact_id() ELSE pg_current_xact_id_if_assigned() END::text AS xid, ${BRANCH}`,
 }
 
 /**
@@ -43,6 +32,8 @@ export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
   (SELECT count(*) FROM pg_prepared_xact())::int AS used`
 
 const FIRE_TRIGGERS: OwnStatement = { text: 'SET CONSTRAINTS ALL IMMEDIATE' }
+/** The triggers of a plain COMMIT have no timeout either. */
+const NO_TIMEOUT: OwnStatement = { text: 'SET LOCAL statement_timeout = 0' }
 const COMMIT: OwnStatement = { text: 'COMMIT' }
 
 /** What to select before a PREPARE. */
@@ -66,8 +57,8 @@ export class BranchStatements {
   readonly probes: ProbeSchedule
   /** Whether every role may call `set_config`. If not, no ending calls it before it has reset the role. */
   maySetConfig: boolean
-  /** While they are `invisible`, each branch under `strict` begins with `checkForeignTables`. */
-  foreignTables: ForeignTables
+  /** While it is false, each branch under `strict` begins with `explainInvisibleWrites`. */
+  seesForeignWrites: boolean
   /** Ends the SELECT before a PREPARE. */
   readonly #beforePrepare: string
   readonly #identify: OwnStatement
@@ -82,7 +73,7 @@ export class BranchStatements {
     this.probes = new ProbeSchedule(clock)
     this.profile = profile
     this.maySetConfig = profile.maySetConfig
-    this.foreignTables = profile.foreignTables
+    this.seesForeignWrites = profile.seesForeignWrites
     this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
     this.orderedRules = orderedRules(this.rules)
     this.witness = witness
@@ -109,7 +100,7 @@ export class BranchStatements {
   /** Call it when an ending was refused: the database may have changed since the profile was read. */
   noteRefusal(refusal: unknown): void {
     if (sqlStateOf(refusal) === '42501' && String(refusal).includes('set_config')) this.maySetConfig = false
-    this.foreignTables = foreignTablesAfter(refusal) ?? this.foreignTables
+    if (deniesForeignCheck(refusal)) this.seesForeignWrites = false
   }
 
   /** A one-phase commit. @param identifies whether to select what `IDENTIFY` does */
@@ -143,11 +134,10 @@ export class BranchStatements {
     return [...ending.slice(0, -1), ...resetRole, ...writes, last]
   }
 
-  /** Adds one of `FOREIGN_CHECKS` before the last of `ending`. A deferred trigger may write too. */
+  /** Adds `REFUSE_FOREIGN_WRITE` before the last of `ending`. A deferred trigger may write too. */
   withForeignCheck(ending: readonly OwnStatement[]): readonly OwnStatement[] {
-    if (this.foreignTables === 'none') return ending.toSpliced(-1, 0, FOREIGN_CHECKS.none)
-    const triggers = ending.includes(FIRE_TRIGGERS) ? [] : [FIRE_TRIGGERS]
-    return ending.toSpliced(-1, 0, ...triggers, FOREIGN_CHECKS.possible)
+    const triggers = ending.includes(FIRE_TRIGGERS) ? [] : [NO_TIMEOUT, FIRE_TRIGGERS]
+    return ending.toSpliced(-1, 0, ...triggers, REFUSE_FOREIGN_WRITE)
   }
 
   /**

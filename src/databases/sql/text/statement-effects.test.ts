@@ -38,11 +38,11 @@ test('P10: the effects of a statement do not depend on what any session has sent
 test('P10: a statement is read again after its session has changed the meaning of backslashes', () => {
   const syntax = { kind: 'mysql' as const, hasBackslashEscapes: true }
   const work = new BranchWork(MYSQL_STATEMENTS, undefined, syntax)
-  expect(work.forbids(PARTS[0])).toBeUndefined()
+  expect(work.endingIn(PARTS[0]!)).toBeUndefined()
   syntax.hasBackslashEscapes = false
-  expect(work.forbids(PARTS[0])).toBe('COMMIT')
+  expect(work.endingIn(PARTS[0]!)).toBe('COMMIT')
 })
 
 test('P10: a COMMIT is found in a string that is too long for the cache', () => {
-  expect(new BranchWork(POSTGRES_STATEMENTS).forbids(`select '${'a'.repeat(20_000)}'; commit`)).toBe('COMMIT')
+  expect(new BranchWork(POSTGRES_STATEMENTS).endingIn(`select '${'a'.repeat(20_000)}'; commit`)).toBe('COMMIT')
 })

@@ -18,17 +18,20 @@ export interface StatementRules {
   readonly changesSyntax?: RegExp
   /** Whether the SQL ends the transaction in any of those ways. */
   readonly mayHideEnd?: (text: string) => boolean
+  /** The name of a function in the SQL that works in another session, and commits there by itself. */
+  readonly remoteCallIn?: (text: string) => string | undefined
   /** Whether rolling back to a savepoint undoes all effects of this error. Default: true. */
   readonly isRecoverable?: ((error: Error) => boolean) | undefined
 }
 
 /** What SQL may do besides reading and writing; see `BranchWork`. */
-interface StatementEffects {
+export interface StatementEffects {
   readonly affectsOthers: boolean
   readonly changesSession: boolean
   readonly changesSyntax: boolean
   /** The keyword of the first statement that would end the transaction. */
   readonly ending: string | undefined
+  readonly remoteCall: string | undefined
   /** How the SQL was read. Sessions of one database can differ in this. */
   readonly hasBackslashEscapes: boolean | undefined
 }
@@ -89,6 +92,7 @@ function classify(text: string, rules: StatementRules, syntax: Syntax | undefine
     changesSession: changesSession(text, rules.changing),
     changesSyntax: rules.changesSyntax?.test(text) === true,
     ending: endingIn(text, rules, syntax),
+    remoteCall: rules.remoteCallIn?.(text),
     hasBackslashEscapes: syntax?.hasBackslashEscapes,
   }
 }
