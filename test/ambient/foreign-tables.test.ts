@@ -134,6 +134,9 @@ describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
         await admin.query(`DROP FOREIGN TABLE far; REVOKE ${privilege} FROM public`)
         onTestFinished(grant)
         await expect(earlier(LOCAL)).rejects.toMatchObject({ code: 'TXN_ABORTED' })
+        // Each pool learns of it from a failure of its own, and the first abort may not have reached the second pool.
+        if (others > 0) await earlier(LOCAL).catch(() => {})
+        await admin.query('DELETE FROM notes')
         await earlier(LOCAL)
         const run = open(true)
         await run(LOCAL)
@@ -142,9 +145,22 @@ describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
         await grant()
         await run(LOCAL)
         await expect(run(FOREIGN)).rejects.toThrow('foreign table far')
-        expect(await count()).toBe(4 + 4 * others)
+        expect(await count()).toBe(3 + 3 * others)
       },
     )
+  })
+
+  test('P10: strict does not rely on the wrapper to refuse PREPARE TRANSACTION', async () => {
+    await createFar()
+    const [shop, other] = [connect(driver, 'shop'), connect(driver, 'other')]
+    const resources = [shop.database, other.database]
+    const concordat = new Concordat({ decideIn: other.database, resources, strict: true, create: true })
+    onTestFinished(() => concordat.close())
+    const run = (sql: string) => concordat.transaction(() => other.send(LOCAL).then(() => shop.send(sql)))
+    for (const sql of WRITES)
+      await expect(run(sql), sql).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { code: 'UNSAFE_CALL' } })
+    await run(LOCAL)
+    expect(await count()).toBe(2)
   })
 
   test('statement_timeout spares the deferred triggers of a lone branch, as it does in a plain COMMIT', async () => {

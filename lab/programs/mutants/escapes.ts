@@ -171,7 +171,7 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'foreign',
     check: 'ignored-failure',
-    edits: [edit('src/databases/postgres/branch/one-phase.ts', "foreignWrites === 'refused'", 'false')],
+    edits: [edit('src/databases/postgres/branch/branch-sender.ts', "foreignWrites === 'refused'", 'false')],
   },
   {
     name: 'a write to a foreign table that the catalog does not show',

@@ -14,7 +14,7 @@ export interface SenderParts {
   /** Undefined if the transaction has begun already. */
   readonly opening: Opening | undefined
   readonly ordered?: PostgresOrderedBranch | undefined
-  /** What a plain COMMIT does about writes to foreign tables. `invisible`: a privilege was missing when the branch began. */
+  /** What `ending` does about writes to foreign tables. `invisible`: a privilege was missing when the branch began. */
   readonly foreignWrites: 'refused' | 'allowed' | 'invisible'
 }
 
@@ -49,7 +49,7 @@ export class BranchSender {
     return this.#parts.opening?.isSent !== false
   }
 
-  /** Whether `ending` adds any statement. */
+  /** Whether `ending` adds any write. */
   get hasOwnWrites(): boolean {
     return this.#result !== undefined || this.#parts.ordered !== undefined
   }
@@ -68,8 +68,14 @@ export class BranchSender {
     this.#phase = 'ending'
   }
 
-  /** The first round trip after the application's last statement also stores the result, and orders the commit. */
-  ending(statements: readonly OwnStatement[]): readonly OwnStatement[] {
+  /** The first round trip after the application's last statement also stores the result, orders the commit, and looks for foreign writes. */
+  ending(own: readonly OwnStatement[]): readonly OwnStatement[] {
+    const { statements, foreignWrites } = this.#parts
+    const ending = this.#withOwnWrites(own)
+    return foreignWrites === 'refused' ? statements.withForeignCheck(ending) : ending
+  }
+
+  #withOwnWrites(statements: readonly OwnStatement[]): readonly OwnStatement[] {
     if (!this.hasOwnWrites) return statements
     const ordering = this.#parts.ordered?.statements(this.marker) ?? []
     const writes = this.#result === undefined ? ordering : [this.#result, ...ordering]

@@ -24,6 +24,7 @@ import { evidenceToken, findPrepared } from '../in-doubt.ts'
 import { confirmWait, readDurably, readProbe } from '../standby-wait.ts'
 import { cachedPosition, readPosition } from '../wal-position.ts'
 import { BranchSender, type SenderParts } from './branch-sender.ts'
+import { explainForeignCheck } from './foreign-writes.ts'
 import { OnePhase } from './one-phase.ts'
 import { endPrepared } from './phase-two.ts'
 
@@ -106,7 +107,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   explainPrepare(refusal: unknown): Error {
-    return explainPrepare(this.#parts.access.resource, this.#sender.gid, refusal)
+    const { statements, access } = this.#parts
+    statements.noteRefusal(refusal)
+    return explainForeignCheck(access.resource, refusal) ?? explainPrepare(access.resource, this.#sender.gid, refusal)
   }
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {

@@ -1,5 +1,5 @@
 // `postgres_fdw` commits on the foreign server just before the local COMMIT, which may still fail. P10: so under `strict`, no branch commits
-// a write to a foreign table. `postgres_fdw` itself refuses to prepare one. Such a write assigns no xid, and only its lock shows it.
+// a write to a foreign table. Other wrappers may not even refuse to prepare one. Such a write assigns no xid, and only its lock shows it.
 import { UnsafeCallError } from '../../sql/index.ts'
 import { literal, type OwnStatement, type Run } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
@@ -38,7 +38,7 @@ function anyWritten(columns: string): string {
 
 export const HAS_FOREIGN_WRITE = anyWritten('')
 
-/** If it fails, the server skips a COMMIT in the same round trip. SQL has no RAISE, but a failed cast quotes its input. */
+/** If it fails, the server skips a COMMIT or PREPARE in the same round trip. SQL has no RAISE, but a failed cast quotes its input. */
 export const REFUSE_FOREIGN_WRITE: OwnStatement = {
   text: `SELECT ${anyWritten("concat('Concordat refuses a write to <', relation::regclass, '>')::int")}`,
 }

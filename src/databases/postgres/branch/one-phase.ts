@@ -2,7 +2,7 @@ import { assert, unreachable } from '../../../base/index.ts'
 import type { CommitRow, DeferredCommitRow, InsertResult, RefusedInsert } from '../../sql/index.ts'
 import { BranchAbortedError, BranchOutcomeUnknownError, withCrashPoints } from '../../sql/index.ts'
 import { refusedCommitRow } from '../decisions.ts'
-import type { DriverSession, OwnStatement, PostgresResult } from '../driver.ts'
+import type { DriverSession, PostgresResult } from '../driver.ts'
 import { isRefusal, sqlStateOf } from '../errors.ts'
 import { confirmWait } from '../standby-wait.ts'
 import type { BranchSender, SenderParts } from './branch-sender.ts'
@@ -44,7 +44,7 @@ export class OnePhase {
       if (explained !== undefined) throw explained
       return refusedCommitRow(table, error)
     }
-    const insert = () => sender.send(held, this.#ending(insertion)).then(inserted, refused)
+    const insert = () => sender.send(held, sender.ending(insertion)).then(inserted, refused)
     return sender.inTransaction(held, insert, (cause) => Promise.reject(cause))
   }
 
@@ -77,7 +77,7 @@ export class OnePhase {
     const sender = this.#sender
     const { cancelledWaits } = held
     const identifies = sender.marker !== ''
-    const send = () => sender.send(held, this.#ending(statements.commit(identifies, statements.probes.isDue(held))))
+    const send = () => sender.send(held, sender.ending(statements.commit(identifies, statements.probes.isDue(held))))
     const escaped = (): Error => new BranchOutcomeUnknownError(sender.gid, { cause: queue.escape() })
     const commit = () =>
       this.#withCrashPoints(send).then(
@@ -104,19 +104,13 @@ export class OnePhase {
     if (pipeline === undefined || opening?.isIntact !== true) return Promise.reject(new BranchAbortedError(sender.gid))
     const { table, row } = deferred
     const commit = statements.commitWithRow(table, row, statements.probes.isDue(held))
-    return this.#withCrashPoints(() => sender.watched(pipeline.run(this.#ending(commit)))).then(
+    return this.#withCrashPoints(() => sender.watched(pipeline.run(sender.ending(commit)))).then(
       (reply) => this.#committed(held, cancelledWaits, reply),
       (error: unknown) => {
         if (sqlStateOf(error)?.startsWith('23')) deferred.refusal = refusedCommitRow(table, error)
         return this.#failed(error)
       },
     )
-  }
-
-  #ending(own: readonly OwnStatement[]): readonly OwnStatement[] {
-    const { statements, foreignWrites } = this.#parts
-    const ending = this.#sender.ending(own)
-    return foreignWrites === 'refused' ? statements.withForeignCheck(ending) : ending
   }
 
   #withCrashPoints(send: () => Promise<PostgresResult>): Promise<PostgresResult> {
