@@ -510,6 +510,8 @@ eachProduct(
       const lenient = await hotels.begin(newIdentity())
       await lenient.session.query('UPDATE legacy SET old = 1').catch(ignore)
       await lenient.abort()
+      // MySQL denied XA RECOVER, so that session was closed. The server may count it for a moment longer.
+      await expect.poll(() => hotels.query('DO 0')).toBeDefined()
       expect(await abort(() => hotels.query('INSERT legacy SET id = ROW_COUNT()'))).toMatchObject(UNSAFE)
       expect(await abort(() => hotels.query('INSERT legacy SET id = 1'))).toMatchObject(UNSAFE)
       expect(await ids('legacy')).toEqual([])
