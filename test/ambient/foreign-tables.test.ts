@@ -190,6 +190,23 @@ describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
     expect(warn).toHaveBeenCalledWith(expect.stringMatching(/foreign tables.*GRANT/), 'ConcordatWarning')
   })
 
+  test('a privilege that is revoked under a running pool causes that warning too', async () => {
+    await createFar()
+    const [shop, reader] = [connect(driver, 'shop'), connect(driver, driver === 'pg' ? 'running' : 'started')]
+    const resources = [shop.database, reader.database]
+    const concordat = new Concordat({ decideIn: shop.database, resources, create: true })
+    onTestFinished(() => concordat.close())
+    const run = () => concordat.transaction(() => shop.send(LOCAL).then(() => reader.send('SELECT 1')))
+    await run()
+    await admin.query('REVOKE EXECUTE ON FUNCTION query_to_xml FROM public')
+    onTestFinished(async () => void (await admin.query('GRANT EXECUTE ON FUNCTION query_to_xml TO public')))
+    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+    onTestFinished(() => warn.mockRestore())
+    await expect(run()).rejects.toMatchObject({ code: 'TXN_ABORTED' })
+    await run()
+    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/foreign tables.*GRANT/), 'ConcordatWarning')
+  })
+
   test.each([
     'SELECT dblink_exec(ARGS)',
     'select public."dblink_exec" /* remote */ (ARGS)',

@@ -236,6 +236,8 @@ export class PostgresResource<Client> implements Resource<Client> {
   #statements: BranchStatements | undefined
   /** Whether the server was seen to allow prepared transactions. */
   #canPrepare = false
+  /** `seesForeignWrites` at the last `#checkServer`, which runs again after a change. */
+  #sawForeignWrites = true
   /** The first branch surveys the server in its own session; a second one could exhaust the pool. */
   readonly #survey = once(async (session: DriverSession<Client>) => {
     const problems = await surveyPostgres(session.run)
@@ -311,7 +313,8 @@ export class PostgresResource<Client> implements Resource<Client> {
     const mustPrepare = identity.branch > 0 && options.mayStayUnprepared !== true
     return beginInSession(access, identity.txid, signal, (held) => {
       const admit = (): Promise<void> | undefined => this.#gate?.admit(() => this.#slots(held), signal)
-      const isChecked = this.#statements !== undefined && (this.#canPrepare || !mustPrepare)
+      const isChecked =
+        this.#statements?.seesForeignWrites === this.#sawForeignWrites && (this.#canPrepare || !mustPrepare)
       const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
       const open = () =>
         options.isStrict === true && !this.#statements!.seesForeignWrites
@@ -323,10 +326,9 @@ export class PostgresResource<Client> implements Resource<Client> {
 
   async #checkServer(held: DriverSession<Client>, mustPrepare: boolean): Promise<void> {
     this.#statements ??= await this.#survey(held)
+    this.#sawForeignWrites = this.#statements.seesForeignWrites
     // It is only for a warning, and the role may be unable to read the catalog.
-    const problem = this.#statements.seesForeignWrites
-      ? undefined
-      : await explainInvisibleWrites(held.run).catch(() => undefined)
+    const problem = this.#sawForeignWrites ? undefined : await explainInvisibleWrites(held.run).catch(() => undefined)
     if (problem !== undefined) warnOnce(`database "${this.name}": ${problem}`)
     if (this.#canPrepare || !mustPrepare) return
     assertUsable(this.name, await surveyPostgres(held.run))
