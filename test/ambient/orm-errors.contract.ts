@@ -10,6 +10,7 @@ import type { AmbientWorld } from './ambient.support.ts'
 const FAILURES = [
   { who: 'foreign key', postgres: '23503', mysql: ['23000', 1452], isRefusal: true, retryable: false },
   { who: 'not null', postgres: '23502', mysql: ['23000', 1048], isRefusal: true, retryable: false },
+  { who: 'omitted', postgres: '23502', mysql: ['HY000', 1364], isRefusal: true, retryable: false },
   { who: 'check', postgres: '23514', mysql: ['23000', 4025], isRefusal: true, retryable: false },
   { who: 'serialization', postgres: '40001', mysql: ['HY000', 1020], isRefusal: false, retryable: true },
   { who: 'deadlock', postgres: '40P01', mysql: ['40001', 1213], isRefusal: false, retryable: true },

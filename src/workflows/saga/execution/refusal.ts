@@ -3,8 +3,13 @@ import { TransactionAbortedError } from '../../../client/index.ts'
 import { databaseCodesOf } from '../../../databases/sql/index.ts'
 import { Refused } from '../errors.ts'
 
-/** The error numbers of MySQL and MariaDB for constraint violations. PostgreSQL's are SQLSTATE class 23. */
-const CONSTRAINTS = new Set([1022, 1048, 1062, 1169, 1216, 1217, 1451, 1452, 1557, 1586, 1761, 1762, 3819, 4025])
+/**
+ * The error numbers of MySQL and MariaDB for constraint violations. PostgreSQL's are SQLSTATE class 23, but these servers report some with
+ * HY000, such as a NOT NULL column that an insert omits (1364, or 1423 through a view).
+ */
+const CONSTRAINTS = new Set([
+  1022, 1048, 1062, 1169, 1216, 1217, 1364, 1423, 1451, 1452, 1557, 1586, 1761, 1762, 3819, 4025,
+])
 
 /**
  * Classifies an error as permanent or transient. A refusal is a permanent failure: `Refused`, a constraint violation in
