@@ -70,6 +70,14 @@ function debianPgDump() {
   return versions.map((version) => join(root, version, 'bin/pg_dump')).find(existsSync)
 }
 
+/** The wrapper must be built for the server that the tests use. */
+function mysqlFdw() {
+  const version = () => debianPgDump()?.split('/').at(-3)
+  const find = () => [`/usr/lib/postgresql/${version()}/lib/mysql_fdw.so`].find(existsSync)
+  const install = () => installPackages([`postgresql-${version()}-mysql-fdw`])
+  return program('mysql_fdw', find, install, 'Install PostgreSQL and its package mysql-fdw with apt-get')
+}
+
 export const NEEDS = {
   mariadb: quick(installed('MariaDB', ['mariadb-server-core', 'mariadb-client-core'], () => findProgram('mariadbd'))),
   mysql: quick(
@@ -113,6 +121,7 @@ export const NEEDS = {
   mongodb: named('CONCORDAT_MONGOD', fromConda('MongoDB', 'mongodb', 'mongodb', 'mongod')),
   // Debian's server goes first in `findPostgres`, so that the two have the same version.
   'pg-dump': installed('PostgreSQL with pg_dump', ['postgresql'], debianPgDump),
+  'mysql-fdw': mysqlFdw(),
   patroni: program('Patroni', installedPatroni, installPatroni, 'Run: sudo apt-get install python3-venv'),
   pgbouncer: unpacked('PgBouncer', 'pgbouncer', 'usr/sbin/pgbouncer', ['libc-ares2', 'libevent-2.1-7']),
   'pg-native': program('pg-native', builtPgNative, buildPgNative, 'Run: sudo apt-get install g++ make libpq-dev'),

@@ -107,9 +107,9 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   explainPrepare(refusal: unknown): Error {
-    const { statements, access } = this.#parts
+    const { statements, access, queue } = this.#parts
     statements.noteRefusal(refusal)
-    return explainForeignCheck(access.resource, refusal) ?? explainPrepare(access.resource, this.#sender.gid, refusal)
+    return explainForeignCheck(queue, refusal) ?? explainPrepare(access.resource, this.#sender.gid, refusal)
   }
 
   insertCommitRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {

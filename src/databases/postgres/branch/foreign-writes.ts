@@ -1,6 +1,7 @@
 // `postgres_fdw` commits on the foreign server just before the local COMMIT, which may still fail. P10: so under `strict`, no branch commits
-// a write to a foreign table. Other wrappers may not even refuse to prepare one. Such a write assigns no xid, and only its lock shows it.
-import { UnsafeCallError } from '../../sql/index.ts'
+// a write to a foreign table. Other wrappers may not even refuse to prepare one, or commit it at once, which is an escape. Such a write
+// assigns no xid, and only its lock shows it.
+import { BranchEscapedError, type StatementQueue, UnsafeCallError } from '../../sql/index.ts'
 import { literal, type OwnStatement, type Run } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
 
@@ -31,18 +32,27 @@ const WRITTEN_FOREIGN_TABLES = `pg_catalog.pg_lock_status()
  * Reading the locks of all sessions is slow. The query is a string, so a database whose catalog is empty does not even plan it.
  * `query_to_xml` needs libxml only to name the columns of a row that it returns.
  */
-function anyWritten(columns: string): string {
-  const query = literal(`SELECT ${columns} FROM ${WRITTEN_FOREIGN_TABLES}`)
+function anyWritten(columns: string, having = ''): string {
+  const query = literal(`SELECT ${columns} FROM ${WRITTEN_FOREIGN_TABLES}${having}`)
   return `CASE WHEN pg_relation_size(${CATALOG}, 'main') > 0 THEN query_to_xml(${query}, false, true, '')::text <> '' END`
 }
 
 export const HAS_FOREIGN_WRITE = anyWritten('')
 
+/** Has a row if one of the tables in `%L` may commit at once. A table that the catalog does not show may belong to any server. */
+const UNKNOWN_WRAPPERS = `SELECT FROM unnest(%L::oid[]) written LEFT JOIN pg_catalog.pg_foreign_table ON ftrelid = written
+  JOIN pg_catalog.pg_foreign_server s ON s.oid = coalesce(ftserver, s.oid) JOIN pg_catalog.pg_foreign_data_wrapper w ON w.oid = srvfdw
+  WHERE fdwhandler::regproc::text !~ '(^-|(postgres|file)_fdw_handler)$'`
+
+/** That query is a string too, so only a branch that is refused needs the privilege to read the catalog. */
+const REFUSAL = `concat('Concordat refuses a write to <', string_agg(DISTINCT relation::regclass::text, ', '), '>', query_to_xml(
+  format(${literal(UNKNOWN_WRAPPERS)}, array_agg(relation) FILTER (WHERE mode = 'RowExclusiveLock')), false, true, '')::text <> '')`
+
 /** If it fails, the server skips a COMMIT or PREPARE in the same round trip. SQL has no RAISE, but a failed cast quotes its input. */
 export const REFUSE_FOREIGN_WRITE: OwnStatement = {
-  text: `SELECT ${anyWritten("concat('Concordat refuses a write to <', relation::regclass, '>')::int")}`,
+  text: `SELECT ${anyWritten(`${REFUSAL}::int`, ' HAVING count(*) > 0')}`,
 }
-const FOUND_WRITE = /Concordat refuses a write to <(.*)>/s
+const FOUND_WRITE = /Concordat refuses a write to <(.*)>([tf])/s
 
 /** Needs none of the `FUNCTIONS`. Unlike `pg_class.relkind`, it has an index. */
 const ANY_FOREIGN_TABLE = `SELECT 1 FROM pg_catalog.pg_depend
@@ -65,15 +75,21 @@ export function deniesForeignCheck(error: unknown): boolean {
   return sqlStateOf(error) === '42501' && FUNCTIONS.some((name) => String(error).includes(name.split('(')[0]!))
 }
 
-/** Undefined unless `REFUSE_FOREIGN_WRITE` has raised the error. */
-export function explainForeignCheck(resource: string, error: unknown): Error | undefined {
-  const table = sqlStateOf(error) === '22P02' ? FOUND_WRITE.exec(String(error))?.[1] : undefined
-  if (table === undefined) return undefined
-  const what = /^\d+$/.test(table)
+/** Undefined unless `REFUSE_FOREIGN_WRITE` has raised the error. Records an escape in `queue`. */
+export function explainForeignCheck({ gid, resource, work }: StatementQueue, error: unknown): Error | undefined {
+  const [, tables, mayHaveStayed] = (sqlStateOf(error) === '22P02' && FOUND_WRITE.exec(String(error))) || []
+  if (tables === undefined) return undefined
+  const what = /^[\d, ]+$/.test(tables)
     ? 'a table that is now dropped, and may have been foreign,'
-    : `the foreign table ${table}`
-  return new UnsafeCallError(
-    `the transaction has locked ${what} in "${resource}" for a write, which its server would commit separately. ` +
-      'Wrap a pool to that server with postgres(), or write to the table in outside(() => …).',
-  )
+    : `the foreign table ${tables}`
+  if (mayHaveStayed === 'f')
+    return new UnsafeCallError(
+      `the transaction has locked ${what} in "${resource}" for a write, which its server would commit separately. ` +
+        'Wrap a pool to that server with postgres(), or write to the table in outside(() => …).',
+    )
+  const advice =
+    `It has written to ${what} through a wrapper that may commit each write at once. Check the data on the foreign server. ` +
+    'Make that server a participant, or write to the table in outside(() => …).'
+  work.escape(new BranchEscapedError(gid, { resource, advice }))
+  return work.escapedBy
 }

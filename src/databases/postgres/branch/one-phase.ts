@@ -30,7 +30,7 @@ export class OnePhase {
   }
 
   insertRow(held: DriverSession<unknown>, table: string, row: CommitRow): Promise<InsertResult> {
-    const { statements, queue, access } = this.#parts
+    const { statements, queue } = this.#parts
     const sender = this.#sender
     const insertion = statements.insertCommitRow(sender.marker, table, row, statements.probes.isDue(held))
     const inserted = ({ rows: [first] }: PostgresResult): InsertResult => {
@@ -40,7 +40,7 @@ export class OnePhase {
     }
     const refused = (error: unknown): InsertResult => {
       statements.noteRefusal(error)
-      const explained = explainForeignCheck(access.resource, error)
+      const explained = explainForeignCheck(queue, error)
       if (explained !== undefined) throw explained
       return refusedCommitRow(table, error)
     }
@@ -127,10 +127,10 @@ export class OnePhase {
   }
 
   #failed(error: unknown): never {
-    const { statements, access } = this.#parts
+    const { statements, queue } = this.#parts
     statements.noteRefusal(error)
     if (!isRefusal(error)) statements.probes.insist()
-    const cause = explainForeignCheck(access.resource, error)
+    const cause = explainForeignCheck(queue, error)
     throw cause === undefined ? error : new BranchAbortedError(this.#sender.gid, { cause })
   }
 }

@@ -1,0 +1,99 @@
+// `mysql_fdw` has no transactions: it commits each write at once.
+import mysql2 from 'mysql2/promise'
+import pg from 'pg'
+import postgresJs from 'postgres'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { postgres } from '../../src/databases/postgres/index.ts'
+import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { Concordat } from '../../src/exports/concordat.ts'
+
+const LOCAL = 'INSERT INTO notes VALUES (1)'
+const AT_ONCE = 'INSERT INTO remote VALUES (1)'
+const TRANSACTIONAL = 'INSERT INTO far VALUES (1)'
+const CREATE = "CREATE FOREIGN TABLE brief (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes')"
+
+describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
+  const servers = new LocalServers()
+  let server: LocalServer
+  let admin: pg.Pool
+  let remote: mysql2.Pool
+
+  beforeAll(async () => {
+    const mariadb = await servers.startMariadb()
+    server = await servers.startPostgres()
+    remote = mysql2.createPool(mariadb.url())
+    await remote.query('CREATE TABLE notes (n int PRIMARY KEY)')
+    admin = new pg.Pool({ connectionString: server.url() })
+    await admin.query(`
+      CREATE EXTENSION mysql_fdw; CREATE EXTENSION postgres_fdw; CREATE TABLE notes (n int);
+      CREATE SERVER mariadb FOREIGN DATA WRAPPER mysql_fdw OPTIONS (host '127.0.0.1', port '${mariadb.port}');
+      CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '${server.port}');
+      CREATE USER MAPPING FOR public SERVER mariadb OPTIONS (username 'root', password '');
+      CREATE USER MAPPING FOR public SERVER own OPTIONS (user 'postgres');
+      CREATE FOREIGN TABLE remote (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes');
+      CREATE FOREIGN TABLE far (n int) SERVER own OPTIONS (table_name 'notes')`)
+  })
+  afterEach(() => Promise.all([admin.query('DELETE FROM notes'), remote.query('DELETE FROM notes')]))
+  afterAll(async () => {
+    await Promise.all([admin?.end(), remote?.end()])
+    await servers.close()
+  })
+
+  const counts = async () => ({
+    local: (await admin.query('SELECT FROM notes')).rowCount,
+    remote: (await remote.query<mysql2.RowDataPacket[]>('SELECT n FROM notes'))[0].length,
+  })
+
+  function connect(driver: string, name: string) {
+    const url = server.url()
+    const pool = driver === 'pg' ? new pg.Pool({ connectionString: url }) : postgresJs(url, { onnotice() {} })
+    onTestFinished(() => pool.end())
+    const database = postgres(pool, { name })
+    const send = (sql: string) => ('unsafe' in database.pool ? database.pool.unsafe(sql) : database.pool.query(sql))
+    return { database, send }
+  }
+
+  describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
+    describe.each(['the only branch', 'the deciding branch', 'a prepared branch', 'the home of a key'])(
+      '%s',
+      (role) => {
+        function run(...statements: string[]) {
+          const [shop, other] = [connect(driver, 'shop'), connect(driver, 'other')]
+          const decideIn = (role === 'a prepared branch' ? other : shop).database
+          const resources = [shop.database, other.database]
+          const concordat = new Concordat({ decideIn, resources, strict: true, create: true })
+          onTestFinished(() => concordat.close())
+          const key = role === 'the home of a key' ? crypto.randomUUID() : undefined
+          return concordat.transaction({ key, attempts: 3 }, async () => {
+            for (const sql of statements) await shop.send(sql)
+            if (role !== 'the only branch') await other.send(LOCAL)
+          })
+        }
+
+        test.each([
+          ['a write', [LOCAL, AT_ONCE]],
+          ['a write inside a SELECT', [`WITH made AS (${AT_ONCE}) SELECT 1`]],
+          ['a write beside one through postgres_fdw', [TRANSACTIONAL, AT_ONCE]],
+          [
+            'a write to a table that is then dropped',
+            [CREATE, 'INSERT INTO brief VALUES (1)', 'DROP FOREIGN TABLE brief'],
+          ],
+        ])('P10: reports %s as an escape', async (_, statements) => {
+          await expect(run(...statements)).rejects.toMatchObject({
+            code: 'BRANCH_ESCAPED',
+            resources: ['shop'],
+            message: expect.stringContaining('wrapper'),
+          })
+          expect(await counts()).toEqual({ local: 0, remote: 1 })
+        })
+
+        test('aborts if nothing has stayed, and commits after a read', async () => {
+          for (const sql of [TRANSACTIONAL, CREATE])
+            await expect(run(sql), sql).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { code: 'UNSAFE_CALL' } })
+          await run('SELECT * FROM remote', LOCAL)
+          expect(await counts()).toEqual({ local: role === 'the only branch' ? 1 : 2, remote: 0 })
+        })
+      },
+    )
+  })
+})
