@@ -2,7 +2,7 @@ import type { Transaction } from '../../src/exports/concordat.ts'
 import type { Application } from './application.ts'
 import type { Handle, Interpreter } from './interpreter.ts'
 import { makeInAdvance } from './mistakes.ts'
-import type { Frame, Program, Side } from './program.ts'
+import { type Body, type Frame, flatten, type Program, type Setup, type Side } from './program.ts'
 import type { Connection } from './stacks/client.ts'
 import { type Attempt, isRefusal, PlannedError, replied } from './trace.ts'
 
@@ -22,7 +22,7 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
     return finish(
       app.concordat.transaction({ attempts }, (tx) => {
         const attempt: Attempt = {
-          mayAbort: frame.kind === 'abandoned' || frame.kind === 'crowded',
+          mayAbort: frame.kind === 'abandoned' || frame.kind === 'crowded' || mayRaceToBegin(app.setup, body),
           mustAbort: undefined,
           lateEscapes: new Map(),
         }
@@ -42,6 +42,12 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
   else if (frame.kind === 'abandoned') await afterAbandoning(app, interpreter, frame, transact)
   else await transact()
   trace.isFinished = true
+}
+
+/** A documented limit: without the driver's internals, parallel first operations abort a transaction of MongoDB. */
+function mayRaceToBegin({ cell }: Setup, body: Body): boolean {
+  if (cell.server !== 'mongodb' || cell.internals === 'on') return false
+  return flatten(body).some((each) => each.kind === 'parallel' || (each.kind === 'nested' && each.beside.length > 0))
 }
 
 /** Takes every connection of a pool, which succeeds only if none has leaked. */

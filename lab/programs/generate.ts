@@ -19,12 +19,12 @@ import type {
 import {
   CALL_STYLES,
   DETACHED_CHANGES,
-  FRAMING_HAZARDS,
   HAZARDS,
   HELPER_STYLES,
   MEMORIES,
   OVERLAP_FORMS,
   SIDES,
+  SOLE_HAZARDS,
   STORED_FORMS,
   UNSENT_FORMS,
   WRAPPED_STYLES,
@@ -48,7 +48,16 @@ const DEPTH_MAX = 3
 const SLEEP_SECONDS = [[0.5], [5.5], [2, 2, 2]]
 /** Concordat knows which code owns a savepoint of these. */
 const SAVEPOINT_ORMS: readonly OrmName[] = ['typeorm', 'sequelize', 'mikro-orm']
-const MONGODB_HAZARDS: readonly Hazard[] = ['failure', 'forgotten', 'original', 'around', 'straggler']
+const MONGODB_HAZARDS: readonly Hazard[] = [
+  'failure',
+  'forgotten',
+  'original',
+  'around',
+  'straggler',
+  'inner',
+  'entity',
+  'update',
+]
 
 /** These hazards are generated only if `Focus.only` names them. */
 export const ON_REQUEST: readonly Hazard[] = [
@@ -101,7 +110,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
 
 function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Setup, side: Side): boolean {
   const { server, driver, orm } = stacks[side]
-  if (server === 'mongodb') return MONGODB_HAZARDS.includes(hazard) || (hazard === 'inner' && isStrict)
+  if (server === 'mongodb' && !MONGODB_HAZARDS.includes(hazard)) return false
   switch (hazard) {
     case 'network':
     case 'idle':
@@ -139,7 +148,7 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Se
     case 'loose-send':
       return isStrict && !hasProxy
     case 'entity':
-      return isStrict && (orm === 'sequelize' || orm === 'mikro-orm')
+      return isStrict && ['sequelize', 'mikro-orm', 'mongoose'].includes(orm)
     case 'unflushed':
       return isStrict && orm === 'mikro-orm'
     case 'remembered':
@@ -163,13 +172,15 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Se
     case 'missing':
       return orm === 'prisma'
     case 'update':
-      return orm === 'mikro-orm' || orm === 'typeorm'
+      return ['mikro-orm', 'typeorm', 'mongoose'].includes(orm)
     case 'runner':
       return orm === 'typeorm'
     case 'race':
       return orm === 'sequelize'
     case 'key-value':
       return hasStore
+    case 'eager':
+      return isStrict && server === 'postgres' && side === 'a' && !hasProxy
     case 'dblink':
       return isStrict && server === 'postgres' && side === 'a'
     case 'foreign':
@@ -205,8 +216,8 @@ class ProgramGenerator {
   constructor(random: Prng, setup: Setup, hazards: readonly Hazard[]) {
     this.#random = random
     this.#setup = setup
-    const framing = hazards.find((hazard) => FRAMING_HAZARDS.includes(hazard))
-    this.#hazards = framing === undefined ? hazards : [framing]
+    const sole = hazards.find((hazard) => SOLE_HAZARDS.includes(hazard))
+    this.#hazards = sole === undefined ? hazards : [sole]
   }
 
   program(): Program {
@@ -215,7 +226,7 @@ class ProgramGenerator {
     if (frame.kind === 'request') return { hazards, frame, attempts: 1, fault: undefined, body: this.#request() }
     const body = this.#some(1, 3, () => this.#ordinary(TOP))
     for (const hazard of hazards) body.splice(random.between(0, body.length), 0, ...this.#hazardous(hazard, frame))
-    if (random.chance(hazards.length > 0 ? 0.3 : 0.05))
+    if (!hazards.includes('eager') && random.chance(hazards.length > 0 ? 0.3 : 0.05))
       body.push({ kind: random.pick(['throw', 'throw', 'abort', 'retry']) })
     const attempts = body.some(({ kind }) => kind === 'retry') || random.chance(0.3) ? 2 : 1
     return { hazards, frame, attempts, fault: this.#fault(), body }
@@ -445,6 +456,7 @@ class ProgramGenerator {
         return this.#surround(side, { kind: 'put', sender: random.pick(['store', 'enlisted', ...inner] as const) })
       }
       case 'misread':
+      case 'eager':
         return [this.#sql(direct, hazard)]
       case 'straggler':
         return [this.#straggler(route)]

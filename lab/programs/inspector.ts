@@ -17,7 +17,7 @@ export async function openInspector(server: Server, url: string): Promise<Inspec
   const bookings: Untyped = new (await import('mongodb')).MongoClient(url).db().collection('bookings')
   await bookings.replaceOne({ _id: -1 }, { who: 'existing' }, { upsert: true })
   return {
-    ids: async () => new Set<number>(await bookings.distinct('_id')),
+    ids: async () => new Set<number>(await bookings.distinct('_id', { who: { $ne: BLANK } })),
     prepared: async () => [],
     rollBackPrepared: async () => {},
     deleteRows: () => bookings.deleteMany({ _id: { $gt: 0 } }),
@@ -111,6 +111,10 @@ function foreignSchema({ hostname, port, pathname, username }: URL): string[] {
     `create user mapping for public server own options (user '${username}')`,
     "create foreign table far (id int, who text) server own options (table_name 'bookings')",
     "create function book_far(int, text) returns int language sql as 'insert into far values ($1, $2) returning id'",
+    `create function book_at_once(int, text) returns text language sql as $$
+      select dblink_exec('own', format('insert into bookings values (%s, %L)', $1, $2)) $$`,
+    "create function eager() returns fdw_handler language c as '$libdir/postgres_fdw', 'postgres_fdw_handler'",
+    'create foreign data wrapper eager handler eager',
     // Programs may abort after using it, so they would not notice that it is unreachable.
     'select from far',
   ]

@@ -176,14 +176,13 @@ export class Interpreter {
       if (effect === 'misread') await client.sql('set local standard_conforming_strings = off')
       await replied((reply) => {
         const expected: Reply = effect === 'procedure' ? { state: 'failed' } : reply
-        const values = (): string => `${this.newRow(side, expected, context, effect === 'trigger').id}, 'TAG'`
+        const isTriggered = effect === 'trigger' || effect === 'eager'
+        const values = (): string => `${this.newRow(side, expected, context, isTriggered).id}, 'TAG'`
         const text = sql.replaceAll('ROW', values).replaceAll('TAG', this.tag)
         const opaque = effect === 'opaque' ? client.opaque : undefined
         // With postgres.js the SQL is in a file, which Concordat can read in advance.
-        const isLate = opaque
-          ? this.app.setup.stacks[side].driver === 'pg'
-          : effect === 'trigger' || effect === 'misread'
-        if (isLate) context.attempt?.lateEscapes.set(side, effect === 'trigger' ? 'trigger' : 'opaque')
+        const isLate = opaque ? this.app.setup.stacks[side].driver === 'pg' : isTriggered || effect === 'misread'
+        if (isLate) context.attempt?.lateEscapes.set(side, isTriggered ? 'trigger' : 'opaque')
         return (opaque ?? client.sql)(text)
       })
       // No program can make the local COMMIT fail after the foreign one. A savepoint may still undo the write.

@@ -1,7 +1,16 @@
 export type SqlServer = 'postgres' | 'mariadb' | 'mysql'
 export type Server = SqlServer | 'mongodb'
 export type DriverName = 'pg' | 'postgres3' | 'postgres4' | 'mysql2-promise' | 'mysql2-callback' | 'mongodb'
-export type OrmName = 'no-orm' | 'drizzle' | 'kysely' | 'knex' | 'typeorm' | 'mikro-orm' | 'sequelize' | 'prisma'
+export type OrmName =
+  | 'no-orm'
+  | 'drizzle'
+  | 'kysely'
+  | 'knex'
+  | 'typeorm'
+  | 'mikro-orm'
+  | 'sequelize'
+  | 'prisma'
+  | 'mongoose'
 
 const MODES = ['deciding', 'embedded', 'fleet'] as const
 
@@ -33,13 +42,12 @@ export const STACKS: readonly Stack[] = [
   ...stacks(['postgres'], 'postgres4', ['drizzle']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-promise', ['drizzle', 'prisma']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-callback', ['kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize']),
-  ...stacks(['mongodb'], 'mongodb', []),
+  ...stacks(['mongodb'], 'mongodb', ['mongoose']),
 ]
 
 export function cellsOf(stack: Stack): Cell[] {
-  // MongoDB must decide, and its first operations can run in parallel only with the driver's internals.
-  if (stack.server === 'mongodb') return [{ ...stack, mode: 'deciding', internals: 'on' }]
-  return MODES.flatMap((mode) => (['on', 'off'] as const).map((internals) => ({ ...stack, mode, internals })))
+  const modes = stack.server === 'mongodb' ? (['deciding'] as const) : MODES
+  return modes.flatMap((mode) => (['on', 'off'] as const).map((internals) => ({ ...stack, mode, internals })))
 }
 
 export function cellName({ server, driver, orm, mode, internals }: Cell): string {

@@ -49,6 +49,7 @@ export const HAZARDS = [
   'release',
   'unread',
   'foreign',
+  'eager',
   'dblink',
   'namesake',
   'lookup',
@@ -65,8 +66,8 @@ export const HAZARDS = [
 ] as const
 export type Hazard = (typeof HAZARDS)[number]
 
-/** These determine a program's frame, so they exclude all others. */
-export const FRAMING_HAZARDS: readonly Hazard[] = ['abandoned', 'around', 'crowded', 'loose-send']
+/** These exclude all others. They determine a program's frame, except for `eager`, which only the commit reveals. */
+export const SOLE_HAZARDS: readonly Hazard[] = ['abandoned', 'around', 'crowded', 'loose-send', 'eager']
 
 /** The ways to call a driver. A client that lacks one uses `query`. */
 export const CALL_STYLES = ['query', 'text', 'callback', 'prepared', 'events'] as const
@@ -111,7 +112,7 @@ export interface Route {
 /**
  * What a string of SQL does besides its inserts. `opaque` is like `hidden`, but Concordat gets no text to scan. `misread` follows a setting
  * that changes how the server reads quotes. `procedure` rolls its insert back, and hides any error. `foreign` writes to a foreign
- * table, and `dblink` in another session.
+ * table, `eager` to one that commits at once, and `dblink` in another session.
  */
 export type Effect =
   | 'harmless'
@@ -122,6 +123,7 @@ export type Effect =
   | 'trigger'
   | 'procedure'
   | 'foreign'
+  | 'eager'
   | 'dblink'
 
 /** Operations run in order, except in `parallel`. A program stays valid if any of them is removed. */
@@ -315,7 +317,7 @@ export function flatten(body: Body): Operation[] {
   ])
 }
 
-/** Replaces what needs SQL in one database: statements and messages with plain writes, cursors and nested transactions with their bodies. */
+/** Replaces what needs SQL in one database: statements and messages with plain writes, and nested transactions with their bodies. */
 export function withoutSql(body: Body, side: Side): Body {
   return body.flatMap((each): Body => {
     const isAffected = 'side' in each && each.side === side
@@ -324,7 +326,7 @@ export function withoutSql(body: Body, side: Side): Body {
       return [needsSql ? { kind: 'write', side, via: 'orm', style: 'query' } : each]
     }
     const [inner, beside] = [withoutSql(each.body, side), withoutSql('beside' in each ? each.beside : [], side)]
-    if (isAffected) return [...inner, ...beside]
+    if (isAffected && each.kind !== 'cursor') return [...inner, ...beside]
     return [each.kind === 'nested' ? { ...each, body: inner, beside } : { ...each, body: inner }]
   })
 }

@@ -5,7 +5,7 @@ import { type Inspector, openInspector } from './inspector.ts'
 import { Interpreter } from './interpreter.ts'
 import { storedIds } from './key-value.ts'
 import { judge, type Outcome, outcomeOf, type Violation } from './oracle.ts'
-import { FRAMING_HAZARDS, flatten, type Program, type Round, type Setup, SIDES, type Side } from './program.ts'
+import { flatten, type Program, type Round, type Setup, SIDES, type Side, SOLE_HAZARDS } from './program.ts'
 import type { Connection, Untyped } from './stacks/client.ts'
 import { causesOf, type Trace } from './trace.ts'
 
@@ -99,7 +99,7 @@ function hasTimedOut({ end }: Trace): boolean {
 
 /** Whether it would spoil the sessions of other programs, would starve them, or could deadlock with them over a second connection. */
 function runsAlone({ hazards, body }: Program, { poolSize }: Setup): boolean {
-  if (hazards.some((hazard) => FRAMING_HAZARDS.includes(hazard))) return true
+  if (hazards.some((hazard) => SOLE_HAZARDS.includes(hazard))) return true
   if (hazards.some((hazard) => ['fan-out', 'slow', 'saga'].includes(hazard))) return true
   if (poolSize >= POOL_WITH_SPARE) return false
   return (

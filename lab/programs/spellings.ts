@@ -73,7 +73,13 @@ const FOREIGN_WRITES = [
   'with made as (insert into far values (ROW)) select 1',
   "create foreign table pg_temp.brief (id int, who text) server own options (schema_name 'public', table_name 'bookings'); " +
     'insert into brief values (ROW); drop foreign table brief',
+  // It takes the lock without involving `postgres_fdw`, so PREPARE succeeds, as it does after a write through other wrappers.
+  `${INSERT}; explain insert into far values (0)`,
 ]
+/** Imitates a wrapper without transactions, such as `mysql_fdw`. Other programs must not see its server. */
+const EAGER_WRITE =
+  'create server TAG foreign data wrapper eager; create foreign table TAG (id int) server TAG; ' +
+  'explain insert into TAG values (0); select book_at_once(ROW)'
 const DBLINK_CALLS = ["select dblink_exec ('own', SQL)", "select * from dblink ('own', SQL) as made (status text)"]
 
 export function drawSql(random: Prng, server: Server, effect: Effect): string {
@@ -106,6 +112,8 @@ export function drawSql(random: Prng, server: Server, effect: Effect): string {
       return spread(random.pick(['call undoes(ROW)', 'CALL SIDE.undoes(ROW)', 'do 1; call undoes(ROW)']))
     case 'foreign':
       return spread(random.pick(FOREIGN_WRITES))
+    case 'eager':
+      return spread(EAGER_WRITE)
     case 'dblink':
       return spread(random.pick(DBLINK_CALLS)).replace('SQL', "format('insert into bookings values (%s, %L)', ROW)")
     case 'trigger':

@@ -174,6 +174,26 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit('src/databases/postgres/branch/branch-sender.ts', "foreignWrites === 'refused'", 'false')],
   },
   {
+    name: 'a write to a foreign table whose wrapper permits PREPARE',
+    cell: 'pg/no-orm/embedded/on',
+    hazard: 'foreign',
+    check: 'ignored-failure',
+    edits: [
+      edit(
+        'src/databases/postgres/branch/branch-sender.ts',
+        "foreignWrites === 'refused'",
+        "foreignWrites === 'refused' && !own.at(-1)!.text.startsWith('PREPARE')",
+      ),
+    ],
+  },
+  {
+    name: 'an abort after a write that a foreign table has committed at once',
+    cell: PG,
+    hazard: 'eager',
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/branch/foreign-writes.ts', "mayHaveStayed === 'f'", 'true')],
+  },
+  {
     name: 'a write to a foreign table that the catalog does not show',
     cell: PG,
     hazard: 'foreign',

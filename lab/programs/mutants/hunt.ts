@@ -15,6 +15,7 @@ const ENTRIES = [
   'postgres',
   'mysql',
   'mongodb',
+  'mongoose',
   'messages',
   'saga',
   'prisma',

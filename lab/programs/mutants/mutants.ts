@@ -2,6 +2,7 @@ import { CONNECTION_MUTANTS } from './connections.ts'
 import { CONTEXT_MUTANTS } from './context.ts'
 import { ENTITY_MUTANTS } from './entities.ts'
 import { ESCAPE_MUTANTS } from './escapes.ts'
+import { MONGOOSE_MUTANTS } from './mongoose.ts'
 import type { ProgramMutant } from './mutant.ts'
 import { NESTING_MUTANTS } from './nesting.ts'
 
@@ -11,4 +12,5 @@ export const MUTANTS: readonly ProgramMutant[] = [
   ...ESCAPE_MUTANTS,
   ...CONNECTION_MUTANTS,
   ...CONTEXT_MUTANTS,
+  ...MONGOOSE_MUTANTS,
 ]

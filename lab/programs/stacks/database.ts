@@ -44,6 +44,7 @@ export async function openDatabase(
   load: (name: string) => Promise<Untyped>,
   name: string,
 ): Promise<Database> {
+  if (stack.orm === 'mongoose') return (await import('./mongoose.ts')).openMongoose(url, name, await load('mongoose'))
   if (stack.driver === 'mongodb') return (await import('./mongodb.ts')).openMongodb(url, wrap)
   const driver = await DRIVERS[stack.driver]()
   const sequelize = stack.orm === 'sequelize' ? await openSequelize(url, size) : undefined

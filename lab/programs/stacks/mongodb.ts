@@ -1,4 +1,4 @@
-// MongoDB has no SQL, savepoints or outbox, so its programs only insert documents. See `withoutSql`.
+// MongoDB has no SQL, savepoints or outbox, so its programs only write and read documents. See `withoutSql`.
 import { MongoClient } from 'mongodb'
 import { PlannedError } from '../trace.ts'
 import type { Client, Untyped, Work } from './client.ts'
@@ -12,6 +12,9 @@ export function openMongodb(url: string, wrap: (client: MongoClient) => Untyped)
   const clientOf = (options: () => unknown): Client => ({
     handle: undefined,
     insert: async ({ id, who }) => bookings.insertOne({ _id: id, who }, await options()),
+    async cursor(each) {
+      for await (const _ of bookings.find({ _id: -1 }, await options())) await each()
+    },
     sql: () => Promise.reject(new TypeError('MongoDB has no SQL')),
   })
   const ofConnection = (session: unknown): Client => clientOf(() => ({ session }))

@@ -1,0 +1,32 @@
+// Faults with the sessions and documents of Mongoose.
+import { edit } from '../../sim/mutants/mutant.ts'
+import { MONGOOSE, type ProgramMutant } from './mutant.ts'
+
+const INTEGRATION = 'src/integrations/mongoose/mongoose.ts'
+const INTERNALS = 'src/databases/mongodb/mongoose-internals.ts'
+
+export const MONGOOSE_MUTANTS: readonly ProgramMutant[] = [
+  {
+    name: 'a model of Mongoose that writes without the session',
+    cell: MONGOOSE,
+    hazard: 'failure',
+    isStrict: false,
+    check: 'surviving-write',
+    edits: [edit(INTEGRATION, 'collection && tx && database ?', 'false ?')],
+  },
+  {
+    name: "a bulkWrite() of Mongoose's connection without the session",
+    cell: MONGOOSE,
+    hazard: 'failure',
+    isStrict: false,
+    check: 'surviving-write',
+    edits: [edit(INTEGRATION, "'bulkWrite' in prototype", 'false')],
+  },
+  {
+    name: 'a document of Mongoose that keeps the change of a failed attempt',
+    cell: MONGOOSE,
+    hazard: 'entity',
+    check: 'surviving-write',
+    edits: [edit(INTERNALS, '  interceptChanges(library)\n', '')],
+  },
+]
