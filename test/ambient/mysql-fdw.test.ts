@@ -25,11 +25,13 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
     await remote.query('CREATE TABLE notes (n int PRIMARY KEY)')
     admin = new pg.Pool({ connectionString: server.url() })
     await admin.query(`
+      CREATE ROLE app LOGIN; GRANT ALL ON SCHEMA public TO app; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO public;
       CREATE EXTENSION mysql_fdw; CREATE EXTENSION postgres_fdw; CREATE TABLE notes (n int);
       CREATE SERVER mariadb FOREIGN DATA WRAPPER mysql_fdw OPTIONS (host '127.0.0.1', port '${mariadb.port}');
-      CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '${server.port}');
+      CREATE SERVER own FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '${server.port}', dbname 'postgres');
+      GRANT USAGE ON FOREIGN SERVER mariadb TO app;
       CREATE USER MAPPING FOR public SERVER mariadb OPTIONS (username 'root', password '');
-      CREATE USER MAPPING FOR public SERVER own OPTIONS (user 'postgres');
+      CREATE USER MAPPING FOR public SERVER own OPTIONS (user 'app', password_required 'false');
       CREATE FOREIGN TABLE remote (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes');
       CREATE FOREIGN TABLE far (n int) SERVER own OPTIONS (table_name 'notes')`)
   })
@@ -45,7 +47,7 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
   })
 
   function connect(driver: string, name: string) {
-    const url = server.url()
+    const url = server.url().replace('postgres@', 'app@')
     const pool = driver === 'pg' ? new pg.Pool({ connectionString: url }) : postgresJs(url, { onnotice() {} })
     onTestFinished(() => pool.end())
     const database = postgres(pool, { name })
@@ -85,6 +87,13 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
             message: expect.stringContaining('wrapper'),
           })
           expect(await counts()).toEqual({ local: 0, remote: 1 })
+        })
+
+        test('P10: reports an escape if the role may not read which wrapper a table has', async () => {
+          await admin.query('REVOKE SELECT ON pg_foreign_server FROM public')
+          onTestFinished(async () => void (await admin.query('GRANT SELECT ON pg_foreign_server TO public')))
+          await run(LOCAL)
+          await expect(run(AT_ONCE)).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
         })
 
         test('aborts if nothing has stayed, and commits after a read', async () => {

@@ -42,11 +42,17 @@ export const HAS_FOREIGN_WRITE = anyWritten('')
 /** Has a row if one of the tables in `%L` may commit at once. A table that the catalog does not show may belong to any server. */
 const UNKNOWN_WRAPPERS = `SELECT FROM unnest(%L::oid[]) written LEFT JOIN pg_catalog.pg_foreign_table ON ftrelid = written
   JOIN pg_catalog.pg_foreign_server s ON s.oid = coalesce(ftserver, s.oid) JOIN pg_catalog.pg_foreign_data_wrapper w ON w.oid = srvfdw
-  WHERE fdwhandler::regproc::text !~ '(^-|(postgres|file)_fdw_handler)$'`
+  WHERE fdwhandler::regproc::text !~ '^-$|(^|[.])(postgres|file)_fdw_handler$'`
 
-/** That query is a string too, so only a branch that is refused needs the privilege to read the catalog. */
-const REFUSAL = `concat('Concordat refuses a write to <', string_agg(DISTINCT relation::regclass::text, ', '), '>', query_to_xml(
-  format(${literal(UNKNOWN_WRAPPERS)}, array_agg(relation) FILTER (WHERE mode = 'RowExclusiveLock')), false, true, '')::text <> '')`
+const MAY_READ_WRAPPERS = ['table', 'server', 'data_wrapper']
+  .map((name) => `has_table_privilege('pg_catalog.pg_foreign_${name}', 'select')`)
+  .join(' AND ')
+
+/** That query is a string too, so it is planned only for a branch that is refused. If the role may not run it, any wrapper is possible. */
+const MAY_HAVE_STAYED = `CASE WHEN ${MAY_READ_WRAPPERS} THEN query_to_xml(
+  format(${literal(UNKNOWN_WRAPPERS)}, array_agg(relation) FILTER (WHERE mode = 'RowExclusiveLock')), false, true, '')::text <> '' ELSE true END`
+
+const REFUSAL = `concat('Concordat refuses a write to <', string_agg(DISTINCT relation::regclass::text, ', '), '>', ${MAY_HAVE_STAYED})`
 
 /** If it fails, the server skips a COMMIT or PREPARE in the same round trip. SQL has no RAISE, but a failed cast quotes its input. */
 export const REFUSE_FOREIGN_WRITE: OwnStatement = {
@@ -88,7 +94,7 @@ export function explainForeignCheck({ gid, resource, work }: StatementQueue, err
         'Wrap a pool to that server with postgres(), or write to the table in outside(() => …).',
     )
   const advice =
-    `It has written to ${what} through a wrapper that may commit each write at once. Check the data on the foreign server. ` +
+    `It has locked ${what} for a write, and at least one wrapper may commit each write at once. Check the data on the foreign server. ` +
     'Make that server a participant, or write to the table in outside(() => …).'
   work.escape(new BranchEscapedError(gid, { resource, advice }))
   return work.escapedBy
