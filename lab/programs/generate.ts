@@ -73,6 +73,8 @@ export const ON_REQUEST: readonly Hazard[] = [
   // Each round would have to start a store, or a runner of sagas.
   'key-value',
   'saga',
+  // It needs another database, in which every branch takes a slower path.
+  'at-once',
 ]
 export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => !ON_REQUEST.includes(hazard))
 
@@ -96,6 +98,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
     hasProxy: hasSql && (isCold || (only?.some((each) => each === 'network' || each === 'lookup') ?? drawnProxy)),
     isCold,
     hasStore: cell.mode === 'fleet' && only?.includes('key-value') === true,
+    hasEagerTable: cell.server === 'postgres' && only?.includes('at-once') === true,
   }
   const hazards = (only ?? DEFAULT_HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
   const programs = Array.from({ length: count }, () => {
@@ -108,7 +111,11 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
   return { seed, setup, programs }
 }
 
-function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Setup, side: Side): boolean {
+function isPossible(
+  hazard: Hazard,
+  { stacks, isStrict, hasProxy, hasStore, hasEagerTable }: Setup,
+  side: Side,
+): boolean {
   const { server, driver, orm } = stacks[side]
   if (server === 'mongodb' && !MONGODB_HAZARDS.includes(hazard)) return false
   switch (hazard) {
@@ -181,10 +188,12 @@ function isPossible(hazard: Hazard, { stacks, isStrict, hasProxy, hasStore }: Se
       return hasStore
     case 'eager':
       return isStrict && server === 'postgres' && side === 'a' && !hasProxy
+    case 'at-once':
+      return isStrict && hasEagerTable && side === 'a' && !hasProxy
     case 'dblink':
       return isStrict && server === 'postgres' && side === 'a'
     case 'foreign':
-      return server === 'postgres' && side === 'a'
+      return server === 'postgres' && side === 'a' && !hasEagerTable
     case 'doomed':
       return isStrict && server === 'postgres'
     case 'unended':
@@ -389,6 +398,10 @@ class ProgramGenerator {
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, ...direct, isTemporary: random.chance(0.5) }]
       case 'lookup':
         return [{ kind: hazard, ...direct }]
+      case 'at-once': {
+        const indirect: Operation = { kind: 'sql', ...route, effect: 'eager', sql: 'select book_eagerly(ROW)' }
+        return this.#surround(side, random.chance(0.5) ? indirect : this.#sql(route, hazard))
+      }
       case 'dblink':
         return this.#surround(side, this.#sql(route, hazard))
       // A vote that commits the write shows only if the other branch then fails.

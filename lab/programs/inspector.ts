@@ -33,7 +33,7 @@ export class SqlInspector {
     return new SqlInspector(server, client)
   }
 
-  /** Creates the databases `a` and `b` on a new server. */
+  /** Creates the databases `a` and `b` on a new server, and in PostgreSQL also `eager`. */
   static async createDatabases(server: SqlServer, urlOf: (database?: string) => string): Promise<void> {
     const run = async (url: string, statements: readonly string[]): Promise<void> => {
       const inspector = await SqlInspector.open(server, url)
@@ -47,6 +47,9 @@ export class SqlInspector {
     for (const side of SIDES) await run(urlOf(side), schemaOf(server))
     // A database without foreign tables takes another path, which `b` covers.
     await run(urlOf('a'), server === 'postgres' ? foreignSchema(new URL(urlOf('a'))) : userSchema(server))
+    if (server !== 'postgres') return
+    await run(urlOf(), ['create database eager'])
+    await run(urlOf('eager'), [...schemaOf(server), ...foreignSchema(new URL(urlOf('eager'))), ...EAGER_SCHEMA])
   }
 
   readonly #isPostgres: boolean
@@ -119,6 +122,22 @@ function foreignSchema({ hostname, port, pathname, username }: URL): string[] {
     'select from far',
   ]
 }
+
+/** A write to `at_once` reaches `bookings` through a trigger that calls dblink, so no rollback undoes it. */
+const EAGER_SCHEMA = [
+  'create server eager foreign data wrapper eager',
+  `do $$ begin
+    execute (select 'alter server eager options (' || string_agg(format('%s %L', option_name, option_value), ', ') || ')'
+      from pg_foreign_server, pg_options_to_table(srvoptions) where srvname = 'own');
+    execute format('create user mapping for public server eager options (user %L)', user);
+  end $$`,
+  'create table sink (id int, who text)',
+  `create function pass_on() returns trigger language plpgsql set search_path = public as $$
+    begin perform book_at_once(new.id, new.who); return null; end $$`,
+  'create trigger pass_on before insert on sink for each row execute function pass_on()',
+  "create foreign table at_once (id int, who text) server eager options (table_name 'sink')",
+  "create function book_eagerly(int, text) returns void language sql as 'insert into at_once values ($1, $2)'",
+]
 
 /** In the database `archive`, the name `myisam_rows` is that of an InnoDB table, and the user may not read the definition of `hidden_rows`. */
 function userSchema(server: SqlServer): string[] {

@@ -57,7 +57,10 @@ export class Lane {
 
   /** @throws Error if a server does not start, or the lane is closed */
   async run(round: Round, target: Target): Promise<RoundResult> {
-    const urls = await bySide(async (side) => (await this.#server(round.setup.stacks[side].server)).url(side))
+    const { stacks, hasEagerTable } = round.setup
+    const urls = await bySide(async (side) =>
+      (await this.#server(stacks[side].server)).url(hasEagerTable && side === 'a' ? 'eager' : side),
+    )
     if (this.#worker?.entry !== target.entry) await this.#stopWorker()
     this.#assertOpen()
     this.#worker ??= this.#startWorker(target.entry)

@@ -50,6 +50,7 @@ export const HAZARDS = [
   'unread',
   'foreign',
   'eager',
+  'at-once',
   'dblink',
   'namesake',
   'lookup',
@@ -112,7 +113,7 @@ export interface Route {
 /**
  * What a string of SQL does besides its inserts. `opaque` is like `hidden`, but Concordat gets no text to scan. `misread` follows a setting
  * that changes how the server reads quotes. `procedure` rolls its insert back, and hides any error. `foreign` writes to a foreign
- * table, `eager` to one that commits at once, and `dblink` in another session.
+ * table, `eager` to one that commits at once, `at-once` to such a table by its name, and `dblink` in another session.
  */
 export type Effect =
   | 'harmless'
@@ -124,6 +125,7 @@ export type Effect =
   | 'procedure'
   | 'foreign'
   | 'eager'
+  | 'at-once'
   | 'dblink'
 
 /** Operations run in order, except in `parallel`. A program stays valid if any of them is removed. */
@@ -299,6 +301,8 @@ export interface Setup {
   readonly isCold: boolean
   /** Whether a key-value store takes part besides the two databases. */
   readonly hasStore: boolean
+  /** Whether `a` is the database `eager`, which has a foreign table that commits at once. */
+  readonly hasEagerTable: boolean
 }
 
 /** Programs that share an application. The oracle reads the databases once, after the last of them. */

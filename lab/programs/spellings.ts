@@ -80,6 +80,12 @@ const FOREIGN_WRITES = [
 const EAGER_WRITE =
   'create server TAG foreign data wrapper eager; create foreign table TAG (id int) server TAG; ' +
   'explain insert into TAG values (0); select book_at_once(ROW)'
+const AT_ONCE_WRITES = [
+  'insert into at_once values (ROW)',
+  'INSERT INTO "public" . At_Once select ROW',
+  'with made as (insert into "at_once" values (ROW)) select 1',
+  `${INSERT}; insert into at_once values (ROW)`,
+]
 const DBLINK_CALLS = ["select dblink_exec ('own', SQL)", "select * from dblink ('own', SQL) as made (status text)"]
 
 export function drawSql(random: Prng, server: Server, effect: Effect): string {
@@ -114,6 +120,8 @@ export function drawSql(random: Prng, server: Server, effect: Effect): string {
       return spread(random.pick(FOREIGN_WRITES))
     case 'eager':
       return spread(EAGER_WRITE)
+    case 'at-once':
+      return spread(random.pick(AT_ONCE_WRITES))
     case 'dblink':
       return spread(random.pick(DBLINK_CALLS)).replace('SQL', "format('insert into bookings values (%s, %L)', ROW)")
     case 'trigger':

@@ -2,13 +2,15 @@
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
-import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { type Clock, systemClock } from '../../src/base/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
-import { Concordat } from '../../src/exports/concordat.ts'
+import { Concordat, outside } from '../../src/exports/concordat.ts'
 
 const LOCAL = 'INSERT INTO notes VALUES (1)'
 const AT_ONCE = 'INSERT INTO remote VALUES (1)'
+const IN_FUNCTION = 'SELECT note()'
 const TRANSACTIONAL = 'INSERT INTO far VALUES (1)'
 const CREATE = "CREATE FOREIGN TABLE brief (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes')"
 
@@ -33,7 +35,10 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
       CREATE USER MAPPING FOR public SERVER mariadb OPTIONS (username 'root', password '');
       CREATE USER MAPPING FOR public SERVER own OPTIONS (user 'app', password_required 'false');
       CREATE FOREIGN TABLE remote (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes');
-      CREATE FOREIGN TABLE far (n int) SERVER own OPTIONS (table_name 'notes')`)
+      CREATE FOREIGN TABLE far (n int) SERVER own OPTIONS (table_name 'notes');
+      CREATE SCHEMA legacy; GRANT USAGE ON SCHEMA legacy TO app;
+      CREATE FOREIGN TABLE legacy.notes (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes');
+      CREATE FUNCTION note() RETURNS void LANGUAGE sql AS '${AT_ONCE}'`)
   })
   afterEach(() => Promise.all([admin.query('DELETE FROM notes'), remote.query('DELETE FROM notes')]))
   afterAll(async () => {
@@ -46,11 +51,11 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
     remote: (await remote.query<mysql2.RowDataPacket[]>('SELECT n FROM notes'))[0].length,
   })
 
-  function connect(driver: string, name: string) {
+  function connect(driver: string, name: string, clock?: Clock) {
     const url = server.url().replace('postgres@', 'app@')
     const pool = driver === 'pg' ? new pg.Pool({ connectionString: url }) : postgresJs(url, { onnotice() {} })
     onTestFinished(() => pool.end())
-    const database = postgres(pool, { name })
+    const database = postgres(pool, { name, ...(clock && { clock }) })
     const send = (sql: string) => ('unsafe' in database.pool ? database.pool.unsafe(sql) : database.pool.query(sql))
     return { database, send }
   }
@@ -72,13 +77,23 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
           })
         }
 
+        test('P10: refuses a write that names the table', async () => {
+          for (const sql of [AT_ONCE, `WITH made AS (${AT_ONCE}) SELECT 1`, 'INSERT INTO legacy.notes VALUES (1)']) {
+            const refusal = { code: 'UNSAFE_CALL', message: expect.stringMatching(/foreign table.*outside/) }
+            await expect(run(LOCAL, sql), sql).rejects.toMatchObject(refusal)
+          }
+          expect(await counts()).toEqual({ local: 0, remote: 0 })
+        })
+
         test.each([
-          ['a write', [LOCAL, AT_ONCE]],
-          ['a write inside a SELECT', [`WITH made AS (${AT_ONCE}) SELECT 1`]],
-          ['a write beside one through postgres_fdw', [TRANSACTIONAL, AT_ONCE]],
+          ['a write in a function', [LOCAL, IN_FUNCTION]],
+          ['a write before a failure', [IN_FUNCTION, 'SELECT 1 / 0']],
+          ['a write in a savepoint that is rolled back', ['SAVEPOINT s', IN_FUNCTION, 'ROLLBACK TO s']],
+          ['a write that the search path redirects', ['SET LOCAL search_path = legacy', LOCAL, 'SELECT 1 / 0']],
+          ['a write beside one through postgres_fdw', [`${TRANSACTIONAL}; ${IN_FUNCTION}`]],
           [
             'a write to a table that is then dropped',
-            [CREATE, 'INSERT INTO brief VALUES (1)', 'DROP FOREIGN TABLE brief'],
+            [`${CREATE}; INSERT INTO brief VALUES (1); DROP FOREIGN TABLE brief`],
           ],
         ])('P10: reports %s as an escape', async (_, statements) => {
           await expect(run(...statements)).rejects.toMatchObject({
@@ -98,11 +113,51 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
 
         test('aborts if nothing has stayed, and commits after a read', async () => {
           for (const sql of [TRANSACTIONAL, CREATE])
-            await expect(run(sql), sql).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { code: 'UNSAFE_CALL' } })
+            await expect(run(sql), sql).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
           await run('SELECT * FROM remote', LOCAL)
           expect(await counts()).toEqual({ local: role === 'the only branch' ? 1 : 2, remote: 0 })
         })
       },
     )
+
+    function open(strict: boolean, clock?: Clock) {
+      const { database, send } = connect(driver, driver === 'pg' ? 'shop' : 'store', clock)
+      const concordat = new Concordat({ decideIn: database, resources: [database], strict, create: true })
+      onTestFinished(() => concordat.close())
+      return { concordat, send }
+    }
+
+    test('strict permits a write in outside(), and a level that is set before the first query', async () => {
+      const { concordat, send } = open(true)
+      await concordat.transaction(async () => {
+        await send('SET LOCAL lock_timeout = 0')
+        await send('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE')
+        await outside(async () => await send(AT_ONCE))
+        await send(LOCAL)
+      })
+      expect(await counts()).toEqual({ local: 1, remote: 1 })
+    })
+
+    test('without strict, a write that names the table causes a warning', async () => {
+      const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
+      onTestFinished(() => warn.mockRestore())
+      const { concordat, send } = open(false)
+      await concordat.transaction(async () => await send(AT_ONCE))
+      expect(warn).toHaveBeenCalledWith(expect.stringContaining('foreign table public.remote'), 'ConcordatWarning')
+      expect(await counts()).toEqual({ local: 0, remote: 1 })
+    })
+
+    test('P10: strict learns of a table that is newer than the pool', async () => {
+      let aheadMs = 0
+      const monotonicMs = () => systemClock.monotonicMs() + aheadMs
+      const { concordat, send } = open(true, Object.assign(Object.create(systemClock), { monotonicMs }))
+      const write = () => concordat.transaction(async () => await send('INSERT INTO brief VALUES (1)'))
+      await expect(write()).rejects.toThrow('does not exist')
+      await admin.query(CREATE)
+      onTestFinished(async () => void (await admin.query('DROP FOREIGN TABLE brief')))
+      aheadMs = 10_000
+      await expect(write()).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+      expect(await counts()).toEqual({ local: 0, remote: 0 })
+    })
   })
 })

@@ -41,7 +41,7 @@ testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for eve
 )
 
 // The other hazards of `ON_REQUEST` would run into time limits on a busy machine.
-for (const hazard of ['lookup', 'saga', 'key-value'] as const) {
+for (const hazard of ['lookup', 'saga', 'key-value', 'at-once'] as const) {
   const cell = cellsMatching(MUTANTS.find((mutant) => mutant.hazard === hazard)!.cell)[0]!
   test(`P10 holds for the hazard ${hazard}`, { tags: slowOn(cell.server) }, () =>
     expectP10([cell], amount(10, 100), { only: [hazard], isStrict: true }),

@@ -207,6 +207,20 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     ],
   },
   {
+    name: 'a write that names a foreign table which commits at once',
+    cell: PG,
+    hazard: 'at-once',
+    check: 'needless-escape',
+    edits: [edit('src/databases/postgres/eager-tables.ts', 'tables.size === 0', 'true')],
+  },
+  {
+    name: 'a rollback that hides an indirect write to a foreign table which commits at once',
+    cell: PG,
+    hazard: 'at-once',
+    check: 'surviving-write',
+    edits: [edit(QUEUE, 'verify !== undefined', 'false')],
+  },
+  {
     name: 'a write through dblink',
     cell: PG,
     hazard: 'dblink',

@@ -10,7 +10,7 @@ test.each([
   "DO 'BEGIN PERFORM dblink_send_query(a, b); END'",
   "DO $$ BEGIN EXECUTE 'SELECT dblink_exec($1)' USING a; END $$",
 ])('P10: %j calls dblink', (sql) => {
-  expect(POSTGRES_STATEMENTS.remoteCallIn!(sql)).toMatch(/^dblink/)
+  expect(POSTGRES_STATEMENTS.remoteCallIn!(sql)).toMatch(/^calls dblink/)
 })
 
 test.each([

@@ -9,11 +9,15 @@ const DEFINITION =
 
 /** The first function of dblink that the SQL may call. */
 export function dblinkCallIn(text: string, syntax: Syntax): string | undefined {
-  if (!/dblink/i.test(text)) return undefined
+  return /dblink/i.test(text) ? CALL.exec(codeOf(text, syntax))?.[1] : undefined
+}
+
+/** The statements that may run a query, without comments and strings. */
+export function codeOf(text: string, syntax: Syntax): string {
   // With a semicolon, the strings are always emptied.
   const code = splitStatements(`;${text}`, syntax).filter((statement) => !DEFINITION.test(statement))
   // The string of a DO block is code. It may have comments, and execute strings of its own.
   if (code.some((statement) => /^do\b/i.test(statement)))
     code.push(text, splitStatements(text.replace(/\$\w*\$/g, ' '), syntax).join(';'))
-  return CALL.exec(code.join(';'))?.[1]
+  return code.join(';')
 }

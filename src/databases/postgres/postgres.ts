@@ -245,7 +245,13 @@ export class PostgresResource<Client> implements Resource<Client> {
     assertUsable(this.name, ofOnePhase)
     this.#canPrepare = ofOnePhase.length === problems.length
     await this.#witness?.ensure(session.run)
-    return new BranchStatements(await readServerProfile(this.name, session), this.#witness, this.#access.clock)
+    const statements = new BranchStatements(
+      await readServerProfile(this.name, session),
+      this.#witness,
+      this.#access.clock,
+    )
+    await statements.readEagerTables(session.run)
+    return statements
   })
 
   constructor(
@@ -317,7 +323,7 @@ export class PostgresResource<Client> implements Resource<Client> {
         this.#statements?.seesForeignWrites === this.#sawForeignWrites && (this.#canPrepare || !mustPrepare)
       const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
       const open = () =>
-        options.isStrict === true && !this.#statements!.seesForeignWrites
+        options.isStrict === true && (!this.#statements!.seesForeignWrites || this.#statements!.areEagerTablesStale)
           ? this.#openAfterForeignCheck(held, identity, options)
           : this.#open(held, identity, options)
       return ready === undefined ? open() : ready.then(open)
@@ -341,10 +347,12 @@ export class PostgresResource<Client> implements Resource<Client> {
     identity: BranchIdentity,
     options: BeginOptions,
   ): Promise<BranchSession<Client>> {
-    const isVisible = await seesForeignWrites(held.run)
+    const statements = this.#statements!
+    const isVisible = statements.seesForeignWrites || (await seesForeignWrites(held.run))
     const problem = isVisible ? undefined : await explainInvisibleWrites(held.run)
     if (problem !== undefined) throw new ResourceMisconfiguredError(this.name, problem)
-    this.#statements!.seesForeignWrites = isVisible
+    statements.seesForeignWrites = isVisible
+    await statements.readEagerTables(held.run)
     return this.#open(held, identity, options)
   }
 
@@ -365,7 +373,20 @@ export class PostgresResource<Client> implements Resource<Client> {
     const opening = defers ? new Opening(resource, held, isolation) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
     const rules = ordering === undefined ? statements.rules : statements.orderedRules
-    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, isStrict })
+    const verify =
+      isStrict === true && statements.hasEagerTables
+        ? (commands: readonly string[]) => statements.checkForeignWrites(held.run, queue, commands)
+        : undefined
+    const queue: StatementQueue = new StatementQueue({
+      gid,
+      resource,
+      rules,
+      clock,
+      opening,
+      hasServerEnded,
+      verify,
+      isStrict,
+    })
     const foreignWrites = isStrict === true ? 'refused' : 'allowed'
     const branch = postgresBranch({
       gid,

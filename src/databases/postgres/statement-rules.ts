@@ -1,5 +1,6 @@
 import { POSTGRES_SYNTAX, type StatementRules, type Syntax, splitStatements } from '../sql/index.ts'
 import { dblinkCallIn } from './dblink-calls.ts'
+import { type EagerTables, eagerTableIn } from './eager-tables.ts'
 
 const REFUSED =
   /^(commit|end|abort|rollback(?!\s+(?:(?:work|transaction)\s+)?to\b)|begin|start\s+transaction|prepare\s+transaction)\b/i
@@ -22,14 +23,17 @@ const BINDING = new RegExp(
   'i',
 )
 
-function rulesWith(syntax: Syntax): StatementRules {
+function rulesWith(syntax: Syntax, eager: EagerTables = new Map()): StatementRules {
   return {
     syntax,
     refused: REFUSED,
     changesSyntax: /standard_conforming_strings/i,
     mayHideEnd,
     binding: BINDING,
-    remoteCallIn: (text) => dblinkCallIn(text, syntax),
+    remoteCallIn(text) {
+      const [call, table] = [dblinkCallIn(text, syntax), eagerTableIn(text, syntax, eager)]
+      return call === undefined ? table && `uses the foreign table ${table}` : `calls ${call}()`
+    },
     showsEnd(commands, text = '') {
       if (!commands.some(mayEnd)) return false
       const harmless = splitStatements(text, syntax).filter((statement) => HARMLESS.test(statement))
@@ -41,8 +45,9 @@ function rulesWith(syntax: Syntax): StatementRules {
 export const POSTGRES_STATEMENTS: StatementRules = rulesWith(POSTGRES_SYNTAX)
 const WITH_ESCAPES = rulesWith({ kind: 'postgres', hasBackslashEscapes: true })
 
-export function postgresRules({ hasBackslashEscapes }: Syntax): StatementRules {
-  return hasBackslashEscapes ? WITH_ESCAPES : POSTGRES_STATEMENTS
+export function postgresRules(syntax: Syntax, eager?: EagerTables): StatementRules {
+  if (eager !== undefined && eager.size > 0) return rulesWith(syntax, eager)
+  return syntax.hasBackslashEscapes ? WITH_ESCAPES : POSTGRES_STATEMENTS
 }
 
 /** A transaction may have changed the meaning of backslashes, with `standard_conforming_strings`. */

@@ -83,6 +83,8 @@ interface QueueParts {
   readonly opening?: DeferredOpening | undefined
   /** Whether the server has reported the end of the branch's transaction. */
   readonly hasServerEnded?: () => boolean
+  /** Asks the server about a statement that has succeeded, in the same turn. A rejection fails the statement. */
+  readonly verify?: ((commands: readonly string[]) => Promise<unknown> | undefined) | undefined
 }
 
 /**
@@ -175,7 +177,7 @@ export class StatementQueue {
     const mustWait = this.#isSending || !this.#mayPass(sender)
     if (mustWait) await this.#wait(sender, nests)
     else this.#take(sender, nests)
-    const { opening } = this.#parts
+    const { opening, verify } = this.#parts
     let isSent = false
     try {
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
@@ -189,6 +191,7 @@ export class StatementQueue {
       isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
       this.#succeeded(commandsOf(result), text, sender, isOfScope)
+      if (verify !== undefined) await verify(commandsOf(result))
       // The code whose statement it waited for goes on in parallel, and may register a hook.
       if (nests && mustWait && this.work.savepoint !== undefined) this.work.savepoint.isUnclear = true
       // An interrupted SLEEP() or GET_LOCK() of MySQL returns as usual.
@@ -322,9 +325,9 @@ export class StatementQueue {
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
   }
 
-  #checkRemoteCall(name: string): void {
+  #checkRemoteCall(what: string): void {
     const message =
-      `a transaction calls ${name}() in "${this.resource}", and whatever that writes would commit by itself. ` +
+      `a transaction ${what} in "${this.resource}", and whatever that writes would commit by itself. ` +
       'Make the other database a participant, or send the statement in outside(() => …).'
     if (this.#parts.isStrict !== true) return warnOnce(message)
     const error = new UnsafeCallError(message)

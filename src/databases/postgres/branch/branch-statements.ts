@@ -1,7 +1,8 @@
 import type { Clock, Gid } from '../../../base/index.ts'
-import { type CommitRow, formatNames, type StatementRules } from '../../sql/index.ts'
+import { type CommitRow, formatNames, type StatementQueue, type StatementRules } from '../../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions, IS_OURS } from '../decisions.ts'
-import { literal, type OwnStatement } from '../driver.ts'
+import { literal, type OwnStatement, type Run } from '../driver.ts'
+import { EAGER_TABLES_MS, mayHaveLocked, readEagerTables } from '../eager-tables.ts'
 import { sqlStateOf } from '../errors.ts'
 import { orderedRules } from '../ordering/ordered-branch.ts'
 import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
@@ -9,7 +10,7 @@ import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { postgresRules } from '../statement-rules.ts'
 import { WITH_LSN, WITH_POSITION } from '../wal-position.ts'
 import type { PostgresWitness } from '../witness.ts'
-import { deniesForeignCheck, HAS_FOREIGN_WRITE, REFUSE_FOREIGN_WRITE } from './foreign-writes.ts'
+import { deniesForeignCheck, explainForeignCheck, HAS_FOREIGN_WRITE, REFUSE_FOREIGN_WRITE } from './foreign-writes.ts'
 
 const BRANCH = `current_setting('concordat.branch', true) AS branch`
 const XID = 'pg_current_xact_id_if_assigned()::text AS xid'
@@ -48,8 +49,9 @@ interface PrepareOptions {
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
   readonly profile: ServerProfile
-  readonly rules: StatementRules
-  readonly orderedRules: StatementRules
+  rules: StatementRules
+  orderedRules: StatementRules
+  hasEagerTables = false
   readonly witness: PostgresWitness | undefined
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
@@ -67,10 +69,13 @@ export class BranchStatements {
    * the role that is current when they fire.
    */
   readonly #resetRole: readonly OwnStatement[]
+  readonly #clock: Clock
   #insertions: CommitRowInsertions | undefined
+  #eagerTablesUntilMs = 0
 
   constructor(profile: ServerProfile, witness: PostgresWitness | undefined, clock: Clock) {
     this.probes = new ProbeSchedule(clock)
+    this.#clock = clock
     this.profile = profile
     this.maySetConfig = profile.maySetConfig
     this.seesForeignWrites = profile.seesForeignWrites
@@ -81,6 +86,20 @@ export class BranchStatements {
     this.#beforePrepare = this.cachesPosition ? WITH_LSN : profile.withPosition
     this.#identify = { text: `SELECT ${XID}${this.#beforePrepare}` }
     this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${literal(profile.role)}` }]
+  }
+
+  get areEagerTablesStale(): boolean {
+    return this.#clock.monotonicMs() >= this.#eagerTablesUntilMs
+  }
+
+  /** Call it outside of a transaction. Branches that have begun keep their rules. */
+  async readEagerTables(run: Run): Promise<void> {
+    const untilMs = this.#clock.monotonicMs() + EAGER_TABLES_MS
+    const tables = this.seesForeignWrites ? await readEagerTables(run) : new Map()
+    this.#eagerTablesUntilMs = untilMs
+    this.hasEagerTables = tables.size > 0
+    this.rules = postgresRules(this.rules.syntax!, tables)
+    this.orderedRules = orderedRules(this.rules)
   }
 
   /**
@@ -132,6 +151,15 @@ export class BranchStatements {
     const last = ending.at(-1)!
     const resetRole = ending.includes(FIRE_TRIGGERS) ? [] : this.#resetRole
     return [...ending.slice(0, -1), ...resetRole, ...writes, last]
+  }
+
+  /** Sends `REFUSE_FOREIGN_WRITE` after a statement with these command tags. */
+  checkForeignWrites(run: Run, queue: StatementQueue, commands: readonly string[]): Promise<unknown> | undefined {
+    if (!mayHaveLocked(commands)) return undefined
+    return run(REFUSE_FOREIGN_WRITE.text).catch((error: unknown) => {
+      this.noteRefusal(error)
+      throw explainForeignCheck(queue, error) ?? error
+    })
   }
 
   /** Adds `REFUSE_FOREIGN_WRITE` before the last of `ending`. A deferred trigger may write too. */

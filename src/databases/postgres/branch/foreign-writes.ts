@@ -39,12 +39,14 @@ function anyWritten(columns: string, having = ''): string {
 
 export const HAS_FOREIGN_WRITE = anyWritten('')
 
+export const MAY_COMMIT_AT_ONCE = "fdwhandler::regproc::text !~ '^-$|(^|[.])(postgres|file)_fdw_handler$'"
+
 /** Has a row if one of the tables in `%L` may commit at once. A table that the catalog does not show may belong to any server. */
 const UNKNOWN_WRAPPERS = `SELECT FROM unnest(%L::oid[]) written LEFT JOIN pg_catalog.pg_foreign_table ON ftrelid = written
   JOIN pg_catalog.pg_foreign_server s ON s.oid = coalesce(ftserver, s.oid) JOIN pg_catalog.pg_foreign_data_wrapper w ON w.oid = srvfdw
-  WHERE fdwhandler::regproc::text !~ '^-$|(^|[.])(postgres|file)_fdw_handler$'`
+  WHERE ${MAY_COMMIT_AT_ONCE}`
 
-const MAY_READ_WRAPPERS = ['table', 'server', 'data_wrapper']
+export const MAY_READ_WRAPPERS = ['table', 'server', 'data_wrapper']
   .map((name) => `has_table_privilege('pg_catalog.pg_foreign_${name}', 'select')`)
   .join(' AND ')
 

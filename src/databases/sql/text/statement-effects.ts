@@ -18,7 +18,7 @@ export interface StatementRules {
   readonly changesSyntax?: RegExp
   /** Whether the SQL ends the transaction in any of those ways. */
   readonly mayHideEnd?: (text: string) => boolean
-  /** The name of a function in the SQL that works in another session, and commits there by itself. */
+  /** What the SQL does in another session, which commits by itself. For example, `calls dblink()`. */
   readonly remoteCallIn?: (text: string) => string | undefined
   /** Whether rolling back to a savepoint undoes all effects of this error. Default: true. */
   readonly isRecoverable?: ((error: Error) => boolean) | undefined

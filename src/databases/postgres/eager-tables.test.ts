@@ -1,0 +1,36 @@
+import { expect, test } from 'vitest'
+import { POSTGRES_SYNTAX } from '../sql/index.ts'
+import { eagerTableIn, readEagerTables } from './eager-tables.ts'
+
+const listed = [
+  ['public', 'remote', 'public.remote', true],
+  ['legacy', 'users', 'legacy.users', false],
+  ['Old Shop', 'a"b', '"Old Shop"."a""b"', true],
+]
+const row = { possible: true, tables: JSON.stringify(listed) }
+const tables = await readEagerTables(async () => ({ command: 'SELECT', rows: [row] }))
+
+test.each([
+  ['INSERT INTO Remote(n) VALUES (1)', 'public.remote'],
+  ['insert /* a comment */ into"public" . "remote" default values', 'public.remote'],
+  ['UPDATE ONLY shop.legacy.users AS u SET n = 1', 'legacy.users'],
+  ['WITH gone AS (DELETE FROM remote RETURNING *) SELECT 1', 'public.remote'],
+  ['UPDATE users SET n = 1; TRUNCATE TABLE legacy.users', 'legacy.users'],
+  ['COPY "a""b" FROM STDIN', '"Old Shop"."a""b"'],
+  ['DO $$ BEGIN UPDATE remote SET n = 1; END $$', 'public.remote'],
+])('P10: %j writes to %s', (sql, table) => {
+  expect(eagerTableIn(sql, POSTGRES_SYNTAX, tables)).toBe(table)
+})
+
+test.each([
+  'INSERT INTO users SELECT * FROM legacy.users',
+  'UPDATE users SET n = 1 FROM remote',
+  'INSERT INTO archive.remote VALUES (1)',
+  'INSERT INTO "Remote" VALUES (1)',
+  'INSERT INTO remote_copy VALUES (1)',
+  "INSERT INTO notes VALUES ('update remote') -- update remote",
+  'SELECT copy remote, "update" remote, "update remote" FROM notes',
+  'CREATE FUNCTION note() RETURNS void LANGUAGE sql AS $$ INSERT INTO remote VALUES (1) $$',
+])('%j names no eager table as a target', (sql) => {
+  expect(eagerTableIn(sql, POSTGRES_SYNTAX, tables)).toBeUndefined()
+})
