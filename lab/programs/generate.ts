@@ -399,8 +399,11 @@ class ProgramGenerator {
       case 'lookup':
         return [{ kind: hazard, ...direct }]
       case 'at-once': {
-        const indirect: Operation = { kind: 'sql', ...route, effect: 'eager', sql: 'select book_eagerly(ROW)' }
-        return this.#surround(side, random.chance(0.5) ? indirect : this.#sql(route, hazard))
+        const indirect = (sql: string) => ({ kind: 'sql', ...direct, effect: 'eager', sql }) as const
+        const eager = indirect('select book_eagerly(ROW)')
+        if (random.chance(0.2))
+          return [indirect('insert into deferred values (ROW)'), indirect('set constraints all immediate')]
+        return this.#surround(side, random.pick([this.#sql(route, hazard), eager, { ...eager, isStreamed: true }]))
       }
       case 'dblink':
         return this.#surround(side, this.#sql(route, hazard))

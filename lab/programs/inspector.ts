@@ -135,6 +135,10 @@ const EAGER_SCHEMA = [
   `create function pass_on() returns trigger language plpgsql set search_path = public as $$
     begin perform book_at_once(new.id, new.who); return null; end $$`,
   'create trigger pass_on before insert on sink for each row execute function pass_on()',
+  'create table deferred (id int, who text)',
+  `create function book_later() returns trigger language plpgsql as $$
+    begin insert into at_once values (new.id, new.who); return null; end $$`,
+  'create constraint trigger book after insert on deferred initially deferred for each row execute function book_later()',
   "create foreign table at_once (id int, who text) server eager options (table_name 'sink')",
   "create function book_eagerly(int, text) returns void language sql as 'insert into at_once values ($1, $2)'",
 ]

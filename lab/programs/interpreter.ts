@@ -179,9 +179,9 @@ export class Interpreter {
         const isTriggered = effect === 'trigger' || effect === 'eager'
         const values = (): string => `${this.newRow(side, expected, context, isTriggered).id}, 'TAG'`
         const text = sql.replaceAll('ROW', values).replaceAll('TAG', this.tag)
-        const opaque = effect === 'opaque' ? client.opaque : undefined
+        const opaque = effect === 'opaque' || operation.isStreamed ? client.opaque : undefined
         // With postgres.js the SQL is in a file, which Concordat can read in advance.
-        const isLate = opaque ? this.app.setup.stacks[side].driver === 'pg' : isTriggered || effect === 'misread'
+        const isLate = isTriggered || (opaque ? this.app.setup.stacks[side].driver === 'pg' : effect === 'misread')
         if (isLate) context.attempt?.lateEscapes.set(side, isTriggered ? 'trigger' : 'opaque')
         return (opaque ?? client.sql)(text)
       })

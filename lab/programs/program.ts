@@ -132,7 +132,7 @@ export type Effect =
 export type Operation =
   | (Route & { readonly kind: 'write'; readonly style: Style })
   /** Each `ROW` in `sql` stands for the values of a new row. */
-  | (Route & { readonly kind: 'sql'; readonly effect: Effect; readonly sql: string })
+  | (Route & { readonly kind: 'sql'; readonly effect: Effect; readonly sql: string; readonly isStreamed?: boolean })
   /** Violates a primary key. */
   | (Route & { readonly kind: 'duplicate' })
   /** Runs `body` while a cursor is open. */

@@ -1,12 +1,14 @@
 // `mysql_fdw` has no transactions: it commits each write at once.
+import { pipeline } from 'node:stream/promises'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
+import { from as copyFrom } from 'pg-copy-streams'
 import postgresJs from 'postgres'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type Clock, systemClock } from '../../src/base/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
-import { Concordat, outside } from '../../src/exports/concordat.ts'
+import { Concordat, outside, type Transaction } from '../../src/exports/concordat.ts'
 
 const LOCAL = 'INSERT INTO notes VALUES (1)'
 const AT_ONCE = 'INSERT INTO remote VALUES (1)'
@@ -38,7 +40,11 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
       CREATE FOREIGN TABLE far (n int) SERVER own OPTIONS (table_name 'notes');
       CREATE SCHEMA legacy; GRANT USAGE ON SCHEMA legacy TO app;
       CREATE FOREIGN TABLE legacy.notes (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes');
-      CREATE FUNCTION note() RETURNS void LANGUAGE sql AS '${AT_ONCE}'`)
+      CREATE FUNCTION note() RETURNS void LANGUAGE sql AS '${AT_ONCE}';
+      CREATE FUNCTION mirror() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM note(); RETURN NULL; END';
+      CREATE TABLE mirrored (n int); CREATE TRIGGER mirror AFTER INSERT ON mirrored FOR EACH ROW EXECUTE FUNCTION mirror();
+      CREATE TABLE later (n int);
+      CREATE CONSTRAINT TRIGGER mirror AFTER INSERT ON later INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION mirror()`)
   })
   afterEach(() => Promise.all([admin.query('DELETE FROM notes'), remote.query('DELETE FROM notes')]))
   afterAll(async () => {
@@ -89,6 +95,7 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
           ['a write in a function', [LOCAL, IN_FUNCTION]],
           ['a write before a failure', [IN_FUNCTION, 'SELECT 1 / 0']],
           ['a write in a savepoint that is rolled back', ['SAVEPOINT s', IN_FUNCTION, 'ROLLBACK TO s']],
+          ['a deferred write', ['INSERT INTO later VALUES (1)', 'SET CONSTRAINTS ALL IMMEDIATE', 'SELECT 1 / 0']],
           ['a write that the search path redirects', ['SET LOCAL search_path = legacy', LOCAL, 'SELECT 1 / 0']],
           ['a write beside one through postgres_fdw', [`${TRANSACTIONAL}; ${IN_FUNCTION}`]],
           [
@@ -124,13 +131,41 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
       const { database, send } = connect(driver, driver === 'pg' ? 'shop' : 'store', clock)
       const concordat = new Concordat({ decideIn: database, resources: [database], strict, create: true })
       onTestFinished(() => concordat.close())
-      return { concordat, send }
+      const copy = async (tx: Transaction, table: string, data: string) => {
+        const sql = `COPY ${table} FROM STDIN`
+        const client = (await tx.enlist(database)) as pg.PoolClient | postgresJs.Sql
+        await pipeline([data], 'unsafe' in client ? await client.unsafe(sql).writable() : client.query(copyFrom(sql)))
+      }
+      return { concordat, send, copy }
     }
+
+    test.each(['ROLLBACK TO s', 'an error'])('P10: reports a write by a stream before %s', async (next) => {
+      const { concordat, send, copy } = open(true)
+      const failing = concordat.transaction(async (tx) => {
+        await send('SAVEPOINT s')
+        await copy(tx, 'mirrored', '1\n')
+        if (next === 'an error') throw new Error('planned')
+        await send(next)
+      })
+      await expect(failing).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
+      expect(await counts()).toEqual({ local: 0, remote: 1 })
+    })
+
+    test('commits after streams that write to local tables', async () => {
+      const { concordat, send, copy } = open(true)
+      await concordat.transaction(async (tx) => {
+        await copy(tx, 'notes', '1\n')
+        await copy(tx, 'notes', '2\n')
+        await send(LOCAL)
+      })
+      expect(await counts()).toEqual({ local: 3, remote: 0 })
+    })
 
     test('strict permits a write in outside(), and a level that is set before the first query', async () => {
       const { concordat, send } = open(true)
       await concordat.transaction(async () => {
         await send('SET LOCAL lock_timeout = 0')
+        await send('NOTIFY news')
         await send('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE')
         await outside(async () => await send(AT_ONCE))
         await send(LOCAL)

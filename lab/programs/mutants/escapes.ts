@@ -7,6 +7,7 @@ const MYSQL_BRANCH = 'src/databases/mysql/branch.ts'
 const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
 const ENGINES = 'src/databases/mysql/statements/table-engines.ts'
 const TRUST_SYNTAX = edit('src/databases/postgres/statement-rules.ts', '[true, false]', '[false]')
+const EAGER_WATCH = 'src/databases/postgres/branch/eager-watch.ts'
 
 export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
   {
@@ -218,7 +219,21 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'at-once',
     check: 'surviving-write',
-    edits: [edit(QUEUE, 'verify !== undefined', 'false')],
+    edits: [edit('src/databases/postgres/postgres.ts', 'statements.hasEagerTables', 'false')],
+  },
+  {
+    name: 'a rollback that hides what a stream has committed at once',
+    cell: PG,
+    hazard: 'at-once',
+    check: 'surviving-write',
+    edits: [edit(EAGER_WATCH, 'commands.length === 0', 'false')],
+  },
+  {
+    name: 'a rollback that hides what SET CONSTRAINTS has committed at once',
+    cell: PG,
+    hazard: 'at-once',
+    check: 'surviving-write',
+    edits: [edit(EAGER_WATCH, '!FIRES_TRIGGERS.test(text)', 'true')],
   },
   {
     name: 'a write through dblink',

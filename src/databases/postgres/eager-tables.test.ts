@@ -2,13 +2,12 @@ import { expect, test } from 'vitest'
 import { POSTGRES_SYNTAX } from '../sql/index.ts'
 import { eagerTableIn, readEagerTables } from './eager-tables.ts'
 
-const listed = [
-  ['public', 'remote', 'public.remote', true],
-  ['legacy', 'users', 'legacy.users', false],
-  ['Old Shop', 'a"b', '"Old Shop"."a""b"', true],
+const rows = [
+  { possible: true, nspname: 'public', relname: 'remote', quoted: 'public.remote', alone: true },
+  { nspname: 'legacy', relname: 'users', quoted: 'legacy.users', alone: false },
+  { nspname: 'Old Shop', relname: 'a"b', quoted: '"Old Shop"."a""b"', alone: true },
 ]
-const row = { possible: true, tables: JSON.stringify(listed) }
-const tables = await readEagerTables(async () => ({ command: 'SELECT', rows: [row] }))
+const tables = (await readEagerTables(async () => ({ command: 'SELECT', rows })))!
 
 test.each([
   ['INSERT INTO Remote(n) VALUES (1)', 'public.remote'],
@@ -30,6 +29,7 @@ test.each([
   'INSERT INTO remote_copy VALUES (1)',
   "INSERT INTO notes VALUES ('update remote') -- update remote",
   'SELECT copy remote, "update" remote, "update remote" FROM notes',
+  "DO $$ BEGIN -- update remote\n RAISE 'cannot update remote'; END $$",
   'CREATE FUNCTION note() RETURNS void LANGUAGE sql AS $$ INSERT INTO remote VALUES (1) $$',
 ])('%j names no eager table as a target', (sql) => {
   expect(eagerTableIn(sql, POSTGRES_SYNTAX, tables)).toBeUndefined()

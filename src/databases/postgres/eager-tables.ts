@@ -5,7 +5,7 @@ import type { Syntax } from '../sql/index.ts'
 import { MAY_COMMIT_AT_ONCE, MAY_READ_WRAPPERS } from './branch/foreign-writes.ts'
 import { codeOf } from './dblink-calls.ts'
 import type { Run } from './driver.ts'
-import { firstRowIfAllowed } from './privileges.ts'
+import { isRefusal } from './errors.ts'
 
 /** For this long, only the check before the commit notices a write to a new table. */
 export const EAGER_TABLES_MS = 10_000
@@ -16,13 +16,11 @@ export type EagerTables = ReadonlyMap<string, string>
 /** A role without the privileges would fill the server's log with errors. */
 const MAY_HAVE_ANY = `SELECT ${MAY_READ_WRAPPERS} AND pg_relation_size('pg_catalog.pg_foreign_table', 'main') > 0 AS possible`
 
-const LIST = `SELECT json_agg(json_build_array(nspname, relname, format('%I.%I', nspname, relname),
-    NOT EXISTS (SELECT FROM pg_catalog.pg_class other WHERE other.relname = c.relname AND other.oid <> c.oid)))::text AS tables
+const LIST = `SELECT nspname::text, relname::text, format('%I.%I', nspname, relname) AS quoted,
+    NOT EXISTS (SELECT FROM pg_catalog.pg_class other WHERE other.relname = c.relname AND other.oid <> c.oid) AS alone
   FROM pg_catalog.pg_foreign_table JOIN pg_catalog.pg_class c ON c.oid = ftrelid JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
   JOIN pg_catalog.pg_foreign_server s ON s.oid = ftserver JOIN pg_catalog.pg_foreign_data_wrapper w ON w.oid = srvfdw
   WHERE ${MAY_COMMIT_AT_ONCE}`
-
-type Listed = readonly [schema: string, table: string, quoted: string, isUnique: boolean]
 
 const PART = String.raw`"(?:[^"]|"")+"|[\w$\x80-\uffff]+`
 const PARTS = new RegExp(PART, 'g')
@@ -33,18 +31,20 @@ const WRITES = new RegExp(
   'gi',
 )
 
-/** The tags of statements that write nothing. A query after them would take the snapshot, before a `SET TRANSACTION` or a `LOCK`. */
-const INERT = /^(?:SET|RESET|SHOW|LOCK|SAVEPOINT|RELEASE|ROLLBACK|null)\b/
-
-export async function readEagerTables(run: Run): Promise<EagerTables> {
-  const isPossible = (await firstRowIfAllowed(run, MAY_HAVE_ANY))?.possible === true
-  const listed: Listed[] = isPossible ? JSON.parse(String((await firstRowIfAllowed(run, LIST))?.tables ?? '[]')) : []
-  const tables = new Map<string, string>()
-  for (const [schema, table, quoted, isUnique] of listed) {
-    tables.set(keyOf([schema, table]), quoted)
-    if (isUnique) tables.set(keyOf([table]), quoted)
+/** @returns undefined if the server refuses to answer */
+export async function readEagerTables(run: Run): Promise<EagerTables | undefined> {
+  try {
+    const isPossible = (await run(MAY_HAVE_ANY)).rows[0]?.possible === true
+    const tables = new Map<string, string>()
+    for (const { nspname, relname, quoted, alone } of isPossible ? (await run(LIST)).rows : []) {
+      tables.set(keyOf([nspname, relname]), String(quoted))
+      if (alone === true) tables.set(keyOf([relname]), String(quoted))
+    }
+    return tables
+  } catch (error) {
+    if (isRefusal(error)) return undefined
+    throw error
   }
-  return tables
 }
 
 /** The first of `tables` that the SQL writes by name. */
@@ -57,12 +57,7 @@ export function eagerTableIn(text: string, syntax: Syntax, tables: EagerTables):
   return undefined
 }
 
-/** @param commands the tags of a statement; a stream has none, and the session cannot answer until it ends */
-export function mayHaveLocked(commands: readonly string[]): boolean {
-  return !commands.every((tag) => INERT.test(tag))
-}
-
-function keyOf(parts: readonly string[]): string {
+function keyOf(parts: readonly unknown[]): string {
   return parts.join('\0')
 }
 

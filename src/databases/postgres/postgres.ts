@@ -49,6 +49,7 @@ import {
 } from '../sql/index.ts'
 import { postgresBranch } from './branch/branch.ts'
 import { BranchStatements, SLOTS } from './branch/branch-statements.ts'
+import { EagerWatch } from './branch/eager-watch.ts'
 import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
 import { Opening, openingSql } from './branch/opening.ts'
 import { PostgresDecisions } from './decisions.ts'
@@ -373,24 +374,13 @@ export class PostgresResource<Client> implements Resource<Client> {
     const opening = defers ? new Opening(resource, held, isolation) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
     const rules = ordering === undefined ? statements.rules : statements.orderedRules
-    const verify =
-      isStrict === true && statements.hasEagerTables
-        ? (commands: readonly string[]) => statements.checkForeignWrites(held.run, queue, commands)
-        : undefined
-    const queue: StatementQueue = new StatementQueue({
-      gid,
-      resource,
-      rules,
-      clock,
-      opening,
-      hasServerEnded,
-      verify,
-      isStrict,
-    })
+    const checks = isStrict === true && statements.hasEagerTables ? new EagerWatch(statements, held.run) : undefined
+    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, isStrict })
     const foreignWrites = isStrict === true ? 'refused' : 'allowed'
     const branch = postgresBranch({
       gid,
       queue,
+      checks,
       opening,
       access: this.#access,
       held,

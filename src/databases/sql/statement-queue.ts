@@ -47,6 +47,12 @@ export interface DeferredOpening {
   send<T>(next: () => T | PromiseLike<T>, isExtended?: boolean): T | PromiseLike<T>
 }
 
+/** Queries that surround a statement, in its turn. A rejection fails the statement. */
+export interface StatementChecks {
+  before(queue: StatementQueue): Promise<void> | undefined
+  after(queue: StatementQueue, commands: readonly string[], text: string | undefined): Promise<void> | undefined
+}
+
 /** What a statement does to its sender's nested transaction. The sender owns the branch in between. */
 export type Nesting = 'begins' | 'ends'
 
@@ -83,8 +89,7 @@ interface QueueParts {
   readonly opening?: DeferredOpening | undefined
   /** Whether the server has reported the end of the branch's transaction. */
   readonly hasServerEnded?: () => boolean
-  /** Asks the server about a statement that has succeeded, in the same turn. A rejection fails the statement. */
-  readonly verify?: ((commands: readonly string[]) => Promise<unknown> | undefined) | undefined
+  readonly checks?: StatementChecks | undefined
 }
 
 /**
@@ -177,9 +182,10 @@ export class StatementQueue {
     const mustWait = this.#isSending || !this.#mayPass(sender)
     if (mustWait) await this.#wait(sender, nests)
     else this.#take(sender, nests)
-    const { opening, verify } = this.#parts
+    const { opening, checks } = this.#parts
     let isSent = false
     try {
+      if (checks !== undefined && this.#lost === undefined) await checks.before(this)
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
       if (obstacle !== undefined) throw obstacle
       // Also if it fails, because the owner's rollback would clear its error.
@@ -191,7 +197,7 @@ export class StatementQueue {
       isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
       this.#succeeded(commandsOf(result), text, sender, isOfScope)
-      if (verify !== undefined) await verify(commandsOf(result))
+      if (checks !== undefined) await checks.after(this, commandsOf(result), text)
       // The code whose statement it waited for goes on in parallel, and may register a hook.
       if (nests && mustWait && this.work.savepoint !== undefined) this.work.savepoint.isUnclear = true
       // An interrupted SLEEP() or GET_LOCK() of MySQL returns as usual.

@@ -1,5 +1,5 @@
 import { assert, type Gid } from '../../../base/index.ts'
-import type { CompleteKeyRow, KeyRow, Reservation, StatementQueue } from '../../sql/index.ts'
+import type { CompleteKeyRow, KeyRow, Reservation, StatementChecks, StatementQueue } from '../../sql/index.ts'
 import { asOneString, type DriverSession, type OwnStatement, type PostgresResult } from '../driver.ts'
 import { reserveKey, resultStatement } from '../keys.ts'
 import type { PostgresOrderedBranch } from '../ordering/ordered-branch.ts'
@@ -11,6 +11,7 @@ export interface SenderParts {
   readonly gid: Gid
   readonly access: { readonly resource: string }
   readonly queue: StatementQueue
+  readonly checks?: StatementChecks | undefined
   /** Undefined if the transaction has begun already. */
   readonly opening: Opening | undefined
   readonly ordered?: PostgresOrderedBranch | undefined
@@ -131,7 +132,10 @@ export class BranchSender {
   }
 
   async rollBack(held: DriverSession<unknown>): Promise<void> {
-    if (this.#phase === 'working') this.#parts.queue.checkServer()
+    const { queue, checks } = this.#parts
+    if (this.#phase === 'working') queue.checkServer()
+    // The queue keeps an escape, and other errors no longer matter.
+    if (this.#phase === 'working' && checks !== undefined) await checks.before(queue)?.catch(() => {})
     if (held.lost === undefined && this.hasBegun) await held.run('ROLLBACK')
   }
 }

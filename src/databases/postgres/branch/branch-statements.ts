@@ -1,8 +1,8 @@
 import type { Clock, Gid } from '../../../base/index.ts'
-import { type CommitRow, formatNames, type StatementQueue, type StatementRules } from '../../sql/index.ts'
+import { type CommitRow, formatNames, type StatementRules } from '../../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions, IS_OURS } from '../decisions.ts'
 import { literal, type OwnStatement, type Run } from '../driver.ts'
-import { EAGER_TABLES_MS, mayHaveLocked, readEagerTables } from '../eager-tables.ts'
+import { EAGER_TABLES_MS, readEagerTables } from '../eager-tables.ts'
 import { sqlStateOf } from '../errors.ts'
 import { orderedRules } from '../ordering/ordered-branch.ts'
 import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
@@ -10,7 +10,7 @@ import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { postgresRules } from '../statement-rules.ts'
 import { WITH_LSN, WITH_POSITION } from '../wal-position.ts'
 import type { PostgresWitness } from '../witness.ts'
-import { deniesForeignCheck, explainForeignCheck, HAS_FOREIGN_WRITE, REFUSE_FOREIGN_WRITE } from './foreign-writes.ts'
+import { deniesForeignCheck, HAS_FOREIGN_WRITE, REFUSE_FOREIGN_WRITE } from './foreign-writes.ts'
 
 const BRANCH = `current_setting('concordat.branch', true) AS branch`
 const XID = 'pg_current_xact_id_if_assigned()::text AS xid'
@@ -95,8 +95,9 @@ export class BranchStatements {
   /** Call it outside of a transaction. Branches that have begun keep their rules. */
   async readEagerTables(run: Run): Promise<void> {
     const untilMs = this.#clock.monotonicMs() + EAGER_TABLES_MS
-    const tables = this.seesForeignWrites ? await readEagerTables(run) : new Map()
+    const tables = this.seesForeignWrites ? await readEagerTables(run) : undefined
     this.#eagerTablesUntilMs = untilMs
+    if (tables === undefined) return
     this.hasEagerTables = tables.size > 0
     this.rules = postgresRules(this.rules.syntax!, tables)
     this.orderedRules = orderedRules(this.rules)
@@ -151,15 +152,6 @@ export class BranchStatements {
     const last = ending.at(-1)!
     const resetRole = ending.includes(FIRE_TRIGGERS) ? [] : this.#resetRole
     return [...ending.slice(0, -1), ...resetRole, ...writes, last]
-  }
-
-  /** Sends `REFUSE_FOREIGN_WRITE` after a statement with these command tags. */
-  checkForeignWrites(run: Run, queue: StatementQueue, commands: readonly string[]): Promise<unknown> | undefined {
-    if (!mayHaveLocked(commands)) return undefined
-    return run(REFUSE_FOREIGN_WRITE.text).catch((error: unknown) => {
-      this.noteRefusal(error)
-      throw explainForeignCheck(queue, error) ?? error
-    })
   }
 
   /** Adds `REFUSE_FOREIGN_WRITE` before the last of `ending`. A deferred trigger may write too. */
