@@ -43,7 +43,7 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
       CREATE FUNCTION note() RETURNS void LANGUAGE sql AS '${AT_ONCE}';
       CREATE FUNCTION mirror() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM note(); RETURN NULL; END';
       CREATE TABLE mirrored (n int); CREATE TRIGGER mirror AFTER INSERT ON mirrored FOR EACH ROW EXECUTE FUNCTION mirror();
-      CREATE TABLE later (n int);
+      CREATE TABLE later (n int); CREATE TABLE once (n int UNIQUE INITIALLY DEFERRED);
       CREATE CONSTRAINT TRIGGER mirror AFTER INSERT ON later INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION mirror()`)
   })
   afterEach(() => Promise.all([admin.query('DELETE FROM notes'), remote.query('DELETE FROM notes')]))
@@ -151,12 +151,21 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
       expect(await counts()).toEqual({ local: 0, remote: 1 })
     })
 
+    test('P10: reports a write by a last stream although a deferred constraint fails', async () => {
+      const { concordat, send, copy } = open(true)
+      const failing = concordat.transaction(async (tx) => {
+        await send('INSERT INTO once VALUES (1), (1)')
+        await copy(tx, 'mirrored', '1\n')
+      })
+      await expect(failing).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
+    })
+
     test('commits after streams that write to local tables', async () => {
       const { concordat, send, copy } = open(true)
       await concordat.transaction(async (tx) => {
         await copy(tx, 'notes', '1\n')
-        await copy(tx, 'notes', '2\n')
         await send(LOCAL)
+        await copy(tx, 'notes', '2\n')
       })
       expect(await counts()).toEqual({ local: 3, remote: 0 })
     })

@@ -89,7 +89,9 @@ export class BranchSender {
     work: () => Promise<T>,
     escaped: (cause: Error) => Promise<T>,
   ): Promise<T> {
-    const { queue, opening } = this.#parts
+    const { queue, opening, checks } = this.#parts
+    const due = checks?.before(queue)?.catch((error: unknown) => queue.work.poison(error))
+    if (due !== undefined) return due.then(() => this.inTransaction(held, work, escaped))
     const proceed = (): Promise<T> => {
       const cause = queue.checkServer()
       this.beginEnding()
