@@ -403,7 +403,10 @@ class ProgramGenerator {
         const eager = indirect('select book_eagerly(ROW)')
         if (random.chance(0.2))
           return [indirect('insert into deferred values (ROW)'), indirect('set constraints all immediate')]
-        return this.#surround(side, random.pick([this.#sql(route, hazard), eager, { ...eager, isStreamed: true }]))
+        const streamed = { ...eager, isStreamed: true }
+        if (random.chance(0.15))
+          return [indirect('insert into unique_at_commit values (pg_backend_pid()), (pg_backend_pid())'), streamed]
+        return this.#surround(side, random.chance(0.5) ? this.#sql(route, hazard) : random.pick([eager, streamed]))
       }
       case 'dblink':
         return this.#surround(side, this.#sql(route, hazard))

@@ -140,6 +140,13 @@ const EAGER_SCHEMA = [
     begin insert into at_once values (new.id, new.who); return null; end $$`,
   'create constraint trigger book after insert on deferred initially deferred for each row execute function book_later()',
   "create foreign table at_once (id int, who text) server eager options (table_name 'sink')",
+  // Only the search path tells which `twin` a statement means.
+  "create foreign table twin (id int, who text) server eager options (table_name 'sink')",
+  'create schema other create table twin (id int, who text)',
+  'create table unique_at_commit (id int unique initially deferred)',
+  'create table spare (id int)',
+  'create table emptied (id int)',
+  "create foreign table emptied_at_once (id int) server eager options (table_name 'emptied')",
   "create function book_eagerly(int, text) returns void language sql as 'insert into at_once values ($1, $2)'",
 ]
 

@@ -85,6 +85,11 @@ const AT_ONCE_WRITES = [
   'INSERT INTO "public" . At_Once select ROW',
   'with made as (insert into "at_once" values (ROW)) select 1',
   `${INSERT}; insert into at_once values (ROW)`,
+  'lock one in access share mode; insert into at_once values (ROW)',
+  'insert into twin values (ROW)',
+  'set local search_path = public; insert into twin values (ROW)',
+  'insert into twin values (ROW); select 1 / 0',
+  'truncate spare, emptied_at_once; select book_eagerly(ROW)',
 ]
 const DBLINK_CALLS = ["select dblink_exec ('own', SQL)", "select * from dblink ('own', SQL) as made (status text)"]
 

@@ -92,11 +92,21 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
         })
 
         test.each([
+          ['that the search path redirects', ['SET LOCAL search_path = legacy', `${LOCAL}; SELECT 1 / 0`]],
+          ['that its own string redirects', [`SET LOCAL search_path = legacy; ${LOCAL}; SELECT 1 / 0`]],
+          ['after an unrelated SET', ['SET LOCAL search_path = legacy', `SET LOCAL lock_timeout = 0; ${LOCAL}`]],
+          ['to the second table of a TRUNCATE', ['TRUNCATE notes, remote']],
+        ])('P10: refuses a write %s', async (_, statements) => {
+          await remote.query('INSERT INTO notes VALUES (7)')
+          await expect(run(...statements)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+          expect(await counts()).toEqual({ local: 0, remote: 1 })
+        })
+
+        test.each([
           ['a write in a function', [LOCAL, IN_FUNCTION]],
           ['a write before a failure', [IN_FUNCTION, 'SELECT 1 / 0']],
           ['a write in a savepoint that is rolled back', ['SAVEPOINT s', IN_FUNCTION, 'ROLLBACK TO s']],
           ['a deferred write', ['INSERT INTO later VALUES (1)', 'SET CONSTRAINTS ALL IMMEDIATE', 'SELECT 1 / 0']],
-          ['a write that the search path redirects', ['SET LOCAL search_path = legacy', LOCAL, 'SELECT 1 / 0']],
           ['a write beside one through postgres_fdw', [`${TRANSACTIONAL}; ${IN_FUNCTION}`]],
           [
             'a write to a table that is then dropped',
@@ -182,6 +192,27 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
       expect(await counts()).toEqual({ local: 1, remote: 1 })
     })
 
+    test('strict takes no snapshot before a string that sets the level and writes', async () => {
+      const { concordat, send } = open(true)
+      await concordat.transaction(async () => {
+        await send('SET LOCAL lock_timeout = 0')
+        await send('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; INSERT INTO public.notes VALUES (1)')
+      })
+      expect(await counts()).toEqual({ local: 1, remote: 0 })
+    })
+
+    test('P10: strict refuses a write to a table that is newer than the transaction', async () => {
+      const { concordat, send } = open(true)
+      const failing = concordat.transaction(async () => {
+        await send(LOCAL)
+        await admin.query(CREATE)
+        onTestFinished(async () => void (await admin.query('DROP FOREIGN TABLE brief')))
+        await send('INSERT INTO brief VALUES (1); SELECT 1 / 0')
+      })
+      await expect(failing).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+      expect(await counts()).toEqual({ local: 0, remote: 0 })
+    })
+
     test('without strict, a write that names the table causes a warning', async () => {
       const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
       onTestFinished(() => warn.mockRestore())
@@ -195,7 +226,8 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
       let aheadMs = 0
       const monotonicMs = () => systemClock.monotonicMs() + aheadMs
       const { concordat, send } = open(true, Object.assign(Object.create(systemClock), { monotonicMs }))
-      const write = () => concordat.transaction(async () => await send('INSERT INTO brief VALUES (1)'))
+      // Only the pool's list applies after a LOCK in the same string.
+      const write = () => concordat.transaction(async () => await send('LOCK notes; INSERT INTO brief VALUES (1)'))
       await expect(write()).rejects.toThrow('does not exist')
       await admin.query(CREATE)
       onTestFinished(async () => void (await admin.query('DROP FOREIGN TABLE brief')))

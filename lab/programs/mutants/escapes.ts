@@ -219,7 +219,7 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     cell: PG,
     hazard: 'at-once',
     check: 'surviving-write',
-    edits: [edit('src/databases/postgres/postgres.ts', 'statements.hasEagerTables', 'false')],
+    edits: [edit('src/databases/postgres/postgres.ts', '&& hasEagerServer', '&& false')],
   },
   {
     name: 'a rollback that hides what a stream has committed at once',
@@ -234,6 +234,27 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'at-once',
     check: 'surviving-write',
     edits: [edit(EAGER_WATCH, '!FIRES_TRIGGERS.test(text)', 'true')],
+  },
+  {
+    name: 'a failed commit that hides what the last stream has committed at once',
+    cell: PG,
+    hazard: 'at-once',
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/branch/branch-sender.ts', 'const due = checks', 'const due = undefined')],
+  },
+  {
+    name: 'a write to a foreign table that only the session can resolve',
+    cell: PG,
+    hazard: 'at-once',
+    check: 'surviving-write',
+    edits: [edit(EAGER_WATCH, 'table !== undefined', 'false')],
+  },
+  {
+    name: 'a TRUNCATE of which only the first table is checked',
+    cell: PG,
+    hazard: 'at-once',
+    check: 'needless-escape',
+    edits: [edit('src/databases/postgres/eager-tables.ts', '(?:^|,)', '^')],
   },
   {
     name: 'a write through dblink',

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
 import { POSTGRES_SYNTAX } from '../sql/index.ts'
-import { eagerTableIn, readEagerTables } from './eager-tables.ts'
+import { type EagerTables, eagerTableIn, readEagerTables } from './eager-tables.ts'
 
 const rows = [
-  { possible: true, nspname: 'public', relname: 'remote', quoted: 'public.remote', alone: true },
-  { nspname: 'legacy', relname: 'users', quoted: 'legacy.users', alone: false },
-  { nspname: 'Old Shop', relname: 'a"b', quoted: '"Old Shop"."a""b"', alone: true },
+  { possible: true, nspname: 'public', relname: 'remote', quoted: 'public.remote', unqualified: true },
+  { nspname: 'legacy', relname: 'users', quoted: 'legacy.users', unqualified: false },
+  { nspname: 'Old Shop', relname: 'a"b', quoted: '"Old Shop"."a""b"', unqualified: true },
 ]
-const tables = (await readEagerTables(async () => ({ command: 'SELECT', rows })))!
+const tables = (await readEagerTables(async () => ({ command: 'SELECT', rows }))) as EagerTables
 
 test.each([
   ['INSERT INTO Remote(n) VALUES (1)', 'public.remote'],
@@ -15,6 +15,12 @@ test.each([
   ['UPDATE ONLY shop.legacy.users AS u SET n = 1', 'legacy.users'],
   ['WITH gone AS (DELETE FROM remote RETURNING *) SELECT 1', 'public.remote'],
   ['UPDATE users SET n = 1; TRUNCATE TABLE legacy.users', 'legacy.users'],
+  ['TRUNCATE users *, "x,;", ONLY (legacy.users) CASCADE', 'legacy.users'],
+  ['DELETE FROM ONLY (remote)', 'public.remote'],
+  ['DO $$ BEGIN TRUNCATE users, remote; END $$', 'public.remote'],
+  ['SET LOCAL search_path = legacy; UPDATE users SET n = 1', 'legacy.users'],
+  ["SELECT set_config('role', 'legacy', true); UPDATE users SET n = 1", 'legacy.users'],
+  ['DO $$ BEGIN UPDATE users SET n = 1; END $$; RESET ROLE', 'legacy.users'],
   ['COPY "a""b" FROM STDIN', '"Old Shop"."a""b"'],
   ['DO $$ BEGIN UPDATE remote SET n = 1; END $$', 'public.remote'],
 ])('P10: %j writes to %s', (sql, table) => {
@@ -26,6 +32,9 @@ test.each([
   'UPDATE users SET n = 1 FROM remote',
   'INSERT INTO archive.remote VALUES (1)',
   'INSERT INTO "Remote" VALUES (1)',
+  'TRUNCATE "x, remote", users; SELECT 1, remote FROM notes',
+  'SET LOCAL lock_timeout = 1; UPDATE users SET role = 1',
+  'LOCK users; UPDATE public.users SET n = 1',
   'INSERT INTO remote_copy VALUES (1)',
   "INSERT INTO notes VALUES ('update remote') -- update remote",
   'SELECT copy remote, "update" remote, "update remote" FROM notes',

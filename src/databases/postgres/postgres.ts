@@ -48,6 +48,7 @@ import {
   withSession,
 } from '../sql/index.ts'
 import { postgresBranch } from './branch/branch.ts'
+import { BranchRules } from './branch/branch-rules.ts'
 import { BranchStatements, SLOTS } from './branch/branch-statements.ts'
 import { EagerWatch } from './branch/eager-watch.ts'
 import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
@@ -235,6 +236,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly #preparedMax: number
   readonly #witness: PostgresWitness | undefined
   #statements: BranchStatements | undefined
+  #rules: BranchRules | undefined
   /** Whether the server was seen to allow prepared transactions. */
   #canPrepare = false
   /** `seesForeignWrites` at the last `#checkServer`, which runs again after a change. */
@@ -246,13 +248,10 @@ export class PostgresResource<Client> implements Resource<Client> {
     assertUsable(this.name, ofOnePhase)
     this.#canPrepare = ofOnePhase.length === problems.length
     await this.#witness?.ensure(session.run)
-    const statements = new BranchStatements(
-      await readServerProfile(this.name, session),
-      this.#witness,
-      this.#access.clock,
-    )
-    await statements.readEagerTables(session.run)
-    return statements
+    const profile = await readServerProfile(this.name, session)
+    this.#rules = new BranchRules(profile.hasBackslashEscapes, this.#access.clock)
+    if (profile.seesForeignWrites) await this.#rules.refresh(session.run)
+    return new BranchStatements(profile, this.#witness, this.#access.clock)
   })
 
   constructor(
@@ -324,7 +323,7 @@ export class PostgresResource<Client> implements Resource<Client> {
         this.#statements?.seesForeignWrites === this.#sawForeignWrites && (this.#canPrepare || !mustPrepare)
       const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
       const open = () =>
-        options.isStrict === true && (!this.#statements!.seesForeignWrites || this.#statements!.areEagerTablesStale)
+        options.isStrict === true && (!this.#statements!.seesForeignWrites || this.#rules!.isStale)
           ? this.#openAfterForeignCheck(held, identity, options)
           : this.#open(held, identity, options)
       return ready === undefined ? open() : ready.then(open)
@@ -353,7 +352,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     const problem = isVisible ? undefined : await explainInvisibleWrites(held.run)
     if (problem !== undefined) throw new ResourceMisconfiguredError(this.name, problem)
     statements.seesForeignWrites = isVisible
-    await statements.readEagerTables(held.run)
+    if (isVisible) await this.#rules!.refresh(held.run)
     return this.#open(held, identity, options)
   }
 
@@ -373,8 +372,9 @@ export class PostgresResource<Client> implements Resource<Client> {
       held.pipeline !== undefined
     const opening = defers ? new Opening(resource, held, isolation) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
-    const rules = ordering === undefined ? statements.rules : statements.orderedRules
-    const checks = isStrict === true && statements.hasEagerTables ? new EagerWatch(statements, held.run) : undefined
+    const { plain, ordered, syntax, hasEagerServer } = this.#rules!
+    const rules = ordering === undefined ? plain : ordered
+    const checks = isStrict === true && hasEagerServer ? new EagerWatch(statements, syntax, held.run) : undefined
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, isStrict })
     const foreignWrites = isStrict === true ? 'refused' : 'allowed'
     const branch = postgresBranch({

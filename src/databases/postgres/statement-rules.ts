@@ -32,7 +32,7 @@ function rulesWith(syntax: Syntax, eager: EagerTables = new Map()): StatementRul
     binding: BINDING,
     remoteCallIn(text) {
       const [call, table] = [dblinkCallIn(text, syntax), eagerTableIn(text, syntax, eager)]
-      return call === undefined ? table && `uses the foreign table ${table}` : `calls ${call}()`
+      return call === undefined ? table && `may use the foreign table ${table}` : `calls ${call}()`
     },
     showsEnd(commands, text = '') {
       if (!commands.some(mayEnd)) return false

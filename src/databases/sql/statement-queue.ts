@@ -49,7 +49,7 @@ export interface DeferredOpening {
 
 /** Queries that surround a statement, in its turn. A rejection fails the statement. */
 export interface StatementChecks {
-  before(queue: StatementQueue): Promise<void> | undefined
+  before(queue: StatementQueue, text?: string): Promise<void> | undefined
   after(queue: StatementQueue, commands: readonly string[], text: string | undefined): Promise<void> | undefined
 }
 
@@ -173,7 +173,7 @@ export class StatementQueue {
     if (this.#ended) throw new BranchEndedError(this.gid)
     const effects = this.work.classify(text)
     if (effects?.ending !== undefined) throw this.refuse(effects.ending)
-    if (effects?.remoteCall !== undefined) this.#checkRemoteCall(effects.remoteCall)
+    if (effects?.remoteCall !== undefined) this.checkRemoteCall(effects.remoteCall)
     this.#started()
     const nests = nesting === 'begins'
     let leaves = nesting === 'ends'
@@ -185,7 +185,7 @@ export class StatementQueue {
     const { opening, checks } = this.#parts
     let isSent = false
     try {
-      if (checks !== undefined && this.#lost === undefined) await checks.before(this)
+      if (checks !== undefined && this.#lost === undefined) await checks.before(this, text)
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
       if (obstacle !== undefined) throw obstacle
       // Also if it fails, because the owner's rollback would clear its error.
@@ -331,7 +331,8 @@ export class StatementQueue {
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
   }
 
-  #checkRemoteCall(what: string): void {
+  /** Warns of a statement that writes in another session. @throws UnsafeCallError under `strict` */
+  checkRemoteCall(what: string): void {
     const message =
       `a transaction ${what} in "${this.resource}", and whatever that writes would commit by itself. ` +
       'Make the other database a participant, or send the statement in outside(() => …).'

@@ -1,13 +1,10 @@
 import type { Clock, Gid } from '../../../base/index.ts'
-import { type CommitRow, formatNames, type StatementRules } from '../../sql/index.ts'
+import { type CommitRow, formatNames } from '../../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions, IS_OURS } from '../decisions.ts'
-import { literal, type OwnStatement, type Run } from '../driver.ts'
-import { EAGER_TABLES_MS, readEagerTables } from '../eager-tables.ts'
+import { literal, type OwnStatement } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
-import { orderedRules } from '../ordering/ordered-branch.ts'
 import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
 import { PROBE, ProbeSchedule } from '../standby-wait.ts'
-import { postgresRules } from '../statement-rules.ts'
 import { WITH_LSN, WITH_POSITION } from '../wal-position.ts'
 import type { PostgresWitness } from '../witness.ts'
 import { deniesForeignCheck, HAS_FOREIGN_WRITE, REFUSE_FOREIGN_WRITE } from './foreign-writes.ts'
@@ -49,9 +46,6 @@ interface PrepareOptions {
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
 export class BranchStatements {
   readonly profile: ServerProfile
-  rules: StatementRules
-  orderedRules: StatementRules
-  hasEagerTables = false
   readonly witness: PostgresWitness | undefined
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
@@ -69,38 +63,18 @@ export class BranchStatements {
    * the role that is current when they fire.
    */
   readonly #resetRole: readonly OwnStatement[]
-  readonly #clock: Clock
   #insertions: CommitRowInsertions | undefined
-  #eagerTablesUntilMs = 0
 
   constructor(profile: ServerProfile, witness: PostgresWitness | undefined, clock: Clock) {
     this.probes = new ProbeSchedule(clock)
-    this.#clock = clock
     this.profile = profile
     this.maySetConfig = profile.maySetConfig
     this.seesForeignWrites = profile.seesForeignWrites
-    this.rules = postgresRules({ kind: 'postgres', hasBackslashEscapes: profile.hasBackslashEscapes })
-    this.orderedRules = orderedRules(this.rules)
     this.witness = witness
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     this.#beforePrepare = this.cachesPosition ? WITH_LSN : profile.withPosition
     this.#identify = { text: `SELECT ${XID}${this.#beforePrepare}` }
     this.#resetRole = [FIRE_TRIGGERS, { text: `SET LOCAL role = ${literal(profile.role)}` }]
-  }
-
-  get areEagerTablesStale(): boolean {
-    return this.#clock.monotonicMs() >= this.#eagerTablesUntilMs
-  }
-
-  /** Call it outside of a transaction. Branches that have begun keep their rules. */
-  async readEagerTables(run: Run): Promise<void> {
-    const untilMs = this.#clock.monotonicMs() + EAGER_TABLES_MS
-    const tables = this.seesForeignWrites ? await readEagerTables(run) : undefined
-    this.#eagerTablesUntilMs = untilMs
-    if (tables === undefined) return
-    this.hasEagerTables = tables.size > 0
-    this.rules = postgresRules(this.rules.syntax!, tables)
-    this.orderedRules = orderedRules(this.rules)
   }
 
   /**
