@@ -73,7 +73,12 @@ export const VERSIONS = {
       mongoose: '8.3.1',
     },
     programs: { nodejs: '20.19', postgresql: '13', 'mysql-server': '8.0.29', mongodb: '5.0' },
-    suites: [...DRIVER_SUITES, 'test/interruptions/', 'test/integrations/typeorm.test.ts'],
+    suites: [
+      ...DRIVER_SUITES,
+      'test/interruptions/',
+      'test/integrations/typeorm.test.ts',
+      'test/programs/mongoose.test.ts',
+    ],
   },
   newest: {
     packages: {

@@ -1,14 +1,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { Campaign, formatFinding } from '../../lab/programs/campaign.ts'
-import type { Focus } from '../../lab/programs/generate.ts'
-import { Lane, OWN_ENTRY } from '../../lab/programs/lane.ts'
+import { Lane } from '../../lab/programs/lane.ts'
 import { type Cell, cellsMatching, cellsOf, STACKS, type Stack } from '../../lab/programs/matrix.ts'
 import { hunt } from '../../lab/programs/mutants/hunt.ts'
 import { MUTANTS } from '../../lab/programs/mutants/mutants.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { testEach } from '../../lab/support/base/tags.ts'
-
-const PATIENCE_MS = 120_000
+import { expectP10 } from './programs.support.ts'
 
 let lane: Lane
 beforeAll(() => {
@@ -23,28 +20,18 @@ function sample(stacks: readonly Stack[]): Cell[] {
   return stacks.map(cellsOf).map((cells, index) => cells[(SEED + index) % cells.length]!)
 }
 
-async function expectP10(cells: readonly Cell[], programsPerCell: number, focus?: Focus): Promise<void> {
-  const target = { entry: OWN_ENTRY, patienceMs: PATIENCE_MS }
-  const count = cells.length * programsPerCell
-  const campaign = new Campaign({ target, cells, seed: SEED, count, shrinkMs: 20_000, findingsMax: 1, ...focus })
-  const report = await campaign.run([lane])
-  expect(report.findings.map(formatFinding).join('\n')).toBe('')
-  expect(report.programs).toBe(count)
-  expect(campaign.commitsEnough, JSON.stringify(report.outcomes)).toBe(true)
-}
-
 test('P10: a generated program commits all of its writes or none', () =>
-  expectP10(sample(STACKS.filter(({ server, orm }) => server === 'postgres' && orm === 'no-orm')), 70))
+  expectP10(lane, sample(STACKS.filter(({ server, orm }) => server === 'postgres' && orm === 'no-orm')), 70))
 
 testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for every driver and ORM on %s', (server) =>
-  expectP10(sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
+  expectP10(lane, sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
 )
 
 // The other hazards of `ON_REQUEST` would run into time limits on a busy machine.
 for (const hazard of ['lookup', 'saga', 'key-value', 'at-once'] as const) {
   const cell = cellsMatching(MUTANTS.find((mutant) => mutant.hazard === hazard)!.cell)[0]!
   test(`P10 holds for the hazard ${hazard}`, { tags: slowOn(cell.server) }, () =>
-    expectP10([cell], amount(10, 100), { only: [hazard], isStrict: true }),
+    expectP10(lane, [cell], amount(10, 100), { only: [hazard], isStrict: true }),
   )
 }
 

@@ -30,3 +30,12 @@ export const MONGOOSE_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(INTERNALS, '  interceptChanges(library)\n', '')],
   },
 ]
+
+/** Only the driver of Mongoose 8 has this option. */
+export const MONGOOSE_8_MUTANT: ProgramMutant = {
+  name: 'a stream of Mongoose that ignores its transform',
+  cell: MONGOOSE,
+  hazard: 'failure',
+  check: 'crash',
+  edits: [edit('src/integrations/mongoose/joined-collection.ts', 'cursor.stream!(options)', 'cursor.stream!()')],
+}

@@ -1,0 +1,23 @@
+import { expect } from 'vitest'
+import { Campaign, formatFinding } from '../../lab/programs/campaign.ts'
+import type { Focus } from '../../lab/programs/generate.ts'
+import { type Lane, OWN_ENTRY } from '../../lab/programs/lane.ts'
+import type { Cell } from '../../lab/programs/matrix.ts'
+import { SEED } from '../../lab/support/base/extent.ts'
+
+const PATIENCE_MS = 120_000
+
+export async function expectP10(
+  lane: Lane,
+  cells: readonly Cell[],
+  programsPerCell: number,
+  focus?: Focus,
+): Promise<void> {
+  const target = { entry: OWN_ENTRY, patienceMs: PATIENCE_MS }
+  const count = cells.length * programsPerCell
+  const campaign = new Campaign({ target, cells, seed: SEED, count, shrinkMs: 20_000, findingsMax: 1, ...focus })
+  const report = await campaign.run([lane])
+  expect(report.findings.map(formatFinding).join('\n')).toBe('')
+  expect(report.programs).toBe(count)
+  expect(campaign.commitsEnough, JSON.stringify(report.outcomes)).toBe(true)
+}
