@@ -9,8 +9,8 @@ const kvError = (code: string) =>
 
 test('the reason for a rollback is in plain words', () => {
   const details = { txid: makeTxid(1, new Uint8Array(10)), reason: 'votedAbort', retryable: true } as const
-  expect(rollbackReason(new TransactionAbortedError('no', details))).toBe('a company could not promise its part')
-  expect(rollbackReason(kvError('KV_BRANCH_LOST'))).toBe('the key-value store lost its part before the vote')
+  expect(rollbackReason(new TransactionAbortedError('no', details))).toBe('a company voted to abort')
+  expect(rollbackReason(kvError('KV_BRANCH_LOST'))).toBe('the key-value store lost its branch before the vote')
   const unreported = new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } })
   expect(rollbackReason(unreported)).toBe('a service could not be reached')
 })

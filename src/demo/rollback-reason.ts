@@ -6,7 +6,7 @@ const NO_COORDINATOR = 'no coordinator answered'
 const DEADLOCK = 'bookings waited for each other in a deadlock'
 
 const BY_REASON: Readonly<Record<TransactionAbortReason, string>> = {
-  votedAbort: 'a company could not promise its part',
+  votedAbort: 'a company voted to abort',
   deadline: TOO_LATE,
   requested: 'the application asked for it',
   presumed: 'a company asked for the outcome before the commit request arrived',
@@ -26,9 +26,9 @@ const BY_CODE: Readonly<Record<string, string>> = {
   TXN_ENDED: TOO_LATE,
   RESOURCE_UNAVAILABLE: 'a database could not be reached',
   RESOURCE_EXHAUSTED: 'a database had no room for another prepared branch',
-  BRANCH_ABORTED: 'a database rolled its part back',
+  BRANCH_ABORTED: 'a database rolled back its branch',
   KV_UNAVAILABLE: 'the key-value store could not be reached',
-  KV_BRANCH_LOST: 'the key-value store lost its part before the vote',
+  KV_BRANCH_LOST: 'the key-value store lost its branch before the vote',
   KV_BUSY: 'the key-value store was too busy',
   KV_DEADLOCK: DEADLOCK,
   KV_LOCK_TIMEOUT: 'an account stayed locked for too long',
