@@ -418,7 +418,7 @@ export class Concordat {
    * @internal The participants in which a committed transaction has not been committed yet.
    *
    * @param databases searched for prepared branches, with those of an embedded coordinator, if the coordinators can't tell
-   * @param onSearch called before that search, except with a deciding database, whose `resources` are complete
+   * @param onSearch called before that search, except for a deciding database's own transactions, whose `resources` are complete
    * @throws CoordinatorUnavailableError, ResourceUnavailableError
    */
   async uncommitted(
@@ -430,12 +430,10 @@ export class Concordat {
     const timeoutMs = DEFAULTS.outcomeTimeoutMs
     const clusterId = this.#clusterId ?? (await this.#askClusterId(timeoutMs))
     const reply = await this.#coordinators.inquire({ clusterId, txid, settle: false }, timeoutMs)
-    return uncommittedBy(
-      reply,
-      txid,
-      [...(this.#deciding?.searchable ?? this.#coordinators.databases ?? []), ...databases],
-      this.#deciding ? undefined : onSearch,
-    )
+    const own = this.#deciding?.searchable ?? this.#coordinators.databases ?? []
+    return uncommittedBy(reply, txid, own, databases, async () => {
+      if (onSearch !== undefined && (await this.#deciding?.deciders.isForeign(txid)) !== false) onSearch()
+    })
   }
 
   /** @internal The id of the cluster that decides the transactions. @throws CoordinatorUnavailableError */

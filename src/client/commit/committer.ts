@@ -75,12 +75,12 @@ export class Committer {
    * @throws OutcomeUnknownError when no coordinator knows the outcome yet; the client goes on asking in the background
    */
   commit(tx: ActiveTransaction): Promise<void> {
-    const mustWait = hasPrepareHooks(tx) || isOpening(tx) || tx.serializable !== undefined
+    const mustWait = this.#hasPrepareHooks(tx) || isOpening(tx) || tx.serializable !== undefined
     return mustWait ? this.#commitWhenReady(tx) : this.#commitNow(tx)
   }
 
   async #commitWhenReady(tx: ActiveTransaction): Promise<void> {
-    if (hasPrepareHooks(tx)) await this.#runPrepareHooks(tx)
+    if (this.#hasPrepareHooks(tx)) await this.#runPrepareHooks(tx)
     // If a branch fails to open, the transaction aborts. Wait for the others anyway, so that none opens after the transaction's end.
     if (isOpening(tx)) await tx.unlessAborted(Promise.allSettled(tx.enlisted.map(({ opening }) => opening)))
     if (tx.serializable !== undefined) {
@@ -88,6 +88,12 @@ export class Committer {
       await tx.unlessAborted(Promise.all(tx.serializable.ready(tx.txid, databasesIn(tx.branches))))
     }
     await this.#commitNow(tx)
+  }
+
+  /** An application whose only database decides prepares nothing, and leaves no row that would explain a recorded txid. */
+  #hasPrepareHooks({ branches, prepareHooks }: ActiveTransaction): boolean {
+    const { decider } = this.#parts
+    return branches.length > 1 && prepareHooks.length > 0 && ('commit' in decider || decider.needsClaims)
   }
 
   #commitNow(tx: ActiveTransaction): Promise<void> {
@@ -330,10 +336,6 @@ export class Committer {
   #decisionWaitMs(tx: ActiveTransaction): number {
     return Math.ceil(Math.max(tx.remainingMs, this.#parts.decisionTimeoutMs))
   }
-}
-
-function hasPrepareHooks({ branches, prepareHooks }: ActiveTransaction): boolean {
-  return branches.length > 1 && prepareHooks.length > 0
 }
 
 function isOpening({ enlisted }: ActiveTransaction): boolean {

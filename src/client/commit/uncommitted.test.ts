@@ -24,9 +24,15 @@ test.each<[string, Reply, readonly string[]]>([
     ['hotels'],
   ],
 ])('uncommitted are %s', async (_, reply, expected) => {
-  expect(await uncommittedBy(reply, ours, databases)).toEqual(expected)
+  expect(await uncommittedBy(reply, ours, databases, [])).toEqual(expected)
+})
+
+test('a forgotten transaction may belong to another log, so the listed databases are searched', async () => {
+  expect(await uncommittedBy({ kind: 'outcome', outcome: { kind: 'forgotten' } }, ours, [], databases)).toEqual([
+    'hotels',
+  ])
 })
 
 test('without a leader nothing is assumed', async () => {
-  await expect(uncommittedBy(refusal('NOT_LEADER'), ours, [])).rejects.toMatchObject({ retryable: true })
+  await expect(uncommittedBy(refusal('NOT_LEADER'), ours, [], [])).rejects.toMatchObject({ retryable: true })
 })

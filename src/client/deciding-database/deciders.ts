@@ -1,5 +1,5 @@
 import { type ClusterId, deferred, type Txid, waitAtMost } from '../../base/index.ts'
-import type { AnyResource, DecisionRow } from '../../databases/sql/index.ts'
+import { type AnyResource, type DecisionRow, DecisionTablesError } from '../../databases/sql/index.ts'
 import { tenantOf } from '../tenants/tenant.ts'
 import { DECIDING_CLUSTER, namedClusterOf } from './clusters.ts'
 import { Decider, type DeciderParts } from './decider.ts'
@@ -55,12 +55,12 @@ export class Deciders {
 
   /** Undefined if no database of this process has that cluster, or if any in a list may have it. */
   decisionsOf(cluster: ClusterId): Decisions | undefined {
-    return cluster === DECIDING_CLUSTER ? this.only?.single : this.#named(cluster)?.named
+    return cluster === DECIDING_CLUSTER ? this.only?.single : this.#named.get(cluster)?.named
   }
 
   inquirerOf(cluster: ClusterId): Inquirer {
     const decisions = this.decisionsOf(cluster)
-    const database = (cluster === DECIDING_CLUSTER ? this.only : this.#named(cluster))?.database
+    const database = (cluster === DECIDING_CLUSTER ? this.only : this.#named.get(cluster))?.database
     if (decisions !== undefined && database !== undefined)
       return { name: database.name, sessionsMax: database.sessionsMax, inquire: (txid) => decisions.inquire(txid) }
     if (cluster !== DECIDING_CLUSTER) return { name: cluster, inquire: async () => 'foreign' }
@@ -99,13 +99,22 @@ export class Deciders {
     return undefined
   }
 
-  #named(cluster: ClusterId): Decider | undefined {
+  /** Whether another log has decided a committed transaction without a row. It may then have branches outside of `resources`. */
+  async isForeign(txid: Txid): Promise<boolean> {
+    const logs = [...this.all.map(({ single }) => single), ...Array.from(this.#named.values(), ({ named }) => named)]
+    const answers = logs.map((log) =>
+      log.isUnclaimed(txid).catch((error) => error instanceof DecisionTablesError || Promise.reject(error)),
+    )
+    return (await Promise.all(answers)).every(Boolean)
+  }
+
+  get #named(): ReadonlyMap<ClusterId, Decider> {
     this.#byCluster ??= new Map(
       this.#parts.settings.resources
         .filter(({ decisionStore }) => decisionStore !== undefined)
         .map((each) => [namedClusterOf(each.name), this.of(each) ?? new Decider(each, this.#parts)]),
     )
-    return this.#byCluster.get(cluster)
+    return this.#byCluster
   }
 
   #onServerOf(resource: AnyResource<unknown>): Decider | undefined {

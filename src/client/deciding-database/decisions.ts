@@ -116,6 +116,14 @@ export class Decisions {
     })
   }
 
+  /** Whether a transaction without a row was certainly decided elsewhere: it has no claim here, and the clean-up has not reached it. */
+  isUnclaimed(txid: Txid): Promise<boolean> {
+    return this.#store.transact(async (tables) => {
+      const state = await tables.state()
+      return txidTimeMs(txid) >= state.watermarkMs && (await this.#obstacle(tables, txid, state)) === 'foreign'
+    })
+  }
+
   read(txid: Txid): Promise<DecisionRow | undefined> {
     return this.#store.transact((tables) => tables.read(txid))
   }

@@ -13,8 +13,8 @@ export interface OtherBranches {
 }
 
 const NEEDS_WAIT_FOR =
-  "the coordinators can't tell whether a message's transaction has committed everywhere, because another log decided it " +
-  "or release 0.3.0 took part. List the other databases of your transactions in the outbox's option waitFor, or set it to [] if there are none"
+  "Concordat can't tell whether a message's transaction has committed everywhere, because another log or database decided it " +
+  "or an older release took part. List the other databases of your transactions in the outbox's option waitFor, or set it to [] if there are none"
 
 /** @param waitFor see `OutboxOptions.waitFor` */
 export function otherBranches(
@@ -34,7 +34,7 @@ export function otherBranches(
     return []
   }
   return {
-    of: (txid) => async () => concordat.uncommitted(parseTxid(txid), waitFor ?? [], needsWaitFor),
+    of: (txid) => async () => concordat.uncommitted(parseTxid(txid), waitFor ?? [], waitFor ? undefined : needsWaitFor),
     ofLegacy: () => (waitFor?.length ? preparedNow(concordat, waitFor) : unlisted),
   }
 }
