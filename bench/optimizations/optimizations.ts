@@ -189,12 +189,6 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     ],
   },
   {
-    id: 'statement-cache',
-    title: 'Caching the analysis of SQL',
-    scenario: { ...SINGLE, title: 'queries with 30 columns', mode: 'orm' },
-    edits: [edit('src/databases/sql/text/statement-effects.ts', 'text.length > CACHED_CHARACTERS_MAX', 'true')],
-  },
-  {
     id: 'engine-cache',
     title: 'Caching storage engines',
     scenario: MARIADB,

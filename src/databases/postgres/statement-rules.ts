@@ -23,7 +23,7 @@ const BINDING = new RegExp(
   'i',
 )
 
-function rulesWith(syntax: Syntax, eager: EagerTables = new Map()): StatementRules {
+export function postgresRules(syntax: Syntax, eager: EagerTables = new Map()): StatementRules {
   return {
     syntax,
     refused: REFUSED,
@@ -42,13 +42,7 @@ function rulesWith(syntax: Syntax, eager: EagerTables = new Map()): StatementRul
   }
 }
 
-export const POSTGRES_STATEMENTS: StatementRules = rulesWith(POSTGRES_SYNTAX)
-const WITH_ESCAPES = rulesWith({ kind: 'postgres', hasBackslashEscapes: true })
-
-export function postgresRules(syntax: Syntax, eager?: EagerTables): StatementRules {
-  if (eager !== undefined && eager.size > 0) return rulesWith(syntax, eager)
-  return syntax.hasBackslashEscapes ? WITH_ESCAPES : POSTGRES_STATEMENTS
-}
+export const POSTGRES_STATEMENTS: StatementRules = postgresRules(POSTGRES_SYNTAX)
 
 /** A transaction may have changed the meaning of backslashes, with `standard_conforming_strings`. */
 export function mayHideEnd(text: string): boolean {

@@ -6,7 +6,13 @@ import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError }
 import { sayRetryable } from './retryable.ts'
 import type { Syntax } from './text/split-statements.ts'
 import { LEADING } from './text/sql-text.ts'
-import { effectsOf, type StatementEffects, type StatementRules, statementsIn } from './text/statement-effects.ts'
+import {
+  effectsOf,
+  endingIn,
+  type StatementEffects,
+  type StatementRules,
+  statementsIn,
+} from './text/statement-effects.ts'
 import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-state.ts'
 
 /**
@@ -103,7 +109,7 @@ export class BranchWork {
 
   /** The keyword of the first statement that would end the transaction. */
   endingIn(text: string): string | undefined {
-    return effectsOf(text, this.#rules, this.#syntax).ending
+    return endingIn(text, this.#rules, this.#syntax)
   }
 
   /**

@@ -1,8 +1,7 @@
-import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../../../base/index.ts'
 import type { StatementRules, Syntax } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
-import { type EagerTables, readEagerTables } from '../eager-tables.ts'
+import { readEagerTables } from '../eager-tables.ts'
 import { orderedRules } from '../ordering/ordered-branch.ts'
 import { postgresRules } from '../statement-rules.ts'
 
@@ -15,8 +14,8 @@ export class BranchRules {
   plain: StatementRules
   /** For the level `globally serializable`. */
   ordered: StatementRules
+  hasEagerServer = false
   readonly #clock: Clock
-  #eager: EagerTables | 'noServer' = 'noServer'
   #freshUntilMs = 0
 
   constructor(hasBackslashEscapes: boolean, clock: Clock) {
@@ -24,10 +23,6 @@ export class BranchRules {
     this.plain = postgresRules(this.syntax)
     this.ordered = orderedRules(this.plain)
     this.#clock = clock
-  }
-
-  get hasEagerServer(): boolean {
-    return this.#eager !== 'noServer'
   }
 
   get isStale(): boolean {
@@ -39,9 +34,8 @@ export class BranchRules {
     const untilMs = this.#clock.monotonicMs() + FRESH_MS
     const eager = await readEagerTables(run)
     this.#freshUntilMs = untilMs
-    // New rules would begin with an empty cache of statements.
-    if (eager === undefined || isDeepStrictEqual(eager, this.#eager)) return
-    this.#eager = eager
+    if (eager === undefined) return
+    this.hasEagerServer = eager !== 'noServer'
     this.plain = postgresRules(this.syntax, eager === 'noServer' ? undefined : eager)
     this.ordered = orderedRules(this.plain)
   }

@@ -1,8 +1,7 @@
-import { RecentMap } from '../../../base/index.ts'
 import { type Syntax, splitStatements } from './split-statements.ts'
 import { BLANK, markStarts, START } from './sql-text.ts'
 
-/** How to classify the statements of one kind of database. Branches share the object, because results are cached under it. */
+/** How to classify the statements of one kind of database. */
 export interface StatementRules {
   /** Without it, only the first statement of a string is checked. */
   readonly syntax?: Syntax
@@ -32,8 +31,6 @@ export interface StatementEffects {
   /** The keyword of the first statement that would end the transaction. */
   readonly ending: string | undefined
   readonly remoteCall: string | undefined
-  /** How the SQL was read. Sessions of one database can differ in this. */
-  readonly hasBackslashEscapes: boolean | undefined
 }
 
 /**
@@ -57,21 +54,6 @@ const CHANGES = new RegExp(
   'i',
 )
 
-const CACHED_STATEMENTS_MAX = 256
-const CACHED_CHARACTERS_MAX = 16_000
-
-/** An ORM repeats a few long statements, and each pattern reads all of their text. */
-const caches = new WeakMap<StatementRules, RecentMap<string, StatementEffects>>()
-
-export function effectsOf(text: string, rules: StatementRules, syntax: Syntax | undefined): StatementEffects {
-  if (text.length > CACHED_CHARACTERS_MAX) return classify(text, rules, syntax)
-  const known = caches.get(rules)?.get(text)
-  if (known !== undefined && known.hasBackslashEscapes === syntax?.hasBackslashEscapes) return known
-  const effects = classify(text, rules, syntax)
-  caches.set(rules, (caches.get(rules) ?? new RecentMap(CACHED_STATEMENTS_MAX)).set(text, effects))
-  return effects
-}
-
 export function statementsIn(text: string, syntax: Syntax | undefined): readonly string[] {
   return syntax === undefined ? [text] : splitStatements(text, syntax)
 }
@@ -86,18 +68,17 @@ export function changesSession(text: string, changing?: RegExp): boolean {
   return CHANGES.test(marked) || changing?.test(marked) === true
 }
 
-function classify(text: string, rules: StatementRules, syntax: Syntax | undefined): StatementEffects {
+export function effectsOf(text: string, rules: StatementRules, syntax: Syntax | undefined): StatementEffects {
   return {
     affectsOthers: rules.binding?.test(text) === true,
     changesSession: changesSession(text, rules.changing),
     changesSyntax: rules.changesSyntax?.test(text) === true,
     ending: endingIn(text, rules, syntax),
     remoteCall: rules.remoteCallIn?.(text),
-    hasBackslashEscapes: syntax?.hasBackslashEscapes,
   }
 }
 
-function endingIn(text: string, rules: StatementRules, syntax: Syntax | undefined): string | undefined {
+export function endingIn(text: string, rules: StatementRules, syntax: Syntax | undefined): string | undefined {
   for (const statement of statementsIn(text, syntax)) {
     const match = rules.refused.exec(statement)
     if (match !== null) return match[1]?.toUpperCase() ?? 'this statement'
