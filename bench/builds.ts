@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { Mode } from './builds-load.ts'
 import { compareBuilds } from './lib/compare-builds.ts'
-import { describeMachine, watchStealTime } from './lib/machine.ts'
+import { describeActivity, describeMachine, watchStealTime } from './lib/machine.ts'
 import { writeSection } from './lib/page.ts'
 import { count, interval, progress, table } from './lib/report.ts'
 import { inRun, type Run } from './lib/run.ts'
@@ -101,6 +101,7 @@ async function compareWithout(run: Run): Promise<string> {
   return table(['Optimization', 'Throughput without it', 'Measured with'], rows)
 }
 
+const activity = values.write ? await describeActivity() : ''
 const directory = mkdtempSync(join(tmpdir(), 'concordat-builds-'))
 const unused = {
   transactions: 0,
@@ -123,5 +124,10 @@ await inRun({ ...unused, directory, seconds: Number(values.seconds) }, async (ru
     .filter((word) => word !== '--write')
     .join(' ')}`
   if (values.write)
-    writeSection('optimizations', command, `${brief}${stealTime()}, ${new Date().toISOString().slice(0, 10)}`, result)
+    writeSection(
+      'optimizations',
+      command,
+      `${brief}, ${activity}${stealTime()}, ${new Date().toISOString().slice(0, 10)}`,
+      result,
+    )
 })

@@ -14,7 +14,7 @@ import { benchFirstTransaction } from './first-transaction.ts'
 import { benchIdle } from './idle.ts'
 import { benchInDoubt } from './in-doubt.ts'
 import { benchKeyValue } from './key-value.ts'
-import { describeMachine, watchStealTime } from './lib/machine.ts'
+import { describeActivity, describeMachine, watchStealTime } from './lib/machine.ts'
 import { recordedArguments, writeSection } from './lib/page.ts'
 import type { Report } from './lib/report.ts'
 import { CannotRunError, inRun, type Run } from './lib/run.ts'
@@ -183,6 +183,7 @@ function requestsOfPage({ values, positionals }: Request): readonly Request[] {
 }
 
 async function measure(name: string, request: Request): Promise<void> {
+  const activity = request.values.write ? await describeActivity() : ''
   const directory = mkdtempSync(join(tmpdir(), 'concordat-bench-'))
   // Also on Ctrl-C.
   const clean = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
@@ -194,7 +195,7 @@ async function measure(name: string, request: Request): Promise<void> {
     all[name] = { machine: full + stolen, command, date, ...figures }
     if (!request.values.json)
       console.log(`\n## ${name}\n\nMachine: ${full}${stolen}. Date: ${date}. Command: \`${command}\`.\n\n${text}`)
-    if (request.values.write) writeSection(name, command, `${brief}${stolen}, ${date}`, summary)
+    if (request.values.write) writeSection(name, command, `${brief}, ${activity}${stolen}, ${date}`, summary)
   } catch (error) {
     if (!(error instanceof CannotRunError)) throw error
     console.error(`bench: ${error.message}`)
