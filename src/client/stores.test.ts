@@ -52,9 +52,9 @@ function coordinate(): void {
   coordinators.onCommit = async ({ txid, branches }, decide) => {
     const { branch } = branches.find(({ kind }) => kind === 'kv')!
     const key = branchKey(coordinators.cluster, txid, branch)
-    const { vote } = await holder.vote(key)
-    if (vote === 'abort')
-      return coordinators.decide(txid, { kind: 'aborted', reason: 'votedAbort', participant: 'stock' })
+    const { vote, evidence } = await holder.vote(key)
+    const reason = evidence === 'retryable' ? 'unreachable' : 'votedAbort'
+    if (vote === 'abort') return coordinators.decide(txid, { kind: 'aborted', reason, participant: 'stock' })
     const reply = decide()
     if (vote === 'commit') void holder.decide(key, 'commit')
     return reply
@@ -118,6 +118,23 @@ test('why a branch voted abort comes out as the cause, with its own word on anot
   expect(error).toMatchObject({ reason: 'votedAbort', participant: 'stock', retryable: false })
   expect(error.cause).toMatchObject({ code: 'KV_CONSTRAINT', message: expect.stringContaining('n/1 would hold -1') })
   expect(flights.branches[0]?.log).toEqual(['prepare', 'abort'])
+})
+
+test('a store that lost its branch has voted abort, but one that was not asked is only unreachable', async () => {
+  const flights = new MemoryResource('flights')
+  const attempt = (isLost: boolean) =>
+    concordat.transaction(async (tx) => {
+      await tx.enlist(flights)
+      await (await tx.enlist(stock)).put('a', 1)
+      if (isLost) branches.abort(tx.txid, 'its time is over')
+    })
+  coordinate()
+  const lost = await failure(attempt(true))
+  expect(lost).toMatchObject({ reason: 'votedAbort', retryable: true, cause: { code: 'KV_BRANCH_LOST' } })
+  coordinators.onCommit = ({ txid }) =>
+    coordinators.decide(txid, { kind: 'aborted', reason: 'unreachable', participant: 'stock' })
+  const unasked = await failure(attempt(false))
+  expect([unasked.reason, unasked.retryable, unasked.cause]).toEqual(['unreachable', true, undefined])
 })
 
 test('an error of a statement makes the transaction abort, even when the callback catches it', async () => {

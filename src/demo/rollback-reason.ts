@@ -10,7 +10,7 @@ const BY_REASON: Readonly<Record<TransactionAbortReason, string>> = {
   deadline: TOO_LATE,
   requested: 'the application asked for it',
   presumed: 'a company asked for the outcome before the commit request arrived',
-  unreachable: 'a company could not be reached for its vote',
+  unreachable: 'a company was unavailable for its vote',
   cancelled: 'the application cancelled the booking',
   refused: 'the coordinators refused the commit request',
   unavailable: NO_COORDINATOR,

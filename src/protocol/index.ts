@@ -59,6 +59,7 @@ export { tenantsName } from './tenants-name.ts'
 export type {
   AbortReason,
   BranchRecord,
+  CastVote,
   Claim,
   Decision,
   Knowledge,
@@ -67,4 +68,4 @@ export type {
   TransactionView,
   Vote,
 } from './transaction.ts'
-export { databaseOf, withoutWitnessMark, withWitnessMark } from './transaction.ts'
+export { databaseOf, RETRYABLE, voteToAbort, withoutWitnessMark, withWitnessMark } from './transaction.ts'

@@ -7,6 +7,22 @@ import { resourceOfJoined } from './joined-name.ts'
 /** What a participant promises. `readOnly`: it wrote nothing and takes no part in phase two. */
 export type Vote = 'commit' | 'abort' | 'readOnly'
 
+/** A vote, with the evidence by which the participant's database can later prove the outcome. */
+export interface CastVote {
+  readonly vote: Vote
+  readonly evidence?: string | undefined
+}
+
+/**
+ * The evidence of a vote to abort if a new attempt may succeed. Coordinators before 0.5 ignore the evidence of such a
+ * vote, so it needs no version of the protocol.
+ */
+export const RETRYABLE = 'retryable'
+
+export function voteToAbort(isRetryable: boolean): CastVote {
+  return isRetryable ? { vote: 'abort', evidence: RETRYABLE } : { vote: 'abort' }
+}
+
 /**
  * Where a branch is: `local` in a database session of the application's process, `service` in another process, `kv` in
  * the built-in store.
@@ -49,7 +65,7 @@ export type AbortReason =
    * A participant or an operator asked for the outcome of a transaction that no coordinator knew (presumed abort, P5).
    */
   | 'presumed'
-  /** A participant could not be reached for its vote. */
+  /** A participant could not be reached for its vote, or a transient failure kept it from preparing. */
   | 'unreachable'
 
 /** A decision as the caller receives it. */

@@ -114,7 +114,7 @@ test('P1: a service that dies before the vote takes its work along, and the tran
       await service.kill()
     }),
   )
-  expect(error).toMatchObject({ code: 'TXN_ABORTED', participant: 'accounts' })
+  expect(error).toMatchObject({ code: 'TXN_ABORTED', participant: 'accounts', retryable: true })
   await nothingHeld()
   expect(await accounts.get('account/ada')).toBe(10)
 })

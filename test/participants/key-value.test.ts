@@ -173,7 +173,7 @@ test('a branch of before a restart does not go on as an empty one: its next call
   expect([await accountsStore.get('account/ada'), await stockStore.get('stock/pears')]).toEqual([10, undefined])
 })
 
-test('PREPARE for a branch that a restart ended is a vote to abort, at once', async () => {
+test('PREPARE for a branch that a restart ended is a retryable vote to abort, at once', async () => {
   const port = fleet.port()
   const clusterId = await port.clusterId({ timeoutMs: 60_000 })
   const txid = newTxid()
@@ -185,7 +185,7 @@ test('PREPARE for a branch that a restart ended is a vote to abort, at once', as
     evidence: undefined,
   } as const
   const reply = await port.commit({ clusterId, txid, timeoutMs: NEVER_MS, branches: [branch] })
-  expect(reply).toMatchObject({ outcome: { kind: 'aborted', reason: 'votedAbort', participant: 'accounts' } })
+  expect(reply).toMatchObject({ outcome: { kind: 'aborted', reason: 'unreachable', participant: 'accounts' } })
 })
 
 test('an application is killed mid-branch: its locks are freed before its deadline, and nothing of it is left', async () => {

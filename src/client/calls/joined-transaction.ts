@@ -1,6 +1,6 @@
 import { type BranchId, makeGid, type Timer, type Txid } from '../../base/index.ts'
-import { type AnyResource, calledWithin, detached } from '../../databases/sql/index.ts'
-import type { BranchRecord, CoordinatorClient, Decision, Vote } from '../../protocol/index.ts'
+import { type AnyResource, calledWithin, detached, isRetryable } from '../../databases/sql/index.ts'
+import type { BranchRecord, CastVote, CoordinatorClient, Decision } from '../../protocol/index.ts'
 import {
   type CallReport,
   type CallTicket,
@@ -9,6 +9,7 @@ import {
   formatEscapes,
   REPORT_HEADER,
   type ReportedBranch,
+  voteToAbort,
 } from '../../protocol/index.ts'
 import { ActiveTransaction } from '../active-transaction.ts'
 import { Ambient } from '../ambient.ts'
@@ -68,7 +69,7 @@ export class JoinedTransaction {
   readonly #tx: ActiveTransaction
   readonly #ambient: Ambient
   readonly #parts: JoinedParts
-  readonly #votes = new Map<BranchId, Promise<Vote>>()
+  readonly #votes = new Map<BranchId, Promise<CastVote>>()
   readonly #decisions = new Map<BranchId, Decision>()
   #decidedMs = Number.POSITIVE_INFINITY
   #state: JoinedState = { kind: 'working' }
@@ -191,19 +192,14 @@ export class JoinedTransaction {
   }
 
   /** Prepares a branch and returns its vote. A repeated PREPARE gets the same vote. */
-  vote(branch: BranchId): Promise<Vote> {
+  vote(branch: BranchId): Promise<CastVote> {
     const known = this.#votes.get(branch)
     if (known !== undefined) return known
     const found = this.#find(branch)
     const canPrepare = this.phase === 'joined' && found?.phase === 'open'
-    const vote = canPrepare ? this.#prepare(found) : Promise.resolve('abort' as const)
+    const vote = canPrepare ? this.#prepare(found) : Promise.resolve(this.#voteToAbort(this.phase === 'joined'))
     this.#votes.set(branch, vote)
     return vote
-  }
-
-  /** The evidence that PREPARE returned, to find out the outcome later. */
-  evidence(branch: BranchId): string | undefined {
-    return this.#find(branch)?.record.evidence
   }
 
   /** Whether a branch waits for PREPARE or for the decision, so this process must ask the coordinators about it. */
@@ -328,10 +324,10 @@ export class JoinedTransaction {
     return { branch, kind: 'service', participant: this.#parts.resource(participant)?.participant ?? '' }
   }
 
-  async #prepare(branch: DatabaseBranch): Promise<Vote> {
+  async #prepare(branch: DatabaseBranch): Promise<CastVote> {
     if (branch.isBusy) {
       this.#rollBack()
-      return 'abort'
+      return voteToAbort(false)
     }
     const result = await branch.prepare()
     const { name } = branch.resource
@@ -343,7 +339,13 @@ export class JoinedTransaction {
     }
     if (branch.phase === 'ended')
       this.#hooks?.ended([branch.branchId], result.kind === 'readOnly' ? 'readOnly' : 'rolledBack')
-    return result.kind === 'unknown' ? 'abort' : result.kind
+    if (result.kind === 'abort' || result.kind === 'unknown') return this.#voteToAbort(isRetryable(result.cause))
+    return { vote: result.kind, evidence: branch.record.evidence }
+  }
+
+  /** A new attempt would repeat work that has escaped. */
+  #voteToAbort(isTransient: boolean): CastVote {
+    return voteToAbort(isTransient && escapesOf(this.#tx).length === 0)
   }
 
   /** Rolls back all branches that are not prepared. */

@@ -73,7 +73,8 @@ export function decidedAbort(
 ): TransactionAbortedError {
   const by = participant === undefined ? '' : ` because of "${participant}"`
   const why = cause === undefined ? '' : `: ${cause.message}`
-  const what = `the coordinators aborted it${by} (${reason})${why}`
+  const how = reason === 'unreachable' ? 'unreachable, or a transient failure while it prepared' : reason
+  const what = `the coordinators aborted it${by} (${how})${why}`
   const retryable = cause?.retryable ?? !PERMANENT.has(reason)
   return new TransactionAbortedError(what, { txid, reason, participant, retryable, cause })
 }

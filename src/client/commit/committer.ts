@@ -137,8 +137,9 @@ export class Committer {
     const outcome = await tracing.step('decide', txid, undefined, (span) =>
       this.#requestDecision(tx, coordinators, undecided, waitMs, contextOf(span)),
     )
+    const failure = outcome.kind === 'aborted' ? await this.#explain(tx, outcome) : undefined
     await this.#finish(tx, outcome.kind === 'committed' ? 'commit' : 'abort')
-    if (outcome.kind === 'aborted') throw await this.#explain(tx, outcome)
+    if (failure !== undefined) throw failure
   }
 
   /** The other databases prepare, and the deciding branch inserts the commit row. **Its COMMIT commits the transaction.** */
@@ -326,11 +327,15 @@ export class Committer {
     return new OutcomeUnknownError(all.txid, what, { cause })
   }
 
-  /** Makes the error for an abort. A key-value store's vote has no reason, so the client asks the store for it. */
+  /**
+   * Makes the error for an abort. A key-value store's vote has no cause, so the client asks the store for it. It must do so
+   * before the rollback, which the store would name as the cause.
+   */
   async #explain({ txid, branches }: ActiveTransaction, outcome: Outcome & { kind: 'aborted' }): Promise<Error> {
     const aborter = branches.find(({ record }) => record.participant === outcome.participant)
-    const canExplain = outcome.reason === 'votedAbort' && aborter instanceof StoreBranch
-    return decidedAbort(txid, outcome, canExplain ? await aborter.explain() : undefined)
+    const mayHaveVoted = outcome.reason === 'votedAbort' || outcome.reason === 'unreachable'
+    const cause = mayHaveVoted && aborter instanceof StoreBranch ? await aborter.explain() : undefined
+    return decidedAbort(txid, cause === undefined ? outcome : { ...outcome, reason: 'votedAbort' }, cause)
   }
 
   #decisionWaitMs(tx: ActiveTransaction): number {

@@ -6,7 +6,7 @@ import type {
   PreparedBranches,
   SettleResult,
 } from '../../databases/sql/index.ts'
-import type { Decision, Vote } from '../../protocol/index.ts'
+import type { CastVote, Decision } from '../../protocol/index.ts'
 
 /**
  * A participant's answer to a decision. `endedOtherwise`: the branch had already ended against it, or in an unknown way
@@ -29,11 +29,7 @@ export interface RemoteParticipant {
    *
    * @param limitMs how long the coordinator waits for the vote
    */
-  vote(
-    branch: BranchIdentity,
-    limitMs: number,
-    trace?: TraceContext,
-  ): Promise<{ readonly vote: Vote; readonly evidence?: string | undefined }>
+  vote(branch: BranchIdentity, limitMs: number, trace?: TraceContext): Promise<CastVote>
   /** Phase two. Repeats are harmless. */
   decide(branch: BranchIdentity, decision: Decision, trace?: TraceContext): Promise<PhaseTwoResult>
   /**

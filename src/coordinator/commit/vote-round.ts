@@ -1,5 +1,5 @@
 import { type BranchId, type Clock, hit, type Prng, resendDelayMs, type Timer, type Txid } from '../../base/index.ts'
-import type { AbortReason, BranchRecord, Vote } from '../../protocol/index.ts'
+import { type AbortReason, type BranchRecord, RETRYABLE, type Vote } from '../../protocol/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
 
@@ -75,7 +75,8 @@ export class VoteRound {
   #count(record: BranchRecord, vote: Vote, evidence: string | undefined): void {
     const { branch } = record
     if (vote === 'abort') {
-      this.abort('votedAbort', record.participant)
+      // Every release can read `unreachable` in the log, and retries after it.
+      this.abort(evidence === RETRYABLE ? 'unreachable' : 'votedAbort', record.participant)
       return
     }
     this.#missing.delete(branch)

@@ -71,8 +71,7 @@ function remoteService(name: string, service: HttpService): RemoteParticipant {
   }
   return {
     name,
-    vote: ({ txid, branch }, limitMs, trace) =>
-      service.prepare(txid, branch, limitMs, trace).then((vote) => ({ vote }), unavailable),
+    vote: ({ txid, branch }, limitMs, trace) => service.prepare(txid, branch, limitMs, trace).catch(unavailable),
     decide: ({ txid, branch }, decision, trace) => service.decide(txid, branch, decision, trace).catch(unavailable),
     inDoubt: () => service.inDoubt().catch(unavailable),
     isVote: (gid, proof) => service.isVote(gid, proof),

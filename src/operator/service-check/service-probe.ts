@@ -52,7 +52,7 @@ export class ServiceProbe {
 
   /** Returns the vote, or undefined if the service does not know the branch. @throws Error for an invalid answer */
   async prepare(txid: Txid): Promise<'commit' | 'abort' | 'readOnly' | undefined> {
-    return unlessUnknown(this.#service.prepare(txid, BRANCH, LEFT_MS))
+    return unlessUnknown(this.#service.prepare(txid, BRANCH, LEFT_MS).then(({ vote }) => vote))
   }
 
   /**

@@ -1,5 +1,5 @@
 import type { FailpointName } from '../../base/index.ts'
-import type { Decision, Vote } from '../../protocol/index.ts'
+import type { CastVote, Decision, Vote } from '../../protocol/index.ts'
 import type { HeldBranch } from '../../protocol/wire/index.ts'
 import type { BranchKey } from './branch-key.ts'
 
@@ -13,12 +13,6 @@ export const VOTE_OF = {
   aborted: 'abort',
   unknown: 'abort',
 } as const satisfies Record<BranchEnd, Vote>
-
-/** A vote, with the evidence by which the participant's database can later prove the outcome. */
-export interface CastVote {
-  readonly vote: Vote
-  readonly evidence?: string | undefined
-}
 
 /** An open branch. Its values may change. */
 export interface OpenBranchState {

@@ -1,8 +1,8 @@
 import { type Clock, hit, type Logger, type TraceContext, toError, waitAtMost } from '../../base/index.ts'
 import { type TracedStep, traceStep } from '../../client/index.ts'
-import type { Decision } from '../../protocol/index.ts'
+import type { CastVote, Decision } from '../../protocol/index.ts'
 import type { BranchKey } from './branch-key.ts'
-import { type BranchEnd, type CastVote, type LocalParticipant, VOTE_OF } from './local-participant.ts'
+import { type BranchEnd, type LocalParticipant, VOTE_OF } from './local-participant.ts'
 import type { EndpointOptions } from './options.ts'
 import { type OnResult, SingleFlight } from './single-flight.ts'
 

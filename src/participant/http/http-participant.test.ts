@@ -222,6 +222,18 @@ describe.each(Object.keys(FRAMEWORKS))('behind %s', (name) => {
     expect(await mail.vote(ticketOf(newTxid()))).toEqual({})
   })
 
+  test.each([
+    [new Error('no more paper'), undefined],
+    [Object.assign(new Error('deadlock detected'), { code: '40P01' }), true],
+    [Object.assign(new Error('the printer is busy'), { retryable: true }), true],
+  ])('after %s, the vote to abort has retryable: %s, also when it is repeated', async (error, retryable) => {
+    onPrepare = () => Promise.reject(error)
+    const txid = newTxid()
+    await mail.work(ticketOf(txid), () => {})
+    for (const { body } of [await caller.prepare(txid), await caller.prepare(txid)])
+      expect([body.vote, body.retryable]).toEqual(['abort', retryable])
+  })
+
   test('an unsigned or unreadable request is refused, and nothing is done', async () => {
     const txid = newTxid()
     await mail.work(ticketOf(txid), () => {})

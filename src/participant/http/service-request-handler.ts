@@ -21,10 +21,15 @@ import {
   type ServiceOperation,
   voteProof,
 } from '../../protocol/http/index.ts'
-import type { Decision, Vote } from '../../protocol/index.ts'
-import { type BranchTicket, formatVote, VOTE_HEADER } from '../../protocol/index.ts'
+import {
+  type BranchTicket,
+  type CastVote,
+  type Decision,
+  formatVote,
+  RETRYABLE,
+  VOTE_HEADER,
+} from '../../protocol/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import type { CastVote } from '../endpoint/local-participant.ts'
 import { ENDPOINT_DEFAULTS } from '../endpoint/options.ts'
 import { type DecisionAnswer, ParticipantEndpoint } from '../endpoint/participant-endpoint.ts'
 import type { OnResult } from '../endpoint/single-flight.ts'
@@ -71,7 +76,7 @@ export class ServiceRequestHandler {
     const open = manager.table.open(key.gid)
     if (this.#isRefusing || open === undefined || manager.isShared) return {}
     open.isEarly ||= !open.isAsked
-    const isPromised = (await this.#vote(key, timeoutMs)) === 'commit'
+    const isPromised = (await this.#vote(key, timeoutMs))?.vote === 'commit'
     return isPromised ? { [VOTE_HEADER]: formatVote(key.gid, voteProof(credentials, name, key.gid)) } : {}
   }
 
@@ -143,15 +148,13 @@ export class ServiceRequestHandler {
     }
     const open = manager.table.open(key.gid)
     if (open !== undefined) open.isEarly = false
-    const vote = await this.#vote(key, timeoutMs, trace)
-    return vote === undefined ? stillWorking('the vote') : okResponse({ ...key, vote })
+    const cast = await this.#vote(key, timeoutMs, trace)
+    if (cast === undefined) return stillWorking('the vote')
+    return okResponse({ ...key, vote: cast.vote, ...(cast.evidence === RETRYABLE && { retryable: true }) })
   }
 
-  async #vote(key: BranchKey, timeoutMs: number, trace?: TraceContext): Promise<Vote | undefined> {
-    const cast = await this.#replyOf<CastVote>(key, (asker, reply) =>
-      this.#endpoint.prepare(key, timeoutMs, asker, reply, trace),
-    )
-    return cast?.vote
+  #vote(key: BranchKey, timeoutMs: number, trace?: TraceContext): Promise<CastVote | undefined> {
+    return this.#replyOf<CastVote>(key, (asker, reply) => this.#endpoint.prepare(key, timeoutMs, asker, reply, trace))
   }
 
   async #decide(key: BranchKey, decision: Decision, trace?: TraceContext): Promise<ServiceResponse> {

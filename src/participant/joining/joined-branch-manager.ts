@@ -1,13 +1,7 @@
 import type { JoinedTransaction } from '../../client/index.ts'
-import type { Decision } from '../../protocol/index.ts'
+import { type CastVote, type Decision, voteToAbort } from '../../protocol/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import type {
-  BranchEnd,
-  CastVote,
-  LocalParticipant,
-  OpenBranchState,
-  SendPoints,
-} from '../endpoint/local-participant.ts'
+import type { BranchEnd, LocalParticipant, OpenBranchState, SendPoints } from '../endpoint/local-participant.ts'
 import type { JoinedCalls } from './joined-calls.ts'
 
 type WorkingBranch = JoinedTransaction['branches'][number]
@@ -28,9 +22,8 @@ export class JoinedBranchManager implements LocalParticipant {
   }
 
   async vote({ txid, branch }: BranchKey): Promise<CastVote> {
-    const joined = this.#calls.find(txid, branch)
-    if (joined === undefined) return { vote: 'abort' }
-    return { vote: await joined.vote(branch), evidence: joined.evidence(branch) }
+    // A call that is missing here was rolled back before PREPARE, for example at its deadline.
+    return this.#calls.find(txid, branch)?.vote(branch) ?? voteToAbort(true)
   }
 
   /**

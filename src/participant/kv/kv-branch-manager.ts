@@ -1,15 +1,9 @@
 import type { Clock, Logger, Txid } from '../../base/index.ts'
 import { type KvBranchRegistry, type KvEngine, type KvStatus, refusalOfVote } from '../../databases/kv/index.ts'
-import type { Decision } from '../../protocol/index.ts'
+import { type CastVote, type Decision, voteToAbort } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import type {
-  BranchEnd,
-  CastVote,
-  LocalParticipant,
-  OpenBranchState,
-  SendPoints,
-} from '../endpoint/local-participant.ts'
+import type { BranchEnd, LocalParticipant, OpenBranchState, SendPoints } from '../endpoint/local-participant.ts'
 
 export interface KvBranchManagerParts {
   readonly kv: KvEngine
@@ -49,7 +43,7 @@ export class KvBranchManager implements LocalParticipant {
         { txid, branch, held },
         'PREPARE names another branch than the one that is open here; a transaction has only one branch per participant, so this one votes abort',
       )
-      return { vote: 'abort' }
+      return voteToAbort(false)
     }
     branches.refuseUnawaited(txid)
     const vote = await kv.prepare(txid)
@@ -57,6 +51,8 @@ export class KvBranchManager implements LocalParticipant {
     if (vote.kind === 'abort') {
       branches.recordReason(txid, refusalOfVote(vote))
       logger.info({ txid, branch, reason: vote.reason }, 'a branch voted abort')
+      // The first reason counts, as in the store's answer to `explain`.
+      return voteToAbort(branches.reasonOf(txid)?.retryable === true)
     }
     if (vote.kind === 'commit' && kv.evidence(txid) === 'none') this.#markInDoubt(key, clock.monotonicMs())
     return { vote: vote.kind }

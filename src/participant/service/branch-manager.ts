@@ -1,14 +1,8 @@
 import { type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../base/index.ts'
-import type { BranchTicket, Decision, Vote } from '../../protocol/index.ts'
+import type { BranchTicket, CastVote, Decision, Vote } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
-import {
-  type BranchEnd,
-  type CastVote,
-  type LocalParticipant,
-  type SendPoints,
-  VOTE_OF,
-} from '../endpoint/local-participant.ts'
+import { type BranchEnd, type LocalParticipant, type SendPoints, VOTE_OF } from '../endpoint/local-participant.ts'
 import { BranchRecovery } from './branch-recovery.ts'
 import { BranchTable, OpenBranch } from './branch-table.ts'
 import { branchOver, participantBusy, wrongTicket } from './errors.ts'
@@ -118,7 +112,7 @@ export class BranchManager implements LocalParticipant {
     open.isAsked = true
     const worked = open.drain()
     const vote = open.vote ?? (await open.run(() => worked.then(() => this.#prepare(open, limitMs))))
-    return vote === undefined ? undefined : { vote }
+    return vote === undefined ? undefined : { vote, evidence: open.evidence }
   }
 
   async decide(key: BranchKey, decision: Decision, isForgotten: boolean): Promise<BranchEnd | 'lost' | undefined> {
@@ -218,6 +212,7 @@ export class BranchManager implements LocalParticipant {
     open.sinceMs = this.clock.monotonicMs()
     if (verdict?.end !== undefined) this.table.end(key.gid, verdict.end)
     if (isWanted()) open.vote = verdict?.vote
+    open.evidence ??= verdict?.evidence
     return open.vote
   }
 

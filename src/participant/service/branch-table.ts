@@ -14,6 +14,8 @@ export class OpenBranch implements OpenBranchState {
   dueMs = 0
   /** Durable in state `voted`, and never changes. */
   vote: Vote | undefined
+  /** Sent with the vote, but not stored. */
+  evidence: string | undefined
   /** The coordinators' decision; carried out once work and `prepare` have ended. */
   decision: Decision | undefined
   /** Its work failed, so it can only abort. */

@@ -1,5 +1,6 @@
 import { type Clock, type Logger, Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
-import type { Decision, Vote } from '../../protocol/index.ts'
+import { isRetryable } from '../../databases/sql/index.ts'
+import { type CastVote, type Decision, type Vote, voteToAbort } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/local-participant.ts'
 import type { ServiceHandlers } from './handlers.ts'
@@ -50,16 +51,21 @@ export class HandlerCalls {
     limitMs: number,
     isAbortOnly: boolean,
     isWanted: () => boolean,
-  ): Promise<RecordedVote | undefined> {
+  ): Promise<(RecordedVote & CastVote) | undefined> {
     const { clock, journal, logger } = this.#parts
     const endMs = clock.monotonicMs() + limitMs
-    const ask = async (sql: unknown): Promise<Vote> =>
-      isAbortOnly ? 'abort' : await this.#voting.inside(() => this.#askVote(key, sql))
+    let cast: CastVote | undefined
+    const ask = async (sql: unknown): Promise<Vote> => {
+      cast = isAbortOnly ? voteToAbort(false) : await this.#voting.inside(() => this.#askVote(key, sql))
+      return cast.vote
+    }
     for (let attempt = 0; ; attempt++) {
       const leftMs = endMs - clock.monotonicMs()
       if (leftMs <= 0 || this.#isStopped || !isWanted()) return undefined
       try {
-        return await this.#voting.around(() => journal.vote(key, leftMs, ask, isWanted))
+        const recorded = await this.#voting.around(() => journal.vote(key, leftMs, ask, isWanted))
+        // Another instance may have recorded a different vote.
+        return recorded?.vote === 'abort' ? { ...recorded, evidence: cast?.evidence } : recorded
       } catch (thrown) {
         if (thrown instanceof JournalOverError) throw thrown
         logger.warn({ gid: key.gid, err: toError(thrown) }, 'a vote could not be written to the journal; trying again')
@@ -83,21 +89,22 @@ export class HandlerCalls {
     }
   }
 
-  async #askVote(key: BranchKey, sql: unknown): Promise<Vote> {
+  async #askVote(key: BranchKey, sql: unknown): Promise<CastVote> {
     const { handlers, logger } = this.#parts
     try {
       const answer: unknown = await handlers.prepare(key, sql)
-      if (answer === undefined) return 'commit'
-      if (answer === 'readOnly') return 'readOnly'
+      if (answer === undefined) return { vote: 'commit' }
+      if (answer === 'readOnly') return { vote: 'readOnly' }
       // Anything else votes abort, because `return false` must not count as a vote to commit.
       logger.error(
         { gid: key.gid, answer },
         'prepare returned an invalid value, so the branch votes abort; return nothing or "readOnly"',
       )
+      return voteToAbort(false)
     } catch (thrown) {
       logger.info({ gid: key.gid, err: toError(thrown) }, 'prepare threw an error, so the branch votes abort')
+      return voteToAbort(isRetryable(thrown))
     }
-    return 'abort'
   }
 
   async #try(key: BranchKey, decision: Decision, isForgotten: boolean): Promise<BranchEnd | 'lost' | undefined> {

@@ -76,6 +76,12 @@ export const voteAnswer = z
       .describe(
         'commit: a durable promise that the branch can be committed whatever happens; abort: it cannot commit, so the transaction aborts; readOnly: it changed nothing and gets no decision.',
       ),
+    // Earlier releases ignored this field, whatever its value.
+    retryable: z
+      .boolean()
+      .optional()
+      .catch(undefined)
+      .describe('With abort: true if the cause is transient, so that a new attempt of the transaction may succeed.'),
   })
   .meta({ description: 'The vote. A repeated PREPARE gets the same vote, even after a crash.' })
 

@@ -23,7 +23,7 @@ import {
   type ServiceCredentials,
   voteAnswer,
 } from '../../../protocol/http/index.ts'
-import type { Decision, Vote } from '../../../protocol/index.ts'
+import { type CastVote, type Decision, voteToAbort } from '../../../protocol/index.ts'
 import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from './http-caller.ts'
 
 /** The service's answer to a decision. */
@@ -63,13 +63,14 @@ export class HttpService {
   }
 
   /** Sends PREPARE. @throws Error if the answer is not a vote */
-  async prepare(txid: Txid, branch: BranchId, timeoutMs: number, trace?: TraceContext): Promise<Vote> {
+  async prepare(txid: Txid, branch: BranchId, timeoutMs: number, trace?: TraceContext): Promise<CastVote> {
     const request = { ...this.#request(txid, branch), timeoutMs: Math.ceil(timeoutMs) } satisfies PrepareRequest
     const answer = await this.#post(SERVICE_PATHS.prepare, request, trace)
     const parsed = voteAnswer.safeParse(answer.body)
     if (answer.status !== 200 || !parsed.success) throw new Error(`it answered ${answer.status} without a vote`)
     expectSame(request, parsed.data)
-    return parsed.data.vote
+    const { vote, retryable } = parsed.data
+    return vote === 'abort' ? voteToAbort(retryable === true) : { vote }
   }
 
   /** Sends the decision. @throws Error if the service does not acknowledge it */

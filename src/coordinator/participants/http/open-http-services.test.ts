@@ -197,6 +197,17 @@ test('a service that never answers PREPARE rightly aborts at the deadline, and h
   expect(service.asked.at(-1)?.path).toBe('/v1/abort')
 })
 
+test.each([
+  ['abort', true, { kind: 'aborted', reason: 'unreachable' }],
+  ['abort', false, { kind: 'aborted', reason: 'votedAbort' }],
+  ['abort', 'yes', { kind: 'aborted', reason: 'votedAbort' }],
+  ['commit', true, { kind: 'committed' }],
+])('the vote %s with retryable: %s gives %o', async (vote, retryable, outcome) => {
+  await startCoordinator()
+  service.script.push((response, asked) => send(response, { ...rightBody(asked), vote, retryable }))
+  expect(await commit()).toMatchObject({ outcome })
+})
+
 test('"committed" does not acknowledge an abort, nor "aborted" a commit', async () => {
   await startCoordinator()
   const swapped: Answerer = (response, asked) => send(response, { ...rightBody(asked), outcome: 'aborted' })

@@ -10,7 +10,7 @@ const REASONS: Readonly<Record<AbortReason, string>> = {
   deadline: 'did not vote in time',
   requested: 'the application asked for it',
   presumed: 'no commit came in time, so the coordinators presumed that the application had failed',
-  unreachable: 'could not be reached: the coordinators do not know it under this name',
+  unreachable: 'had a transient failure, or the coordinators do not know it under this name',
 }
 
 /** For a commit, 2xx always means committed, so a client that checks only the status is never wrong. */

@@ -13,7 +13,7 @@ const CONSTRAINTS = new Set([
 
 /**
  * Classifies an error as permanent or transient. A refusal is a permanent failure: `Refused`, a constraint violation in
- * a database or a key-value store, or a service's vote to abort.
+ * a database or a key-value store, or a service's vote to abort that is not retryable.
  *
  * @returns the reason for the refusal; undefined if the error is transient
  */

@@ -6,7 +6,7 @@ const CAUSES: Readonly<Record<TransactionCause['reason'], readonly [string, (who
   deadline: ['Deadline passed', (who) => `${who} did not vote in time.`],
   requested: ['Aborted by the application', () => 'The application requested the abort.'],
   presumed: ['Presumed abort', () => 'Its application did not commit it in time.'],
-  unreachable: ['Unreachable', (who) => `${who} could not be reached.`],
+  unreachable: ['Unavailable', (who) => `${who} could not be reached, or had a transient failure.`],
   vote: ['Waiting for a vote', (who) => `It waited longest for the vote of ${who}.`],
   decision: ['Writing the decision', () => 'It waited longest for the log.'],
   acknowledgement: ['Waiting for an acknowledgement', (who) => `It waited longest for ${who} to commit.`],

@@ -1,0 +1,134 @@
+// @module-tag slow
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { Concordat, service, type Transaction } from '../../src/client/index.ts'
+import { outside } from '../../src/exports/concordat.ts'
+import type { Joining } from '../../src/participant/joining/index.ts'
+import { participant } from '../../src/participant/service/index.ts'
+import { postgresJournal } from '../../src/participant/sql-journal/index.ts'
+import { refusalMessageOf } from '../../src/workflows/saga/execution/refusal.ts'
+import { failure } from '../support/fixtures.support.ts'
+import { until } from '../support/waiting.support.ts'
+import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
+
+/** SQLSTATEs: a serialization failure, a deadlock, a lock timeout, a full disk, a violated constraint and a trigger's exception. */
+const FAILURES = [
+  ['40001', true],
+  ['40P01', true],
+  ['55P03', true],
+  ['53100', true],
+  ['23505', false],
+  ['P0001', false],
+] as const
+
+let places: Places
+let fleet: LoneCoordinator
+let concordat: Concordat
+
+beforeAll(async () => {
+  places = await Places.start()
+  fleet = await LoneCoordinator.start(places)
+  await places.stockPool.query(`
+    create function fail(state text) returns void language plpgsql as $$ begin raise 'failed' using errcode = state; end $$;
+    create function fail_late() returns trigger language plpgsql as $$ begin perform fail(new.state); return null; end $$;
+    create table late_failures (state text);
+    create constraint trigger late after insert on late_failures deferrable initially deferred
+      for each row execute function fail_late()`)
+})
+afterAll(async () => {
+  await fleet.stop()
+  await places.close()
+})
+
+beforeEach(async () => {
+  await places.clear()
+  concordat = new Concordat({ coordinators: fleet.addresses, strict: true, closeTimeoutMs: 500 })
+  onTestFinished(() => concordat.close())
+})
+
+function note(what: string): Promise<unknown> {
+  return places.stock.query('insert into entries values ($1)', [what])
+}
+
+function call<T>(tx: Transaction, joins: Joining, handler: () => Promise<T>): Promise<T> {
+  return tx.call(async ({ ticket, report }) => {
+    const result = await joins.run(ticket, handler)
+    report(result.report)
+    if (!result.ok) throw result.error
+    return result.value
+  })
+}
+
+async function expectAbort(work: Promise<unknown>, retryable: boolean): Promise<void> {
+  const error = await failure(work)
+  expect(error).toMatchObject({ code: 'TXN_ABORTED', reason: retryable ? 'unreachable' : 'votedAbort', retryable })
+  // A saga compensates after a refusal, and otherwise repeats its step.
+  expect(refusalMessageOf(error) === undefined).toBe(retryable)
+  await places.quiet()
+  expect(await places.entries()).toEqual([])
+}
+
+describe('a service that joins', () => {
+  test.each(FAILURES)('PREPARE fails with %s: the abort is retryable: %s', async (state, retryable) => {
+    const joins = await joiningOf(fleet, { resources: [places.stock], strict: true })
+    const work = concordat.transaction(async (tx) => {
+      await note('caller')
+      await call(tx, joins, () => places.stock.query('insert into late_failures values ($1)', [state]))
+    })
+    await expectAbort(work, retryable)
+  })
+
+  test('attempts repeats a transaction whose service lost its session before PREPARE', async () => {
+    const joins = await joiningOf(fleet, { resources: [places.stock], strict: true })
+    let attempts = 0
+    await concordat.transaction({ attempts: 2 }, async (tx) => {
+      attempts += 1
+      await note(`caller ${attempts}`)
+      const { rows } = await call(tx, joins, async () => {
+        await note(`service ${attempts}`)
+        return places.stock.query('select pg_backend_pid() as pid')
+      })
+      if (attempts === 1)
+        await outside(() => places.stock.query('select pg_terminate_backend($1, 10000)', [rows[0].pid]))
+    })
+    await places.quiet()
+    expect(await places.entries()).toEqual(['caller 2', 'service 2'])
+  })
+
+  test('the abort is retryable if the service has rolled the call back at its own time limit', async () => {
+    const joins = await joiningOf(fleet, { resources: [places.stock], strict: true, timeoutMaxMs: 2_000 })
+    const work = concordat.transaction({ timeoutMs: 120_000 }, async (tx) => {
+      await note('caller')
+      await call(tx, joins, () => note('service'))
+      await until('the call is rolled back', () => joins.openCount === 0)
+    })
+    await expectAbort(work, true)
+  })
+})
+
+describe.each(['a directory', 'a database'])('a service with its own handlers, and a journal in %s', (place) => {
+  test.each(FAILURES)('prepare throws %s: the abort is retryable: %s', async (state, retryable) => {
+    const directory = mkdtempSync(join(tmpdir(), 'cdt-votes-'))
+    onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+    const name = `payments-${place.slice(2)}-${state.toLowerCase()}`
+    const payments = await participant({
+      name,
+      coordinators: fleet.addresses,
+      cluster: fleet.cluster,
+      journal: place === 'a directory' ? directory : postgresJournal(places.stockPool, { create: true }),
+      prepare: async (_: unknown, sql = places.stockPool) => void (await sql.query('select fail($1)', [state])),
+      commit: () => {},
+      abort: () => {},
+    } as never)
+    onTestFinished(() => payments.close())
+    await until('the leader knows it', () => fleet.server.status().participants?.some((each) => each.name === name))
+    const work = concordat.transaction(async (tx) => {
+      await note('caller')
+      const ticket = (await tx.enlist(service(name))).headers()['concordat-tx']!
+      await outside(() => payments.work(ticket, () => {}))
+    })
+    await expectAbort(work, retryable)
+  })
+})
