@@ -7,7 +7,7 @@ import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
 import { participant } from '../../src/participant/service/index.ts'
-import { postgresJournal } from '../../src/participant/sql-journal/index.ts'
+import { mysqlJournal, postgresJournal } from '../../src/participant/sql-journal/index.ts'
 import { refusalMessageOf } from '../../src/workflows/saga/execution/refusal.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -106,29 +106,82 @@ describe('a service that joins', () => {
     })
     await expectAbort(work, true)
   })
+
+  test('P10: the abort is not retryable if that rollback has revealed an escape', { tags: ['mariadb'] }, async () => {
+    await places.mailPool!.query('create table audit (id int) engine=myisam')
+    await places.mailPool!.query('create table audited (id int) engine=innodb')
+    await places.mailPool!.query(
+      'create trigger audits after insert on audited for each row insert into audit values (1)',
+    )
+    const joins = await joiningOf(fleet, { resources: [places.mail], strict: true, timeoutMaxMs: 2_000 })
+    const work = concordat.transaction({ timeoutMs: 120_000, attempts: 2 }, async (tx) => {
+      await note('caller')
+      await call(tx, joins, () => places.mail.query('insert into audited values (1)'))
+      await until('the call is rolled back', () => joins.openCount === 0)
+    })
+    await expectAbort(work, false)
+    expect((await places.mailPool!.query('select id from audit'))[0]).toHaveLength(1)
+  })
 })
 
-describe.each(['a directory', 'a database'])('a service with its own handlers, and a journal in %s', (place) => {
-  test.each(FAILURES)('prepare throws %s: the abort is retryable: %s', async (state, retryable) => {
-    const directory = mkdtempSync(join(tmpdir(), 'cdt-votes-'))
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
-    const name = `payments-${place.slice(2)}-${state.toLowerCase()}`
+describe('a service with its own handlers', () => {
+  type Sql = { query(sql: string, values?: unknown[]): Promise<unknown> }
+  let services = 0
+
+  function directory(): string {
+    const path = mkdtempSync(join(tmpdir(), 'cdt-votes-'))
+    onTestFinished(() => rmSync(path, { recursive: true, force: true }))
+    return path
+  }
+
+  async function transactionWith(journal: unknown, prepare: (sql: Sql) => Promise<unknown>): Promise<void> {
+    const name = `payments-${services++}`
     const payments = await participant({
       name,
       coordinators: fleet.addresses,
       cluster: fleet.cluster,
-      journal: place === 'a directory' ? directory : postgresJournal(places.stockPool, { create: true }),
-      prepare: async (_: unknown, sql = places.stockPool) => void (await sql.query('select fail($1)', [state])),
+      journal,
+      prepare: async (_: unknown, sql: Sql = places.stockPool) => void (await prepare(sql)),
       commit: () => {},
       abort: () => {},
     } as never)
     onTestFinished(() => payments.close())
     await until('the leader knows it', () => fleet.server.status().participants?.some((each) => each.name === name))
-    const work = concordat.transaction(async (tx) => {
+    await concordat.transaction(async (tx) => {
       await note('caller')
       const ticket = (await tx.enlist(service(name))).headers()['concordat-tx']!
       await outside(() => payments.work(ticket, () => {}))
     })
-    await expectAbort(work, retryable)
+  }
+
+  describe.each([
+    ['a directory', directory],
+    ['a database', () => postgresJournal(places.stockPool, { create: true })],
+  ])('and a journal in %s', (_, journal) => {
+    test.each(FAILURES)('prepare throws %s: the abort is retryable: %s', async (state, retryable) => {
+      const work = transactionWith(journal(), (sql) => sql.query('select fail($1)', [state]))
+      await expectAbort(work, retryable)
+    })
+  })
+
+  test.each([{ retryable: false }, { code: 'TXN_OUTCOME_UNKNOWN' }])(
+    'an error with %o is not retryable, although its cause is transient',
+    async (fields) => {
+      const cause = Object.assign(new Error('connection reset'), { code: 'ECONNRESET' })
+      const error = Object.assign(new Error('declined', { cause }), fields)
+      await expectAbort(
+        transactionWith(directory(), () => Promise.reject(error)),
+        false,
+      )
+    },
+  )
+
+  test('P10: the abort is not retryable if prepare has escaped', { tags: ['mariadb'] }, async () => {
+    await places.mailPool!.query('create procedure commits() begin commit; end')
+    const work = transactionWith(mysqlJournal(places.mailPool!, { create: true }), async (sql) => {
+      await sql.query('call commits()').catch(() => {})
+      throw Object.assign(new Error('try again'), { retryable: true })
+    })
+    await expectAbort(work, false)
   })
 })

@@ -16,7 +16,7 @@ import { Ambient } from '../ambient.ts'
 import { databasesIn, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
 import type { WorkingBranch } from '../branches/session-branch.ts'
-import { escapesOf, logEscape } from '../commit/escapes.ts'
+import { escapesOf, logEscape, revealingRollbacks } from '../commit/escapes.ts'
 import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
@@ -122,6 +122,10 @@ export class JoinedTransaction {
     return this.phase === 'failed' || this.#tx.isDying
   }
 
+  get hasEscaped(): boolean {
+    return escapesOf(this.#tx).length > 0
+  }
+
   /** The branches in which statements may run, for the detection of deadlocks. */
   working(): Generator<WorkingBranch> {
     return this.#tx.working()
@@ -197,7 +201,7 @@ export class JoinedTransaction {
     if (known !== undefined) return known
     const found = this.#find(branch)
     const canPrepare = this.phase === 'joined' && found?.phase === 'open'
-    const vote = canPrepare ? this.#prepare(found) : Promise.resolve(this.#voteToAbort(this.phase === 'joined'))
+    const vote = canPrepare ? this.#prepare(found) : this.#voteToAbort(this.phase === 'joined')
     this.#votes.set(branch, vote)
     return vote
   }
@@ -289,7 +293,7 @@ export class JoinedTransaction {
     if (hooks === undefined) return
     const { ticket, work, home } = this.#parts
     const branches = this.branches.map(({ branchId }) => branchId)
-    const hasEscaped = (): boolean => escapesOf(this.#tx).length > 0
+    const hasEscaped = (): boolean => this.hasEscaped
     this.#hooks = new JoinedHooks({ hooks, ticket, work, branches, coordinators: home?.coordinators, hasEscaped })
   }
 
@@ -343,9 +347,10 @@ export class JoinedTransaction {
     return { vote: result.kind, evidence: branch.record.evidence }
   }
 
-  /** A new attempt would repeat work that has escaped. */
-  #voteToAbort(isTransient: boolean): CastVote {
-    return voteToAbort(isTransient && escapesOf(this.#tx).length === 0)
+  /** A new attempt would repeat work that has escaped, which a running rollback may still reveal. */
+  async #voteToAbort(isTransient: boolean): Promise<CastVote> {
+    await Promise.allSettled(revealingRollbacks(this.#tx))
+    return voteToAbort(isTransient && !this.hasEscaped)
   }
 
   /** Rolls back all branches that are not prepared. */

@@ -23,7 +23,7 @@ export class JoinedBranchManager implements LocalParticipant {
 
   async vote({ txid, branch }: BranchKey): Promise<CastVote> {
     // A call that is missing here was rolled back before PREPARE, for example at its deadline.
-    return this.#calls.find(txid, branch)?.vote(branch) ?? voteToAbort(true)
+    return this.#calls.find(txid, branch)?.vote(branch) ?? voteToAbort(!this.#calls.hasEscaped(txid))
   }
 
   /**

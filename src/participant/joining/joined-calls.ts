@@ -1,7 +1,9 @@
-import type { BranchId, Clock, Txid } from '../../base/index.ts'
+import { type BranchId, type Clock, RecentMap, type Txid } from '../../base/index.ts'
 import { type JoinedHome, type JoinedResource, JoinedTransaction, type JoinedWork } from '../../client/index.ts'
 import type { CallTicket } from '../../protocol/index.ts'
 import { JOINING_DEFAULTS } from './options.ts'
+
+const ESCAPES_MAX = 10_000
 
 /**
  * The open calls that this process joined. In memory only: if the process dies, the databases roll back what was not
@@ -14,6 +16,7 @@ export class JoinedCalls {
   readonly #home: JoinedHome | undefined
   readonly #calls = new Set<JoinedTransaction>()
   readonly #byBranch = new Map<string, JoinedTransaction>()
+  readonly #escaped = new RecentMap<Txid, true>(ESCAPES_MAX)
 
   constructor(work: JoinedWork, resources: ReadonlyMap<string, JoinedResource>, isStrict = false, home?: JoinedHome) {
     this.#home = home
@@ -57,12 +60,18 @@ export class JoinedCalls {
     return this.#byBranch.get(keyOf(txid, branch))
   }
 
+  /** Whether work has escaped from a call of this transaction that has been removed. */
+  hasEscaped(txid: Txid): boolean {
+    return this.#escaped.has(txid)
+  }
+
   values(): Iterable<JoinedTransaction> {
     return this.#calls
   }
 
   #forget(joined: JoinedTransaction): void {
     joined.dispose()
+    if (joined.hasEscaped) this.#escaped.set(joined.txid, true)
     this.#calls.delete(joined)
     for (const number of joined.ticket.numbers)
       if (this.find(joined.txid, number) === joined) this.#byBranch.delete(keyOf(joined.txid, number))

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
-import { isRetryable } from '../../databases/sql/index.ts'
+import { mayRunAgain } from '../../client/index.ts'
 import { type CastVote, type Decision, type Vote, voteToAbort } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/local-participant.ts'
@@ -64,8 +64,8 @@ export class HandlerCalls {
       if (leftMs <= 0 || this.#isStopped || !isWanted()) return undefined
       try {
         const recorded = await this.#voting.around(() => journal.vote(key, leftMs, ask, isWanted))
-        // Another instance may have recorded a different vote.
-        return recorded?.vote === 'abort' ? { ...recorded, evidence: cast?.evidence } : recorded
+        // Another instance may have recorded a different vote, and a new attempt would repeat work that has escaped.
+        return recorded?.vote === 'abort' && !recorded.hasEscaped ? { ...recorded, evidence: cast?.evidence } : recorded
       } catch (thrown) {
         if (thrown instanceof JournalOverError) throw thrown
         logger.warn({ gid: key.gid, err: toError(thrown) }, 'a vote could not be written to the journal; trying again')
@@ -103,7 +103,7 @@ export class HandlerCalls {
       return voteToAbort(false)
     } catch (thrown) {
       logger.info({ gid: key.gid, err: toError(thrown) }, 'prepare threw an error, so the branch votes abort')
-      return voteToAbort(isRetryable(thrown))
+      return voteToAbort(mayRunAgain(thrown))
     }
   }
 

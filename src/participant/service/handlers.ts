@@ -13,7 +13,7 @@ export interface ServiceHandlers<Sql = undefined> {
   /**
    * Makes the pending changes durable, so that they can commit whatever happens. Returning is a vote to commit, which
    * is a binding promise. Throw to vote abort, also if nothing is stored under `branch.gid`, because then the call
-   * failed before. The abort is retryable if the error is transient, or has `retryable: true`.
+   * failed before. The abort is retryable if the error is transient; its property `retryable` overrides that.
    * Return `readOnly` if there is nothing to change; then neither `commit` nor `abort` follows.
    */
   // biome-ignore lint/suspicious/noConfusingVoidType: a handler that returns nothing is the usual one

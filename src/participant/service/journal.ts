@@ -22,6 +22,8 @@ export interface JournalEntry extends Pick<BranchKey, 'txid' | 'branch'> {
 export interface RecordedVote {
   readonly vote: Vote
   readonly end?: BranchEnd | undefined
+  /** Work of `ask` may have committed, although the vote is to abort. */
+  readonly hasEscaped?: boolean
 }
 
 /** How long a branch's work may take, and how long the branch waits for PREPARE, in ms. */

@@ -1,5 +1,6 @@
 import { type Gid, makeGid, parseGid, type Timer, toError, txidTimeMs } from '../../base/index.ts'
 import type { LocalDatabase, LocalEnd, LocalTransaction } from '../../databases/local/index.ts'
+import { escapeIn } from '../../databases/sql/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import { type BranchEnd, VOTE_OF } from '../endpoint/local-participant.ts'
@@ -116,7 +117,8 @@ export class SqlJournal<Sql> implements Journal<Sql> {
         { gid: key.gid, err: toError(thrown) },
         'prepare failed and was rolled back, so the branch votes abort',
       )
-      return this.#refuse(key, limitMs)
+      const recorded = await this.#refuse(key, limitMs)
+      return escapeIn(thrown) === undefined ? recorded : { ...recorded, hasEscaped: true }
     }
   }
 
