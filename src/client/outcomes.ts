@@ -29,6 +29,8 @@ export type Failure =
   | { readonly kind: 'aborted' }
   /** P10: part of its work may be committed, whatever the decision. */
   | { readonly kind: 'escaped' }
+  /** As `undecided`, and an abort would leave a part of a service's work. */
+  | { readonly kind: 'escapesOnAbort' }
   /** The request for its decision got no answer. It commits only with a record. */
   | { readonly kind: 'undecided' }
   /** Its only participant did not answer to COMMIT, and only that participant can tell. */
@@ -74,6 +76,7 @@ export class Outcomes {
   /** In the order of precedence: an escape may be noticed after the abort. Each kind has its own limit, so that aborts displace no others. */
   readonly #failures: Record<Failure['kind'], Map<Txid, Failure>> = {
     escaped: new RecentMap(10_000),
+    escapesOnAbort: new RecentMap(1_000),
     onePhase: new RecentMap(1_000),
     undecided: new RecentMap(1_000),
     aborted: new RecentMap(10_000),
@@ -122,6 +125,10 @@ export class Outcomes {
         return 'aborted'
       case 'escaped':
         return 'unknown'
+      case 'escapesOnAbort': {
+        const outcome = await this.#inquire(txid, options, true)
+        return outcome === 'aborted' ? 'unknown' : outcome
+      }
       case 'onePhase': {
         const evidence = await failure.evidence()
         return evidence === 'none' ? 'unknown' : evidence

@@ -217,8 +217,11 @@ export class TransactionRunner {
       const rollbacks = revealingRollbacks(tx)
       if (rollbacks.length > 0) await pause(clock, tx.remainingMs, signal, Promise.allSettled(rollbacks))
       if (tx.explaining !== undefined) await tx.explaining
+      if (isRolledBack(tx, error)) {
+        tx.calls?.escapes.rollBack()
+        outcomes.remember(tx.txid, { kind: 'aborted' })
+      }
       const failure = escapes.errorOf(tx, error)
-      if (isRolledBack(tx, error)) outcomes.remember(tx.txid, { kind: 'aborted' })
       markRetryable(failure, tx.branches)
       throw failure
     }

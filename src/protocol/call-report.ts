@@ -55,17 +55,28 @@ export function parseCallReport(text: string): CallReport | undefined {
 }
 
 /** A branch whose work may be committed whatever the decision. */
-interface ReportedEscape {
+export interface ReportedEscape {
   readonly gid: Gid
-  readonly resource: string | undefined
+  readonly resource: string
+  /** The branch can still commit as a whole, but a rollback would leave a part of its work. */
+  readonly isOnAbort: boolean
 }
 
+/** Precedes the gid of an escape with `isOnAbort`. */
+const ON_ABORT = 'onAbort.'
+
+/** `gid=resource` for each escape, as in a URL's query. */
 export function formatEscapes(escapes: readonly ReportedEscape[]): string {
-  return String(new URLSearchParams(escapes.map(({ gid, resource = '' }): [string, string] => [gid, resource])))
+  const query = new URLSearchParams()
+  for (const { gid, resource, isOnAbort } of escapes) query.append(isOnAbort ? ON_ABORT + gid : gid, resource)
+  return String(query)
 }
 
 /** Returns the escapes that belong to `txid`. */
-export function parseEscapes(text: string, txid: Txid): readonly { readonly gid: Gid; readonly resource: string }[] {
-  const own = [...new URLSearchParams(text)].filter(([gid]) => parseGid(gid)?.txid === txid)
-  return own.slice(0, BRANCHES_MAX).map(([gid, resource]) => ({ gid: gid as Gid, resource }))
+export function parseEscapes(text: string, txid: Txid): readonly ReportedEscape[] {
+  const all = [...new URLSearchParams(text)].map(([key, resource]) => {
+    const isOnAbort = key.startsWith(ON_ABORT)
+    return { gid: (isOnAbort ? key.slice(ON_ABORT.length) : key) as Gid, resource, isOnAbort }
+  })
+  return all.filter(({ gid }) => parseGid(gid)?.txid === txid).slice(0, BRANCHES_MAX)
 }

@@ -8,7 +8,7 @@ export {
   proofOfVote,
   VOTE_HEADER,
 } from './branch-ticket.ts'
-export type { CallReport, ReportedBranch } from './call-report.ts'
+export type { CallReport, ReportedBranch, ReportedEscape } from './call-report.ts'
 export {
   ESCAPES_HEADER,
   formatCallReport,

@@ -34,12 +34,11 @@ export class Places {
     this.mailPool = mailUrl === undefined ? undefined : mysql2.createPool({ uri: mailUrl, connectionLimit: 20 })
   }
 
-  static async start(): Promise<Places> {
+  static async start(
+    startMail = (servers: LocalServers) => (has('mariadb') ? servers.startMariadb() : undefined),
+  ): Promise<Places> {
     const servers = new LocalServers()
-    const [stock, mail] = await Promise.all([
-      servers.startPostgres(),
-      has('mariadb') ? servers.startMariadb() : undefined,
-    ])
+    const [stock, mail] = await Promise.all([servers.startPostgres(), startMail(servers)])
     const places = new Places(servers, stock.url(), mail?.url())
     await places.stockPool.query('create table entries (what text primary key)')
     await places.stockPool.query(

@@ -106,22 +106,6 @@ describe('a service that joins', () => {
     })
     await expectAbort(work, true)
   })
-
-  test('P10: the abort is not retryable if that rollback has revealed an escape', { tags: ['mariadb'] }, async () => {
-    await places.mailPool!.query('create table audit (id int) engine=myisam')
-    await places.mailPool!.query('create table audited (id int) engine=innodb')
-    await places.mailPool!.query(
-      'create trigger audits after insert on audited for each row insert into audit values (1)',
-    )
-    const joins = await joiningOf(fleet, { resources: [places.mail], strict: true, timeoutMaxMs: 2_000 })
-    const work = concordat.transaction({ timeoutMs: 120_000, attempts: 2 }, async (tx) => {
-      await note('caller')
-      await call(tx, joins, () => places.mail.query('insert into audited values (1)'))
-      await until('the call is rolled back', () => joins.openCount === 0)
-    })
-    await expectAbort(work, false)
-    expect((await places.mailPool!.query('select id from audit'))[0]).toHaveLength(1)
-  })
 })
 
 describe('a service with its own handlers', () => {

@@ -14,7 +14,7 @@ export interface JoinedHooksParts {
   readonly work: JoinedWork
   readonly branches: readonly BranchId[]
   readonly coordinators: Pick<CoordinatorClient, 'inquire'> | undefined
-  readonly hasEscaped: () => boolean
+  readonly hasEscaped: (isRolledBack: boolean) => boolean
 }
 
 /** After this many inquiries, which take some minutes, the outcome counts as unknown. */
@@ -78,7 +78,7 @@ export class JoinedHooks {
     if (this.#phase === 'over') return
     this.#phase = 'over'
     const { hooks, ticket, work, hasEscaped } = this.#parts
-    work.background.track(hooks.run(hasEscaped() ? 'unknown' : ending, ticket.txid, work.logger))
+    work.background.track(hooks.run(hasEscaped(ending === 'rolledBack') ? 'unknown' : ending, ticket.txid, work.logger))
   }
 }
 

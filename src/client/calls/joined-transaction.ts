@@ -1,4 +1,4 @@
-import { type BranchId, makeGid, type Timer, type Txid } from '../../base/index.ts'
+import { type BranchId, makeGid, type Timer, type Txid, toError } from '../../base/index.ts'
 import { type AnyResource, calledWithin, detached, isRetryable } from '../../databases/sql/index.ts'
 import type { BranchRecord, CastVote, CoordinatorClient, Decision } from '../../protocol/index.ts'
 import {
@@ -9,14 +9,15 @@ import {
   formatEscapes,
   REPORT_HEADER,
   type ReportedBranch,
+  type ReportedEscape,
   voteToAbort,
 } from '../../protocol/index.ts'
 import { ActiveTransaction } from '../active-transaction.ts'
 import { Ambient } from '../ambient.ts'
 import { databasesIn, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
-import type { WorkingBranch } from '../branches/session-branch.ts'
-import { escapesOf, logEscape, revealingRollbacks } from '../commit/escapes.ts'
+import type { SessionBranch, WorkingBranch } from '../branches/session-branch.ts'
+import { escapesOf, logEscape } from '../commit/escapes.ts'
 import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
@@ -58,6 +59,7 @@ const KEEP_MS = 60_000
  *    So a call whose report got lost, or that a proxy repeated, is never prepared and can't commit.
  * 2. An unprepared branch is rolled back when the handler fails, when the transaction was decided without the branch, and at the deadline. It
  *    gave no vote, so it promised nothing (P4).
+ * 3. The answer is the last thing that the caller learns from this process. So it names the escapes that a later rollback would cause (P10).
  */
 export class JoinedTransaction {
   /** Always true, because the caller may be waiting in another service. */
@@ -77,6 +79,9 @@ export class JoinedTransaction {
   /** Running rollbacks. */
   #rollbacks = 0
   #hooks: JoinedHooks | undefined
+  /** Resolves when the databases have shown the escapes that the answer must name. */
+  #revealing: Promise<unknown> = Promise.resolve()
+  readonly #escapesOnAbort: ReportedEscape[] = []
 
   constructor(parts: JoinedParts) {
     const { ticket, work, slackMs } = parts
@@ -126,6 +131,11 @@ export class JoinedTransaction {
     return escapesOf(this.#tx).length > 0
   }
 
+  /** Whether the answer must wait for a database, which may reveal an escape. Otherwise `seal` and `headers` suffice. */
+  get mayRevealEscape(): boolean {
+    return this.branches.some(mayRevealEscape)
+  }
+
   /** The branches in which statements may run, for the detection of deadlocks. */
   working(): Generator<WorkingBranch> {
     return this.#tx.working()
@@ -155,33 +165,44 @@ export class JoinedTransaction {
   /**
    * Refuses further work, because the handler has ended. Rolls its work back unless the handler succeeded, awaited every call, and got a
    * report from each service that it called.
-   *
-   * @returns the report for the answer
    */
-  seal(succeeded: boolean): string {
-    if (this.phase === 'working') {
-      const objection = succeeded ? (this.#objection() ?? this.#ensureBranchForHooks()) : undefined
-      this.#ambient.close()
-      this.#ambient.release()
-      this.#tx.end()
-      this.#tx.dispose()
-      this.#state = succeeded && objection === undefined ? { kind: 'joined' } : { kind: 'failed', objection }
-      this.#takeHooks()
-      const { txid, work } = { txid: this.txid, work: this.#parts.work }
-      if (objection !== undefined)
-        work.logger.warn({ txid, err: objection }, 'a joined call can not take part in its transaction')
-      for (const branch of this.branches) branch.onEscape((error) => logEscape(work.logger, txid, error))
-      // The pools then serve other callers.
-      if (this.#state.kind === 'failed') detached(() => this.#rollBack())
-      else for (const branch of this.#tx.branches.filter(hasSession)) branch.seal()
-    }
-    return formatCallReport(this.#report())
+  seal(succeeded: boolean): void {
+    if (this.phase !== 'working') return
+    const objection = succeeded ? (this.#objection() ?? this.#ensureBranchForHooks()) : undefined
+    this.#ambient.close()
+    this.#ambient.release()
+    this.#tx.end()
+    this.#tx.dispose()
+    this.#state = succeeded && objection === undefined ? { kind: 'joined' } : { kind: 'failed', objection }
+    this.#takeHooks()
+    const { txid, work } = { txid: this.txid, work: this.#parts.work }
+    if (objection !== undefined)
+      work.logger.warn({ txid, err: objection }, 'a joined call can not take part in its transaction')
+    for (const branch of this.branches) branch.onEscape((error) => logEscape(work.logger, txid, error))
+    // The pools then serve other callers.
+    if (this.#state.kind === 'failed') detached(() => this.#rollBack())
+    else detached(() => this.#sealBranches())
   }
 
-  /** As `seal`. @returns the headers for the answer */
-  answer(succeeded: boolean): ReadonlyMap<string, string> {
-    const headers = new Map([[REPORT_HEADER, this.seal(succeeded)]])
-    const escapes = escapesOf(this.#tx)
+  /** As `seal`. Never rejects. @returns the headers for the answer */
+  async answer(succeeded: boolean): Promise<ReadonlyMap<string, string>> {
+    this.seal(succeeded)
+    for (let awaited: unknown; awaited !== this.#revealing; await awaited) awaited = this.#revealing
+    return this.headers(succeeded)
+  }
+
+  /** As `answer`, for a framework that would respond to the error without a report. @throws `error`, unless work has escaped */
+  async answerThrown(error: unknown): Promise<ReadonlyMap<string, string>> {
+    const headers = await this.answer(false)
+    if (!headers.has(ESCAPES_HEADER)) throw error
+    this.#parts.work.logger.error({ txid: this.txid, err: toError(error) }, 'the handler of a joined call failed')
+    return headers
+  }
+
+  /** @param succeeded a framework may still turn the response of a sealed call into a failure */
+  headers(succeeded: boolean): ReadonlyMap<string, string> {
+    const headers = new Map([[REPORT_HEADER, formatCallReport(this.#report(succeeded))]])
+    const escapes = this.#escapes()
     return escapes.length === 0 ? headers : headers.set(ESCAPES_HEADER, formatEscapes(escapes))
   }
 
@@ -287,13 +308,22 @@ export class JoinedTransaction {
     return undefined
   }
 
+  #sealBranches(): void {
+    const ask = async ({ session, resource }: DatabaseBranch): Promise<void> => {
+      if (await session?.escapesOnAbort?.())
+        this.#escapesOnAbort.push({ gid: session!.gid, resource: resource.name, isOnAbort: true })
+    }
+    if (this.mayRevealEscape) this.#revealing = Promise.all(this.branches.map(ask))
+    for (const branch of this.#tx.branches.filter(hasSession)) branch.seal()
+  }
+
   #takeHooks(): void {
     if (this.phase === 'failed') this.#ambient.failedHooks = this.#tx.keepHooks()
     const hooks = this.#tx.takeHooks()
     if (hooks === undefined) return
     const { ticket, work, home } = this.#parts
     const branches = this.branches.map(({ branchId }) => branchId)
-    const hasEscaped = (): boolean => this.hasEscaped
+    const hasEscaped = (isRolledBack: boolean): boolean => (isRolledBack ? this.#escapes().length > 0 : this.hasEscaped)
     this.#hooks = new JoinedHooks({ hooks, ticket, work, branches, coordinators: home?.coordinators, hasEscaped })
   }
 
@@ -314,12 +344,18 @@ export class JoinedTransaction {
     return calls?.unreported() ?? this.#tx.objection
   }
 
-  #report(): CallReport {
+  /** All that a rollback of this call leaves, here and in the services that it called. */
+  #escapes(): readonly ReportedEscape[] {
+    const actual = escapesOf(this.#tx).map(({ gid, resource = '' }) => ({ gid, resource, isOnAbort: false }))
+    return [...this.#escapesOnAbort, ...(this.#tx.calls?.escapes.onAbort ?? []), ...actual]
+  }
+
+  #report(succeeded: boolean): CallReport {
     const { txid, ticket } = this
     const isFailed = this.phase === 'failed'
     // After a failed call, the report names only the branches that this process can't roll back itself.
     const branches = this.#tx.branches.filter((branch) => !isFailed || !hasSession(branch))
-    const state = isFailed ? 'failed' : 'joined'
+    const state = isFailed || !succeeded ? 'failed' : 'joined'
     return { txid, call: ticket.call, state, branches: branches.map(({ record }) => this.#reported(record)) }
   }
 
@@ -349,7 +385,7 @@ export class JoinedTransaction {
 
   /** A new attempt would repeat work that has escaped, which a running rollback may still reveal. */
   async #voteToAbort(isTransient: boolean): Promise<CastVote> {
-    await Promise.allSettled(revealingRollbacks(this.#tx))
+    await this.#revealing
     return voteToAbort(isTransient && !this.hasEscaped)
   }
 
@@ -358,9 +394,13 @@ export class JoinedTransaction {
     this.#rollbacks += 1
     const unprepared = this.branches.filter(({ phase }) => phase === 'open').map(({ branchId }) => branchId)
     // The coordinators send the abort to key-value stores that were reported. A store that has voted ignores this process.
-    const rollbacks = Promise.all(this.#tx.branches.filter(hasSession).map((branch) => branch.rollBackUnprepared()))
+    const branches = this.#tx.branches.filter(hasSession)
+    const rollbacks = branches.map((branch) => branch.rollBackUnprepared())
+    const revealing = rollbacks.filter((_, index) => mayRevealEscape(branches[index]!))
+    this.#revealing = Promise.allSettled([this.#revealing, ...revealing])
+    this.#tx.calls?.escapes.rollBack()
     this.#parts.work.background.track(
-      rollbacks.finally(() => {
+      Promise.all(rollbacks).finally(() => {
         this.#rollbacks -= 1
         this.#hooks?.ended(unprepared, 'rolledBack')
       }),
@@ -370,6 +410,10 @@ export class JoinedTransaction {
   #find(branch: BranchId): DatabaseBranch | undefined {
     return this.branches.find(({ branchId }) => branchId === branch)
   }
+}
+
+function mayRevealEscape(branch: SessionBranch): boolean {
+  return branch instanceof DatabaseBranch && branch.session?.escapesOnAbort !== undefined
 }
 
 function notAwaited(unawaited: Unawaited): Error {

@@ -1,6 +1,6 @@
 import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
 import { InvalidOptionsError } from '../../base/index.ts'
-import { atPlace, BranchEscapedError, callSite } from '../../databases/sql/index.ts'
+import { atPlace, type BranchEscapedError, callSite } from '../../databases/sql/index.ts'
 import {
   BRANCH_HEADER,
   type CallReport,
@@ -17,6 +17,7 @@ import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
 import { followSignal } from './follow-signal.ts'
 import { type Carried, unpackReport } from './portable-report.ts'
+import { ServiceEscapes } from './service-escapes.ts'
 
 /** Options of a call to a service that joins the transaction. */
 export interface CallOptions {
@@ -77,8 +78,7 @@ const enders = new WeakMap<ReadableStream, AbortController>()
  * 3. The coordinators send PREPARE only to branches that a report named, so no other branch can commit.
  */
 export class OutgoingCalls {
-  /** The escapes that services reported. */
-  readonly escapes: BranchEscapedError[] = []
+  readonly escapes = new ServiceEscapes()
   readonly #tx: CallingTransaction
   readonly #numbers: BranchNumbers
   readonly #open = new Map<number, OpenCall>()
@@ -250,14 +250,16 @@ export class OutgoingCalls {
     const report = value === undefined ? undefined : parseCallReport(value)
     // A report of another transaction came from a cache or a faulty proxy.
     if (report?.txid !== this.#tx.txid) return undefined
-    for (const { gid, resource } of parseEscapes(headerIn(headers, ESCAPES_HEADER) ?? '', report.txid)) {
-      const error = new BranchEscapedError(gid, { resource })
-      this.escapes.push(error)
-      // Even an optional call aborts the transaction, because its work can't be rolled back.
-      this.#abortedBy ??= report.call
-      this.#tx.abortWith(error)
-    }
+    for (const reported of parseEscapes(headerIn(headers, ESCAPES_HEADER) ?? '', report.txid))
+      this.#abortIfEscaped(report.call, this.escapes.add(report.call, reported))
     return report
+  }
+
+  /** Even an optional call aborts the transaction, because its work can't be rolled back. */
+  #abortIfEscaped(call: number, escaped: BranchEscapedError | undefined): void {
+    if (escaped === undefined) return
+    this.#abortedBy ??= call
+    this.#tx.abortWith(escaped)
   }
 
   /** @returns whether the call has become a part of the transaction */
@@ -289,6 +291,7 @@ export class OutgoingCalls {
     const open = this.#open.get(call)
     this.#open.delete(call)
     this.#anyFailed = true
+    this.#abortIfEscaped(call, this.escapes.rollBack(call))
     if (open?.optional === true) return false
     this.#abortedBy ??= call
     // The service has the same deadline as this transaction, and may notice it a moment earlier.

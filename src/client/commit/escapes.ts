@@ -25,6 +25,8 @@ export class Escapes {
     }
     const all = escapesOf(tx)
     const [first] = all
+    // The outcome is unknown.
+    if (tx.calls?.escapes.onAbort.length) this.#outcomes.remember(tx.txid, { kind: 'escapesOnAbort' })
     if (first === undefined) return thrown
     this.#remember(tx.txid)
     return all.length === 1 && thrown === first ? first : new BranchEscapedError(first.gid, { all, cause: thrown })
@@ -37,7 +39,7 @@ export class Escapes {
 
 /** The known escapes in this process, and in the services that it called. */
 export function escapesOf({ branches, calls }: ActiveTransaction): readonly BranchEscapedError[] {
-  return [...databasesIn(branches).flatMap(({ escaped }) => escaped ?? []), ...(calls?.escapes ?? [])]
+  return [...databasesIn(branches).flatMap(({ escaped }) => escaped ?? []), ...(calls?.escapes.actual ?? [])]
 }
 
 /**

@@ -93,7 +93,18 @@ export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchS
     lendable,
     steps,
   })
-  return Object.assign(lifecycle, { unpreparedLocks: parts.locks })
+  return Object.assign(lifecycle, { unpreparedLocks: parts.locks, escapesOnAbort: () => escapesOnAbort(queue, held) })
+}
+
+/** It takes a turn in the queue, so that a rollback waits for it. A lost session can't tell, and fails at PREPARE. */
+async function escapesOnAbort(queue: StatementQueue, held: MysqlPooledSession<unknown>): Promise<boolean> {
+  if (queue.statements === 0) return false
+  let escapes = false
+  const send = async (): Promise<void> => {
+    escapes = await held.escapesOnAbort()
+  }
+  await queue.run({ text: 'DO', send, commandsOf: () => ['SELECT'], isOfScope: true }, 'guest').catch(() => {})
+  return escapes
 }
 
 /**

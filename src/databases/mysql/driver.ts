@@ -48,6 +48,8 @@ export interface MysqlPooledSession<Client> extends ApplicationSession {
   readonly reportedChanges: number
   /** Defined once the transaction has called a procedure. */
   readonly hiddenRollbacks: HiddenRollbacks | undefined
+  /** See `StatementSender`. */
+  escapesOnAbort(): Promise<boolean>
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
@@ -195,6 +197,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       status: watched.status,
       engines: watched.pool.engines,
       run: (sql) => this.#send(sql).then(rowsOf),
+      runForPackets: (sql) => this.#send(sql).then(okPacketsIn),
       runAside: (statements) => watched.pool.engines.sideQueries.run(this.#core, statements, this.#clock),
       pass: (method, args) => watched.pass('application', method, args),
       interrupt: () => this.interrupt(),
@@ -203,6 +206,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     this.#use.begin()
     watched.watch.branch = { client: this.#core, queue, send: sendText }
     return watched.watch.branch
+  }
+
+  async escapesOnAbort(): Promise<boolean> {
+    return (await this.#sender?.escapesOnAbort()) === true
   }
 
   guarded(lendable: Lendable): Client {

@@ -115,6 +115,11 @@ export class BranchEscapedError extends ConcordatError {
   }
 }
 
+/** The advice after MySQL's or MariaDB's warning 1196. */
+export const INCOMPLETE_ROLLBACK =
+  'The server could not roll back its changes to a non-transactional table (warning 1196), so those have stayed. ' +
+  'Look for a trigger, a routine or a view that writes to a MyISAM, Aria or MEMORY table, and convert that table to InnoDB.'
+
 interface EscapeDetails extends ErrorOptions {
   readonly resource?: string
   /** What has stayed and what to do, if the cause is known. */

@@ -88,6 +88,7 @@ export {
   BranchStatementRefusedError,
   DriverMissingError,
   escapeIn,
+  INCOMPLETE_ROLLBACK,
   NestedTransactionOpenError,
   ResourceExhaustedError,
   ResourceMisconfiguredError,

@@ -130,6 +130,12 @@ export interface BranchSession<Session>
   /** Gives the open branch the `gid` of another cluster. No effect where the server has been told the gid, as with XA. */
   rename?(cluster: ClusterId): void
 
+  /**
+   * Asks whether a rollback would leave a part of the work, and undoes nothing. It counts as a running statement, so call it before `seal`.
+   * Never rejects. Absent if the database can roll everything back.
+   */
+  escapesOnAbort?(): Promise<boolean>
+
   /** Phase one. Ends the application's use of the session. Database errors are returned, never thrown. */
   prepare(): Promise<PrepareResult>
 

@@ -3,6 +3,7 @@ import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER } from '../../protocol/index.ts'
 import { headerOf } from '../http/service-messages.ts'
 import type { Admitted, CallAdmission } from './call-admission.ts'
+import { delayResponse } from './delay-response.ts'
 
 /** A handler for `http.createServer`. */
 export type JoiningNodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown
@@ -77,7 +78,11 @@ export function fastifyJoining(admission: CallAdmission): FastifyJoining {
     })
     instance.addHook('onSend', async ({ raw }, reply, payload) => {
       const joined = admission.joinedBy(raw)
-      for (const [name, value] of joined?.answer(reply.statusCode < FAILED_STATUS) ?? []) reply.header(name, value)
+      const succeeded = reply.statusCode < FAILED_STATUS
+      joined?.seal(succeeded)
+      // This hook must not wait: until the response has ended, Fastify goes on to the handler of a request that another hook has refused.
+      if (joined?.mayRevealEscape) reportIn(reply.raw, joined)
+      else for (const [name, value] of joined?.headers(succeeded) ?? []) reply.header(name, value)
       return payload
     })
   }
@@ -98,11 +103,10 @@ export function honoMiddleware(admission: CallAdmission): HonoMiddleware {
     try {
       await joined.call(next)
     } catch (error) {
-      joined.seal(false)
-      throw error
+      return withReport(new Response(null, { status: 500 }), await joined.answerThrown(error))
     }
     const succeeded = context.error === undefined && context.res.status < FAILED_STATUS
-    context.res = withReport(context.res, joined.answer(succeeded))
+    context.res = withReport(context.res, await joined.answer(succeeded))
     return undefined
   }
 }
@@ -116,9 +120,9 @@ export function fetchJoining(admission: CallAdmission, handler: FetchHandler): F
     const { joined } = admitted
     try {
       const response = await joined.call(() => handler(request))
-      return withReport(response, joined.answer(response.status < FAILED_STATUS))
-    } finally {
-      joined.seal(false)
+      return withReport(response, await joined.answer(response.status < FAILED_STATUS))
+    } catch (error) {
+      return withReport(new Response(null, { status: 500 }), await joined.answerThrown(error))
     }
   }
 }
@@ -144,6 +148,7 @@ export function joinNode(
   if (admitted.kind === 'plain') return proceed()
   const { joined } = admitted
   reportIn(response, joined)
+  response.once('close', () => joined.hungUp())
   return joined.call(proceed)
 }
 
@@ -151,12 +156,14 @@ export function joinNode(
 function reportIn(response: ServerResponse, joined: JoinedTransaction): void {
   const { writeHead } = response
   const withReportHeader = (status: number, ...rest: unknown[]): ServerResponse => {
-    if (!response.headersSent)
-      for (const [name, value] of joined.answer(status < FAILED_STATUS)) response.setHeader(name, value)
+    if (!response.headersSent) {
+      joined.seal(status < FAILED_STATUS)
+      for (const [name, value] of joined.headers(status < FAILED_STATUS)) response.setHeader(name, value)
+    }
     return Reflect.apply(writeHead, response, [status, ...rest]) as ServerResponse
   }
   response.writeHead = withReportHeader as ServerResponse['writeHead']
-  response.once('close', () => joined.hungUp())
+  delayResponse(response, (status) => (joined.mayRevealEscape ? joined.answer(status < FAILED_STATUS) : undefined))
 }
 
 /** Copies the response, because the headers of a `fetch` response are immutable. */

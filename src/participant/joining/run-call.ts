@@ -46,7 +46,7 @@ export async function runCall<T>(
   // An ORM may send the first statement of a call only after a few promises. Such a call must be found if it was not awaited.
   await new Promise<void>((resolve) => process.nextTick(resolve))
   signal?.removeEventListener('abort', hangUp)
-  const report = packReport(joined.answer(result.ok))
+  const report = packReport(await joined.answer(result.ok))
   if (result.ok && joined.phase === 'failed') return { ok: false, error: joined.failure, report }
   return { ...result, report }
 }

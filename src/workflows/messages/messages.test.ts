@@ -20,7 +20,6 @@ import { postgres } from '../../databases/postgres/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { nowOf } from '../../databases/sql/index.ts'
 import { LocalServers } from '../../demo/local-databases/index.ts'
-import { parseCallReport } from '../../protocol/index.ts'
 import { inbox, type Outbox, type OutboxOptions, outbox } from './index.ts'
 import { OutboxTable } from './storage/outbox-table.ts'
 
@@ -418,9 +417,8 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
         resource: () => ({ participant: 'shop', finisher, ack: () => {} }) as never,
       })
       onTestFinished(() => joined.giveUp('the test is over'))
-      let report = ''
-      await joined.call(() => served.once('1', () => (report = joined.seal(true))))
-      expect(parseCallReport(report)).toMatchObject({ state: 'joined' })
+      await joined.call(() => served.once('1', () => joined.seal(true)))
+      expect(joined.phase).toBe('joined')
     })
 
     if (driver === 'MariaDB' || driver === 'MySQL')

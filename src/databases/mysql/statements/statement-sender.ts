@@ -3,13 +3,14 @@ import {
   ambientTransaction,
   BranchEndedError,
   BranchEscapedError,
+  INCOMPLETE_ROLLBACK,
   isRetryable,
   type StatementQueue,
   splitStatements,
   UnsafeCallError,
   warnOnce,
 } from '../../sql/index.ts'
-import { Errno, errnoOf, failsOnlyStatement, isStillRunning } from '../errors.ts'
+import { Errno, errnoOf, failsOnlyStatement, isRefusal, isStillRunning } from '../errors.ts'
 import { parseInCallerContext } from '../internals.ts'
 import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
@@ -22,6 +23,7 @@ import {
   hiddenKindOf,
   kindAside,
   kindOf,
+  mayWritePermanent,
   type TableEngines,
   type TableKind,
   wroteOnlyTemporary,
@@ -38,10 +40,6 @@ const ROLLBACK = /^rollback\b/i
 /** How much SQL a transaction keeps for `wroteOnlyTemporary`. */
 const HISTORY_CHARACTERS_MAX = 4_000_000
 
-const INCOMPLETE_ROLLBACK =
-  'The server could not roll back its changes to a non-transactional table (warning 1196), so those have stayed. ' +
-  'Look for a trigger, a routine or a view that writes to a MyISAM, Aria or MEMORY table, and convert that table to InnoDB.'
-
 /** Where the engine of a table is looked up. */
 type LookupPlace = 'session' | 'aside'
 
@@ -56,6 +54,8 @@ interface Parts {
   readonly engines: TableEngines
   /** Sends one of Concordat's statements. */
   readonly run: Run
+  /** The same for a statement without rows. */
+  readonly runForPackets: (sql: string) => Promise<readonly OkPacket[]>
   readonly runAside: RunAside
   /** Calls the driver for the application. */
   readonly pass: (method: string, args: readonly unknown[]) => unknown
@@ -152,9 +152,27 @@ export class StatementSender {
     if (this.#rollback !== undefined) this.#rollback.isIncomplete = false
   }
 
+  /** Whether a rollback would report an escape. Call it in a turn of the queue. @throws if the session is lost */
+  async escapesOnAbort(): Promise<boolean> {
+    await this.stream
+    try {
+      if (!(await this.#hasIrreversibleWrite())) return false
+    } catch (error) {
+      if (!isRefusal(error)) throw error
+      // MariaDB refuses savepoints after any use of an Aria table, even a read.
+      const temporary = this.#temporary ?? new Set()
+      return this.#hasLostHistory || mayWritePermanent(this.#parts.run, this.#history, temporary).catch(() => true)
+    }
+    return !(await this.#wroteOnlyTemporary())
+  }
+
   /** Call it when the session is closed, and can explain nothing any more. */
   closed(): void {
     if (this.#rollback?.isIncomplete) this.#reportIncomplete()
+  }
+
+  get #hasLostHistory(): boolean {
+    return this.#characters > HISTORY_CHARACTERS_MAX
   }
 
   #isKnown({ table }: Target): boolean {
@@ -204,7 +222,7 @@ export class StatementSender {
     this.hiddenRollbacks ??= HiddenRollbacks.before(statements, this.#parts.run)
     for (const statement of statements) {
       this.#characters += statement.length
-      if (this.#characters <= HISTORY_CHARACTERS_MAX) this.#history.push(statement)
+      if (!this.#hasLostHistory) this.#history.push(statement)
       // The name may now be that of a permanent table.
       if (this.#temporary !== undefined && /^drop\b/i.test(statement)) this.#temporary = undefined
     }
@@ -230,15 +248,16 @@ export class StatementSender {
     )
   }
 
-  /** @param isInString a later statement may have replaced the warnings. Any rollback repeats this one, also one that undoes nothing */
+  /** @param isInString a later statement may have replaced the warnings */
   async #checkSavepointRollback(isInString: boolean): Promise<void> {
-    const { run } = this.#parts
-    if (isInString) {
-      await run('SAVEPOINT concordat_check')
-      await run('ROLLBACK TO SAVEPOINT concordat_check')
-      if (!(await this.#warnings()).includes(Errno.incompleteRollback)) return
-    } else if (!(await this.#mayBeIncomplete())) return
-    await this.#explainIncomplete()
+    if (await (isInString ? this.#hasIrreversibleWrite() : this.#mayBeIncomplete())) await this.#explainIncomplete()
+  }
+
+  /** Any rollback warns of every earlier write to a non-transactional table, even a rollback that undoes nothing. */
+  async #hasIrreversibleWrite(): Promise<boolean> {
+    await this.#parts.run('SAVEPOINT concordat_check')
+    const packets = await this.#parts.runForPackets('ROLLBACK TO SAVEPOINT concordat_check')
+    return packets.some(hasWarnings) && this.#mayBeIncomplete()
   }
 
   /** After a rollback with a warning. The list is empty if `max_error_count` is 0. */
@@ -252,11 +271,14 @@ export class StatementSender {
   }
 
   async #explainIncomplete(): Promise<void> {
+    if (this.queue.work.escapedBy === undefined && !(await this.#wroteOnlyTemporary())) this.#reportIncomplete()
+  }
+
+  async #wroteOnlyTemporary(): Promise<boolean> {
     const { run, status } = this.#parts
-    if (this.queue.work.escapedBy !== undefined) return
-    if (this.#characters > HISTORY_CHARACTERS_MAX) return this.#reportIncomplete()
+    if (this.#hasLostHistory) return false
     const asking = wroteOnlyTemporary(run, this.#history, this.#temporary ?? new Set(), status.mayHaveTemporaryTables)
-    if (!(await asking.catch(() => false))) this.#reportIncomplete()
+    return asking.catch(() => false)
   }
 
   #reportIncomplete(): void {

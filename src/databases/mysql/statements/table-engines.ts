@@ -148,13 +148,24 @@ export async function wroteOnlyTemporary(
 ): Promise<boolean> {
   const bodies = await reachedPrograms(run, statements)
   if (!hasCreatedTemporary && temporary.size === 0 && !bodies.some((body) => CREATES_TEMPORARY.test(body))) return false
-  if ([...statements, ...bodies].some((text) => text === '' || /\bexecute\b/i.test(text))) return false
+  return !(await mayWritePermanent(run, statements, temporary, bodies))
+}
+
+/** Whether a statement, or a stored program that it may run, leads to a permanent non-transactional table. */
+export async function mayWritePermanent(
+  run: Run,
+  statements: readonly string[],
+  temporary: ReadonlySet<string>,
+  knownBodies?: readonly string[],
+): Promise<boolean> {
+  const bodies = knownBodies ?? (await reachedPrograms(run, statements))
+  if ([...statements, ...bodies].some((text) => text === '' || /\bexecute\b/i.test(text))) return true
   const targets = statements.flatMap(writtenTables).flatMap(({ table }) => (temporary.has(table) ? [] : [table]))
   // MariaDB runs compound statements outside of stored programs too.
   const compound = statements.filter((text) => /^(?:if|else|elseif|case|when|while|repeat|loop|for)\b/i.test(text))
   const suspects = [...targets, ...compound, ...bodies]
   const tables = await run(`${NON_TRANSACTIONAL} AND table_schema NOT IN ${SYSTEM} ${NO_LIMIT}`)
-  return !tables.some(({ name }) => suspects.some(mentions(name)))
+  return tables.some(({ name }) => suspects.some(mentions(name)))
 }
 
 /** The bodies of the triggers, routines and views that the statements may run. A hidden body is empty. */

@@ -1,0 +1,305 @@
+import type { RequestListener } from 'node:http'
+import express from 'express'
+import fastify from 'fastify'
+import { Hono } from 'hono'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { eachProduct } from '../../lab/support/databases/products.ts'
+import { silentLogger } from '../../src/base/index.ts'
+import { RemoteCoordinators } from '../../src/client/connection/remote-coordinators.ts'
+import { Concordat, currentTransaction, type Transaction } from '../../src/client/index.ts'
+import type { Joining, JoiningOptions } from '../../src/participant/joining/index.ts'
+import { failure } from '../support/fixtures.support.ts'
+import { until } from '../support/waiting.support.ts'
+import { joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
+
+type Handler = () => Promise<unknown>
+/** Calls the service, whatever its response says. */
+type Call = (tx: Transaction, options?: { optional: boolean }) => Promise<unknown>
+
+const overHttp =
+  (url: string): Call =>
+  async (tx, options) =>
+    (await tx.fetch(url, {}, options)).text()
+
+const overFetch =
+  (handle: (request: Request) => Response | Promise<Response>): Call =>
+  async (tx, options) => {
+    const request = new Request('http://service.invalid/', { headers: await tx.headers(options) })
+    const response = await Promise.resolve(handle(request)).catch(() => new Response(null, { status: 500 }))
+    tx.joined(response.headers)
+  }
+
+const TRANSPORTS: Record<string, (joins: Joining, handler: Handler) => Call | Promise<Call>> = {
+  run: (joins, handler) => (tx, options) =>
+    tx.call(async ({ ticket, report }) => report((await joins.run(ticket, handler)).report), options),
+  node: async (joins, handler) => {
+    const listener = joins.node((_, response) =>
+      handler().then(
+        () => response.end('done'),
+        () => response.writeHead(500).end(),
+      ),
+    )
+    return overHttp(await serve(listener as RequestListener))
+  },
+  express: async (joins, handler) => {
+    const app = express().set('env', 'test').use(joins.express())
+    app.get('/', (_, response, next) => void handler().then(() => response.json('done'), next))
+    return overHttp(await serve(app))
+  },
+  fastify: async (joins, handler) => {
+    const app = fastify()
+    await app.register(joins.fastify())
+    app.get('/', () => handler().then(() => 'done'))
+    await app.ready()
+    return overHttp(await serve(app.server))
+  },
+  hono: (joins, handler) => {
+    const app = new Hono().use(joins.hono()).get('/', async (context) => context.text(String(await handler())))
+    return overFetch(app.onError((_, context) => context.text('failed', 500)).fetch)
+  },
+  fetch: (joins, handler) => overFetch(joins.fetch(async () => new Response(String(await handler())))),
+}
+
+const transient = (): Error => Object.assign(new Error('try again'), { retryable: true })
+
+eachProduct((product) => {
+  let places: Places
+  let fleet: LoneCoordinator
+  let concordat: Concordat
+  let joins: Joining
+  let mail: Places['mail']
+  let attempts: number
+
+  const service = (options: Partial<JoiningOptions> = {}): Promise<Joining> =>
+    joiningOf(fleet, {
+      resources: [mail, places.stock],
+      strict: true,
+      timeoutMaxMs: NEVER_MS,
+      logger: { ...silentLogger },
+      ...options,
+    })
+
+  /** Its trigger writes to the non-transactional table `audit`. */
+  const escaping = () => mail.query('insert into audited values (1)')
+  const failingLate = () => places.stock.query('insert into late_failures values (1)')
+  const clean = () => mail.query('insert into entries values (?)', [`attempt ${attempts}`])
+  const failing =
+    (handler: Handler): Handler =>
+    async () => {
+      await handler()
+      throw new Error('sold out')
+    }
+
+  async function count(table: string): Promise<number> {
+    return ((await places.mailPool!.query(`select * from ${table}`))[0] as unknown[]).length
+  }
+
+  function transaction(callback: (tx: Transaction) => Promise<unknown>): Promise<unknown> {
+    return concordat.transaction({ attempts: 2 }, (tx) => {
+      attempts += 1
+      return callback(tx)
+    })
+  }
+
+  /** Fails its first attempt after the call. */
+  function failingOnceAfter(call: Call): Promise<unknown> {
+    return transaction(async (tx) => {
+      await call(tx)
+      if (attempts === 1) throw transient()
+    })
+  }
+
+  async function expectEscape(work: Promise<unknown>, table = 'audit'): Promise<void> {
+    expect(await failure(work)).toMatchObject({ code: 'BRANCH_ESCAPED', resources: ['mail'] })
+    expect({ attempts, rows: await count(table) }).toEqual({ attempts: 1, rows: 1 })
+    await until('the call has ended', () => joins.openCount === 0)
+    expect(await count('audited')).toBe(0)
+  }
+
+  async function expectRetry(work: Promise<unknown>): Promise<void> {
+    await work
+    await until('the call has ended', () => joins.openCount === 0)
+    expect(await places.entries()).toEqual(['attempt 2'])
+  }
+
+  beforeAll(async () => {
+    // MySQL refuses such a trigger's write if it has GTIDs.
+    const settings = product.name === 'MySQL' ? { gtid_mode: 'OFF', enforce_gtid_consistency: 'OFF' } : {}
+    places = await Places.start((servers) => product.start(servers, { settings }))
+    fleet = await LoneCoordinator.start(places)
+    mail = places.mail
+    for (const sql of [
+      'create table audit (id int) engine=myisam',
+      'create table audited (id int) engine=innodb',
+      'create trigger audits after insert on audited for each row insert into audit values (1)',
+      'create function audits() returns int deterministic begin insert into audit values (1); return 1; end',
+    ])
+      await places.mailPool!.query(sql)
+    await places.stockPool.query(`
+      create function fail() returns trigger language plpgsql as $$ begin raise 'failed' using errcode = '40001'; end $$;
+      create table late_failures (id int);
+      create constraint trigger late after insert on late_failures deferrable initially deferred for each row execute function fail()`)
+  })
+  afterAll(async () => {
+    await fleet.stop()
+    await places.close()
+  })
+  beforeEach(async () => {
+    await places.clear()
+    for (const table of ['audit', 'audited']) await places.mailPool!.query(`delete from ${table}`)
+    attempts = 0
+    concordat = new Concordat({ coordinators: fleet.addresses, strict: true, timeoutMs: NEVER_MS, closeTimeoutMs: 500 })
+    onTestFinished(() => concordat.close())
+    joins = await service()
+  })
+
+  describe.each(Object.entries(TRANSPORTS))('P10: a service behind %s', (_, transport) => {
+    test('reports a write that would survive a later abort', async () => {
+      await expectEscape(failingOnceAfter(await transport(joins, escaping)))
+    })
+
+    test('reports a write that has survived the rollback of its failed call', async () => {
+      await expectEscape(transaction(await transport(joins, failing(escaping))))
+    })
+
+    test('commits such a write if nothing fails', async () => {
+      await transaction(await transport(joins, escaping))
+      await until('the call has ended', () => joins.openCount === 0)
+      expect([attempts, await count('audited'), await count('audit')]).toEqual([1, 1, 1])
+    })
+
+    test('is called again if its work can be rolled back', async () => {
+      await expectRetry(failingOnceAfter(await transport(joins, clean)))
+    })
+  })
+
+  test.each(['plain', 'joined'])(
+    'a hook of Fastify that responds keeps a %s request from its handler',
+    async (kind) => {
+      const handler = vi.fn(async () => 'done')
+      const app = fastify()
+      await app.register(joins.fastify())
+      app.addHook('preHandler', async (_, reply) => {
+        await mail.query('select 1')
+        reply.code(401).send('denied')
+      })
+      await app.get('/', handler).ready()
+      const url = await serve(app.server)
+      let status = 0
+      await transaction(async (tx) => {
+        status = (await (kind === 'plain' ? fetch(url) : tx.fetch(url, {}, { optional: true }))).status
+      })
+      expect([status, handler.mock.calls]).toEqual([401, []])
+    },
+  )
+
+  describe('P10: the caller learns of a service’s escape', () => {
+    const run = (handler: Handler, at = joins) => TRANSPORTS.run!(at, handler) as Call
+
+    test('by a function in a SELECT', async () => {
+      await expectEscape(failingOnceAfter(run(() => mail.query('select audits()'))))
+    })
+
+    test('if the call was optional and failed', async () => {
+      await expectEscape(transaction((tx) => run(failing(escaping))(tx, { optional: true }).catch(() => {})))
+    })
+
+    test('if an optional call succeeded, but its transport then failed', async () => {
+      const send = async ({ ticket, report }: Parameters<Parameters<Transaction['call']>[0]>[0]) => {
+        report((await joins.run(ticket, escaping)).report)
+        throw new Error('the response is not valid')
+      }
+      await expectEscape(transaction((tx) => tx.call(send, { optional: true }).catch(() => {})))
+    })
+
+    test.each([
+      ['the caller', (handler: Handler) => handler],
+      ['that service', failing],
+      ['its PREPARE', (handler: Handler) => () => handler().then(failingLate)],
+    ])('through another service, if %s fails', async (what, wrap) => {
+      const hooks: string[] = []
+      const middle = await service()
+      const forward = async (): Promise<void> => {
+        currentTransaction()!.afterRollback(() => void hooks.push('afterRollback'))
+        await run(escaping)(currentTransaction()!)
+      }
+      const call = run(wrap(forward), middle)
+      await expectEscape(what === 'its PREPARE' ? transaction(call) : failingOnceAfter(call))
+      await until('the other call has ended', () => middle.openCount === 0)
+      expect(hooks).toEqual([])
+    })
+
+    test('if the report arrives after the attempt has failed', async () => {
+      const work = transaction(async (tx) => {
+        const request = new Request('http://service.invalid/', { headers: await tx.headers() })
+        const response = await joins.fetch(() => escaping().then(() => new Response()))(request)
+        tx.afterRollback(() => tx.joined(response.headers))
+        throw transient()
+      })
+      await expectEscape(work)
+    })
+
+    test.each<[string, express.RequestHandler]>([
+      ['throws after its response', (_, response) => void response.json('done').json('again')],
+      ['sends a response that is not valid', (_, response) => void response.end(42)],
+    ])('if a handler of Express %s', async (_, respond) => {
+      const app = express().set('env', 'test').use(joins.express())
+      app.get('/', (_request, _response, next) => void escaping().then(() => next()), respond)
+      await expectEscape(failingOnceAfter(overHttp(await serve(app))))
+    })
+
+    test('if the response of a fetch handler cannot be copied', async () => {
+      await expectEscape(transaction(overFetch(joins.fetch(() => escaping().then(() => Response.error())))))
+    })
+
+    test('if another service fails to prepare', async () => {
+      const other = run(failingLate)
+      await expectEscape(transaction((tx) => run(escaping)(tx).then(() => other(tx))))
+    })
+
+    test('if the service has rolled the call back at its own time limit', async () => {
+      joins = await service({ timeoutMaxMs: 2_000 })
+      await expectEscape(
+        transaction(async (tx) => {
+          await run(escaping)(tx)
+          await until('the call is rolled back', () => joins.openCount === 0)
+        }),
+      )
+    })
+
+    test('so outcome() does not answer aborted, also after a lost commit request', async () => {
+      const lost = vi.spyOn(RemoteCoordinators.prototype, 'commit').mockRejectedValue(new Error('no answer'))
+      onTestFinished(() => lost.mockRestore())
+      const { code, txid } = (await failure(transaction(run(escaping)))) as { code: string; txid: string }
+      expect(code).toBe('TXN_OUTCOME_UNKNOWN')
+      await concordat.outcome(txid)
+      await until('the call has ended', () => joins.openCount === 0)
+      expect([await count('audited'), await count('audit'), await concordat.outcome(txid)]).toEqual([0, 1, 'unknown'])
+    })
+
+    test('but not of a write to a temporary table', async () => {
+      const handler = async (): Promise<void> => {
+        if (product.name === 'MariaDB') {
+          await mail.query('create temporary table scratch (id int) engine=memory')
+          await mail.query('insert into scratch values (1)')
+        }
+        await mail.query('select * from audit')
+        await clean()
+      }
+      await expectRetry(failingOnceAfter(run(handler)))
+    })
+
+    if (product.name === 'MariaDB')
+      test('in an Aria table, which rules out savepoints even if it is only read', async () => {
+        await places.mailPool!.query('create table aria (id int) engine=aria')
+        await places.mailPool!.query('create table to_aria (id int) engine=innodb')
+        await places.mailPool!.query(
+          'create trigger aria after insert on to_aria for each row insert into aria values (1)',
+        )
+        await expectRetry(failingOnceAfter(run(() => mail.query('select * from aria').then(clean))))
+        attempts = 0
+        await expectEscape(failingOnceAfter(run(() => mail.query('insert into to_aria values (1)'))), 'aria')
+      })
+  })
+}, [])
