@@ -1,4 +1,7 @@
 import type { RequestListener } from 'node:http'
+import type { Socket } from 'node:net'
+import { Readable } from 'node:stream'
+import { setTimeout } from 'node:timers/promises'
 import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
@@ -193,6 +196,25 @@ eachProduct((product) => {
       expect([status, handler.mock.calls]).toEqual([401, []])
     },
   )
+
+  test.each([
+    ['a string', () => 'first'],
+    ['a stream', () => Readable.from(['fir', 'st'])],
+  ])('a handler of Fastify that sends twice leaves its socket usable: %s', async (_, body) => {
+    const app = fastify().addHook('onSend', (_request, _reply, payload) => setTimeout(1, payload))
+    await app.register(joins.fastify())
+    const sockets: Socket[] = []
+    app.get('/', async (request, reply) => {
+      sockets.push(request.socket)
+      await clean()
+      // Without `return`, Fastify sends an empty response too.
+      reply.send(body())
+    })
+    await app.ready()
+    await transaction(overHttp(await serve(app.server)))
+    await until('the call has ended', () => joins.openCount === 0)
+    expect([await places.entries(), sockets[0]!.destroy().destroyed]).toEqual([['attempt 1'], true])
+  })
 
   describe('P10: the caller learns of a service’s escape', () => {
     const run = (handler: Handler, at = joins) => TRANSPORTS.run!(at, handler) as Call

@@ -37,7 +37,7 @@ const STEPS: Record<string, Handler> = {
   setHeader: (response) => response.setHeader('x-one', 'a'),
   appendHeader: (response) => response.appendHeader('x-one', 'b'),
   removeHeader: (response) => response.removeHeader('x-one'),
-  writeHead: (response) => response.headersSent || response.writeHead(201, 'Made', { 'x-two': 'c' }),
+  writeHead: (response) => response.writeHead(201, 'Made', { 'x-two': 'c' }),
   writeHeadAndChange: (response) => {
     const headers = { 'x-two': 'd' }
     if (!response.headersSent) response.writeHead(202, headers)
@@ -97,6 +97,16 @@ test.each<[string, Handler]>([
     close(response.end('body'))
   })
   expect(bytes).toMatch(/^HTTP.1.1 200 .*body$/s)
+})
+
+test('the first chunk of a stream arrives although the stream fails during the wait', async () => {
+  const bytes = await responseOf(async (response) => {
+    delayResponse(response, () => turns(3))
+    response.write('first')
+    await turns(1)
+    response.destroy()
+  })
+  expect(bytes).toContain('first')
 })
 
 test('a call that Node refuses leads to status 500, with a warning', async () => {

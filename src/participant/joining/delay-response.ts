@@ -45,7 +45,8 @@ class DelayedResponse {
     // Later changes of these are undone. With HTTP/2, reading the inherited `statusMessage` would cause a warning.
     this.#replace(response, 'statusCode', statusCode)
     this.#replace(response, 'statusMessage', Object.getOwnPropertyDescriptor(response, 'statusMessage')?.value)
-    this.#replace(response, 'headersSent', true)
+    // Middleware such as express-session reads Node's private `_header`.
+    for (const key of ['headersSent', '_header']) this.#replace(response, key, true)
     for (const method of ['setHeader', 'appendHeader', 'removeHeader']) this.#replace(response, method, refuseHeader)
     // Express destroys the socket if a handler throws after its response, which would have been sent by then.
     this.#delayClosing(response, 'destroy')
@@ -56,8 +57,8 @@ class DelayedResponse {
   add(method: Sending, original: Method, args: readonly unknown[]): unknown {
     const response = this.#response
     if (method !== 'writeHead') this.#calls.push(() => Reflect.apply(original, response, args))
-    // Middleware that reads Node's private `_header` repeats `writeHead` before each chunk.
     else if (this.#calls.length === 0) this.#calls.push(original.bind(response, ...args.map(copyOf)))
+    else refuseHeader()
     if (method === 'end') for (const key of ['writableEnded', 'finished']) this.#replace(response, key, true)
     if (method !== 'write') return response
     this.#length += (args[0] as { readonly length?: number } | undefined)?.length ?? 0
@@ -75,7 +76,8 @@ class DelayedResponse {
       warn(silentLogger, {}, `the response to a joined call could not be sent: ${toError(error).message}`)
       fail(response)
     }
-    for (const close of this.#closings) close()
+    // Node holds writes back until the next tick.
+    for (const close of this.#closings) setImmediate(close)
   }
 
   get #isFull(): boolean {

@@ -58,6 +58,9 @@ export type FastifyJoining = (instance: JoiningFastifyInstance) => Promise<void>
 /** From this status on, the call has failed and its work is rolled back. */
 const FAILED_STATUS = 400
 
+/** The responses that `reportIn` has changed. Fastify may run `onSend` more than once. */
+const reporting = new WeakSet<ServerResponse>()
+
 /** For Fastify. */
 export function fastifyJoining(admission: CallAdmission): FastifyJoining {
   const plugin: FastifyJoining = async (instance) => {
@@ -154,6 +157,8 @@ export function joinNode(
 
 /** Adds the report to the headers in `writeHead`, which every way to send an answer calls first, in Node too. */
 function reportIn(response: ServerResponse, joined: JoinedTransaction): void {
+  if (reporting.has(response)) return
+  reporting.add(response)
   const { writeHead } = response
   const withReportHeader = (status: number, ...rest: unknown[]): ServerResponse => {
     if (!response.headersSent) {
