@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
@@ -160,12 +160,15 @@ describe('a service with its own handlers', () => {
     },
   )
 
-  test('P10: the abort is not retryable if prepare has escaped', { tags: ['mariadb'] }, async () => {
+  test('P10: an escape in prepare causes a warning and no retry', { tags: ['mariadb'] }, async () => {
+    const warning = vi.spyOn(process, 'emitWarning')
+    onTestFinished(() => warning.mockRestore())
     await places.mailPool!.query('create procedure commits() begin commit; end')
     const work = transactionWith(mysqlJournal(places.mailPool!, { create: true }), async (sql) => {
       await sql.query('call commits()').catch(() => {})
       throw Object.assign(new Error('try again'), { retryable: true })
     })
     await expectAbort(work, false)
+    expect(warning).toHaveBeenCalledWith(expect.stringContaining('BRANCH_ESCAPED'), expect.anything())
   })
 })

@@ -1,4 +1,4 @@
-import { type Gid, makeGid, parseGid, type Timer, toError, txidTimeMs } from '../../base/index.ts'
+import { type Gid, makeGid, parseGid, type Timer, toError, txidTimeMs, warn } from '../../base/index.ts'
 import type { LocalDatabase, LocalEnd, LocalTransaction } from '../../databases/local/index.ts'
 import { escapeIn } from '../../databases/sql/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
@@ -112,13 +112,13 @@ export class SqlJournal<Sql> implements Journal<Sql> {
       return verdict === 'refuse' ? await this.#refuse(key, limitMs) : verdict
     } catch (thrown) {
       if (this.#parts.database.isTransient(thrown)) throw thrown
-      const { logger } = this.#parts.owner
-      logger.info(
+      const hasEscaped = this.#warnIfEscaped(key, thrown)
+      this.#parts.owner.logger.info(
         { gid: key.gid, err: toError(thrown) },
         'prepare failed and was rolled back, so the branch votes abort',
       )
       const recorded = await this.#refuse(key, limitMs)
-      return escapeIn(thrown) === undefined ? recorded : { ...recorded, hasEscaped: true }
+      return hasEscaped ? { ...recorded, hasEscaped } : recorded
     }
   }
 
@@ -136,6 +136,9 @@ export class SqlJournal<Sql> implements Journal<Sql> {
       if (state !== 'prepared' && decision === 'commit') return { kind: 'commit', value: 'lost' }
       const end = await carryOut(await transaction.client())
       return { kind: 'commit', last: this.#table.update(key, end), value: end }
+    }).catch((thrown: unknown) => {
+      this.#warnIfEscaped(key, thrown)
+      throw thrown
     })
   }
 
@@ -147,6 +150,13 @@ export class SqlJournal<Sql> implements Journal<Sql> {
 
   async close(): Promise<void> {
     this.#parts.owner.clock.cancel(this.#timer)
+  }
+
+  /** No caller receives the error of a handler, so without a logger this becomes a process warning. */
+  #warnIfEscaped({ gid }: BranchKey, thrown: unknown): boolean {
+    const err = escapeIn(thrown)
+    if (err !== undefined) warn(this.#parts.owner.logger, { gid, err }, `${err.code}: ${err.message}`)
+    return err !== undefined
   }
 
   /** Stores a vote to abort, unless the branch has voted or ended. */
