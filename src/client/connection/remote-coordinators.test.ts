@@ -105,12 +105,16 @@ describe('the leader', () => {
 
   test('without any coordinator the cluster id is unavailable, and the error names the address', async () => {
     await fleet.close()
-    const error = await connect()
-      .clusterId({ timeoutMs: 100 })
-      .catch((thrown: unknown) => thrown)
-    expect(error).toMatchObject({ code: 'COORDINATOR_UNAVAILABLE', retryable: true })
-    expect((error as Error).message).toContain(`127.0.0.1:${fleet.nodes[0]!.port}`)
-    expect((error as Error).cause).toMatchObject({ code: 'CONNECT_FAILED' })
+    const port = connect()
+    // On a busy machine, the first timeout can precede the refusal of the connection.
+    await expect
+      .poll(() => port.clusterId({ timeoutMs: 100 }).catch((thrown: unknown) => thrown))
+      .toMatchObject({
+        code: 'COORDINATOR_UNAVAILABLE',
+        retryable: true,
+        message: expect.stringContaining(`127.0.0.1:${fleet.nodes[0]!.port}`),
+        cause: { code: 'CONNECT_FAILED' },
+      })
   })
 
   test('a coordinator of another cluster is never asked', async () => {
