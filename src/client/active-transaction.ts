@@ -122,8 +122,8 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     return this.#calling().headers(options)
   }
 
-  joined(answer: AnswerHeaders): void {
-    this.#calling().joined(answer)
+  joined(answer: AnswerHeaders, status?: number): void {
+    this.#calling().joined(answer, status)
   }
 
   afterCommit(hook: Hook): void {

@@ -57,6 +57,7 @@ export interface Transaction {
    * @param init as for `fetch`; the transaction's `signal` ends the call as well
    * @throws TransactionEndedError, CoordinatorUnavailableError, InvalidOptionsError before it sends anything
    * @throws TooManyBranchesError when too few branch numbers are free, before it sends anything
+   * @throws TransactionAbortedError under `strict`, when an optional call has a status below 400 but no report
    * @throws the errors of `fetch`
    */
   fetch(input: string | URL | Request, init?: RequestInit, options?: CallOptions): Promise<Response>
@@ -82,9 +83,11 @@ export interface Transaction {
   /**
    * Reads the service's report from the headers of an answer. See `headers()`.
    *
-   * @throws TransactionAbortedError with reason `callFailed` when the headers have no report of an open call
+   * @param status the response's status. From 400 on, the call fails whatever the report says.
+   * @throws TransactionAbortedError with reason `callFailed` when the headers have no report of an open call, or the call has failed
+   * although `status` is below 400
    */
-  joined(answer: AnswerHeaders): void
+  joined(answer: AnswerHeaders, status?: number): void
 
   /**
    * Runs `hook` after the transaction has committed, and before `transaction()` returns; in a joined call, after the answer. It does not run if its attempt or a nested

@@ -6,6 +6,9 @@ export const REPORT_HEADER = 'concordat-joined'
 /** The response header that lists escaped branches. It is separate, because earlier releases refuse a report with more fields. */
 export const ESCAPES_HEADER = 'concordat-escaped'
 
+/** From this HTTP status on, the call has failed and its work is rolled back. */
+export const FAILED_STATUS = 400
+
 /** A branch that a call added to the transaction. */
 export interface ReportedBranch {
   readonly branch: BranchId

@@ -11,6 +11,7 @@ export {
 export type { CallReport, ReportedBranch, ReportedEscape } from './call-report.ts'
 export {
   ESCAPES_HEADER,
+  FAILED_STATUS,
   formatCallReport,
   formatEscapes,
   parseCallReport,

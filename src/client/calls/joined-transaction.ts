@@ -107,6 +107,10 @@ export class JoinedTransaction {
     return this.ticket.txid
   }
 
+  get isStrict(): boolean {
+    return this.#tx.isStrict
+  }
+
   get phase(): JoinedState['kind'] {
     return this.#state.kind
   }

@@ -5,6 +5,7 @@ import {
   BRANCH_HEADER,
   type CallReport,
   ESCAPES_HEADER,
+  FAILED_STATUS,
   formatCallTicket,
   parseCallReport,
   parseEscapes,
@@ -50,6 +51,7 @@ export interface CallingTransaction {
   readonly remainingMs: number
   /** False when the transaction has ended or can only abort. */
   readonly isOpen: boolean
+  readonly isStrict: boolean
   ticketCluster(): ClusterId | Promise<ClusterId>
   /** Adds branches that a service reported. */
   accept(branches: readonly ReportedBranch[]): void
@@ -74,7 +76,8 @@ const enders = new WeakMap<ReadableStream, AbortController>()
  *
  * Invariants:
  * 1. Each call has its own number and its own branch numbers. Only its own report adds branches, and only once.
- * 2. A call that failed or brought no report aborts the transaction, unless it is optional.
+ * 2. A call that failed or brought no report aborts the transaction, unless it is optional. An error status is a failure, whatever
+ *    the report says, because the application may repeat the call.
  * 3. The coordinators send PREPARE only to branches that a report named, so no other branch can commit.
  */
 export class OutgoingCalls {
@@ -177,13 +180,20 @@ export class OutgoingCalls {
     }
     if (answer.body instanceof Object) enders.set(answer.body, ender)
     const report = this.#read(answer.headers)
-    if (report?.call === call) this.#take(report, answer.status)
-    else this.#failed(call, `was answered with status ${answer.status} and without a report`, true, undefined)
-    return answer
+    const { status } = answer
+    const isReported = report?.call === call
+    const unreported = `was answered with status ${status} and without a report`
+    const hasJoined = isReported ? this.#take(report, status) : this.#failed(call, unreported, true, undefined)
+    // Only the response tells the application that an optional call has failed. Released programs may call a service that does not join.
+    const isMisleading = !hasJoined && options.optional === true && status < FAILED_STATUS
+    if (!isMisleading || !(isReported || this.#tx.isStrict)) return answer
+    ender.abort()
+    if (!isReported) throw this.#aborted(`call ${call} ${unreported}, so its outcome is unknown`, true, undefined)
+    return new Response(rolledBackDespite(call, status), { status: 502, statusText: 'Rolled Back' })
   }
 
   /** See `Transaction.joined`. */
-  joined(headers: AnswerHeaders): void {
+  joined(headers: AnswerHeaders, status?: number): void {
     const report = this.#read(headers)
     if (report === undefined || !this.#open.has(report.call)) {
       const error = this.#aborted(
@@ -194,7 +204,8 @@ export class OutgoingCalls {
       if ([...this.#open.values()].some(({ optional }) => !optional)) this.#tx.abortWith(error)
       throw error
     }
-    this.#take(report, undefined)
+    if (!this.#take(report, status) && status !== undefined && status < FAILED_STATUS)
+      throw this.#aborted(rolledBackDespite(report.call, status), false, undefined)
   }
 
   /** Returns an error if a call that is not optional has no report yet, because the transaction must not commit then. */
@@ -268,11 +279,12 @@ export class OutgoingCalls {
     const used = new Set(report.branches.map(({ branch }) => branch))
     const isItsOwn = open !== undefined && used.size === report.branches.length && isSubset(used, open.numbers)
     if (!isItsOwn) return this.#failed(report.call, 'was answered with branches that are not its own', true, undefined)
+    const isJoined = report.state === 'joined' && (status === undefined || status < FAILED_STATUS)
     // An answer that comes after the callback has ended has no effect.
-    if (!this.#tx.isOpen && report.state === 'joined') return false
+    if (!this.#tx.isOpen && isJoined) return false
     // The coordinators send the abort to branches that a failed call reported. If the call was optional, the service asks them instead.
-    if (report.state === 'joined' || !open.optional) this.#tx.accept(report.branches)
-    if (report.state === 'failed') {
+    if (isJoined || !open.optional) this.#tx.accept(report.branches)
+    if (!isJoined) {
       const isRetryable = status === undefined || status >= 500
       return this.#failed(
         report.call,
@@ -311,6 +323,10 @@ export class OutgoingCalls {
     this.#tx.abortWith(error)
     return error
   }
+}
+
+function rolledBackDespite(call: number, status: number): string {
+  return `call ${call} is rolled back despite its status ${status}; its handler may have caught a failed statement, or not awaited one`
 }
 
 function isSubset(some: ReadonlySet<BranchId>, all: readonly BranchId[]): boolean {

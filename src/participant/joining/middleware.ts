@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
-import { BRANCH_HEADER } from '../../protocol/index.ts'
+import { BRANCH_HEADER, FAILED_STATUS } from '../../protocol/index.ts'
 import { headerOf } from '../http/service-messages.ts'
 import type { Admitted, CallAdmission } from './call-admission.ts'
 import { delayResponse } from './delay-response.ts'
@@ -32,7 +32,7 @@ export interface JoiningFastifyInstance {
     hook: (request: JoiningFastifyRequest, reply: JoiningFastifyReply) => Promise<unknown>,
   ): unknown
   addHook(
-    name: 'preValidation',
+    name: 'onRequest' | 'preValidation',
     hook: (request: JoiningFastifyRequest, reply: JoiningFastifyReply, done: () => void) => void,
   ): unknown
   addHook(
@@ -55,8 +55,7 @@ export interface JoiningFastifyReply {
 /** A plugin of Fastify. */
 export type FastifyJoining = (instance: JoiningFastifyInstance) => Promise<void>
 
-/** From this status on, the call has failed and its work is rolled back. */
-const FAILED_STATUS = 400
+const BODY_EVENTS: ReadonlySet<unknown> = new Set(['data', 'readable', 'end'])
 
 /** The responses that `reportIn` has changed. Fastify may run `onSend` more than once. */
 const reporting = new WeakSet<ServerResponse>()
@@ -73,11 +72,16 @@ export function fastifyJoining(admission: CallAdmission): FastifyJoining {
       if (admitted.kind === 'joined') reply.raw.once('close', () => admitted.joined.hungUp())
       return undefined
     })
-    // Reading the body loses the context of the hooks before it.
+    // Released programs may rely on early hooks that commit by themselves.
+    instance.addHook('onRequest', ({ raw }: JoiningFastifyRequest, _reply: JoiningFastifyReply, done: () => void) => {
+      const joined = admission.joinedBy(raw)
+      if (joined?.isStrict) continueIn(joined, raw, done)
+      else done()
+    })
     instance.addHook('preValidation', ({ raw }, _reply, done) => {
       const joined = admission.joinedBy(raw)
       if (joined === undefined) done()
-      else joined.call(done)
+      else continueIn(joined, raw, done)
     })
     instance.addHook('onSend', async ({ raw }, reply, payload) => {
       const joined = admission.joinedBy(raw)
@@ -152,6 +156,19 @@ export function joinNode(
   const { joined } = admitted
   reportIn(response, joined)
   response.once('close', () => joined.hungUp())
+  return continueIn(joined, request, proceed)
+}
+
+/**
+ * P10: Node emits a request's events in the context of its socket, and body parsers such as multer continue the route from a listener. Its
+ * writes would commit by themselves. After the response, they are refused, but a listener for `close` may still clean up.
+ */
+function continueIn(joined: JoinedTransaction, request: IncomingMessage, proceed: () => unknown): unknown {
+  const { emit } = request
+  request.emit = (...args: unknown[]): boolean => {
+    const notify = (): boolean => Reflect.apply(emit, request, args) as boolean
+    return joined.phase === 'working' || BODY_EVENTS.has(args[0]) ? joined.call(notify) : notify()
+  }
   return joined.call(proceed)
 }
 
