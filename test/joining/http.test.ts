@@ -95,10 +95,10 @@ describe.each(Object.entries(FRAMEWORKS))('behind %s', (_, start) => {
     })
   })
 
-  test('P10: a write for a body that ends after the response is refused', async () => {
+  test.each(Object.keys(READERS))('P10: a write in a callback for %s after the response is refused', async (name) => {
     const written = deferred<unknown>()
     const url = await start(async (request) => {
-      request.on('end', () => written.resolve(note('late').catch((error) => error))).resume()
+      READERS[name]!(request, () => written.resolve(note('late').catch((error) => error)))
     })
     await concordat.transaction(async (tx) => {
       const headers = { ...(await tx.headers()), 'content-type': 'application/octet-stream' }
@@ -111,6 +111,23 @@ describe.each(Object.entries(FRAMEWORKS))('behind %s', (_, start) => {
     })
     await expectEntries()
   })
+})
+
+test.each(['end', 'close'])('a listener for %s that precedes the middleware commits by itself', async (event) => {
+  const logged = deferred<unknown>()
+  const app = express().use((request, _, next) => {
+    request.once(event, () => logged.resolve(note('log')))
+    next()
+  })
+  app.use(joins.express(), express.text(), (_, response) => void note('handler').then(() => response.end()))
+  const url = await serve(app)
+  const ended = concordat.transaction(async (tx) => {
+    await tx.fetch(url, { method: 'POST', body: 'lamp' })
+    await logged.promise
+    throw new Error('no money')
+  })
+  await expect(ended).rejects.toThrow('no money')
+  await expectEntries('log')
 })
 
 test.each([
@@ -173,6 +190,18 @@ describe.each(Object.entries(CLIENTS))('if the status and the report disagree, w
     expect(await order(url, true)).toBe(false)
     await expectEntries('caller')
   })
+})
+
+test('a successful response after a failed call does not prevent a retry', async () => {
+  const statuses = [503]
+  const listener = joins.node((_, response) => response.writeHead(statuses.pop() ?? 200).end())
+  const url = await serve(listener as RequestListener)
+  await concordat.transaction({ attempts: 2 }, async (tx) => {
+    await note('caller')
+    const call = async () => fetch(url, { headers: await tx.headers() })
+    for (const { headers, status } of [await call(), await call()]) tx.joined(headers, status)
+  })
+  await expectEntries('caller')
 })
 
 describe('an optional call that succeeds without a report', () => {

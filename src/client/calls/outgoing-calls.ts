@@ -204,7 +204,9 @@ export class OutgoingCalls {
       if ([...this.#open.values()].some(({ optional }) => !optional)) this.#tx.abortWith(error)
       throw error
     }
-    if (!this.#take(report, status) && status !== undefined && status < FAILED_STATUS)
+    // If the transaction has already failed, this error would hide the cause.
+    const wasOpen = this.#tx.isOpen
+    if (!this.#take(report, status) && wasOpen && status !== undefined && status < FAILED_STATUS)
       throw this.#aborted(rolledBackDespite(report.call, status), false, undefined)
   }
 

@@ -3,6 +3,7 @@ import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER, FAILED_STATUS } from '../../protocol/index.ts'
 import { headerOf } from '../http/service-messages.ts'
 import type { Admitted, CallAdmission } from './call-admission.ts'
+import { continueIn } from './continue-in.ts'
 import { delayResponse } from './delay-response.ts'
 
 /** A handler for `http.createServer`. */
@@ -54,8 +55,6 @@ export interface JoiningFastifyReply {
 }
 /** A plugin of Fastify. */
 export type FastifyJoining = (instance: JoiningFastifyInstance) => Promise<void>
-
-const BODY_EVENTS: ReadonlySet<unknown> = new Set(['data', 'readable', 'end'])
 
 /** The responses that `reportIn` has changed. Fastify may run `onSend` more than once. */
 const reporting = new WeakSet<ServerResponse>()
@@ -157,19 +156,6 @@ export function joinNode(
   reportIn(response, joined)
   response.once('close', () => joined.hungUp())
   return continueIn(joined, request, proceed)
-}
-
-/**
- * P10: Node emits a request's events in the context of its socket, and body parsers such as multer continue the route from a listener. Its
- * writes would commit by themselves. After the response, they are refused, but a listener for `close` may still clean up.
- */
-function continueIn(joined: JoinedTransaction, request: IncomingMessage, proceed: () => unknown): unknown {
-  const { emit } = request
-  request.emit = (...args: unknown[]): boolean => {
-    const notify = (): boolean => Reflect.apply(emit, request, args) as boolean
-    return joined.phase === 'working' || BODY_EVENTS.has(args[0]) ? joined.call(notify) : notify()
-  }
-  return joined.call(proceed)
 }
 
 /** Adds the report to the headers in `writeHead`, which every way to send an answer calls first, in Node too. */
