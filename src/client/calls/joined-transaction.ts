@@ -1,4 +1,4 @@
-import { type BranchId, makeGid, type Timer, type Txid, toError } from '../../base/index.ts'
+import { type BranchId, makeGid, type Timer, type Txid, toError, warn } from '../../base/index.ts'
 import { type AnyResource, calledWithin, detached, isRetryable } from '../../databases/sql/index.ts'
 import type { BranchRecord, CastVote, CoordinatorClient, Decision } from '../../protocol/index.ts'
 import {
@@ -21,6 +21,8 @@ import { escapesOf, logEscape } from '../commit/escapes.ts'
 import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
+import { type AnswerHeaders, headerIn } from './answer-headers.ts'
+import { ForwardedTicket } from './forwarded-ticket.ts'
 import { emptySession, JoinedHooks } from './joined-hooks.ts'
 import type { JoinedResource, JoinedWork } from './joined-work.ts'
 
@@ -49,6 +51,9 @@ type JoinedState =
 
 /** How long, in ms, to keep a decided branch that its database can't end yet. */
 const KEEP_MS = 60_000
+
+const SHARED_TICKET =
+  'a joined call has failed, because its handler forwarded the header concordat-tx and several services did work for it; call other services with tx.fetch()'
 
 /**
  * What one service handler does in its caller's transaction. It is `working` while the handler runs, then `joined` (reported to the
@@ -82,6 +87,7 @@ export class JoinedTransaction {
   /** Resolves when the databases have shown the escapes that the answer must name. */
   #revealing: Promise<unknown> = Promise.resolve()
   readonly #escapesOnAbort: ReportedEscape[] = []
+  readonly #forwarded: ForwardedTicket
 
   constructor(parts: JoinedParts) {
     const { ticket, work, slackMs } = parts
@@ -89,6 +95,7 @@ export class JoinedTransaction {
     const timeoutMs = Math.max(1, ticket.timeoutMs)
     this.#parts = parts
     this.ticket = ticket
+    this.#forwarded = new ForwardedTicket(ticket)
     this.#tx = new ActiveTransaction({
       txid: ticket.txid,
       timeoutMs,
@@ -203,10 +210,21 @@ export class JoinedTransaction {
     return headers
   }
 
+  /**
+   * Takes another service's response, which matters if the handler has forwarded its ticket to that service.
+   *
+   * @param sent the ticket of the request, if that is known
+   */
+  noteResponse(headers: AnswerHeaders, status: number, sent = headerIn(headers, REPORT_HEADER)): void {
+    if (this.#tx.calls?.owns(sent) !== true) this.#forwarded.note(headers, status)
+  }
+
   /** @param succeeded a framework may still turn the response of a sealed call into a failure */
   headers(succeeded: boolean): ReadonlyMap<string, string> {
-    const headers = new Map([[REPORT_HEADER, formatCallReport(this.#report(succeeded))]])
-    const escapes = this.#escapes()
+    const report = this.#forwarded.merge(this.#report(succeeded))
+    if (report === undefined) warn(this.#parts.work.logger, { txid: this.txid }, SHARED_TICKET)
+    const headers = new Map([[REPORT_HEADER, formatCallReport(report ?? this.#report(false))]])
+    const escapes = [...this.#escapes(), ...this.#forwarded.escapes]
     return escapes.length === 0 ? headers : headers.set(ESCAPES_HEADER, formatEscapes(escapes))
   }
 

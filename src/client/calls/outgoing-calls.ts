@@ -87,6 +87,8 @@ export class OutgoingCalls {
   readonly #open = new Map<number, OpenCall>()
   /** Where the running calls of `fetch` and `call` that are not optional began. */
   readonly #fetches = new Set<Error>()
+  /** The values of the tickets that were sent and the reports that were read. */
+  readonly #exchanged = new Set<string>()
   #count = 0
   #anyFailed = false
   /** The call that aborted the transaction. */
@@ -105,6 +107,11 @@ export class OutgoingCalls {
   /** The branch numbers of calls that have not answered yet. */
   get awaited(): readonly BranchId[] {
     return [...this.#open.values()].flatMap(({ numbers }) => numbers)
+  }
+
+  /** Whether a ticket or a report belongs to one of these calls. Those of a joined call's own caller can have the same numbers. */
+  owns(header: string | undefined): boolean {
+    return header !== undefined && this.#exchanged.has(header)
   }
 
   /** See `Transaction.headers`. */
@@ -240,7 +247,9 @@ export class OutgoingCalls {
     if (numbers === undefined) throw this.#tooMany()
     const call = this.#count++
     this.#open.set(call, { numbers, optional })
-    return { call, headers: { [BRANCH_HEADER]: formatCallTicket({ cluster, txid, call, numbers, timeoutMs }) } }
+    const ticket = formatCallTicket({ cluster, txid, call, numbers, timeoutMs })
+    this.#exchanged.add(ticket)
+    return { call, headers: { [BRANCH_HEADER]: ticket } }
   }
 
   /**
@@ -263,6 +272,7 @@ export class OutgoingCalls {
     const report = value === undefined ? undefined : parseCallReport(value)
     // A report of another transaction came from a cache or a faulty proxy.
     if (report?.txid !== this.#tx.txid) return undefined
+    this.#exchanged.add(value!)
     for (const reported of parseEscapes(headerIn(headers, ESCAPES_HEADER) ?? '', report.txid))
       this.#abortIfEscaped(report.call, this.escapes.add(report.call, reported))
     return report

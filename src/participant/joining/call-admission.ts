@@ -1,5 +1,5 @@
 import { type ClusterId, ConcordatError, type Logger } from '../../base/index.ts'
-import type { JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
+import type { AnswerHeaders, JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
 import {
   BRANCH_HEADER,
   type CallTicket,
@@ -79,6 +79,15 @@ export class CallAdmission {
       return this.#refuse(400, 'JOIN_BAD_HEADER', message, undefined)
     }
     return this.#refusalFor(ticket) ?? this.#join(request, ticket)
+  }
+
+  /** Passes the response to a request of this process on to the running call whose ticket that request carried, if any. */
+  noteResponse(header: string, headers: AnswerHeaders, status: number): void {
+    const ticket = ticketOf(header)
+    if (ticket?.numbers[0] === undefined) return
+    const joined = this.#parts.calls.find(ticket.txid, ticket.numbers[0])
+    if (joined?.phase === 'working' && String(joined.ticket.numbers) === String(ticket.numbers))
+      joined.noteResponse(headers, status, header)
   }
 
   #refusalFor(ticket: CallTicket): RefusedCall | undefined {

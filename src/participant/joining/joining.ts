@@ -29,6 +29,7 @@ import {
 import { checkJoiningOptions, type JoiningOptions } from './options.ts'
 import { type JoinHandler, type JoinResult, type RunOptions, runCall } from './run-call.ts'
 import { SelfDeadlockDetector } from './self-deadlock-detector.ts'
+import { watchForwarding } from './watch-forwarding.ts'
 
 /** Random bytes in the process's participant names. */
 const INSTANCE_BYTES = 6
@@ -47,6 +48,7 @@ export class Joining {
   readonly #waits: LockWaitReporter
   readonly #closeTimeoutMs: number
   readonly #clock: Clock
+  readonly #stopWatching: (() => void) | undefined
   #closing: Promise<void> | undefined
 
   /** @internal See `joining`. */
@@ -80,6 +82,9 @@ export class Joining {
     this.#waits = waits
     this.#admission = new CallAdmission({ clusterId, calls, waits, openMax, timeoutMaxMs, isClosing, logger })
     this.#selfDeadlocks = new SelfDeadlockDetector({ calls: () => calls.values(), clock, logger })
+    // A simulated process crashes without `close()`, and a subscription would keep it in memory.
+    if (given.network === undefined)
+      this.#stopWatching = watchForwarding((...response) => this.#admission.noteResponse(...response))
   }
 
   /** @internal See `joining`. */
@@ -167,6 +172,7 @@ export class Joining {
     while (this.#calls.size > 0 && this.#clock.monotonicMs() < dueMs) await sleep(this.#clock, CLOSE_POLL_MS)
     this.#selfDeadlocks.stop()
     this.#waits.stop()
+    this.#stopWatching?.()
     for (const joined of this.#calls.values()) joined.leave()
     background.stop()
     await background.idle(this.#closeTimeoutMs)

@@ -2,9 +2,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER, FAILED_STATUS } from '../../protocol/index.ts'
 import { headerOf } from '../http/service-messages.ts'
+import { REPORT_HEADERS, reportIn, withReport } from './add-report.ts'
 import type { Admitted, CallAdmission } from './call-admission.ts'
 import { continueIn } from './continue-in.ts'
-import { delayResponse } from './delay-response.ts'
 
 /** A handler for `http.createServer`. */
 export type JoiningNodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown
@@ -56,9 +56,6 @@ export interface JoiningFastifyReply {
 /** A plugin of Fastify. */
 export type FastifyJoining = (instance: JoiningFastifyInstance) => Promise<void>
 
-/** The responses that `reportIn` has changed. Fastify may run `onSend` more than once. */
-const reporting = new WeakSet<ServerResponse>()
-
 /** For Fastify. */
 export function fastifyJoining(admission: CallAdmission): FastifyJoining {
   const plugin: FastifyJoining = async (instance) => {
@@ -84,11 +81,10 @@ export function fastifyJoining(admission: CallAdmission): FastifyJoining {
     })
     instance.addHook('onSend', async ({ raw }, reply, payload) => {
       const joined = admission.joinedBy(raw)
-      const succeeded = reply.statusCode < FAILED_STATUS
-      joined?.seal(succeeded)
+      // Fastify applies the status and the headers of a `Response` after this hook.
+      joined?.seal((payload instanceof Response ? payload.status : reply.statusCode) < FAILED_STATUS)
       // This hook must not wait: until the response has ended, Fastify goes on to the handler of a request that another hook has refused.
-      if (joined?.mayRevealEscape) reportIn(reply.raw, joined)
-      else for (const [name, value] of joined?.headers(succeeded) ?? []) reply.header(name, value)
+      if (joined !== undefined) reportIn(reply.raw, joined)
       return payload
     })
   }
@@ -109,10 +105,15 @@ export function honoMiddleware(admission: CallAdmission): HonoMiddleware {
     try {
       await joined.call(next)
     } catch (error) {
-      return withReport(new Response(null, { status: 500 }), await joined.answerThrown(error))
+      return failure(joined, error)
     }
-    const succeeded = context.error === undefined && context.res.status < FAILED_STATUS
-    context.res = withReport(context.res, await joined.answer(succeeded))
+    const response = await withReport(context.res, joined, context.error === undefined)
+    context.res = response
+    // The assignment copies the earlier headers over the new ones.
+    for (const name of REPORT_HEADERS) {
+      const value = response.headers.get(name)
+      if (value !== null) context.res.headers.set(name, value)
+    }
     return undefined
   }
 }
@@ -125,12 +126,15 @@ export function fetchJoining(admission: CallAdmission, handler: FetchHandler): F
     if (admitted.kind === 'plain') return handler(request)
     const { joined } = admitted
     try {
-      const response = await joined.call(() => handler(request))
-      return withReport(response, await joined.answer(response.status < FAILED_STATUS))
+      return await withReport(await joined.call(() => handler(request)), joined)
     } catch (error) {
-      return withReport(new Response(null, { status: 500 }), await joined.answerThrown(error))
+      return failure(joined, error)
     }
   }
+}
+
+async function failure(joined: JoinedTransaction, error: unknown): Promise<Response> {
+  return new Response(null, { status: 500, headers: [...(await joined.answerThrown(error))] })
 }
 
 function admitFetch(admission: CallAdmission, request: Request): Admitted {
@@ -156,28 +160,4 @@ export function joinNode(
   reportIn(response, joined)
   response.once('close', () => joined.hungUp())
   return continueIn(joined, request, proceed)
-}
-
-/** Adds the report to the headers in `writeHead`, which every way to send an answer calls first, in Node too. */
-function reportIn(response: ServerResponse, joined: JoinedTransaction): void {
-  if (reporting.has(response)) return
-  reporting.add(response)
-  const { writeHead } = response
-  const withReportHeader = (status: number, ...rest: unknown[]): ServerResponse => {
-    if (!response.headersSent) {
-      joined.seal(status < FAILED_STATUS)
-      for (const [name, value] of joined.headers(status < FAILED_STATUS)) response.setHeader(name, value)
-    }
-    return Reflect.apply(writeHead, response, [status, ...rest]) as ServerResponse
-  }
-  response.writeHead = withReportHeader as ServerResponse['writeHead']
-  delayResponse(response, (status) => (joined.mayRevealEscape ? joined.answer(status < FAILED_STATUS) : undefined))
-}
-
-/** Copies the response, because the headers of a `fetch` response are immutable. */
-function withReport(response: Response, report: ReadonlyMap<string, string>): Response {
-  const headers = new Headers(response.headers)
-  for (const [name, value] of report) headers.set(name, value)
-  const { status, statusText } = response
-  return new Response(response.body, { status, statusText, headers })
 }

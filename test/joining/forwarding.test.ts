@@ -1,0 +1,221 @@
+// @module-tag slow
+import { get, type IncomingMessage, type RequestListener } from 'node:http'
+import { connect, createServer } from 'node:http2'
+import type { AddressInfo } from 'node:net'
+import { setTimeout } from 'node:timers/promises'
+import express from 'express'
+import fastify from 'fastify'
+import { Hono } from 'hono'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { silentLogger } from '../../src/base/index.ts'
+import { Concordat, currentTransaction } from '../../src/client/index.ts'
+import type { Joining } from '../../src/participant/joining/index.ts'
+import { joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
+
+let places: Places
+let fleet: LoneCoordinator
+let concordat: Concordat
+let joins: Joining
+let stock: Places['stock']
+
+const service = () =>
+  joiningOf(fleet, { resources: [stock], strict: true, timeoutMaxMs: NEVER_MS, logger: { ...silentLogger } })
+
+beforeAll(async () => {
+  places = await Places.start(() => undefined)
+  fleet = await LoneCoordinator.start(places)
+  stock = places.stock
+})
+afterAll(async () => {
+  await fleet.stop()
+  await places.close()
+})
+beforeEach(async () => {
+  await places.clear()
+  concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, strict: true })
+  onTestFinished(() => concordat.close())
+  joins = await service()
+})
+
+const note = (what: string) => stock.query('insert into entries values ($1)', [what])
+
+async function expectEntries(...entries: string[]): Promise<void> {
+  await places.quiet()
+  expect(await places.entries()).toEqual(entries)
+}
+
+type Ticket = { 'concordat-tx': string }
+type Handler = (ticket: Ticket) => Promise<Response>
+
+const ticketOf = ({ headers }: IncomingMessage): Ticket => ({ 'concordat-tx': String(headers['concordat-tx']) })
+const ticketIn = ({ headers }: Request): Ticket => ({ 'concordat-tx': headers.get('concordat-tx')! })
+
+function serveFetch(handle: (request: Request) => Response | Promise<Response>): Promise<string> {
+  return serve(async (request, response) => {
+    const { status, headers, body } = await handle(new Request('http://a.invalid/', { headers: ticketOf(request) }))
+    response.writeHead(status, Object.fromEntries(headers))
+    for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) response.write(chunk)
+    response.end()
+  })
+}
+
+const withWriteHead = (format: (headers: Headers) => never) => (handler: Handler) =>
+  serve(
+    joins.node(async (request, response) => {
+      const answer = await handler(ticketOf(request))
+      response.writeHead(answer.status, format(answer.headers)).end(await answer.text())
+    }) as RequestListener,
+  )
+
+const FRAMEWORKS: Record<string, (handler: Handler) => Promise<string>> = {
+  'node with an object': withWriteHead(
+    (headers) => Object.fromEntries([...headers].map(([name, value]) => [name.toUpperCase(), value])) as never,
+  ),
+  'node with an array': withWriteHead((headers) => [...headers].flat() as never),
+  express: (handler) =>
+    serve(
+      express().use(joins.express(), async (request, response) => {
+        const answer = await handler(ticketOf(request))
+        response.status(answer.status).set(Object.fromEntries(answer.headers))
+        response.end(await answer.text())
+      }),
+    ),
+  fastify: async (handler) => {
+    const app = fastify()
+    await app.register(joins.fastify())
+    await app.get('/', ({ raw }) => handler(ticketOf(raw))).ready()
+    return serve(app.server)
+  },
+  hono: (handler) => serveFetch(new Hono().use(joins.hono()).get('/', ({ req }) => handler(ticketIn(req.raw))).fetch),
+  fetch: (handler) => serveFetch(joins.fetch((request) => handler(ticketIn(request)))),
+}
+
+async function lastListener(work: () => Promise<unknown> = () => note('last')): Promise<RequestListener> {
+  return (await service()).node((_, response) => work().then(() => response.end('done'))) as RequestListener
+}
+
+/** Each sends the incoming ticket on, as a proxy that copies headers does. */
+const PROXIES: Record<string, (listener: RequestListener) => Promise<Handler>> = {
+  'fetch and returns the response': async (listener) => {
+    const url = await serve(listener)
+    return (headers) => fetch(url, { headers })
+  },
+  'fetch and returns the body': async (listener) => {
+    const url = await serve(listener)
+    return async (headers) => new Response(await (await fetch(url, { headers })).text())
+  },
+  'node:http and returns the body': async (listener) => {
+    const url = await serve(listener)
+    return (headers) =>
+      new Promise((resolve) => get(url, { headers }, (response) => resolve(new Response(response as never))))
+  },
+  'node:http2 and returns the response': async (listener) => {
+    const server = createServer(listener as never)
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+    const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    onTestFinished(() => {
+      session.destroy()
+      server.close()
+    })
+    return async (ticket) => {
+      const received = await new Promise<object>((resolve) => session.request(ticket).on('response', resolve).resume())
+      return new Response('done', { headers: Object.entries(received).filter(([name]) => name !== ':status') })
+    }
+  },
+}
+
+const order = (url: string): Promise<unknown> =>
+  concordat.transaction(async (tx) => {
+    await note('caller')
+    await (await tx.fetch(url)).text()
+  })
+
+describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (_, start) => {
+  test('reports its own work if it returns the response of its own call', async () => {
+    const last = await serve(await lastListener())
+    await order(await start(() => note('middle').then(() => currentTransaction()!.fetch(last))))
+    await expectEntries('caller', 'last', 'middle')
+  })
+
+  test('may give all of its branch numbers to its own call', async () => {
+    const last = await serve(await lastListener())
+    await order(await start(() => currentTransaction()!.fetch(last, {}, { branches: 8 })))
+    await expectEntries('caller', 'last')
+  })
+
+  test('reports the error status of a Response', async () => {
+    const url = await start(() => note('middle').then(() => new Response('no', { status: 409 })))
+    const ended = concordat.transaction(async (tx) => {
+      tx.joined((await fetch(url, { headers: await tx.headers() })).headers)
+    })
+    await expect(ended).rejects.toMatchObject({ reason: 'callFailed' })
+    await expectEntries()
+  })
+
+  describe.each(Object.entries(PROXIES))('that forwards its ticket with %s', (_, proxyTo) => {
+    test('commits the other service’s work', async () => {
+      await order(await start(await proxyTo(await lastListener())))
+      await expectEntries('caller', 'last')
+    })
+
+    test('fails if both have work', async () => {
+      const proxy = await proxyTo(await lastListener())
+      const url = await start((ticket) => note('middle').then(() => proxy(ticket)))
+      await expect(order(url)).rejects.toMatchObject({ reason: 'callFailed' })
+      await expectEntries()
+    })
+
+    test('fails if the other service was rolled back despite its status', async () => {
+      const proxy = await proxyTo(await lastListener(() => note('last').then(() => note('last').catch(() => {}))))
+      await expect(order(await start(proxy))).rejects.toMatchObject({ reason: 'callFailed' })
+      await expectEntries()
+    })
+  })
+})
+
+test('P10: a ticket that is forwarded to two services fails the call', async () => {
+  const urls = [await serve(await lastListener()), await serve(await lastListener(() => note('other')))]
+  const url = await FRAMEWORKS.fetch!((headers) =>
+    Promise.all(urls.map((each) => fetch(each, { headers }))).then(() => new Response()),
+  )
+  await expect(order(url)).rejects.toMatchObject({ reason: 'callFailed' })
+  await expectEntries()
+})
+
+test('a ticket that is forwarded to a service without work does no harm', async () => {
+  const urls = [await serve(await lastListener(async () => {})), await serve((_, response) => response.end())]
+  const url = await FRAMEWORKS.fetch!(async (headers) => {
+    await Promise.all([note('middle'), ...urls.map((each) => fetch(each, { headers }))])
+    return new Response()
+  })
+  await order(url)
+  await expectEntries('caller', 'middle')
+})
+
+describe.each(['hono', 'fetch'])('P10: behind %s', (name) => {
+  test('a write in a streamed body is refused', async () => {
+    async function* body() {
+      yield Buffer.from(' ')
+      await setTimeout(1)
+      yield Buffer.from(await note('late').then(String, ({ code }) => code))
+    }
+    const url = await FRAMEWORKS[name]!(async () => new Response(body() as never))
+    expect(await concordat.transaction(async (tx) => (await tx.fetch(url)).text())).toBe(' TXN_ENDED')
+    await expectEntries()
+  })
+
+  test('a write that starts after a few promises, and is not awaited, fails the call', async () => {
+    async function save(): Promise<void> {
+      for (let i = 0; i < 30; i++) await null
+      await note('late')
+    }
+    const url = await FRAMEWORKS[name]!(async () => {
+      await note('middle')
+      save().catch(() => {})
+      return new Response()
+    })
+    await expect(order(url)).rejects.toMatchObject({ reason: 'callFailed' })
+    await expectEntries()
+  })
+})
