@@ -373,3 +373,9 @@ test('a database that crashes after the decision is finished in the background, 
   await expect.poll(() => trips.bookings(who)).toEqual([1, 1])
   await expect.poll(() => trips.prepared()).toBe(0)
 })
+
+test('P10: strict refuses a callback that returns lazy work', async () => {
+  const strict = Concordat.over(new ScriptedCoordinators(), { strict: true })
+  await expect(strict.transaction(async function* () {})).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+  await strict.close()
+})

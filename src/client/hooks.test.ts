@@ -36,6 +36,11 @@ test('hooks run in order outside the transaction, and an error in one changes no
   expect(logger.warn).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringContaining('no mail server'))
 })
 
+test('a hook whose work is lazy is logged as failed', async () => {
+  await concordat.transaction(() => afterCommit(async function* () {}))
+  expect(logger.warn).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringContaining('returns a generator'))
+})
+
 test('a failed attempt restores its objects and runs its own hooks before the next one', async () => {
   await concordat.transaction({ attempts: 2 }, () => {
     register()

@@ -52,6 +52,7 @@ export {
   UnsupportedTransactionError,
 } from './errors.ts'
 export type { KeyOptions } from './keys/options.ts'
+export { awaitEager, checkEager } from './lazy-work.ts'
 export { LockWaitReporter } from './lock-wait-reporter.ts'
 export type { CommonOptions, ConcordatOptions, OutcomeOptions } from './options.ts'
 export type { TransactionOutcome } from './outcomes.ts'

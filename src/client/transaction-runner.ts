@@ -19,6 +19,7 @@ import type { WaitMonitor } from './deciding-database/waits/wait-monitor.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, TransactionAbortedError } from './errors.ts'
 import type { Ending, Hooks } from './hooks.ts'
+import { checkEager } from './lazy-work.ts'
 import { LockWaitReporter } from './lock-wait-reporter.ts'
 import { notAwaited } from './not-awaited.ts'
 import type { CheckedTransactionOptions } from './options.ts'
@@ -196,6 +197,7 @@ export class TransactionRunner {
     try {
       if (tx.abortCause !== undefined) throw tx.abortCause
       const value = await tx.unlessAborted(within(ambient, () => callback(tx)))
+      checkEager('the callback of transaction()', value, this.#parts.isStrict)
       // The callback did not await a call that still runs, even if the call ends within the next moments.
       const running = ambient.running ?? tx.running
       // An ORM may send the first statement of a call only after a few promises. Wait for them, so that such a call is found as well.

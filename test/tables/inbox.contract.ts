@@ -1,3 +1,4 @@
+import { defer, of } from 'rxjs'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { tagsOf } from '../../lab/support/base/tags.ts'
 import { outside } from '../../src/databases/sql/index.ts'
@@ -22,6 +23,13 @@ export function testInbox(servers: TableServers, driver: Driver): void {
       for (const expected of [true, false]) {
         for (const id of ids) expect([id, await isNew(id)]).toEqual([id, expected])
       }
+    })
+
+    test('does not record a message whose work is lazy', async () => {
+      const { billing, isNew } = await open()
+      for (const work of [() => defer(() => of(1)), function* () {}, async function* () {}])
+        await expect(billing.once('lazy', work)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+      expect(await isNew('lazy')).toBe(true)
     })
 
     test('recognizes such ids if an earlier release recorded them', async () => {

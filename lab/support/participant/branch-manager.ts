@@ -155,7 +155,7 @@ export class TestInstance {
         this.calls.push('prepare')
         return this.onPrepare(key)
       }) as ServiceHandlers['prepare'],
-      commit: (async () => {
+      commit: (() => {
         this.calls.push('commit')
         return this.onOutcome('commit')
       }) as ServiceHandlers['commit'],

@@ -223,6 +223,17 @@ test('a handler that fails is called again until it succeeds; only then is the d
   expect(mail).toMatchObject({ calls: ['prepare', 'commit', 'commit', 'commit', 'commit'], acks: [BRANCH] })
 })
 
+test('a decision is not acknowledged while its handler only returns lazy work', async () => {
+  await mail.voted()
+  mail.onOutcome = function* () {}
+  mail.decide('commit')
+  await mail.settle(1_000)
+  expect(mail.acks).toEqual([])
+  mail.onOutcome = () => {}
+  await mail.settle(20_000)
+  expect(mail.acks).toEqual([BRANCH])
+})
+
 test('a decision that contradicts an earlier one is not carried out, and the coordinators hear how the branch ended', async () => {
   const other = txidOf(2)
   await mail.voted()

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
-import { mayRunAgain } from '../../client/index.ts'
+import { awaitEager, mayRunAgain } from '../../client/index.ts'
 import { type CastVote, type Decision, type Vote, voteToAbort } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/local-participant.ts'
@@ -111,7 +111,9 @@ export class HandlerCalls {
     const { handlers, journal, logger } = this.#parts
     try {
       return await journal.end(key, decision, async (sql) => {
-        const result: unknown = await this.#ending.inside(async () => handlers[decision](key, sql))
+        const result: unknown = await this.#ending.inside(async () =>
+          awaitEager<unknown>(`the handler ${decision}`, handlers[decision](key, sql), false),
+        )
         if (decision === 'commit') return result === 'unknown' ? 'unknown' : 'committed'
         // Another instance may have committed it, which only a shared journal would know.
         return isForgotten && !journal.isShared ? 'unknown' : 'aborted'

@@ -1,5 +1,6 @@
 import { resolve } from 'node:path'
 import { awake, deferred, parseClusterId, withPoints } from '../../base/index.ts'
+import { checkEager } from '../../client/index.ts'
 import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
 import { JOURNAL_POINTS } from '../crash-points.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
@@ -54,7 +55,10 @@ export abstract class ServiceInstance<Sql> {
    */
   async work<T>(ticket: string | BranchTicket, work: (branch: BranchKey, sql: Sql) => Promise<T> | T): Promise<T> {
     const parsed = typeof ticket === 'string' ? parseBranchTicket(ticket) : ticket
-    return awake(this.#manager.clock, () => this.#manager.work(parsed, (branch, sql) => work(branch, sql as Sql)))
+    const result = await awake(this.#manager.clock, () =>
+      this.#manager.work(parsed, (branch, sql) => work(branch, sql as Sql)),
+    )
+    return checkEager('the callback of work()', result, false)
   }
 
   /** The open branches of this instance. */

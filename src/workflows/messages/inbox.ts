@@ -1,5 +1,5 @@
 import { consoleLogger, InvalidOptionsError, type Logger, option, systemClock } from '../../base/index.ts'
-import type { Concordat } from '../../client/index.ts'
+import { awaitEager, type Concordat } from '../../client/index.ts'
 import type { Resource, Send } from '../../databases/sql/index.ts'
 import { databaseOption, tableOptions } from '../../databases/sql/index.ts'
 import {
@@ -111,7 +111,7 @@ export class Inbox {
     const take = async (send: Send): Promise<boolean> => {
       this.#retention?.start()
       if (!(await this.#table.add(send, this.#name, id))) return false
-      await work()
+      await awaitEager('the work of once()', work(), this.#concordat.isStrict)
       return true
     }
     const alone = (): Promise<boolean> => this.#inOwnTransaction(take)

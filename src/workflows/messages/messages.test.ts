@@ -5,7 +5,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { defer } from 'rxjs'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { mistakesContract } from '../../../lab/contracts/messages-mistakes.contract.ts'
 import { otherBranchesContract } from '../../../lab/contracts/outbox-commit-gate.contract.ts'
 import { storageContract } from '../../../lab/contracts/outbox-storage.contract.ts'
@@ -21,6 +22,7 @@ import type { Resource } from '../../databases/sql/index.ts'
 import { nowOf } from '../../databases/sql/index.ts'
 import { LocalServers } from '../../demo/local-databases/index.ts'
 import { inbox, type Outbox, type OutboxOptions, outbox } from './index.ts'
+import type { Publish } from './publishing/delivery.ts'
 import { OutboxTable } from './storage/outbox-table.ts'
 
 const servers = new LocalServers()
@@ -122,6 +124,18 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
     otherBranchesContract(driver, world)
     storageContract(driver, world)
     mistakesContract(world)
+
+    test('a message stays in the outbox while publish only returns lazy work', async () => {
+      const broker = new Broker()
+      const warn = vi.fn()
+      let publish: Publish = (messages) => defer(() => broker.publish(messages)) as never
+      const events = await started(broker, { publish: (messages) => publish(messages), logger: { ...silent, warn } })
+      await concordat.transaction(() => events.send({ topic: 'lazy', value: 1 }))
+      await expect.poll(() => warn.mock.lastCall?.[0].err.message).toContain('publish returns an Observable')
+      publish = broker.publish
+      expect(await broker.has('lazy', 1)).toEqual([1])
+      await expect.poll(() => events.list()).toEqual([])
+    })
 
     test('sendAll stores a list in its order, all of it or none', async () => {
       const broker = new Broker()

@@ -1,5 +1,5 @@
 import { awake, type Clock, InvalidOptionsError, option, systemClock } from '../../base/index.ts'
-import type { Concordat } from '../../client/index.ts'
+import { awaitEager, type Concordat } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import {
   assertOutsideTransaction,
@@ -104,7 +104,8 @@ export class Outbox {
     const branches = otherBranches(concordat, waitFor, logger)
     this.#publisher = new Publisher({
       table,
-      publish: (messages) => callApplication(concordat, () => publish(messages)),
+      publish: (messages) =>
+        callApplication(concordat, () => awaitEager('publish', publish(messages), concordat.isStrict)),
       branches,
       clock,
       logger,

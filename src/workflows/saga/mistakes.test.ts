@@ -1,3 +1,4 @@
+import { defer } from 'rxjs'
 import { expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
@@ -6,6 +7,8 @@ import { BranchEscapedError } from '../../databases/sql/index.ts'
 import { type CrashedSaga, everyCrash, Refused, type Saga, Sagas, sagas } from './index.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
+
+const lazy = () => defer(() => application.ledger.add('lazy'))
 
 test.each<[string, (saga: Saga) => unknown, string]>([
   ['a bug', () => JSON.parse('{'), 'It is being retried after an error'],
@@ -36,6 +39,19 @@ test.each<[string, (saga: Saga) => unknown, string]>([
   ['an event with two timeouts', (saga) => saga.event('a', { timeoutMs: 5, withinMs: 6 }), 'timeoutMs replaces it'],
   ['a time in words', (saga) => saga.sleep('2 days' as never), 'but it is "2 days"'],
   ['a number sign in a name', (saga) => saga.event('b#2'), 'the name of an event has 1 to 100 characters and no #'],
+  ['a lazy step', (saga) => saga.step('a', lazy), 'step a returns an Observable'],
+  ['a lazy call', (saga) => saga.call('a', async function* () {}), 'call a returns a generator'],
+  ['a lazy function', function* () {}, 'saga a lazy function returns a generator'],
+  [
+    'a lazy confirmation',
+    (saga) => saga.tcc('a', { try: () => 1, confirm: lazy, cancel: () => 1 }),
+    'returns an Observable',
+  ],
+  ...(['step', 'call'] as const).map((kind): [string, (saga: Saga) => unknown, string] => [
+    `a lazy compensation of a ${kind}`,
+    (saga) => saga[kind]('a', () => 1, { compensate: lazy }).then(() => Promise.reject(new Refused('no room'))),
+    'undo a returns an Observable',
+  ]),
 ])('the caller of a saga with a mistake hears of it: %s', async (name, code, words) => {
   const trips = application.start()
   const saga = trips.define(name, (each, _: object) => code(each))

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, sleep } from '../../../base/index.ts'
-import type { Transaction } from '../../../client/index.ts'
+import { awaitEager, type Transaction } from '../../../client/index.ts'
 import { assertBetweenSteps, checkReservation, checkWork, eventTimeoutOf, warnIfNested } from '../argument-checks.ts'
 import { DivergenceCheck } from '../code-changes/divergence-check.ts'
 import { Refused } from '../errors.ts'
@@ -39,6 +39,7 @@ const REFUSED_MAX = 10
 export interface FunctionRunParts {
   readonly clock: Clock
   readonly logger: Logger
+  readonly isStrict: boolean
   readonly saga: OwnedSaga
   readonly history: SagaHistory
   readonly code: SagaCode
@@ -84,10 +85,11 @@ export class FunctionRun implements Saga {
    * @throws any error other than a refusal; the function is then run again
    */
   async run(): Promise<unknown> {
-    const { code, history, rejections } = this.#parts
+    const { code, history, rejections, isStrict } = this.#parts
     const saga = this.#saga
     try {
-      const running = (async () => code.run(this, fromStoredJson(history.row.input)))()
+      const running = (async () =>
+        await awaitEager(`saga ${saga.name}`, code.run(this, fromStoredJson(history.row.input)), isStrict))()
       const result = await Promise.race([running, this.#cutOff.fired]).finally(() => this.#end())
       await this.#untilStepsEnd()
       if (this.#cutOff.isFired && saga.refusal === undefined)

@@ -104,6 +104,7 @@ export class SagaRun {
     const parts: FunctionRunParts = {
       ...{ clock, logger, saga, history: this.#history, code: this.#code, steps: new StepRunner(this.#parts, saga) },
       ...{ compensator: this.#compensator, rejections: this.#rejections, waits: this.waits },
+      isStrict: this.#parts.concordat.isStrict,
     }
     await saga.commits.pass(this.#history.events)
     for (let failures = 1; ; failures++) {

@@ -1,5 +1,5 @@
 import { toError } from '../../../base/index.ts'
-import type { Transaction } from '../../../client/index.ts'
+import { awaitEager, type Transaction } from '../../../client/index.ts'
 import { escapeIn, outside } from '../../../databases/sql/index.ts'
 import { callApplication } from '../../sql-tables/index.ts'
 import { defaultTimeoutMs } from '../default-timeout.ts'
@@ -70,7 +70,8 @@ export class StepRunner {
       run: async (attempts) => {
         if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
         await this.#transaction(step, limits, async (tx) => {
-          const receipts = [row('done', toStoredJson(await work(tx), `the result of step ${step}`))]
+          const result = await this.#eager(`step ${step}`, work(tx))
+          const receipts = [row('done', toStoredJson(result, `the result of step ${step}`))]
           if (hasConfirmation) receipts.push(confirmation)
           await onPoint?.({ step, when: 'beforeReceipt' })
           const send = await journal.sendIn(tx)
@@ -101,7 +102,9 @@ export class StepRunner {
         // An external call can't be fenced, so a retry first verifies that this runner still owns the saga.
         else if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
         else await saga.refresh()
-        const result = await this.#callOnce(step, limits, (signal) => work({ key: this.#keyOf(step), signal }))
+        const result = await this.#callOnce(step, limits, (signal) =>
+          this.#eager(`call ${step}`, work({ key: this.#keyOf(step), signal })),
+        )
         await this.#recordCall(step, row, 'done', toStoredJson(result, `the result of call ${step}`))
       },
       refuse: (reason, note, isCertain) => saga.changeReceipt(row, isCertain ? 'refused' : 'gaveUp', reason, note),
@@ -128,7 +131,7 @@ export class StepRunner {
   ): Promise<void> {
     const key = this.#keyOf(row.step)
     await this.#callOnce(row.step, limits, (signal) =>
-      compensate({ key, compensationKey: compensationKeyOf(key), signal }),
+      this.#eager(`undo ${row.step}`, compensate({ key, compensationKey: compensationKeyOf(key), signal })),
     )
     // The function saw a call without a result as refused in this run, and must see the same in later runs.
     const result = row.state === 'begun' ? toReason(this.#saga.reason ?? '') : row.result
@@ -143,7 +146,7 @@ export class StepRunner {
   ): Promise<void> {
     const { journal, onPoint } = this.#parts
     await this.#transaction(point, {}, async (tx) => {
-      await work(tx)
+      await this.#eager(point, work(tx))
       await onPoint?.({ step: point, when: 'beforeReceipt' })
       const send = await journal.sendIn(tx)
       for (const { step, result } of rows) await journal.changeStep(send, this.#saga.owned, step, state, result)
@@ -232,6 +235,10 @@ export class StepRunner {
     if (distributed !== undefined) await saga.commits.passOwn(distributed)
     await onPoint?.({ step: point, when: 'afterCommit' })
     for (const receipt of receipts) saga.receipts.record(receipt)
+  }
+
+  #eager<T>(name: string, returned: Promise<T> | T): Promise<T> {
+    return awaitEager(name, returned, this.#parts.concordat.isStrict)
   }
 
   #keyOf(step: string): string {
