@@ -1,8 +1,9 @@
 import { toError } from '../base/index.ts'
-import { ambientTransaction, refuseUnsafe, warnOnce, within } from '../databases/sql/index.ts'
+import { ambientTransaction, warnOnce, within } from '../databases/sql/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { requiredTransaction } from './ambient.ts'
 import { TransactionAbortedError, UnsupportedTransactionError } from './errors.ts'
+import { checkEager } from './lazy-work.ts'
 import { NestedScopes } from './nested-scopes.ts'
 import { mayRunAgain } from './retryable.ts'
 import type { Transaction } from './transaction.ts'
@@ -12,33 +13,27 @@ import type { Transaction } from './transaction.ts'
  * P10: NestJS subscribes to an Observable after the commit, and each of its statements would then commit by itself.
  *
  * @param name of the method, for messages
- * @throws UnsafeCallError under `strict` if the result is an Observable, and what `work` throws
+ * @throws UnsafeCallError under `strict` if the result is an Observable or a generator, and what `work` throws
  */
 export function runEager<T>(name: string, work: () => T | PromiseLike<T>): Promise<T> {
   const tx = ambientTransaction()!
-  return within(tx, work).then((result) => {
-    const { subscribe, pipe } = (result ?? {}) as Record<string, unknown>
-    if (typeof subscribe !== 'function' || typeof pipe !== 'function') return result
-    const message = `${name} returns an Observable, whose work runs outside of the transaction. Return lastValueFrom() of it.`
-    if (tx.isStrict === true) throw refuseUnsafe(tx, message)
-    warnOnce(message)
-    return result
-  })
+  return within(tx, work).then((result) => checkEager(name, result, tx.isStrict === true))
 }
 
 /**
  * Runs `work` in the caller's transaction. If it fails, only its own work is rolled back.
  *
- * @throws TransactionRequiredError, and what `work` throws
+ * @param name of the method, for messages
+ * @throws TransactionRequiredError; UnsafeCallError if the result is lazy, and would run outside of the savepoint; and what `work` throws
  */
-export async function runNested<T>(work: () => T | PromiseLike<T>): Promise<T> {
+export async function runNested<T>(work: () => T | PromiseLike<T>, name = 'a nested transaction'): Promise<T> {
   const tx = requiredTransaction('a nested transaction')
   if (!(tx instanceof ActiveTransaction))
     throw new UnsupportedTransactionError('another copy of this package began the transaction; install only one')
   const ambient = ambientTransaction()!
   const done = ambient.started('a nested transaction')
   try {
-    return await NestedScopes.of(tx).run(() => within(ambient, work))
+    return await NestedScopes.of(tx).run(async () => checkEager(name, await within(ambient, work), true))
   } finally {
     done()
   }
@@ -58,7 +53,8 @@ export async function runJoined<T>(name: string, work: () => T | PromiseLike<T>,
   // P10: between two of its statements, nothing else shows that a method was not awaited.
   const done = mustBeWhole ? ambient.started(name) : undefined
   try {
-    return await within(ambient, work)
+    // A lazy result would fail later, where nothing marks the transaction.
+    return checkEager(name, await within(ambient, work), mustBeWhole)
   } catch (error) {
     if (ambient.transaction === undefined) throw error
     const what = `${name} failed inside its caller's transaction, and the error was caught`

@@ -5,6 +5,7 @@ import mysql2 from 'mysql2/promise'
 import { ClsModule, ClsService } from 'nestjs-cls'
 import pg from 'pg'
 import postgresJs from 'postgres'
+import { defer, lastValueFrom, type Observable } from 'rxjs'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { deferred } from '../../src/base/index.ts'
@@ -199,6 +200,21 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
       expect(await app.stored(`forgotten ${kind}:`)).toEqual([])
     },
   )
+
+  describe.for(['global', 'cls'] as const)('P10: lazy work in a method: %s', (kind) => {
+    test('one that begins a transaction may not return a generator', async () => {
+      const error = await failure(app[kind].required(async function* () {}))
+      expect(error).toMatchObject({ code: 'UNSAFE_CALL', message: expect.stringContaining('() returns a generator') })
+    })
+
+    test.for(['nested', 'required'] as const)('a %s one commits no part of a failed Observable', async (name) => {
+      const prefix = `lazy ${kind} ${name}:`
+      const half = () => defer(() => app.write.pg(`${prefix}half`).then(fail))
+      const caught = () => failure(app[kind][name](half).then((work) => lastValueFrom(work as Observable<never>)))
+      const error = await app[kind].required(caught).catch(({ cause }) => cause)
+      expect([await app.stored(prefix), error]).toMatchObject([[], { code: 'UNSAFE_CALL' }])
+    })
+  })
 
   test.for(['pg', 'mysql2'] as const)('a nested method that swallows an error of %s fails with it', async (writer) => {
     await app.global.required(async () => {

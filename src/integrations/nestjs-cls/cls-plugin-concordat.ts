@@ -90,7 +90,7 @@ export class ClsPluginConcordat extends ClsPluginTransactional {
       optionsFactory: (concordat, [client]) => ({
         wrapWithTransaction: (given, work) =>
           outside(() => concordat.transaction({ ...defaultTxOptions, ...given }, () => runEager(nameOf(work), work))),
-        wrapWithNestedTransaction: (_given, work) => runNested(work),
+        wrapWithNestedTransaction: (_given, work) => runNested(work, nameOf(work)),
         getFallbackInstance: () => client,
       }),
     }

@@ -39,7 +39,7 @@ export function propagate(propagation: Propagation, { name, work, begin, hasKey 
     case 'requiresNew':
       return outside(begin)
     case 'nested':
-      return tx === undefined || hasKey ? begin() : runNested(work)
+      return tx === undefined || hasKey ? begin() : runNested(work, name)
     case 'supports':
       return tx === undefined ? work() : runJoined(name, work)
     case 'notSupported':
