@@ -388,6 +388,26 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     },
   )
 
+  test.for([
+    ['global', 'required'],
+    ['cls', 'required'],
+    ['cls', 'nested'],
+    ['global', 'supports'],
+    ['cls', 'supports'],
+  ] as const)('P10: a method that is called during a commit that fails writes nothing: %s %s', async ([kind, name]) => {
+    const prefix = `committing ${kind} ${name}:`
+    await app.flights.query('create table if not exists deferred (id int unique deferrable initially deferred)')
+    let late: Promise<unknown> | undefined
+    await failure(
+      app[kind].required(async () => {
+        await app.flights.query('insert into deferred values (1), (1)')
+        late = new Promise(setImmediate).then(() => app[kind][name](() => app.write.pg(`${prefix}1`))).catch(() => {})
+      }),
+    )
+    await late
+    expect(await app.stored(prefix)).toEqual([])
+  })
+
   test('without strict, the caught failure of a required method commits as it did, with a warning', async () => {
     const concordat = new Concordat({ decideIn: app.flights })
     const lenient = await startApplication({ imports: [ConcordatModule.forRoot({ concordat })] })

@@ -36,6 +36,8 @@ type Work<R> = (...args: unknown[]) => Promise<R>
 const nameOf = (work: Work<unknown>): string => `${work.name.replace(/^bound /, '') || 'a callback'}()`
 
 const JOINING: readonly unknown[] = [Propagation.Required, Propagation.Supports, Propagation.Mandatory]
+/** These neither need a transaction nor begin one. */
+const OPTIONAL: readonly unknown[] = [Propagation.Supports, Propagation.Never]
 
 /**
  * An adapter alone is not enough. The library would not see a transaction that other code began, and it suspends one without telling
@@ -55,12 +57,14 @@ class ConcordatTransactionHost extends TransactionHost<ConcordatAdapter<unknown>
     const propagation = (typeof args[0] === 'string' ? args[0] : Propagation.Required) as Propagation
     const options = (args.find((each) => typeof each === 'object') ?? {}) as TransactionOptions
     if (JOINING.includes(propagation) || propagation === Propagation.Nested) refuseAfterFailure()
-    if (!this.isTransactionActive()) return super.withTransaction(propagation, options, work)
-    if ((options.key ?? undefined) !== undefined && propagation !== Propagation.RequiresNew) {
+    const run = (): Promise<R> => super.withTransaction(propagation, options, work)
+    if (propagation === Propagation.RequiresNew) return outside(run)
+    // P10: the caller's transaction may be committing, and may still fail. So these must not reach `outside()`.
+    if (!this.isTransactionActive()) return OPTIONAL.includes(propagation) ? super.withoutTransaction(work) : run()
+    if ((options.key ?? undefined) !== undefined) {
       const expected = 'left out inside of a transaction, unless the propagation is RequiresNew'
       return Promise.reject(new InvalidOptionsError('key', expected, options.key))
     }
-    const run = (): Promise<R> => super.withTransaction(propagation, options, work)
     return JOINING.includes(propagation) ? runJoined(nameOf(work), run) : run()
   }
 }
@@ -89,7 +93,7 @@ export class ClsPluginConcordat extends ClsPluginTransactional {
       // A wrapped pool finds the transaction by itself, so the client is always the same.
       optionsFactory: (concordat, [client]) => ({
         wrapWithTransaction: (given, work) =>
-          outside(() => concordat.transaction({ ...defaultTxOptions, ...given }, () => runEager(nameOf(work), work))),
+          concordat.transaction({ ...defaultTxOptions, ...given }, () => runEager(nameOf(work), work)),
         wrapWithNestedTransaction: (_given, work) => runNested(work, nameOf(work)),
         getFallbackInstance: () => client,
       }),
