@@ -34,6 +34,7 @@ test.each<[string, unknown]>([
   ['a promise of an Observable', Promise.resolve(of(1))],
   ['a connectable Observable', connectable(of(1)).pipe(map(String))],
   ['a view of a Subject', new Subject().asObservable()],
+  ['a Subject with an operator', new BehaviorSubject(1).pipe(map(String))],
 ])('%s may have done its work, so only strict refuses it', async (name, returned) => {
   await expect(awaitEager(name, returned, true)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
   await awaitEager(name, returned, false)

@@ -34,6 +34,8 @@ export async function awaitEager<T>(name: string, returned: T | PromiseLike<T>, 
 
 /** A Redis client, a store, a Subject and a stream can be subscribed to as well, and a cursor has `next`. None of them counts. */
 function lazyKindOf(value: unknown): 'an Observable' | 'a generator' | undefined {
+  // A Subject's `pipe()` returns another Subject, whose operators run only for a subscriber.
+  if (has(value, 'subscribe') && has(value, 'operator')) return 'an Observable'
   // Not by its class, because compilers emulate generators for older targets.
   if (has(value, 'next')) return has(value, 'throw') && has(value, 'return') ? 'a generator' : undefined
   return has(value, 'subscribe') && has(value, 'pipe') && !has(value, 'on') ? 'an Observable' : undefined
