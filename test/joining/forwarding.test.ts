@@ -110,6 +110,13 @@ const PROXIES: Record<string, (listener: RequestListener) => Promise<Handler>> =
     return (headers) =>
       new Promise((resolve) => get(url, { headers }, (response) => resolve(new Response(response as never))))
   },
+  'node:http and raw headers, and returns the body': async (listener) => {
+    const url = await serve(listener)
+    return (ticket) => {
+      const headers = ['Host', new URL(url).host, 'Concordat-Tx', ticket['concordat-tx']]
+      return new Promise((resolve) => get(url, { headers }, (response) => resolve(new Response(response as never))))
+    }
+  },
   'node:http2 and returns the response': async (listener) => {
     const server = createServer(listener as never)
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -191,6 +198,17 @@ test('a ticket that is forwarded to a service without work does no harm', async 
   })
   await order(url)
   await expectEntries('caller', 'middle')
+})
+
+test('Hono rolls a call back at once if its response cannot be read', async () => {
+  // The Response of @hono/node-server checks its arguments only when it is read, as after c.body('', 204).
+  const get = (): never => {
+    throw new TypeError('Invalid response status code 204')
+  }
+  const app = new Hono().use(joins.hono()).onError((_, context) => context.text('failed', 500))
+  app.get('/', () => note('middle').then(() => Object.defineProperty(new Response(), 'statusText', { get })))
+  await expect(order(await serveFetch(app.fetch))).rejects.toMatchObject({ reason: 'callFailed' })
+  await expectEntries()
 })
 
 describe.each(['hono', 'fetch'])('P10: behind %s', (name) => {

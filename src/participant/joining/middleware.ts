@@ -102,12 +102,13 @@ export function honoMiddleware(admission: CallAdmission): HonoMiddleware {
       return undefined
     }
     const { joined } = admitted
+    let response: Response
     try {
       await joined.call(next)
+      response = await withReport(context.res, joined, context.error === undefined)
     } catch (error) {
       return failure(joined, error)
     }
-    const response = await withReport(context.res, joined, context.error === undefined)
     context.res = response
     // The assignment copies the earlier headers over the new ones.
     for (const name of REPORT_HEADERS) {

@@ -7,6 +7,8 @@ import { headerPairs } from './header-pairs.ts'
 /** Receives the response to a request of this process that carried a ticket. */
 export type ResponseListener = (ticket: string, headers: AnswerHeaders, status: number) => void
 
+const TICKET_LINE = new RegExp(`^${BRANCH_HEADER}: (.*)`, 'im')
+
 interface UndiciMessage {
   readonly request: { readonly headers: unknown }
   readonly response: { readonly headers: unknown; readonly statusCode: number }
@@ -27,12 +29,14 @@ export function watchForwarding(listener: ResponseListener): () => void {
   const subscribers: Record<string, (message: unknown) => void> = {
     'undici:request:headers': (message) => {
       const { request, response } = message as UndiciMessage
-      const ticket = byName(request.headers)[BRANCH_HEADER]
+      // Until version 6, undici keeps the headers as text.
+      const ticket = ticketInText(request.headers) ?? byName(request.headers)[BRANCH_HEADER]
       if (ticket !== undefined) listener(ticket, byName(response.headers), response.statusCode)
     },
     'http.client.response.finish': (message) => {
       const { request, response } = message as NodeMessage
-      const ticket = request.getHeader(BRANCH_HEADER)
+      // Headers that were passed as an array, such as `rawHeaders`, are only in Node's private `_header`.
+      const ticket = request.getHeader(BRANCH_HEADER) ?? ticketInText(Reflect.get(request, '_header'))
       if (ticket !== undefined) listener(String(ticket), response.headers, response.statusCode!)
     },
   }
@@ -40,6 +44,10 @@ export function watchForwarding(listener: ResponseListener): () => void {
   return () => {
     for (const [name, subscriber] of Object.entries(subscribers)) unsubscribe(name, subscriber)
   }
+}
+
+function ticketInText(headers: unknown): string | undefined {
+  return typeof headers === 'string' ? TICKET_LINE.exec(headers)?.[1] : undefined
 }
 
 function byName(headers: unknown): Record<string, string | undefined> {
