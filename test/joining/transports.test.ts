@@ -209,6 +209,8 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
     test.for([
       ['forgets an await', (): void => void note('service').catch(() => {}), 'await everything'],
       ['returns an Observable', () => of(1), 'lastValueFrom'],
+      ['returns a hand-written iterator', () => ({ next: () => note('service') }), 'lastValueFrom'],
+      ['returns an Observable without pipe()', () => ({ subscribe: () => note('service') }), 'lastValueFrom'],
     ] as const)('a handler that %s fails on both sides', async ([, handler, advice]) => {
       const { result, error } = await overlooking(handler)
       expect(result).toMatchObject({ ok: false, error: { message: expect.stringContaining(advice) } })

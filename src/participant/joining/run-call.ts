@@ -1,5 +1,5 @@
 import { InvalidOptionsError, option } from '../../base/index.ts'
-import { type Carried, carriedString, checkEager, packReport, type Transaction } from '../../client/index.ts'
+import { type Carried, carriedString, packReport, type Transaction } from '../../client/index.ts'
 import type { CallAdmission } from './call-admission.ts'
 
 /** The work of a service for one call. `tx` is undefined if the call has no ticket. */
@@ -40,7 +40,7 @@ export async function runCall<T>(
   const result = await joined.call(() =>
     settle(async () => {
       signal?.throwIfAborted()
-      return checkEager('the handler', await handler(joined.tx), true)
+      return refuseLazy(await handler(joined.tx))
     }),
   )
   // An ORM may send the first statement of a call only after a few promises. Such a call must be found if it was not awaited.
@@ -57,4 +57,12 @@ async function settle<T>(work: () => T | PromiseLike<T>): Promise<JoinResult<T>>
   } catch (error) {
     return { ok: false, error, report: undefined }
   }
+}
+
+/** An Observable or a generator does its work when it is consumed. That would be outside the transaction, and commit by itself. */
+function refuseLazy<T>(value: T): T {
+  const { subscribe, next } = (value ?? {}) as { subscribe?: unknown; next?: unknown }
+  if (typeof subscribe !== 'function' && typeof next !== 'function') return value
+  const expected = 'a function that finishes its work before it resolves, for example with lastValueFrom()'
+  throw new InvalidOptionsError('handler', expected, value, 'one that returns an Observable or an iterator')
 }
