@@ -1,15 +1,18 @@
 // @module-tag slow
-import { get, type IncomingMessage, type RequestListener } from 'node:http'
+import { once } from 'node:events'
+import { get, type IncomingMessage, type RequestListener, request } from 'node:http'
 import { connect, createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
+import { json, text } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
 import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { silentLogger } from '../../src/base/index.ts'
+import { deferred, silentLogger } from '../../src/base/index.ts'
 import { Concordat, currentTransaction } from '../../src/client/index.ts'
+import { outside } from '../../src/exports/concordat.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
 import { joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
 
@@ -19,8 +22,8 @@ let concordat: Concordat
 let joins: Joining
 let stock: Places['stock']
 
-const service = () =>
-  joiningOf(fleet, { resources: [stock], strict: true, timeoutMaxMs: NEVER_MS, logger: { ...silentLogger } })
+const service = (strict = true) =>
+  joiningOf(fleet, { resources: [stock], strict, timeoutMaxMs: NEVER_MS, logger: { ...silentLogger } })
 
 beforeAll(async () => {
   places = await Places.start(() => undefined)
@@ -37,6 +40,10 @@ beforeEach(async () => {
   onTestFinished(() => concordat.close())
   joins = await service()
 })
+
+async function withoutStrict(): Promise<void> {
+  joins = await service(false)
+}
 
 const note = (what: string) => stock.query('insert into entries values ($1)', [what])
 
@@ -160,7 +167,45 @@ describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (_, start)
     await expectEntries()
   })
 
-  describe.each(Object.entries(PROXIES))('that forwards its ticket with %s', (_, proxyTo) => {
+  test.each(['fetch and returns the body', 'node:http2 and returns the response'])(
+    'that forwards its ticket under strict with %s, but does not wait, is refused by the other service',
+    async (client) => {
+      const work = vi.fn(() => note('last'))
+      const proxy = await PROXIES[client]!(await lastListener(work))
+      let sent: Promise<Response> | undefined
+      const url = await start(async (ticket) => {
+        await note('middle')
+        sent = proxy(ticket)
+        return new Response()
+      })
+      const entries = await order(url).then(
+        () => ['caller', 'middle'],
+        () => [],
+      )
+      await sent
+      expect(work).not.toHaveBeenCalled()
+      await expectEntries(...entries)
+    },
+  )
+
+  test.each(['fetch', 'node:http'])(
+    'that forwards its ticket under strict with %s fails, even if it swallows a lost response',
+    async (client) => {
+      const last = await serve(({ socket }) => socket.destroy())
+      const send = (headers: Ticket) =>
+        client === 'fetch' ? fetch(last, { headers }) : once(get(last, { headers }), 'response')
+      const url = await start(async (ticket) => {
+        await send(ticket).catch(() => {})
+        return new Response()
+      })
+      await expect(order(url)).rejects.toMatchObject({ reason: 'callFailed' })
+      await expectEntries()
+    },
+  )
+
+  describe.each(Object.entries(PROXIES))('that forwards its ticket without strict with %s', (_, proxyTo) => {
+    beforeEach(withoutStrict)
+
     test('commits the other service’s work', async () => {
       await order(await start(await proxyTo(await lastListener())))
       await expectEntries('caller', 'last')
@@ -182,6 +227,7 @@ describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (_, start)
 })
 
 test('P10: a ticket that is forwarded to two services fails the call', async () => {
+  await withoutStrict()
   const urls = [await serve(await lastListener()), await serve(await lastListener(() => note('other')))]
   const url = await FRAMEWORKS.fetch!((headers) =>
     Promise.all(urls.map((each) => fetch(each, { headers }))).then(() => new Response()),
@@ -191,6 +237,7 @@ test('P10: a ticket that is forwarded to two services fails the call', async () 
 })
 
 test('a ticket that is forwarded to a service without work does no harm', async () => {
+  await withoutStrict()
   const urls = [await serve(await lastListener(async () => {})), await serve((_, response) => response.end())]
   const url = await FRAMEWORKS.fetch!(async (headers) => {
     await Promise.all([note('middle'), ...urls.map((each) => fetch(each, { headers }))])
@@ -198,6 +245,53 @@ test('a ticket that is forwarded to a service without work does no harm', async 
   })
   await order(url)
   await expectEntries('caller', 'middle')
+})
+
+test('under strict, the raw headers of a request hold no ticket that can be used', async () => {
+  const last = await serve(await lastListener())
+  let answer: unknown
+  const url = await serve(
+    joins.node(async ({ rawHeaders }, response) => {
+      const [received] = await outside(() => once(get(last, { headers: rawHeaders }), 'response'))
+      answer = await json(received)
+      response.end()
+    }) as RequestListener,
+  )
+  await order(url)
+  expect(answer).toMatchObject({ code: 'JOIN_BAD_HEADER', message: expect.stringContaining('tx.fetch()') })
+  await expectEntries('caller')
+})
+
+test('P10: under strict, joins.run fails if its handler forwards the ticket over HTTP', async () => {
+  const last = await serve(await lastListener())
+  const ended = concordat.transaction((tx) =>
+    tx.call(async ({ ticket, report }) => {
+      const result = await joins.run(ticket, () => fetch(last, { headers: { 'concordat-tx': ticket } }))
+      report(result.report)
+      throw result.error
+    }),
+  )
+  await expect(ended).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+  await expectEntries()
+})
+
+test('a caller in the same process may still be sending its request when the service joins', async () => {
+  const hasJoined = deferred<void>()
+  const url = await serve(
+    joins.node(async (request, response) => {
+      hasJoined.resolve()
+      await note(await text(request))
+      response.end()
+    }) as RequestListener,
+  )
+  await concordat.transaction(async (tx) => {
+    const sending = request(url, { method: 'POST', headers: await tx.headers() })
+    sending.write('up')
+    await hasJoined.promise
+    const [response] = await once(sending.end('load'), 'response')
+    tx.joined(response.resume().headers, response.statusCode)
+  })
+  await expectEntries('upload')
 })
 
 test('Hono rolls a call back at once if its response cannot be read', async () => {

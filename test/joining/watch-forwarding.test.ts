@@ -4,11 +4,11 @@ import { watchForwarding } from '../../src/participant/joining/watch-forwarding.
 
 // The messages are those of undici 5.29. forwarding.test.ts covers the version in Node.
 test.each([
-  ['accept: */*\r\nConcordat-Tx: ticket\r\nx-id: 1\r\n', [['ticket', { a: 'b' }, 200]]],
+  ['accept: */*\r\nConcordat-Tx: ticket\r\nx-id: 1\r\n', [[{ a: 'b' }, 200, 'ticket']]],
   ['x-concordat-tx: other\r\n', []],
 ])('finds only the ticket in the headers %j', (headers, calls) => {
   const listener = vi.fn()
-  onTestFinished(watchForwarding(listener))
+  onTestFinished(watchForwarding(() => ({ noteRequest: () => {}, noteResponse: listener })))
   const response = { headers: [Buffer.from('A'), Buffer.from('b')], statusCode: 200 }
   channel('undici:request:headers').publish({ request: { headers }, response })
   expect(listener.mock.calls).toEqual(calls)

@@ -1,5 +1,13 @@
 import { type BranchId, makeGid, type Timer, type Txid, toError, warn } from '../../base/index.ts'
-import { type AnyResource, calledWithin, detached, isRetryable } from '../../databases/sql/index.ts'
+import {
+  type AnyResource,
+  ambientTransaction,
+  calledWithin,
+  detached,
+  isRetryable,
+  UnsafeCallError,
+  warnOnce,
+} from '../../databases/sql/index.ts'
 import type { BranchRecord, CastVote, CoordinatorClient, Decision } from '../../protocol/index.ts'
 import {
   type CallReport,
@@ -51,6 +59,9 @@ type JoinedState =
 
 /** How long, in ms, to keep a decided branch that its database can't end yet. */
 const KEEP_MS = 60_000
+
+const FORWARDED_TICKET =
+  "A joined handler has forwarded the header concordat-tx, so another service's work could be missing from the commit. Call services that join with tx.fetch(), and remove the header for others."
 
 const SHARED_TICKET =
   'a joined call has failed, because its handler forwarded the header concordat-tx and several services did work for it; call other services with tx.fetch()'
@@ -208,6 +219,13 @@ export class JoinedTransaction {
     if (!headers.has(ESCAPES_HEADER)) throw error
     this.#parts.work.logger.error({ txid: this.txid, err: toError(error) }, 'the handler of a joined call failed')
     return headers
+  }
+
+  /** Takes the start of a request that carries this call's ticket. Outside the call's context, it may be the caller's own request. */
+  noteRequest(ticket: string): void {
+    if (ambientTransaction() !== this.#ambient || this.#tx.calls?.owns(ticket) === true) return
+    if (this.isStrict && this.phase === 'working') this.abortWith(new UnsafeCallError(FORWARDED_TICKET))
+    else warnOnce(FORWARDED_TICKET)
   }
 
   /**

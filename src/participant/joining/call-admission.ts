@@ -1,5 +1,6 @@
+import type { IncomingMessage } from 'node:http'
 import { type ClusterId, ConcordatError, type Logger } from '../../base/index.ts'
-import type { AnswerHeaders, JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
+import type { JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
 import {
   BRANCH_HEADER,
   type CallTicket,
@@ -7,8 +8,9 @@ import {
   parseCallTicket,
   REPORT_HEADER,
 } from '../../protocol/index.ts'
-import { ANSWER_HEADERS } from '../http/service-messages.ts'
+import { ANSWER_HEADERS, headerOf } from '../http/service-messages.ts'
 import type { JoinedCalls } from './joined-calls.ts'
+import { SPENT, spendTicket } from './spend-ticket.ts'
 
 /** The answer to a refused call, whose handler does not run. */
 export interface RefusedCall {
@@ -70,24 +72,36 @@ export class CallAdmission {
     return this.#byRequest.get(request) ?? this.#byRequest.get((request as { raw: object }).raw)
   }
 
+  admitRequest(request: IncomingMessage | Request): Admitted {
+    const header =
+      'rawHeaders' in request
+        ? headerOf(request.headers, BRANCH_HEADER)
+        : (request.headers.get(BRANCH_HEADER) ?? undefined)
+    const admitted = this.admit(request, header)
+    if (admitted.kind === 'joined' && admitted.joined.isStrict) spendTicket(request, header!)
+    return admitted
+  }
+
   /** @param header the value of `concordat-tx` in `request`, if present */
   admit(request: object, header: string | undefined): Admitted {
     if (header === undefined) return { kind: 'plain' }
     const ticket = ticketOf(header)
     if (ticket === undefined) {
-      const message = `the ticket (the header ${BRANCH_HEADER}) is malformed, so the call was refused; pass it on exactly as tx.fetch, tx.headers() or tx.call() created it`
+      const problem = header.startsWith(SPENT)
+        ? 'was forwarded by a service that had joined with it, so the call was refused; that service must call others with tx.fetch()'
+        : 'is malformed, so the call was refused; pass it on exactly as tx.fetch, tx.headers() or tx.call() created it'
+      const message = `the ticket (the header ${BRANCH_HEADER}) ${problem}`
       return this.#refuse(400, 'JOIN_BAD_HEADER', message, undefined)
     }
     return this.#refusalFor(ticket) ?? this.#join(request, ticket)
   }
 
-  /** Passes the response to a request of this process on to the running call whose ticket that request carried, if any. */
-  noteResponse(header: string, headers: AnswerHeaders, status: number): void {
-    const ticket = ticketOf(header)
-    if (ticket?.numbers[0] === undefined) return
+  /** The call whose ticket is `header`, which a request of this process carries. */
+  holderOf(header: string): JoinedTransaction | undefined {
+    const ticket = ticketOf(header.startsWith(SPENT) ? header.slice(SPENT.length) : header)
+    if (ticket?.numbers[0] === undefined) return undefined
     const joined = this.#parts.calls.find(ticket.txid, ticket.numbers[0])
-    if (joined?.phase === 'working' && String(joined.ticket.numbers) === String(ticket.numbers))
-      joined.noteResponse(headers, status, header)
+    return String(joined?.ticket.numbers) === String(ticket.numbers) ? joined : undefined
   }
 
   #refusalFor(ticket: CallTicket): RefusedCall | undefined {

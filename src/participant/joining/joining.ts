@@ -83,8 +83,7 @@ export class Joining {
     this.#admission = new CallAdmission({ clusterId, calls, waits, openMax, timeoutMaxMs, isClosing, logger })
     this.#selfDeadlocks = new SelfDeadlockDetector({ calls: () => calls.values(), clock, logger })
     // A simulated process crashes without `close()`, and a subscription would keep it in memory.
-    if (given.network === undefined)
-      this.#stopWatching = watchForwarding((...response) => this.#admission.noteResponse(...response))
+    if (given.network === undefined) this.#stopWatching = watchForwarding((ticket) => this.#admission.holderOf(ticket))
   }
 
   /** @internal See `joining`. */

@@ -1,7 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
-import { BRANCH_HEADER, FAILED_STATUS } from '../../protocol/index.ts'
-import { headerOf } from '../http/service-messages.ts'
+import { FAILED_STATUS } from '../../protocol/index.ts'
 import { REPORT_HEADERS, reportIn, withReport } from './add-report.ts'
 import type { Admitted, CallAdmission } from './call-admission.ts'
 import { continueIn } from './continue-in.ts'
@@ -60,7 +59,7 @@ export type FastifyJoining = (instance: JoiningFastifyInstance) => Promise<void>
 export function fastifyJoining(admission: CallAdmission): FastifyJoining {
   const plugin: FastifyJoining = async (instance) => {
     instance.addHook('onRequest', async ({ raw }, reply) => {
-      const admitted = admission.admit(raw, headerOf(raw.headers, BRANCH_HEADER))
+      const admitted = admission.admitRequest(raw)
       if (admitted.kind === 'refused') {
         for (const [name, value] of Object.entries(admitted.headers)) reply.header(name, value)
         return reply.code(admitted.status).send(admitted.body)
@@ -139,7 +138,7 @@ async function failure(joined: JoinedTransaction, error: unknown): Promise<Respo
 }
 
 function admitFetch(admission: CallAdmission, request: Request): Admitted {
-  const admitted = admission.admit(request, request.headers.get(BRANCH_HEADER) ?? undefined)
+  const admitted = admission.admitRequest(request)
   if (admitted.kind === 'joined')
     request.signal.addEventListener('abort', () => admitted.joined.hungUp(), { once: true })
   return admitted
@@ -152,7 +151,7 @@ export function joinNode(
   response: ServerResponse,
   proceed: () => unknown,
 ): unknown {
-  const admitted = admission.admit(request, headerOf(request.headers, BRANCH_HEADER))
+  const admitted = admission.admitRequest(request)
   if (admitted.kind === 'refused') {
     return response.writeHead(admitted.status, admitted.headers).end(admitted.body)
   }

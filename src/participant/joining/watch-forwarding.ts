@@ -1,11 +1,11 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import type { AnswerHeaders } from '../../client/index.ts'
+import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER } from '../../protocol/index.ts'
 import { headerPairs } from './header-pairs.ts'
 
-/** Receives the response to a request of this process that carried a ticket. */
-export type ResponseListener = (ticket: string, headers: AnswerHeaders, status: number) => void
+/** Finds the call that has joined with a ticket. */
+export type FindHolder = (ticket: string) => Pick<JoinedTransaction, 'noteRequest' | 'noteResponse'> | undefined
 
 const TICKET_LINE = new RegExp(`^${BRANCH_HEADER}: (.*)`, 'im')
 
@@ -25,25 +25,38 @@ interface NodeMessage {
  *
  * @returns a function that stops it
  */
-export function watchForwarding(listener: ResponseListener): () => void {
+export function watchForwarding(holderOf: FindHolder): () => void {
+  const sent = (ticket: string | undefined): void => {
+    if (ticket !== undefined) holderOf(ticket)?.noteRequest(ticket)
+  }
   const subscribers: Record<string, (message: unknown) => void> = {
+    'undici:request:create': (message) => sent(undiciTicket(message as UndiciMessage)),
+    'http.client.request.start': (message) => sent(nodeTicket(message as NodeMessage)),
     'undici:request:headers': (message) => {
-      const { request, response } = message as UndiciMessage
-      // Until version 6, undici keeps the headers as text.
-      const ticket = ticketInText(request.headers) ?? byName(request.headers)[BRANCH_HEADER]
-      if (ticket !== undefined) listener(ticket, byName(response.headers), response.statusCode)
+      const ticket = undiciTicket(message as UndiciMessage)
+      const { headers, statusCode } = (message as UndiciMessage).response
+      if (ticket !== undefined) holderOf(ticket)?.noteResponse(byName(headers), statusCode, ticket)
     },
     'http.client.response.finish': (message) => {
-      const { request, response } = message as NodeMessage
-      // Headers that were passed as an array, such as `rawHeaders`, are only in Node's private `_header`.
-      const ticket = request.getHeader(BRANCH_HEADER) ?? ticketInText(Reflect.get(request, '_header'))
-      if (ticket !== undefined) listener(String(ticket), response.headers, response.statusCode!)
+      const ticket = nodeTicket(message as NodeMessage)
+      const { headers, statusCode } = (message as NodeMessage).response
+      if (ticket !== undefined) holderOf(ticket)?.noteResponse(headers, statusCode!, ticket)
     },
   }
   for (const [name, subscriber] of Object.entries(subscribers)) subscribe(name, subscriber)
   return () => {
     for (const [name, subscriber] of Object.entries(subscribers)) unsubscribe(name, subscriber)
   }
+}
+
+/** Until version 6, undici keeps the headers as text. */
+function undiciTicket({ request }: UndiciMessage): string | undefined {
+  return ticketInText(request.headers) ?? byName(request.headers)[BRANCH_HEADER]
+}
+
+/** Headers that were passed as an array, such as `rawHeaders`, are only in Node's private `_header`. */
+function nodeTicket({ request }: NodeMessage): string | undefined {
+  return request.getHeader(BRANCH_HEADER)?.toString() ?? ticketInText(Reflect.get(request, '_header'))
 }
 
 function ticketInText(headers: unknown): string | undefined {
