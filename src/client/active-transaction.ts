@@ -1,4 +1,4 @@
-import { BRANCHES_MAX, type BranchId, ConcordatError, toError } from '../base/index.ts'
+import { BRANCHES_MAX, type BranchId, ConcordatError, type Gid, toError } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import {
   type AnyResource,
@@ -124,6 +124,12 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
 
   joined(answer: AnswerHeaders, status?: number): void {
     this.#calling().joined(answer, status)
+  }
+
+  /** P10: a service's vote has reported an escape. */
+  noteVotedEscape(gid: Gid, resource: string): void {
+    this.#calls ??= new OutgoingCalls(this, this.#numbers)
+    this.#calls.escapes.addVoted(gid, resource)
   }
 
   afterCommit(hook: Hook): void {

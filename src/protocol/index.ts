@@ -69,4 +69,13 @@ export type {
   TransactionView,
   Vote,
 } from './transaction.ts'
-export { databaseOf, RETRYABLE, voteToAbort, withoutWitnessMark, withWitnessMark } from './transaction.ts'
+export {
+  databaseOf,
+  ESCAPED,
+  ESCAPED_VOTE,
+  RETRYABLE,
+  voteToAbort,
+  withEscapeMark,
+  withoutWitnessMark,
+  withWitnessMark,
+} from './transaction.ts'

@@ -19,6 +19,19 @@ export interface CastVote {
  */
 export const RETRYABLE = 'retryable'
 
+/** As RETRYABLE, if work has escaped from the branch (P10). */
+export const ESCAPED = 'escaped'
+
+export const ESCAPED_VOTE: CastVote = { vote: 'abort', evidence: ESCAPED }
+
+/** No participant's name has a space. Earlier releases could not read a new abort reason, so the name carries the mark. */
+const ESCAPED_SUFFIX = ' (escaped)'
+
+/** How an outcome names a participant that has voted with the evidence ESCAPED. */
+export function withEscapeMark(participant: string): string {
+  return participant + ESCAPED_SUFFIX
+}
+
 export function voteToAbort(isRetryable: boolean): CastVote {
   return isRetryable ? { vote: 'abort', evidence: RETRYABLE } : { vote: 'abort' }
 }

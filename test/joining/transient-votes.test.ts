@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { of } from 'rxjs'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
@@ -111,6 +112,8 @@ describe('a service that joins', () => {
 describe('a service with its own handlers', () => {
   type Sql = { query(sql: string, values?: unknown[]): Promise<unknown> }
   let services = 0
+  /** The longest name, to which an outcome may add a mark. */
+  const nameOf = (number: number) => `payments-${number}`.padEnd(64, '-')
 
   function directory(): string {
     const path = mkdtempSync(join(tmpdir(), 'cdt-votes-'))
@@ -118,13 +121,18 @@ describe('a service with its own handlers', () => {
     return path
   }
 
-  async function transactionWith(journal: unknown, prepare: (sql: Sql) => Promise<unknown>): Promise<void> {
-    const name = `payments-${services++}`
+  async function transactionWith(
+    journal: unknown,
+    prepare: (sql: Sql) => Promise<unknown>,
+    work = async (_: Sql): Promise<unknown> => 0,
+  ): Promise<void> {
+    const name = nameOf(services++)
     const payments = await participant({
       name,
       coordinators: fleet.addresses,
       cluster: fleet.cluster,
       journal,
+      strict: true,
       prepare: async (_: unknown, sql: Sql = places.stockPool) => void (await prepare(sql)),
       commit: () => {},
       abort: () => {},
@@ -134,7 +142,7 @@ describe('a service with its own handlers', () => {
     await concordat.transaction(async (tx) => {
       await note('caller')
       const ticket = (await tx.enlist(service(name))).headers()['concordat-tx']!
-      await outside(() => payments.work(ticket, () => {}))
+      await outside(() => payments.work(ticket, (_, sql) => work(sql as never))).catch(() => {})
     })
   }
 
@@ -160,15 +168,41 @@ describe('a service with its own handlers', () => {
     },
   )
 
-  test('P10: an escape in prepare causes a warning and no retry', { tags: ['mariadb'] }, async () => {
-    const warning = vi.spyOn(process, 'emitWarning')
-    onTestFinished(() => warning.mockRestore())
-    await places.mailPool!.query('create procedure commits() begin commit; end')
-    const work = transactionWith(mysqlJournal(places.mailPool!, { create: true }), async (sql) => {
-      await sql.query('call commits()').catch(() => {})
-      throw Object.assign(new Error('try again'), { retryable: true })
+  describe('P10: an escape', { tags: ['mariadb'] }, () => {
+    const commit = (sql: Sql) => sql.query('call commits()')
+    const journal = () => mysqlJournal(places.mailPool!, { create: true })
+    beforeAll(() => places.mailPool!.query('create procedure commits() begin commit; end'))
+
+    async function expectEscape(work: Promise<unknown>): Promise<void> {
+      const error = await failure(work)
+      expect(error).toMatchObject({ code: 'BRANCH_ESCAPED', resources: [nameOf(services - 1)] })
+      expect(await concordat.outcome((error as { cause: { txid: string } }).cause.txid)).toBe('unknown')
+      await places.quiet()
+      expect(await places.entries()).toEqual([])
+    }
+
+    test('in prepare is reported to the caller, and causes a warning', async () => {
+      const warning = vi.spyOn(process, 'emitWarning')
+      onTestFinished(() => warning.mockRestore())
+      const work = transactionWith(journal(), async (sql) => {
+        await commit(sql).catch(() => {})
+        throw Object.assign(new Error('try again'), { retryable: true })
+      })
+      await expectEscape(work)
+      expect(warning).toHaveBeenCalledWith(expect.stringContaining('BRANCH_ESCAPED'), expect.anything())
     })
+
+    test('in work() is reported to a caller that tries to commit', async () => {
+      await expectEscape(transactionWith(journal(), async () => {}, commit))
+    })
+  })
+
+  test('P10: under strict, a branch whose work() returns an Observable votes to abort', async () => {
+    const work = transactionWith(
+      directory(),
+      async () => {},
+      async () => of(1),
+    )
     await expectAbort(work, false)
-    expect(warning).toHaveBeenCalledWith(expect.stringContaining('BRANCH_ESCAPED'), expect.anything())
   })
 })

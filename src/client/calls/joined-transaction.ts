@@ -12,6 +12,7 @@ import type { BranchRecord, CastVote, CoordinatorClient, Decision } from '../../
 import {
   type CallReport,
   type CallTicket,
+  ESCAPED_VOTE,
   ESCAPES_HEADER,
   formatCallReport,
   formatEscapes,
@@ -426,7 +427,7 @@ export class JoinedTransaction {
   /** A new attempt would repeat work that has escaped, which a running rollback may still reveal. */
   async #voteToAbort(isTransient: boolean): Promise<CastVote> {
     await this.#revealing
-    return voteToAbort(isTransient && !this.hasEscaped)
+    return this.hasEscaped ? ESCAPED_VOTE : voteToAbort(isTransient)
   }
 
   /** Rolls back all branches that are not prepared. */

@@ -27,6 +27,12 @@ export class ServiceEscapes {
     return undefined
   }
 
+  /** Takes an escape that a vote has reported. A call's response may have named it already, with more advice. */
+  addVoted(gid: Gid, resource: string): void {
+    const isKnown = [...this.actual, ...this.onAbort].some((each) => each.resource === resource)
+    if (!isKnown) this.#addActual({ gid, resource, isOnAbort: false })
+  }
+
   /** Notes that this call, or every call, will not commit. @returns the first escape that follows from that */
   rollBack(call?: number): BranchEscapedError | undefined {
     this.#isRolledBack ||= call === undefined

@@ -3,12 +3,21 @@ import {
   type Clock,
   type ClusterId,
   hit,
+  makeGid,
   type TraceContext,
   type Txid,
   toError,
   waitAtMost,
 } from '../../base/index.ts'
-import type { CoordinatorClient, Decision, Outcome, Refusal, Reply } from '../../protocol/index.ts'
+import {
+  type CoordinatorClient,
+  type Decision,
+  databaseOf,
+  type Outcome,
+  type Refusal,
+  type Reply,
+  withEscapeMark,
+} from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
@@ -331,7 +340,14 @@ export class Committer {
    * Makes the error for an abort. A key-value store's vote has no cause, so the client asks the store for it. It must do so
    * before the rollback, which the store would name as the cause.
    */
-  async #explain({ txid, branches }: ActiveTransaction, outcome: Outcome & { kind: 'aborted' }): Promise<Error> {
+  async #explain(tx: ActiveTransaction, outcome: Outcome & { kind: 'aborted' }): Promise<Error> {
+    const { txid, branches } = tx
+    const escaped = branches.find(({ record }) => withEscapeMark(record.participant) === outcome.participant)?.record
+    if (escaped !== undefined) {
+      const { branch, participant } = escaped
+      tx.noteVotedEscape(makeGid(await tx.cluster(), txid, branch), databaseOf(escaped) ?? participant)
+      return decidedAbort(txid, { ...outcome, participant }, undefined)
+    }
     const aborter = branches.find(({ record }) => record.participant === outcome.participant)
     const mayHaveVoted = outcome.reason === 'votedAbort' || outcome.reason === 'unreachable'
     const cause = mayHaveVoted && aborter instanceof StoreBranch ? await aborter.explain() : undefined

@@ -1,5 +1,12 @@
 import { type BranchId, type Clock, hit, type Prng, resendDelayMs, type Timer, type Txid } from '../../base/index.ts'
-import { type AbortReason, type BranchRecord, RETRYABLE, type Vote } from '../../protocol/index.ts'
+import {
+  type AbortReason,
+  type BranchRecord,
+  ESCAPED,
+  RETRYABLE,
+  type Vote,
+  withEscapeMark,
+} from '../../protocol/index.ts'
 import type { CoordinatorOptions } from './options.ts'
 import type { ParticipantClient } from './participant-client.ts'
 
@@ -76,7 +83,8 @@ export class VoteRound {
     const { branch } = record
     if (vote === 'abort') {
       // Every release can read `unreachable` in the log, and retries after it.
-      this.abort(evidence === RETRYABLE ? 'unreachable' : 'votedAbort', record.participant)
+      const reason = evidence === RETRYABLE ? 'unreachable' : 'votedAbort'
+      this.abort(reason, evidence === ESCAPED ? withEscapeMark(record.participant) : record.participant)
       return
     }
     this.#missing.delete(branch)

@@ -234,6 +234,13 @@ describe.each(Object.keys(FRAMEWORKS))('behind %s', (name) => {
       expect([body.vote, body.retryable]).toEqual(['abort', retryable])
   })
 
+  test('P10: after an escape, the vote to abort has escaped: true', async () => {
+    onPrepare = () => Promise.reject(Object.assign(new Error('half done'), { code: 'BRANCH_ESCAPED' }))
+    const txid = newTxid()
+    await mail.work(ticketOf(txid), () => {})
+    expect((await caller.prepare(txid)).body).toMatchObject({ vote: 'abort', escaped: true })
+  })
+
   test('an unsigned or unreadable request is refused, and nothing is done', async () => {
     const txid = newTxid()
     await mail.work(ticketOf(txid), () => {})

@@ -25,6 +25,7 @@ import {
   type BranchTicket,
   type CastVote,
   type Decision,
+  ESCAPED,
   formatVote,
   RETRYABLE,
   VOTE_HEADER,
@@ -150,7 +151,13 @@ export class ServiceRequestHandler {
     if (open !== undefined) open.isEarly = false
     const cast = await this.#vote(key, timeoutMs, trace)
     if (cast === undefined) return stillWorking('the vote')
-    return okResponse({ ...key, vote: cast.vote, ...(cast.evidence === RETRYABLE && { retryable: true }) })
+    const { vote, evidence } = cast
+    return okResponse({
+      ...key,
+      vote,
+      ...(evidence === RETRYABLE && { retryable: true }),
+      ...(evidence === ESCAPED && { escaped: true }),
+    })
   }
 
   #vote(key: BranchKey, timeoutMs: number, trace?: TraceContext): Promise<CastVote | undefined> {

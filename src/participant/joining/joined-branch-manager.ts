@@ -1,5 +1,5 @@
 import type { JoinedTransaction } from '../../client/index.ts'
-import { type CastVote, type Decision, voteToAbort } from '../../protocol/index.ts'
+import { type CastVote, type Decision, ESCAPED_VOTE, voteToAbort } from '../../protocol/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd, LocalParticipant, OpenBranchState, SendPoints } from '../endpoint/local-participant.ts'
 import type { JoinedCalls } from './joined-calls.ts'
@@ -22,8 +22,10 @@ export class JoinedBranchManager implements LocalParticipant {
   }
 
   async vote({ txid, branch }: BranchKey): Promise<CastVote> {
-    // A call that is missing here was rolled back before PREPARE, for example at its deadline.
-    return this.#calls.find(txid, branch)?.vote(branch) ?? voteToAbort(!this.#calls.hasEscaped(txid))
+    const joined = this.#calls.find(txid, branch)
+    if (joined !== undefined) return joined.vote(branch)
+    // The call was rolled back before PREPARE, for example at its deadline.
+    return this.#calls.hasEscaped(txid) ? ESCAPED_VOTE : voteToAbort(true)
   }
 
   /**

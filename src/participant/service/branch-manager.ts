@@ -1,5 +1,7 @@
 import { type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../base/index.ts'
-import type { BranchTicket, CastVote, Decision, Vote } from '../../protocol/index.ts'
+import { checkEager } from '../../client/index.ts'
+import { escapeIn } from '../../databases/sql/index.ts'
+import { type BranchTicket, type CastVote, type Decision, ESCAPED, type Vote } from '../../protocol/index.ts'
 import { IN_DOUBT_LISTED_MAX } from '../../protocol/wire/index.ts'
 import { type BranchKey, branchKey } from '../endpoint/branch-key.ts'
 import { type BranchEnd, type LocalParticipant, type SendPoints, VOTE_OF } from '../endpoint/local-participant.ts'
@@ -85,8 +87,11 @@ export class BranchManager implements LocalParticipant {
       try {
         await open.joined
         if (open.decision !== undefined) throw branchOver(open.key)
-        return await journal.work(open.key, timeouts, (sql) => work(open.key, sql))
+        return await journal.work(open.key, timeouts, async (sql) =>
+          checkEager('the callback of work()', await work(open.key, sql), options.isStrict),
+        )
       } catch (thrown) {
+        if (escapeIn(thrown) !== undefined) open.evidence = ESCAPED
         await this.#markAbortOnly(open)
         throw thrown
       }

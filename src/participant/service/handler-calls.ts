@@ -1,6 +1,7 @@
 import { type Clock, type Logger, Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
 import { awaitEager, mayRunAgain } from '../../client/index.ts'
-import { type CastVote, type Decision, type Vote, voteToAbort } from '../../protocol/index.ts'
+import { escapeIn } from '../../databases/sql/index.ts'
+import { type CastVote, type Decision, ESCAPED, ESCAPED_VOTE, type Vote, voteToAbort } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/local-participant.ts'
 import type { ServiceHandlers } from './handlers.ts'
@@ -64,8 +65,9 @@ export class HandlerCalls {
       if (leftMs <= 0 || this.#isStopped || !isWanted()) return undefined
       try {
         const recorded = await this.#voting.around(() => journal.vote(key, leftMs, ask, isWanted))
-        // Another instance may have recorded a different vote, and a new attempt would repeat work that has escaped.
-        return recorded?.vote === 'abort' && !recorded.hasEscaped ? { ...recorded, evidence: cast?.evidence } : recorded
+        // Another instance may have recorded a different vote.
+        if (recorded?.vote !== 'abort') return recorded
+        return { ...recorded, evidence: recorded.hasEscaped ? ESCAPED : cast?.evidence }
       } catch (thrown) {
         if (thrown instanceof JournalOverError) throw thrown
         logger.warn({ gid: key.gid, err: toError(thrown) }, 'a vote could not be written to the journal; trying again')
@@ -103,16 +105,16 @@ export class HandlerCalls {
       return voteToAbort(false)
     } catch (thrown) {
       logger.info({ gid: key.gid, err: toError(thrown) }, 'prepare threw an error, so the branch votes abort')
-      return voteToAbort(mayRunAgain(thrown))
+      return escapeIn(thrown) === undefined ? voteToAbort(mayRunAgain(thrown)) : ESCAPED_VOTE
     }
   }
 
   async #try(key: BranchKey, decision: Decision, isForgotten: boolean): Promise<BranchEnd | 'lost' | undefined> {
-    const { handlers, journal, logger } = this.#parts
+    const { handlers, journal, logger, options } = this.#parts
     try {
       return await journal.end(key, decision, async (sql) => {
         const result: unknown = await this.#ending.inside(async () =>
-          awaitEager<unknown>(`the handler ${decision}`, handlers[decision](key, sql), false),
+          awaitEager<unknown>(`the handler ${decision}`, handlers[decision](key, sql), options.isStrict),
         )
         if (decision === 'commit') return result === 'unknown' ? 'unknown' : 'committed'
         // Another instance may have committed it, which only a shared journal would know.

@@ -26,6 +26,8 @@ export interface InstanceOptions<Sql = undefined> extends ServiceHandlers<Sql> {
   readonly logger?: Logger
   /** Limit of concurrent `prepare` handlers, and of concurrent `commit` and `abort` handlers. Default 32. */
   readonly concurrency?: number
+  /** Refuses an Observable or a generator from `work`, `commit` or `abort`, whose work is not awaited. Default false: a warning. */
+  readonly strict?: boolean
 }
 
 /** See ParticipantSeams. @internal */
@@ -44,6 +46,7 @@ export const INSTANCE_OPTIONS = {
   ),
   logger: option.withDefault(option.passedOn<Logger>(), silentLogger),
   concurrency: option.withDefault(option.whole(1, CONCURRENCY_MAX), BRANCH_MANAGER_DEFAULTS.concurrency),
+  strict: option.withDefault(option.flag, BRANCH_MANAGER_DEFAULTS.isStrict),
   prepare: option.callback(),
   commit: option.callback(),
   abort: option.callback(),

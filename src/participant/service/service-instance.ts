@@ -1,6 +1,5 @@
 import { resolve } from 'node:path'
 import { awake, deferred, parseClusterId, withPoints } from '../../base/index.ts'
-import { checkEager } from '../../client/index.ts'
 import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
 import { JOURNAL_POINTS } from '../crash-points.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
@@ -55,10 +54,7 @@ export abstract class ServiceInstance<Sql> {
    */
   async work<T>(ticket: string | BranchTicket, work: (branch: BranchKey, sql: Sql) => Promise<T> | T): Promise<T> {
     const parsed = typeof ticket === 'string' ? parseBranchTicket(ticket) : ticket
-    const result = await awake(this.#manager.clock, () =>
-      this.#manager.work(parsed, (branch, sql) => work(branch, sql as Sql)),
-    )
-    return checkEager('the callback of work()', result, false)
+    return awake(this.#manager.clock, () => this.#manager.work(parsed, (branch, sql) => work(branch, sql as Sql)))
   }
 
   /** The open branches of this instance. */
@@ -91,12 +87,12 @@ export function openBranchViewOf({ key, phase }: OpenBranch): OpenBranchView {
 /** Opens an instance's journal and the branches in it. @throws what `WalJournal.open` and `SqlJournal.open` throw */
 export async function openInstance<Sql>(
   instance: InstanceOptions<Sql>,
-  { cluster, concurrency, logger }: CheckedInstanceOptions,
+  { cluster, concurrency, logger, strict }: CheckedInstanceOptions,
   isAskedAlone: boolean,
   seams: InstanceSeams,
 ): Promise<OpenedInstance> {
   const { clock, disk, later, journal: tuning } = seams
-  const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency }
+  const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency, isStrict: strict }
   const shared = { name: instance.name, clusterId: parseClusterId(cluster), clock, logger }
   const { promise: failed, resolve: fail } = deferred<Error>()
   const openLocal = async (directory: string): Promise<LocalJournal> => {

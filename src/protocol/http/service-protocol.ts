@@ -76,12 +76,19 @@ export const voteAnswer = z
       .describe(
         'commit: a durable promise that the branch can be committed whatever happens; abort: it cannot commit, so the transaction aborts; readOnly: it changed nothing and gets no decision.',
       ),
-    // Earlier releases ignored this field, whatever its value.
+    // Earlier releases ignored these fields, whatever their values.
     retryable: z
       .boolean()
       .optional()
       .catch(undefined)
       .describe('With abort: true if the cause is transient, so that a new attempt of the transaction may succeed.'),
+    escaped: z
+      .boolean()
+      .optional()
+      .catch(undefined)
+      .describe(
+        'With abort: true if a part of the work has left its local transaction and may stay. The caller then gets BRANCH_ESCAPED.',
+      ),
   })
   .meta({ description: 'The vote. A repeated PREPARE gets the same vote, even after a crash.' })
 

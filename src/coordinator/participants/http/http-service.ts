@@ -23,7 +23,7 @@ import {
   type ServiceCredentials,
   voteAnswer,
 } from '../../../protocol/http/index.ts'
-import { type CastVote, type Decision, voteToAbort } from '../../../protocol/index.ts'
+import { type CastVote, type Decision, ESCAPED_VOTE, voteToAbort } from '../../../protocol/index.ts'
 import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from './http-caller.ts'
 
 /** The service's answer to a decision. */
@@ -69,8 +69,9 @@ export class HttpService {
     const parsed = voteAnswer.safeParse(answer.body)
     if (answer.status !== 200 || !parsed.success) throw new Error(`it answered ${answer.status} without a vote`)
     expectSame(request, parsed.data)
-    const { vote, retryable } = parsed.data
-    return vote === 'abort' ? voteToAbort(retryable === true) : { vote }
+    const { vote, retryable, escaped } = parsed.data
+    if (vote !== 'abort') return { vote }
+    return escaped === true ? ESCAPED_VOTE : voteToAbort(retryable === true)
   }
 
   /** Sends the decision. @throws Error if the service does not acknowledge it */

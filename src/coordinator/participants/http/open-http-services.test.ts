@@ -208,6 +208,17 @@ test.each([
   expect(await commit()).toMatchObject({ outcome })
 })
 
+test.each([
+  ['abort', { kind: 'aborted', reason: 'votedAbort', participant: expect.stringMatching(/ \(escaped\)$/) }],
+  ['commit', { kind: 'committed' }],
+])('the vote %s with escaped: true gives %o, even if it is retryable', async (vote, outcome) => {
+  await startCoordinator()
+  service.script.push((response, asked) =>
+    send(response, { ...rightBody(asked), vote, retryable: true, escaped: true }),
+  )
+  expect(await commit()).toMatchObject({ outcome })
+})
+
 test('"committed" does not acknowledge an abort, nor "aborted" a commit', async () => {
   await startCoordinator()
   const swapped: Answerer = (response, asked) => send(response, { ...rightBody(asked), outcome: 'aborted' })
