@@ -323,7 +323,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   /** Returns the participant's branch, or opens one. Returns an error when the transaction has ended, or has too many. */
   #branchOf(participant: Participant<unknown>): EnlistedBranch | Error {
     this.scopes?.checkCaller()
-    if (!this.isOpen) return this.scopes?.refusal ?? new TransactionEndedError(this.txid)
+    if (!this.isOpen) return this.scopes?.refusal ?? new TransactionEndedError(this.txid, this.abortCause)
     for (const known of this.branches) {
       if (!isBranchOf(known, participant)) continue
       this.#writes?.noteUse(known)

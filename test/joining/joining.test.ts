@@ -134,6 +134,21 @@ describe('a called service that fails', () => {
     expect(await places.entries()).toEqual([])
   })
 
+  test.each([
+    ['a statement', (tx: Transaction) => note(tx, 'caller')],
+    ['a call', (tx: Transaction) => tx.headers()],
+  ])('%s after an ignored failure names that failure, and is retried like it', async (_, goOn) => {
+    const { url } = await noting(() => 503)
+    let attempts = 0
+    const work = concordat.transaction({ attempts: 2 }, async (tx) => {
+      await post(tx, url, `attempt ${++attempts}`)
+      await goOn(tx)
+    })
+    await expect(work).rejects.toMatchObject({ code: 'TXN_ENDED', retryable: true, cause: { reason: 'callFailed' } })
+    expect(attempts).toBe(2)
+    await places.quiet()
+  })
+
   test('an optional call that fails leaves nothing, and the rest commits', async () => {
     const refusing = await noting(() => 404)
     await concordat.transaction(async (tx) => {

@@ -76,7 +76,7 @@ function begin<T>(
   cluster = tx.cluster(),
 ): Promise<T> {
   const beginIn = (cluster: ClusterId): Promise<T> => {
-    if (!tx.isOpen) throw new TransactionEndedError(tx.txid)
+    if (!tx.isOpen) throw new TransactionEndedError(tx.txid, tx.abortCause)
     // A connection that the pool opens here outlives the transaction, so it must not keep the transaction's async context.
     return detached(() => work({ cluster, txid: tx.txid, branch }))
   }

@@ -51,6 +51,7 @@ export interface CallingTransaction {
   readonly remainingMs: number
   /** False when the transaction has ended or can only abort. */
   readonly isOpen: boolean
+  readonly abortCause?: Error | undefined
   readonly isStrict: boolean
   ticketCluster(): ClusterId | Promise<ClusterId>
   /** Adds branches that a service reported. */
@@ -242,7 +243,7 @@ export class OutgoingCalls {
     }
     const cluster = await this.#tx.ticketCluster()
     const { txid, remainingMs: timeoutMs } = this.#tx
-    if (!this.#tx.isOpen) throw new TransactionEndedError(txid)
+    if (!this.#tx.isOpen) throw new TransactionEndedError(txid, this.#tx.abortCause)
     const numbers = this.#count < CALLS_MAX ? this.#numbers.share(branches) : undefined
     if (numbers === undefined) throw this.#tooMany()
     const call = this.#count++
