@@ -8,48 +8,18 @@ import { setTimeout } from 'node:timers/promises'
 import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { deferred, silentLogger } from '../../src/base/index.ts'
-import { Concordat, currentTransaction } from '../../src/client/index.ts'
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { deferred } from '../../src/base/index.ts'
+import { currentTransaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
-import type { Joining } from '../../src/participant/joining/index.ts'
-import { joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
+import { serve } from './joining.support.ts'
+import { Shop } from './shop.support.ts'
 
-let places: Places
-let fleet: LoneCoordinator
-let concordat: Concordat
-let joins: Joining
-let stock: Places['stock']
-
-const service = (strict = true) =>
-  joiningOf(fleet, { resources: [stock], strict, timeoutMaxMs: NEVER_MS, logger: { ...silentLogger } })
-
-beforeAll(async () => {
-  places = await Places.start(() => undefined)
-  fleet = await LoneCoordinator.start(places)
-  stock = places.stock
-})
-afterAll(async () => {
-  await fleet.stop()
-  await places.close()
-})
-beforeEach(async () => {
-  await places.clear()
-  concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, strict: true })
-  onTestFinished(() => concordat.close())
-  joins = await service()
-})
+const shop = new Shop()
+const { note, expectEntries, service } = shop
 
 async function withoutStrict(): Promise<void> {
-  joins = await service(false)
-}
-
-const note = (what: string) => stock.query('insert into entries values ($1)', [what])
-
-async function expectEntries(...entries: string[]): Promise<void> {
-  await places.quiet()
-  expect(await places.entries()).toEqual(entries)
+  shop.joins = await service(false)
 }
 
 type Ticket = { 'concordat-tx': string }
@@ -69,7 +39,7 @@ function serveFetch(handle: (request: Request) => Response | Promise<Response>):
 
 const withWriteHead = (format: (headers: Headers) => never) => (handler: Handler) =>
   serve(
-    joins.node(async (request, response) => {
+    shop.joins.node(async (request, response) => {
       const answer = await handler(ticketOf(request))
       response.writeHead(answer.status, format(answer.headers)).end(await answer.text())
     }) as RequestListener,
@@ -82,7 +52,7 @@ const FRAMEWORKS: Record<string, (handler: Handler) => Promise<string>> = {
   'node with an array': withWriteHead((headers) => [...headers].flat() as never),
   express: (handler) =>
     serve(
-      express().use(joins.express(), async (request, response) => {
+      express().use(shop.joins.express(), async (request, response) => {
         const answer = await handler(ticketOf(request))
         response.status(answer.status).set(Object.fromEntries(answer.headers))
         response.end(await answer.text())
@@ -90,12 +60,13 @@ const FRAMEWORKS: Record<string, (handler: Handler) => Promise<string>> = {
     ),
   fastify: async (handler) => {
     const app = fastify()
-    await app.register(joins.fastify())
+    await app.register(shop.joins.fastify())
     await app.get('/', ({ raw }) => handler(ticketOf(raw))).ready()
     return serve(app.server)
   },
-  hono: (handler) => serveFetch(new Hono().use(joins.hono()).get('/', ({ req }) => handler(ticketIn(req.raw))).fetch),
-  fetch: (handler) => serveFetch(joins.fetch((request) => handler(ticketIn(request)))),
+  hono: (handler) =>
+    serveFetch(new Hono().use(shop.joins.hono()).get('/', ({ req }) => handler(ticketIn(req.raw))).fetch),
+  fetch: (handler) => serveFetch(shop.joins.fetch((request) => handler(ticketIn(request)))),
 }
 
 async function lastListener(work: () => Promise<unknown> = () => note('last')): Promise<RequestListener> {
@@ -140,7 +111,7 @@ const PROXIES: Record<string, (listener: RequestListener) => Promise<Handler>> =
 }
 
 const order = (url: string): Promise<unknown> =>
-  concordat.transaction(async (tx) => {
+  shop.concordat.transaction(async (tx) => {
     await note('caller')
     await (await tx.fetch(url)).text()
   })
@@ -160,7 +131,7 @@ describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (_, start)
 
   test('reports the error status of a Response', async () => {
     const url = await start(() => note('middle').then(() => new Response('no', { status: 409 })))
-    const ended = concordat.transaction(async (tx) => {
+    const ended = shop.concordat.transaction(async (tx) => {
       tx.joined((await fetch(url, { headers: await tx.headers() })).headers)
     })
     await expect(ended).rejects.toMatchObject({ reason: 'callFailed' })
@@ -251,7 +222,7 @@ test('under strict, the raw headers of a request hold no ticket that can be used
   const last = await serve(await lastListener())
   let answer: unknown
   const url = await serve(
-    joins.node(async ({ rawHeaders }, response) => {
+    shop.joins.node(async ({ rawHeaders }, response) => {
       const [received] = await outside(() => once(get(last, { headers: rawHeaders }), 'response'))
       answer = await json(received)
       response.end()
@@ -264,9 +235,9 @@ test('under strict, the raw headers of a request hold no ticket that can be used
 
 test('P10: under strict, joins.run fails if its handler forwards the ticket over HTTP', async () => {
   const last = await serve(await lastListener())
-  const ended = concordat.transaction((tx) =>
+  const ended = shop.concordat.transaction((tx) =>
     tx.call(async ({ ticket, report }) => {
-      const result = await joins.run(ticket, () => fetch(last, { headers: { 'concordat-tx': ticket } }))
+      const result = await shop.joins.run(ticket, () => fetch(last, { headers: { 'concordat-tx': ticket } }))
       report(result.report)
       throw result.error
     }),
@@ -278,13 +249,13 @@ test('P10: under strict, joins.run fails if its handler forwards the ticket over
 test('a caller in the same process may still be sending its request when the service joins', async () => {
   const hasJoined = deferred<void>()
   const url = await serve(
-    joins.node(async (request, response) => {
+    shop.joins.node(async (request, response) => {
       hasJoined.resolve()
       await note(await text(request))
       response.end()
     }) as RequestListener,
   )
-  await concordat.transaction(async (tx) => {
+  await shop.concordat.transaction(async (tx) => {
     const sending = request(url, { method: 'POST', headers: await tx.headers() })
     sending.write('up')
     await hasJoined.promise
@@ -299,7 +270,7 @@ test('Hono rolls a call back at once if its response cannot be read', async () =
   const get = (): never => {
     throw new TypeError('Invalid response status code 204')
   }
-  const app = new Hono().use(joins.hono()).onError((_, context) => context.text('failed', 500))
+  const app = new Hono().use(shop.joins.hono()).onError((_, context) => context.text('failed', 500))
   app.get('/', () => note('middle').then(() => Object.defineProperty(new Response(), 'statusText', { get })))
   await expect(order(await serveFetch(app.fetch))).rejects.toMatchObject({ reason: 'callFailed' })
   await expectEntries()
@@ -313,7 +284,7 @@ describe.each(['hono', 'fetch'])('P10: behind %s', (name) => {
       yield Buffer.from(await note('late').then(String, ({ code }) => code))
     }
     const url = await FRAMEWORKS[name]!(async () => new Response(body() as never))
-    expect(await concordat.transaction(async (tx) => (await tx.fetch(url)).text())).toBe(' TXN_ENDED')
+    expect(await shop.concordat.transaction(async (tx) => (await tx.fetch(url)).text())).toBe(' TXN_ENDED')
     await expectEntries()
   })
 

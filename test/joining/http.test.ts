@@ -3,52 +3,26 @@ import { finished, pipeline, Writable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
 import express from 'express'
 import fastify from 'fastify'
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { deferred } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
-import type { Joining } from '../../src/participant/joining/index.ts'
-import { joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
+import { joiningOf, serve } from './joining.support.ts'
+import { Shop } from './shop.support.ts'
 
-let places: Places
-let fleet: LoneCoordinator
-let concordat: Concordat
-let joins: Joining
-let stock: Places['stock']
-
-beforeAll(async () => {
-  places = await Places.start(() => undefined)
-  fleet = await LoneCoordinator.start(places)
-  stock = places.stock
-})
-afterAll(async () => {
-  await fleet.stop()
-  await places.close()
-})
-beforeEach(async () => {
-  await places.clear()
-  concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, strict: true })
-  onTestFinished(() => concordat.close())
-  joins = await joiningOf(fleet, { resources: [stock], strict: true, timeoutMaxMs: NEVER_MS })
-})
-
-const note = (what: string) => stock.query('insert into entries values ($1)', [what])
-
-async function expectEntries(...entries: string[]): Promise<void> {
-  await places.quiet()
-  expect(await places.entries()).toEqual(entries)
-}
+const shop = new Shop()
+const { note, expectEntries } = shop
 
 type Handler = (request: IncomingMessage) => Promise<unknown>
 
 const FRAMEWORKS: Record<string, (handler: Handler) => Promise<string>> = {
   node: (handler) =>
-    serve(joins.node((request, response) => handler(request).then(() => response.end())) as RequestListener),
+    serve(shop.joins.node((request, response) => handler(request).then(() => response.end())) as RequestListener),
   express: (handler) =>
-    serve(express().use(joins.express(), (request, response) => void handler(request).then(() => response.end()))),
+    serve(express().use(shop.joins.express(), (request, response) => void handler(request).then(() => response.end()))),
   fastify: async (handler) => {
     const app = fastify()
-    await app.register(joins.fastify())
+    await app.register(shop.joins.fastify())
     app.addContentTypeParser('*', (_request, _body, done) => done(null))
     await app.post('/', ({ raw }) => handler(raw).then(() => 'done')).ready()
     return serve(app.server)
@@ -84,7 +58,7 @@ describe.each(Object.entries(FRAMEWORKS))('behind %s', (_, start) => {
         reading.resolve()
         return new Promise((resolve) => read(request, () => resolve(note('service'))))
       })
-      const ended = concordat.transaction(async (tx) => {
+      const ended = shop.concordat.transaction(async (tx) => {
         await note('caller')
         await upload(tx, url, reading.promise)
         if (outcome !== 'commits') throw new Error(outcome)
@@ -100,7 +74,7 @@ describe.each(Object.entries(FRAMEWORKS))('behind %s', (_, start) => {
     const url = await start(async (request) => {
       READERS[name]!(request, () => written.resolve(note('late').catch((error) => error)))
     })
-    await concordat.transaction(async (tx) => {
+    await shop.concordat.transaction(async (tx) => {
       const headers = { ...(await tx.headers()), 'content-type': 'application/octet-stream' }
       const request = send(url, { method: 'POST', headers })
       const response = await new Promise<IncomingMessage>((resolve) => request.on('response', resolve).write('first'))
@@ -119,9 +93,9 @@ test.each(['end', 'close'])('a listener for %s that precedes the middleware comm
     request.once(event, () => logged.resolve(note('log')))
     next()
   })
-  app.use(joins.express(), express.text(), (_, response) => void note('handler').then(() => response.end()))
+  app.use(shop.joins.express(), express.text(), (_, response) => void note('handler').then(() => response.end()))
   const url = await serve(app)
-  const ended = concordat.transaction(async (tx) => {
+  const ended = shop.concordat.transaction(async (tx) => {
     await tx.fetch(url, { method: 'POST', body: 'lamp' })
     await logged.promise
     throw new Error('no money')
@@ -135,11 +109,11 @@ test.each([
   [false, ['hook']],
 ])('an early hook of Fastify joins if and only if the service is strict: %s', async (strict, entries) => {
   const app = fastify()
-  await app.register((await joiningOf(fleet, { resources: [stock], strict })).fastify())
+  await app.register((await joiningOf(shop.fleet, { resources: [shop.stock], strict })).fastify())
   app.addHook('onRequest', async () => void (await note('hook')))
   await app.get('/', () => note('handler').then(() => 'done')).ready()
   const url = await serve(app.server)
-  const ended = concordat.transaction((tx) => tx.fetch(url).then(() => Promise.reject(new Error('no money'))))
+  const ended = shop.concordat.transaction((tx) => tx.fetch(url).then(() => Promise.reject(new Error('no money'))))
   await expect(ended).rejects.toThrow('no money')
   await expectEntries(...entries)
 })
@@ -163,7 +137,7 @@ const CLIENTS: Record<string, Client> = {
 describe.each(Object.entries(CLIENTS))('if the status and the report disagree, with %s', (_, call) => {
   /** Stands for a proxy or an outer middleware that changes the status, and keeps the headers. */
   function failingAfterwards(): Promise<string> {
-    const handle = joins.fetch(() => note('service').then(() => new Response()))
+    const handle = shop.joins.fetch(() => note('service').then(() => new Response()))
     return serve(async (request, response) => {
       const { headers } = await handle(new Request('http://service.invalid/', { headers: request.headers as never }))
       response.writeHead(500, Object.fromEntries(headers)).end()
@@ -171,7 +145,7 @@ describe.each(Object.entries(CLIENTS))('if the status and the report disagree, w
   }
 
   const order = (url: string, optional: boolean): Promise<boolean> =>
-    concordat.transaction((tx) => note('caller').then(() => call(tx, url, optional)))
+    shop.concordat.transaction((tx) => note('caller').then(() => call(tx, url, optional)))
 
   test('an error status aborts the transaction', async () => {
     await expect(order(await failingAfterwards(), false)).rejects.toMatchObject({ reason: 'callFailed' })
@@ -181,7 +155,7 @@ describe.each(Object.entries(CLIENTS))('if the status and the report disagree, w
   test('an error status rolls an optional call back', async () => {
     expect(await order(await failingAfterwards(), true)).toBe(false)
     // The caller has committed in one phase, so the service would wait for its deadline.
-    await joins.close()
+    await shop.joins.close()
     await expectEntries('caller')
   })
 
@@ -194,9 +168,9 @@ describe.each(Object.entries(CLIENTS))('if the status and the report disagree, w
 
 test('a successful response after a failed call does not prevent a retry', async () => {
   const statuses = [503]
-  const listener = joins.node((_, response) => response.writeHead(statuses.pop() ?? 200).end())
+  const listener = shop.joins.node((_, response) => response.writeHead(statuses.pop() ?? 200).end())
   const url = await serve(listener as RequestListener)
-  await concordat.transaction({ attempts: 2 }, async (tx) => {
+  await shop.concordat.transaction({ attempts: 2 }, async (tx) => {
     await note('caller')
     const call = async () => fetch(url, { headers: await tx.headers() })
     for (const { headers, status } of [await call(), await call()]) tx.joined(headers, status)
@@ -209,13 +183,15 @@ describe('an optional call that succeeds without a report', () => {
     (await tx.fetch(await serve((_, response) => response.end()), {}, { optional: true })).status
 
   test('throws under strict, and the transaction can still commit', async () => {
-    const error = await concordat.transaction((tx) => note('caller').then(() => call(tx).catch((thrown) => thrown)))
+    const error = await shop.concordat.transaction((tx) =>
+      note('caller').then(() => call(tx).catch((thrown) => thrown)),
+    )
     expect(error).toMatchObject({ reason: 'callFailed' })
     await expectEntries('caller')
   })
 
   test('returns its response by default', async () => {
-    const lenient = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS })
+    const lenient = new Concordat({ coordinators: shop.fleet.addresses, timeoutMs: NEVER_MS })
     onTestFinished(() => lenient.close())
     expect(await lenient.transaction(call)).toBe(200)
   })

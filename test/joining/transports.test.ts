@@ -6,61 +6,34 @@ import { Controller, Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import { ClientProxyFactory, MessagePattern, Transport } from '@nestjs/microservices'
 import { firstValueFrom, of } from 'rxjs'
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
-import { NEVER_MS } from '../../lab/support/base/never.ts'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
 import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
-import { Concordat, currentTransaction, type SendCall } from '../../src/client/index.ts'
+import { currentTransaction, type SendCall } from '../../src/client/index.ts'
 import { BranchEscapedError, outside } from '../../src/databases/sql/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import type { Joining, JoinResult } from '../../src/participant/joining/index.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { grpcClient, refusingOnce, serveGrpc } from './grpc.support.ts'
-import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
+import { joiningOf, Places } from './joining.support.ts'
+import { Shop } from './shop.support.ts'
 
 describe('joining without HTTP', { tags: ['slow'] }, () => {
-  let places: Places
-  let fleet: LoneCoordinator
-  let concordat: Concordat
-  let joins: Joining
-  let stock: Places['stock']
-
-  beforeAll(async () => {
-    places = await Places.start()
-    fleet = await LoneCoordinator.start(places)
-    stock = places.stock
-  })
-  afterAll(async () => {
-    await fleet.stop()
-    await places.close()
-  })
-  beforeEach(async () => {
-    await places.clear()
-    // No deadline may do the work of a rollback or a cancellation.
-    concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, strict: true })
-    onTestFinished(() => concordat.close())
-    joins = await joiningOf(fleet, { resources: [stock], strict: true, timeoutMaxMs: NEVER_MS })
-  })
-
-  const note = (what: string) => stock.query('insert into entries values ($1)', [what])
+  const shop = new Shop(() => Places.start())
+  const { note, expectEntries } = shop
 
   /** A transaction that writes an entry itself, and makes one call. */
   const order = <T>(send: SendCall<T>, signal?: AbortSignal): Promise<T> =>
-    concordat.transaction({ signal }, async (tx) => {
+    shop.concordat.transaction({ signal }, async (tx) => {
       await note('caller')
       return tx.call(send)
     })
 
-  async function expectEntries(...entries: string[]): Promise<void> {
-    await places.quiet()
-    expect(await places.entries()).toEqual(entries)
-  }
-
   describe('over gRPC', () => {
     test('the work of a chain of services commits with the caller, and reports with commas arrive whole', async () => {
-      const last = grpcClient(await serveGrpc(await joiningOf(fleet, { resources: [stock] }), note))
-      const middle = await serveGrpc(joins, async (what) => {
+      const last = grpcClient(await serveGrpc(await joiningOf(shop.fleet, { resources: [shop.stock] }), note))
+      const middle = await serveGrpc(shop.joins, async (what) => {
         await note(what)
         await currentTransaction()!.call(last('last'))
       })
@@ -69,8 +42,8 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
     })
 
     test('a failure brings its report, so the abort reaches the services behind it', async () => {
-      const last = grpcClient(await serveGrpc(await joiningOf(fleet, { resources: [stock] }), note))
-      const middle = await serveGrpc(joins, async () => {
+      const last = grpcClient(await serveGrpc(await joiningOf(shop.fleet, { resources: [shop.stock] }), note))
+      const middle = await serveGrpc(shop.joins, async () => {
         await currentTransaction()!.call(last('last'))
         throw Object.assign(new Error('sold out'), { code: status.FAILED_PRECONDITION })
       })
@@ -91,8 +64,10 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
     })
 
     test('a deadline of gRPC aborts the transaction even if its error is caught', async () => {
-      const send = grpcClient(await serveGrpc(joins, (what, signal) => note(what).then(() => once(signal, 'abort'))))
-      const ended = concordat.transaction(async (tx) => {
+      const send = grpcClient(
+        await serveGrpc(shop.joins, (what, signal) => note(what).then(() => once(signal, 'abort'))),
+      )
+      const ended = shop.concordat.transaction(async (tx) => {
         await note('caller')
         const error = await tx.call(send('late', { deadline: Date.now() + 300 })).catch((thrown) => thrown)
         expect(error.code).toBe(status.DEADLINE_EXCEEDED)
@@ -103,7 +78,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
 
     test('a cancelled call is rolled back while its handler still runs', async () => {
       const caller = new AbortController()
-      const address = await serveGrpc(joins, async (what) => {
+      const address = await serveGrpc(shop.joins, async (what) => {
         await note(what)
         caller.abort()
         await new Promise(() => {})
@@ -113,7 +88,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
     })
 
     test('a transparent retry joins once', async () => {
-      const proxy = await refusingOnce(await serveGrpc(joins, note))
+      const proxy = await refusingOnce(await serveGrpc(shop.joins, note))
       await order(grpcClient(proxy.address)('service'))
       expect(proxy.streams()).toBe(2)
       await expectEntries('caller', 'service')
@@ -124,7 +99,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
       const retryPolicy = { maxAttempts: 2, retryableStatusCodes: ['UNAVAILABLE'], ...backoff }
       let attempts = 0
       // The repeat reaches another replica. The first one may still remember the ticket, and would refuse it.
-      const replicas = [joins, await joiningOf(fleet, { resources: [stock] })]
+      const replicas = [shop.joins, await joiningOf(shop.fleet, { resources: [shop.stock] })]
       const balanced: Pick<Joining, 'run'> = { run: (...call) => replicas[attempts]!.run(...call) }
       const address = await serveGrpc(balanced, async () => {
         await note(`attempt ${++attempts}`)
@@ -136,7 +111,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
 
     test.for(['hang', 'answer'])('a server that is killed leaves nothing behind: %s', async (request) => {
       program()
-      const orders = { coordinators: fleet.addresses, cluster: fleet.cluster, url: places.stockUrl }
+      const orders = { coordinators: shop.fleet.addresses, cluster: shop.fleet.cluster, url: shop.places.stockUrl }
       const server = TestProcess.node([join(root, 'test/joining/grpc-service.mjs'), JSON.stringify(orders)])
       const send = grpcClient(`127.0.0.1:${await server.says(/listens on (\d+)/)}`)(request)
       const ended = order(async (call) => {
@@ -156,7 +131,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
   test('a NestJS microservice over TCP commits and fails with each of its concurrent callers', async () => {
     class Stock {
       async note({ ticket, what }: { ticket?: string; what: number }) {
-        const { ok, error, report } = await joins.run(ticket, async () => {
+        const { ok, error, report } = await shop.joins.run(ticket, async () => {
           await note(`service ${what}`)
           if (what % 3 === 1) throw new Error('sold out')
         })
@@ -177,7 +152,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
     })
 
     const buy = (what: number) =>
-      concordat.transaction(async (tx) => {
+      shop.concordat.transaction(async (tx) => {
         await note(`caller ${what}`)
         await tx.call(async ({ ticket, report }) => {
           const reply = await firstValueFrom(client.send('note', { ticket, what }))
@@ -199,7 +174,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
     async function overlooking(handler: () => unknown): Promise<{ result: JoinResult<unknown>; error: unknown }> {
       const answered = deferred<JoinResult<unknown>>()
       const error = await order(async ({ ticket, report }) => {
-        const result = await outside(() => joins.run(ticket, handler))
+        const result = await outside(() => shop.joins.run(ticket, handler))
         answered.resolve(result)
         report(result.report)
       }).catch((thrown: unknown) => thrown)
@@ -220,34 +195,34 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
 
     test('P10: the report of a failure carries an escape', async () => {
       const { error } = await overlooking(async () => {
-        const branch = await (currentTransaction() as ActiveTransaction).branchIn(stock)
+        const branch = await (currentTransaction() as ActiveTransaction).branchIn(shop.stock)
         Object.defineProperty(branch, 'poisonedBy', { value: new BranchEscapedError(branch.gid) })
       })
       expect(error).toMatchObject({ code: 'BRANCH_ESCAPED' })
     })
 
     test('a call whose report is not passed on aborts the transaction', async () => {
-      const ended = order(({ ticket }) => joins.run(ticket, () => note('service')))
+      const ended = order(({ ticket }) => shop.joins.run(ticket, () => note('service')))
       await expect(ended).rejects.toThrow('pass the report of joins.run() to report()')
       await expectEntries()
     })
 
     test.for([[''], ['nonsense'], [7], [['a', 'b']], [{}]])('the ticket %j is refused', async ([ticket]) => {
-      const result = await joins.run(ticket as never, () => expect.unreachable())
+      const result = await shop.joins.run(ticket as never, () => expect.unreachable())
       expect(result).toMatchObject({ ok: false, error: { code: 'JOIN_BAD_HEADER' }, report: undefined })
     })
 
     test('an optional call that throws does not commit, although its service has joined', async () => {
-      await concordat.transaction(async (tx) => {
+      await shop.concordat.transaction(async (tx) => {
         await note('caller')
         const send: SendCall<void> = async ({ ticket, report }) => {
-          report((await joins.run(ticket, () => note('service'))).report)
+          report((await shop.joins.run(ticket, () => note('service'))).report)
           throw new Error('the reply is malformed')
         }
         await expect(tx.call(send, { optional: true })).rejects.toThrow('malformed')
       })
       // The caller has committed in one phase, so the service would wait for its deadline.
-      await joins.close()
+      await shop.joins.close()
       await expectEntries('caller')
     })
   })
