@@ -1,13 +1,12 @@
-import { type Focus, generateRound } from './generate.ts'
+import { type AnyFocus, type AnyRound, formatRound, generateAnyRound } from './families.ts'
 import type { Lane, Target } from './lane.ts'
-import { type Cell, cellName } from './matrix.ts'
+import { type AnyCell, cellName } from './matrix.ts'
 import type { Check, Outcome } from './oracle.ts'
-import { formatProgram, type Round } from './program.ts'
 import { type Failure, shrink } from './shrink.ts'
 
-export interface Plan extends Focus {
+export interface Plan extends AnyFocus {
   readonly target: Target
-  readonly cells: readonly Cell[]
+  readonly cells: readonly AnyCell[]
   /** The seed of each cell's first round. Further rounds take the following seeds. */
   readonly seed: number
   /** The number of programs, in all cells together. */
@@ -18,7 +17,7 @@ export interface Plan extends Focus {
   readonly findingsMax: number
 }
 
-/** The first violation of a check with one driver and the same hazards. */
+/** The first violation of a check with one driver or framework, and the same hazards. */
 export interface Finding {
   readonly check: Check
   readonly what: string
@@ -81,18 +80,18 @@ export class Campaign {
     return this.report
   }
 
-  #rounds(): (() => Round)[] {
+  #rounds(): (() => AnyRound)[] {
     const { cells, count, seed } = this.#plan
     const perCell = Math.ceil(count / cells.length / ROUND_PROGRAMS_MAX)
     const total = perCell * cells.length
     return Array.from({ length: total }, (_, index) => {
       const size = Math.floor(((index + 1) * count) / total) - Math.floor((index * count) / total)
       const cell = cells[Math.floor(index / perCell)]!
-      return size === 0 ? [] : [() => generateRound(cell, seed + (index % perCell), size, this.#plan)]
+      return size === 0 ? [] : [() => generateAnyRound(cell, seed + (index % perCell), size, this.#plan)]
     }).flat()
   }
 
-  async #runRound(lane: Lane, round: Round): Promise<void> {
+  async #runRound(lane: Lane, round: AnyRound): Promise<void> {
     const { report } = this
     const { target, shrinkMs, findingsMax } = this.#plan
     const { outcomes, writes, drops, violations } = await lane.run(round, target)
@@ -103,8 +102,9 @@ export class Campaign {
     for (const outcome of outcomes) report.outcomes[outcome] += 1
     for (const violation of violations) {
       const hazards = round.programs[violation.program ?? -1]?.hazards ?? []
+      const { cell } = round.setup
       const kinds = (hazards.length > 0 ? hazards : ['']).map(
-        (each) => `${violation.check} ${round.setup.cell.driver} ${each}`,
+        (each) => `${violation.check} ${'driver' in cell ? cell.driver : cell.framework} ${each}`,
       )
       if (kinds.some((kind) => this.#kinds.has(kind)) || this.#kinds.size >= findingsMax) continue
       this.#kinds.add(kinds[0]!)
@@ -118,26 +118,17 @@ export class Campaign {
     }
   }
 
-  #commandFor({ setup, seed, programs }: Round): string {
+  #commandFor({ setup, seed, programs }: AnyRound): string {
     const flags = `--cell ${cellName(setup.cell)} --seed ${seed} --count ${programs.length} --strict ${setup.isStrict ? 'on' : 'off'}`
     return `npm run programs -- ${flags}${this.#plan.only === undefined ? '' : ` --only ${this.#plan.only.join()}`}`
   }
 }
 
-function describe(
-  { round: { setup, programs }, violation: { check, what, program } }: Failure,
-  command: string,
-): Finding {
-  const { stacks, poolSize, cell, decideIn, hasProxy } = setup
+function describe({ round, violation: { check, what, program } }: Failure<AnyRound>, command: string): Finding {
+  const { programs, facts } = formatRound(round)
   const shown = programs.filter((_, index) => programs.length <= PROGRAMS_SHOWN_MAX || index === program)
-  const facts = [
-    `b is ${stacks.b.driver}/${stacks.b.orm}`,
-    `pools of ${poolSize}`,
-    ...(cell.mode === 'deciding' ? [`${decideIn} decides`] : []),
-    ...(hasProxy ? ['with the proxy'] : []),
-    ...(shown.length < programs.length ? [`${programs.length - shown.length} programs not shown`] : []),
-  ]
-  return { check, what, setup: facts.join(', '), program: shown.flatMap(formatProgram), command }
+  if (shown.length < programs.length) facts.push(`${programs.length - shown.length} programs not shown`)
+  return { check, what, setup: facts.join(', '), program: shown.flat(), command }
 }
 
 export function formatFinding({ check, what, setup, program, command }: Finding): string {

@@ -6,9 +6,9 @@ import { type LocalServer, LocalServers } from '../../src/demo/local-databases/i
 import { fastFolder } from '../support/base/fast-folder.ts'
 import { LocalMongodb } from '../support/databases/mongodb.ts'
 import { bySide, type Environment } from './application.ts'
+import type { AnyRound } from './families.ts'
 import { SqlInspector } from './inspector.ts'
 import type { Server, SqlServer } from './matrix.ts'
-import type { Round } from './program.ts'
 import type { RoundResult } from './round.ts'
 
 /** The build under test, and how long to wait for it. */
@@ -56,8 +56,9 @@ export class Lane {
   #isClosed = false
 
   /** @throws Error if a server does not start, or the lane is closed */
-  async run(round: Round, target: Target): Promise<RoundResult> {
-    const { stacks, hasEagerTable } = round.setup
+  async run(round: AnyRound, target: Target): Promise<RoundResult> {
+    const { stacks } = round.setup
+    const hasEagerTable = 'hasEagerTable' in round.setup && round.setup.hasEagerTable
     const urls = await bySide(async (side) =>
       (await this.#server(stacks[side].server)).url(hasEagerTable && side === 'a' ? 'eager' : side),
     )

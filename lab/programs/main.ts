@@ -4,10 +4,12 @@ import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { meetNeeds, programOf } from '../../scripts/lib/needs.mjs'
 import { Campaign, formatFinding, type Plan, type Report } from './campaign.ts'
+import { type AnyHazard, hazardsOf } from './families.ts'
 import { ON_REQUEST } from './generate.ts'
 import { Lane, OWN_ENTRY } from './lane.ts'
-import { cellName, cellsMatching } from './matrix.ts'
-import { HAZARDS, type Hazard } from './program.ts'
+import { allCellsMatching, cellName } from './matrix.ts'
+import { HAZARDS } from './program.ts'
+import { SERVICE_HAZARDS } from './services/program.ts'
 
 const USAGE = `npm run programs -- [options]
 
@@ -16,12 +18,14 @@ Generates application programs, runs them on real servers, and checks that each 
   --count N       the number of programs, spread evenly over the cells (10000)
   --seed N        determines the programs, but not their timing (1)
   --cell FILTER   only cells with these parts in their names, such as pg/knex,kysely/off
-  --list          print the names of the cells: server/driver/ORM/mode/internals
+  --list          print the names of the cells: server/driver/ORM/mode/internals, or server/joined/framework
   --strict WHEN   the option strict: on, off or mixed (on)
   --only A,B      concentrate on some hazards: ${HAZARDS.slice(0, 7).join(', ')},
                   ${HAZARDS.slice(7, 16).join(', ')},
                   ${HAZARDS.slice(16).join(', ')}
                   generated only if named here: ${ON_REQUEST.join(', ')}
+                  with services that join: ${SERVICE_HAZARDS.slice(0, 7).join(', ')},
+                  ${SERVICE_HAZARDS.slice(7).join(', ')}
   --build DIR     test the build of another clone, through its public entry points
   --jobs N        the number of worker processes, each with its own servers (one more than the cores, at most 4)
   --patience N    the seconds after which a call counts as a hang (30)
@@ -58,11 +62,13 @@ function integer(flags: Flags, name: keyof Flags, min: number, max = 2 ** 32): n
 }
 
 function planOf(flags: Flags): Plan {
-  const cells = cellsMatching(flags.cell)
-  if (cells.length === 0) throw new Error(`no cell matches "${flags.cell}"; --list prints their names`)
+  const matching = allCellsMatching(flags.cell)
+  if (matching.length === 0) throw new Error(`no cell matches "${flags.cell}"; --list prints their names`)
   if (!['on', 'off', 'mixed'].includes(flags.strict)) throw new Error('--strict must be on, off or mixed')
-  const only = flags.only?.split(',') as Hazard[] | undefined
-  if (only?.some((hazard) => !HAZARDS.includes(hazard))) throw new Error(`--only takes ${HAZARDS.join(', ')}`)
+  const only = flags.only?.split(',') as AnyHazard[] | undefined
+  const hazards = [...new Set(matching.flatMap(hazardsOf))]
+  if (only?.some((hazard) => !hazards.includes(hazard))) throw new Error(`--only takes ${hazards.join(', ')}`)
+  const cells = matching.filter((cell) => only?.some((hazard) => hazardsOf(cell).includes(hazard)) ?? true)
   const entry = flags.build === undefined ? OWN_ENTRY : resolve(process.env.INIT_CWD ?? '', flags.build, 'entry')
   if (!existsSync(join(entry, '../dist/exports'))) throw new Error(`${join(entry, '..')} is not a built clone`)
   return {
@@ -92,7 +98,7 @@ function summary({ programs, outcomes, writes, drops, violations }: Report): str
 async function main(): Promise<number> {
   const flags = parseArgs({ options: OPTIONS }).values
   if (flags.help || flags.list) {
-    console.log(flags.help ? USAGE : cellsMatching(flags.cell).map(cellName).join('\n'))
+    console.log(flags.help ? USAGE : allCellsMatching(flags.cell).map(cellName).join('\n'))
     return 0
   }
   const plan = planOf(flags)

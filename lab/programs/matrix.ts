@@ -27,6 +27,18 @@ export interface Cell extends Stack {
   readonly internals: 'on' | 'off'
 }
 
+/** The methods of `Joining`. */
+export const FRAMEWORKS = ['node', 'express', 'fastify', 'hono', 'fetch', 'run'] as const
+export type Framework = (typeof FRAMEWORKS)[number]
+
+/** A combination for programs with services that join. Most of their calls use this framework. */
+export interface ServiceCell {
+  readonly server: SqlServer
+  readonly framework: Framework
+}
+
+export type AnyCell = Cell | ServiceCell
+
 /** Whether the application has a driver's pool besides the wrapped one. These ORMs keep their connections themselves. */
 export function hasOriginalPool(orm: OrmName): boolean {
   return orm !== 'sequelize' && orm !== 'mikro-orm'
@@ -50,15 +62,25 @@ export function cellsOf(stack: Stack): Cell[] {
   return modes.flatMap((mode) => (['on', 'off'] as const).map((internals) => ({ ...stack, mode, internals })))
 }
 
-export function cellName({ server, driver, orm, mode, internals }: Cell): string {
-  return [server, driver, orm, mode, internals].join('/')
+export const SERVICE_CELLS: readonly ServiceCell[] = (['postgres', 'mariadb', 'mysql'] as const).flatMap((server) =>
+  FRAMEWORKS.map((framework) => ({ server, framework })),
+)
+
+export function cellName(cell: AnyCell): string {
+  if ('framework' in cell) return [cell.server, 'joined', cell.framework].join('/')
+  return [cell.server, cell.driver, cell.orm, cell.mode, cell.internals].join('/')
 }
 
 /** The cells whose names have all parts of `filter`, such as `pg/knex,kysely/off`. A comma separates alternatives. */
-export function cellsMatching(filter: string): Cell[] {
+export function allCellsMatching(filter: string): AnyCell[] {
   const parts = filter.split('/').filter((part) => part !== '')
-  return STACKS.flatMap(cellsOf).filter((cell) => {
+  return [...STACKS.flatMap(cellsOf), ...SERVICE_CELLS].filter((cell) => {
     const words = cellName(cell).split('/')
     return parts.every((part) => part.split(',').some((word) => words.includes(word)))
   })
+}
+
+/** The same without the cells with services. */
+export function cellsMatching(filter: string): Cell[] {
+  return allCellsMatching(filter).filter((cell) => 'driver' in cell)
 }

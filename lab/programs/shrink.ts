@@ -1,8 +1,22 @@
 import type { Violation } from './oracle.ts'
-import type { Body, Operation, Program, Round } from './program.ts'
+
+/** What the families of programs have in common. */
+interface Operation {
+  readonly kind: string
+  readonly body?: Body
+  readonly beside?: Body
+}
+type Body = readonly Operation[]
+interface Program {
+  readonly body: Body
+  readonly fault?: unknown
+}
+interface Shrinkable {
+  readonly programs: readonly Program[]
+}
 
 /** A round, and a violation that it has shown. */
-export interface Failure {
+export interface Failure<Round extends Shrinkable> {
   readonly round: Round
   readonly violation: Violation
 }
@@ -13,10 +27,10 @@ export interface Failure {
  *
  * @param run returns the violations of a round, or undefined to stop shrinking
  */
-export async function shrink(
-  failure: Failure,
+export async function shrink<Round extends Shrinkable>(
+  failure: Failure<Round>,
   run: (round: Round) => Promise<readonly Violation[] | undefined>,
-): Promise<Failure> {
+): Promise<Failure<Round>> {
   for (const programs of smallerRounds(failure)) {
     const round: Round = { ...failure.round, programs }
     const violations = await run(round)
@@ -27,7 +41,7 @@ export async function shrink(
   return failure
 }
 
-function* smallerRounds({ round: { programs }, violation }: Failure): Generator<readonly Program[]> {
+function* smallerRounds({ round: { programs }, violation }: Failure<Shrinkable>): Generator<readonly Program[]> {
   if (programs.length > 1 && violation.program !== undefined) yield [programs[violation.program]!]
   for (let size = programs.length >> 1; size > 0; size >>= 1) {
     for (let start = 0; start < programs.length; start += size) yield programs.toSpliced(start, size)
@@ -46,10 +60,10 @@ function* smallerBodies(body: Body): Generator<Body> {
 }
 
 function* replacementsOf(operation: Operation): Generator<Body> {
-  if (!('body' in operation)) return
+  if (operation.body === undefined) return
   if (operation.kind !== 'outside') yield operation.body
   for (const body of smallerBodies(operation.body)) yield [{ ...operation, body }]
-  if (operation.kind !== 'nested' || operation.beside.length === 0) return
+  if (operation.beside === undefined || operation.beside.length === 0) return
   yield operation.beside
   for (const beside of smallerBodies(operation.beside)) yield [{ ...operation, beside }]
 }

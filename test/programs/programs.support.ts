@@ -1,17 +1,17 @@
 import { expect } from 'vitest'
 import { Campaign, formatFinding } from '../../lab/programs/campaign.ts'
-import type { Focus } from '../../lab/programs/generate.ts'
+import type { AnyFocus } from '../../lab/programs/families.ts'
 import { type Lane, OWN_ENTRY } from '../../lab/programs/lane.ts'
-import type { Cell } from '../../lab/programs/matrix.ts'
+import type { AnyCell } from '../../lab/programs/matrix.ts'
 import { SEED } from '../../lab/support/base/extent.ts'
 
 const PATIENCE_MS = 120_000
 
 export async function expectP10(
   lane: Lane,
-  cells: readonly Cell[],
+  cells: readonly AnyCell[],
   programsPerCell: number,
-  focus?: Focus,
+  focus?: AnyFocus,
 ): Promise<void> {
   const target = { entry: OWN_ENTRY, patienceMs: PATIENCE_MS }
   const count = cells.length * programsPerCell

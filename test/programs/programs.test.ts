@@ -1,8 +1,17 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Lane } from '../../lab/programs/lane.ts'
-import { type Cell, cellsMatching, cellsOf, STACKS, type Stack } from '../../lab/programs/matrix.ts'
+import {
+  allCellsMatching,
+  type Cell,
+  cellsMatching,
+  cellsOf,
+  SERVICE_CELLS,
+  STACKS,
+  type Stack,
+} from '../../lab/programs/matrix.ts'
 import { hunt } from '../../lab/programs/mutants/hunt.ts'
 import { MUTANTS } from '../../lab/programs/mutants/mutants.ts'
+import { SERVICE_MUTANTS } from '../../lab/programs/mutants/services.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { testEach } from '../../lab/support/base/tags.ts'
 import { expectP10 } from './programs.support.ts'
@@ -27,6 +36,14 @@ testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for eve
   expectP10(lane, sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
 )
 
+// One framework for each server, and six successive seeds cover all. A third of the calls use the other frameworks.
+for (const [index, server] of ['postgres', 'mariadb', 'mysql'].entries()) {
+  const cells = SERVICE_CELLS.filter((cell) => cell.server === server)
+  test(`P10 holds for services that join on ${server}`, { tags: slowOn(server) }, () =>
+    expectP10(lane, [cells[(SEED + 2 * index) % cells.length]!], amount(80, 2_000)),
+  )
+}
+
 // The other hazards of `ON_REQUEST` would run into time limits on a busy machine.
 for (const hazard of ['lookup', 'saga', 'key-value', 'at-once'] as const) {
   const cell = cellsMatching(MUTANTS.find((mutant) => mutant.hazard === hazard)!.cell)[0]!
@@ -35,8 +52,8 @@ for (const hazard of ['lookup', 'saga', 'key-value', 'at-once'] as const) {
   )
 }
 
-for (const mutant of MUTANTS) {
-  test(`the generator finds ${mutant.name}`, { tags: slowOn(cellsMatching(mutant.cell)[0]!.server) }, async () => {
+for (const mutant of [...MUTANTS, ...SERVICE_MUTANTS]) {
+  test(`the generator finds ${mutant.name}`, { tags: slowOn(allCellsMatching(mutant.cell)[0]!.server) }, async () => {
     expect(await hunt(mutant, lane, SEED)).toContain(mutant.check)
   })
 }

@@ -3,11 +3,11 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 import { applyEdit } from '../../sim/mutants/mutant.ts'
-import { generateRound } from '../generate.ts'
+import { type AnyRound, generateAnyRound } from '../families.ts'
 import type { Lane } from '../lane.ts'
-import { cellsMatching } from '../matrix.ts'
+import { allCellsMatching } from '../matrix.ts'
 import type { Check } from '../oracle.ts'
-import type { ProgramMutant } from './mutant.ts'
+import type { AnyMutant } from './mutant.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const ENTRIES = [
@@ -22,8 +22,10 @@ const ENTRIES = [
   'typeorm',
   'mikro-orm',
   'nestjs',
+  'nestjs-cls',
 ]
 const FLEET_ENTRIES = [...ENTRIES, 'server', 'participant']
+const JOINED_ENTRIES = ['concordat', 'postgres', 'mysql', 'server', 'joining']
 const ROUND_PROGRAMS = 40
 /** How many programs are generated to find one of a rare shape. */
 const CANDIDATES = 500
@@ -33,20 +35,24 @@ const ROUNDS_MAX = 100
 const PATIENCE_MS = 3_000
 
 /** Runs generated programs against a mutant until one fails the expected check. @returns all checks that failed */
-export async function hunt(mutant: ProgramMutant, lane: Lane, seed: number): Promise<Check[]> {
+export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise<Check[]> {
   // Two levels below the root, where a bundle finds the packages and `../../package.json`.
   mkdirSync(join(ROOT, '.tmp'), { recursive: true })
   const entry = mkdtempSync(join(ROOT, '.tmp/mutant-'))
   try {
     await bundle(mutant, entry)
-    const cell = cellsMatching(mutant.cell)[0]!
+    const cell = allCellsMatching(mutant.cell)[0]!
     const focus = { only: [mutant.hazard], isStrict: mutant.isStrict ?? true }
     const size = mutant.roundPrograms ?? ROUND_PROGRAMS
     const failed = new Set<Check>()
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
-      const round = generateRound(cell, seed + index, mutant.shape ? CANDIDATES * size : size, focus)
-      const programs = round.programs.filter(mutant.shape ?? (() => true)).slice(0, size)
-      const { violations, outcomes } = await lane.run({ ...round, programs }, { entry, patienceMs: PATIENCE_MS })
+      const round = generateAnyRound(cell, seed + index, mutant.shape ? CANDIDATES * size : size, focus)
+      // The mutant's cell determines the family of both the round and the shape.
+      const programs = round.programs.filter((program) => mutant.shape?.(program as never) ?? true).slice(0, size)
+      const { violations, outcomes } = await lane.run({ ...round, programs } as AnyRound, {
+        entry,
+        patienceMs: PATIENCE_MS,
+      })
       // A mutant that cannot even start proves nothing. A leak or an uncaught exception belongs to no single program.
       for (const { check, program } of outcomes.length > 0 ? violations : [])
         if (program !== undefined || check === 'leaked-connection' || check === 'crash') failed.add(check)
@@ -58,7 +64,7 @@ export async function hunt(mutant: ProgramMutant, lane: Lane, seed: number): Pro
 }
 
 /** The sources that a mutant changes, by their paths. @throws Error if the code has changed under an edit */
-export function mutatedSources({ edits }: ProgramMutant): Map<string, string> {
+export function mutatedSources({ edits }: AnyMutant): Map<string, string> {
   const sources = new Map<string, string>()
   for (const edit of edits) {
     const path = join(ROOT, edit.file)
@@ -67,14 +73,18 @@ export function mutatedSources({ edits }: ProgramMutant): Map<string, string> {
   return sources
 }
 
-async function bundle(mutant: ProgramMutant, outdir: string): Promise<void> {
+async function bundle(mutant: AnyMutant, outdir: string): Promise<void> {
   const sources = mutatedSources(mutant)
   const filter = new RegExp(mutant.edits.map(({ file }) => `${file}$`).join('|'))
   const plugin: Plugin = {
     name: 'mutant',
     setup: ({ onLoad }) => onLoad({ filter }, ({ path }) => ({ contents: sources.get(path)!, loader: 'ts' })),
   }
-  const entries = mutant.cell.includes('fleet') ? FLEET_ENTRIES : ENTRIES
+  const entries = mutant.cell.includes('joined')
+    ? JOINED_ENTRIES
+    : mutant.cell.includes('fleet')
+      ? FLEET_ENTRIES
+      : ENTRIES
   await build({
     entryPoints: entries.map((name) => join(ROOT, `src/exports/${name}.ts`)),
     outdir,

@@ -1,15 +1,16 @@
 import type { Edit } from '../../sim/mutants/mutant.ts'
 import type { Check } from '../oracle.ts'
 import type { Hazard, Operation, Program } from '../program.ts'
+import type { ServiceHazard, ServiceProgram } from '../services/program.ts'
 
 /** A fault that the product has had, and that generated programs must find. */
-export interface ProgramMutant {
+export interface ProgramMutant<Focus = Hazard, Shaped = Program> {
   readonly name: string
   /** Where to search. */
   readonly cell: string
-  readonly hazard: Hazard
+  readonly hazard: Focus
   /** For a rare fault: only generated programs of this shape are run. */
-  readonly shape?: (program: Program) => boolean
+  readonly shape?: (program: Shaped) => boolean
   /** For expensive programs: how many run in one round. */
   readonly roundPrograms?: number
   /** Default: true. */
@@ -18,6 +19,9 @@ export interface ProgramMutant {
   readonly check: Check
   readonly edits: readonly Edit[]
 }
+
+export type ServiceMutant = ProgramMutant<ServiceHazard, ServiceProgram>
+export type AnyMutant = ProgramMutant | ServiceMutant
 
 export const PG = 'pg/no-orm/deciding/on'
 export const POSTGRES_JS = 'postgres3/no-orm/deciding/on'

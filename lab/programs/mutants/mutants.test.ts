@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest'
 import { mutatedSources } from './hunt.ts'
 import { MUTANTS } from './mutants.ts'
+import { SERVICE_MUTANTS } from './services.ts'
 
-test.each(MUTANTS)('the mutant %# ($name) changes places that exist exactly once', (mutant) => {
-  expect(mutatedSources(mutant).size).toBeGreaterThan(0)
-})
+test.each([...MUTANTS, ...SERVICE_MUTANTS])(
+  'the mutant %# ($name) changes places that exist exactly once',
+  (mutant) => {
+    expect(mutatedSources(mutant).size).toBeGreaterThan(0)
+  },
+)

@@ -1,0 +1,252 @@
+// Faults with services that join.
+import { edit } from '../../sim/mutants/mutant.ts'
+import { type Call, callsIn, type ServiceProgram, type Steps, stepsIn } from '../services/program.ts'
+import type { ServiceMutant } from './mutant.ts'
+
+const JOINED = 'src/client/calls/joined-transaction.ts'
+const OUTGOING = 'src/client/calls/outgoing-calls.ts'
+const JOINING = 'src/participant/joining'
+const ADD_REPORT = `${JOINING}/add-report.ts`
+const CONTINUE_IN = `${JOINING}/continue-in.ts`
+const MIDDLEWARE = `${JOINING}/middleware.ts`
+const WITHHOLDS = "return this.phase === 'working' || this.#tx.branches.some("
+
+const NODE = 'postgres/joined/node'
+const FASTIFY = 'postgres/joined/fastify'
+const FETCH = 'postgres/joined/fetch'
+const RUN = 'postgres/joined/run'
+
+const writes = (body: Steps): boolean => stepsIn(body).some(({ kind }) => kind === 'write')
+const throws = ({ body }: ServiceProgram): boolean => body.at(-1)?.kind === 'throw'
+const hasCall =
+  (matches: (call: Call) => boolean) =>
+  ({ body }: ServiceProgram): boolean =>
+    callsIn(body).some(matches)
+/** The call with the hazard writes, and then the caller throws. */
+const abortsAfterWrite = (program: ServiceProgram): boolean =>
+  throws(program) && hasCall(({ variant, body }) => variant !== undefined && writes(body))(program)
+
+const MUTANTS: readonly ServiceMutant[] = [
+  {
+    name: 'a service that withholds the unused branch numbers of an earlier call',
+    cell: RUN,
+    hazard: 'repeated',
+    check: 'needless-abort',
+    edits: [edit(JOINED, WITHHOLDS, 'return true || this.#tx.branches.some(')],
+  },
+  {
+    name: 'a replica that withholds the branch numbers of a call that a balancer has repeated',
+    cell: NODE,
+    hazard: 'balanced',
+    shape: hasCall(({ body }) => {
+      const [first, second] = body.filter((step) => step.kind === 'call')
+      return first?.variant === 'balanced' && second !== undefined && second.replica !== first.replica
+    }),
+    check: 'needless-abort',
+    edits: [edit(JOINED, WITHHOLDS, "return this.phase !== 'joined' || this.#tx.branches.some(")],
+  },
+  {
+    name: 'a service that takes an equal ticket for a repetition',
+    cell: RUN,
+    hazard: 'repeated',
+    shape: ({ body }) => callsIn(body).length > body.length && !writes(body),
+    check: 'needless-abort',
+    edits: [
+      edit(
+        `${JOINING}/joined-calls.ts`,
+        '    const { slackMs } = JOINING_DEFAULTS',
+        `const earlier = this.find(ticket.txid, ticket.numbers[0])?.ticket
+        if (earlier?.call === ticket.call && String(earlier.numbers) === String(ticket.numbers)) return undefined
+        const { slackMs } = JOINING_DEFAULTS`,
+      ),
+    ],
+  },
+  {
+    name: 'a joined call that ignores the objection of its hooks',
+    cell: RUN,
+    hazard: 'unclear-hook',
+    check: 'ignored-failure',
+    edits: [edit(JOINED, 'calls?.unreported() ?? this.#tx.objection', 'calls?.unreported()')],
+  },
+  {
+    name: "a transient failure of a service's PREPARE that is not retried",
+    cell: RUN,
+    hazard: 'unprepared',
+    check: 'needless-abort',
+    edits: [edit(JOINED, 'this.#voteToAbort(isRetryable(result.cause))', 'this.#voteToAbort(false)')],
+  },
+  {
+    name: "a service's escape that a later abort causes, and that is not reported",
+    cell: 'mariadb/joined/run',
+    hazard: 'trigger',
+    shape: throws,
+    check: 'surviving-write',
+    edits: [edit(JOINED, 'if (await session?.escapesOnAbort?.())', 'if (false)')],
+  },
+  {
+    name: 'a response that does not wait for the rollback that reveals an escape',
+    cell: 'mariadb/joined/node',
+    hazard: 'trigger',
+    shape: hasCall(({ body }) => body.at(-1)?.kind === 'throw'),
+    check: 'surviving-write',
+    edits: [edit(JOINED, 'Promise.allSettled([this.#revealing, ...revealing])', 'Promise.resolve()')],
+  },
+  {
+    name: 'a second response of Fastify that is queued behind a delayed one',
+    cell: 'mariadb/joined/fastify',
+    hazard: 'sent-twice',
+    shape: hasCall(
+      ({ variant, body }) => variant !== undefined && body.some((step) => 'side' in step && step.side === 'a'),
+    ),
+    check: 'needless-abort',
+    edits: [
+      edit(`${JOINING}/delay-response.ts`, '    else refuseHeader()\n', ''),
+      edit(ADD_REPORT, 'if (reporting.has(response)) return', ''),
+    ],
+  },
+  {
+    name: "a write in a request's listener that commits by itself",
+    cell: NODE,
+    hazard: 'listener',
+    shape: abortsAfterWrite,
+    check: 'surviving-write',
+    edits: [
+      edit(
+        CONTINUE_IN,
+        'joined.call(() => Reflect.apply(emit, request, args) as boolean)',
+        'Reflect.apply(emit, request, args)',
+      ),
+    ],
+  },
+  {
+    name: 'a write in a callback of pipeline() after the response that commits by itself',
+    cell: NODE,
+    hazard: 'late-listener',
+    shape: throws,
+    check: 'surviving-write',
+    edits: [
+      edit(
+        CONTINUE_IN,
+        'boolean => joined.call(',
+        "boolean => args[0] === 'close' && joined.phase !== 'working' ? Reflect.apply(emit, request, args) : joined.call(",
+      ),
+    ],
+  },
+  {
+    name: 'an access log that becomes a part of the call',
+    cell: NODE,
+    hazard: 'access-log',
+    check: 'lost-write',
+    edits: [edit(CONTINUE_IN, '    keepEarlierListenersOutside(request)\n', '')],
+  },
+  {
+    name: 'a write in an early hook of Fastify that commits by itself',
+    cell: FASTIFY,
+    hazard: 'early-hook',
+    shape: abortsAfterWrite,
+    check: 'surviving-write',
+    edits: [edit(MIDDLEWARE, 'if (joined?.isStrict) continueIn', 'if (false) continueIn')],
+  },
+  {
+    name: 'a caller that trusts the report over an error status',
+    cell: NODE,
+    hazard: 'overridden',
+    shape: hasCall(({ variant, isOptional, body }) => variant !== undefined && isOptional && writes(body)),
+    check: 'surviving-write',
+    edits: [edit(OUTGOING, "'joined' && (status === undefined || status < FAILED_STATUS)", "'joined'")],
+  },
+  {
+    name: 'an optional call that was rolled back and seems to succeed',
+    cell: NODE,
+    hazard: 'failure',
+    shape: hasCall(
+      ({ via, isOptional, body }) => via === 'fetch' && isOptional && body.at(-1)?.kind === 'failure' && writes(body),
+    ),
+    check: 'lost-write',
+    edits: [edit(OUTGOING, 'const isMisleading = !hasJoined', 'const isMisleading = false')],
+  },
+  {
+    name: 'a tx.joined() that hides a transient failure behind a later call',
+    cell: NODE,
+    hazard: 'unavailable',
+    shape: ({ body }) =>
+      body.some(
+        (step) =>
+          step.kind === 'parallel' &&
+          callsIn(step.body).every(({ via, isOptional }) => via === 'headers' && !isOptional) &&
+          step.body.some(
+            (each) => each.kind === 'call' && each.variant !== undefined && each.isUnchecked && each.body.length === 0,
+          ),
+      ),
+    check: 'needless-abort',
+    edits: [edit(OUTGOING, 'const wasOpen = this.#tx.isOpen', 'const wasOpen = true')],
+  },
+  {
+    name: "a report in writeHead() that replaces the service's own",
+    cell: NODE,
+    hazard: 'relayed',
+    check: 'needless-abort',
+    edits: [edit(ADD_REPORT, 'rest.map((argument) => moveReport(argument, response))', 'rest')],
+  },
+  {
+    name: "a report that Hono copies over the service's own",
+    cell: 'postgres/joined/hono',
+    hazard: 'relayed',
+    check: 'needless-abort',
+    edits: [edit(MIDDLEWARE, 'if (value !== null) context.res.headers.set(name, value)', '')],
+  },
+  {
+    name: 'a write in a streamed body that commits by itself',
+    cell: FETCH,
+    hazard: 'streamed',
+    shape: throws,
+    check: 'surviving-write',
+    edits: [edit(ADD_REPORT, 'response.body && readWithin(joined, response.body)', 'response.body')],
+  },
+  {
+    name: 'an unawaited write of a fetch handler that is dropped',
+    cell: FETCH,
+    hazard: 'forgotten',
+    check: 'lost-write',
+    edits: [edit(ADD_REPORT, 'await new Promise<void>((resolve) => process.nextTick(resolve))', '')],
+  },
+  {
+    name: "a forwarded ticket whose work the service's own report hides",
+    cell: FETCH,
+    hazard: 'forwarded',
+    isStrict: false,
+    check: 'lost-write',
+    edits: [edit(JOINED, 'this.#forwarded.merge(this.#report(succeeded))', 'this.#report(succeeded)')],
+  },
+  {
+    name: 'a ticket in raw headers that is forwarded unnoticed',
+    cell: NODE,
+    hazard: 'forwarded',
+    isStrict: false,
+    shape: hasCall(({ via }) => via === 'forward-raw'),
+    check: 'lost-write',
+    edits: [edit(`${JOINING}/watch-forwarding.ts`, " ?? ticketInText(Reflect.get(request, '_header'))", '')],
+  },
+  {
+    name: 'a ticket that is forwarded without an await, under strict',
+    cell: NODE,
+    hazard: 'forwarded',
+    shape: hasCall(({ via }) => via === 'forward-unawaited'),
+    check: 'lost-write',
+    edits: [
+      edit(`${JOINING}/call-admission.ts`, 'spendTicket(request, header!)', 'void 0'),
+      edit(JOINED, 'this.abortWith(new UnsafeCallError(FORWARDED_TICKET))', 'void 0'),
+    ],
+  },
+  {
+    name: 'an iterator from joins.run whose writes commit by themselves',
+    cell: RUN,
+    hazard: 'lazy',
+    shape: throws,
+    check: 'surviving-write',
+    edits: [edit(`${JOINING}/run-call.ts`, " && typeof next !== 'function') return value", ') return value')],
+  },
+]
+
+/** Their programs are slower than the others. */
+export const SERVICE_MUTANTS = MUTANTS.map((mutant): ServiceMutant => ({ roundPrograms: 9, ...mutant }))

@@ -1,0 +1,108 @@
+import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer, type RequestListener, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { freePorts } from '../../../src/demo/local-databases/free-ports.ts'
+import type * as Core from '../../../src/exports/concordat.ts'
+import type { Joining } from '../../../src/exports/joining.ts'
+import type { Environment } from '../application.ts'
+import type { Framework } from '../matrix.ts'
+import { SIDES, type Side } from '../program.ts'
+import type { Untyped } from '../stacks/client.ts'
+import { type Database, openDatabase } from '../stacks/database.ts'
+import { type Handler, LISTENERS } from './frameworks.ts'
+import { callsIn, LEVELS, type ServiceRound } from './program.ts'
+
+/** A coordinator, a caller, and two replicas of a service for each level. They share a process and its pools, but no async context. */
+export interface Deployment {
+  readonly isStrict: boolean
+  readonly concordat: Core.Concordat
+  readonly currentTransaction: typeof Core.currentTransaction
+  readonly databases: Readonly<Record<Side, Database>>
+  readonly services: readonly Joining[]
+  /** @returns the URL at which a service runs `handler` */
+  route(level: number, replica: number, framework: Framework, handler: Handler): string
+  close(): Promise<void>
+}
+
+/** Enough for all programs that run at once, which would otherwise deadlock. */
+const POOL_SIZE = 40
+
+const logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
+
+export async function deploy({ setup, programs }: ServiceRound, environment: Environment): Promise<Deployment> {
+  const { entry, urls, patienceMs } = environment
+  const load = (name: string): Promise<Untyped> => import(pathToFileURL(join(entry, `${name}.js`)).href)
+  const kindOf = (side: Side): string => (setup.stacks[side].server === 'postgres' ? 'postgres' : 'mysql')
+  const open = async (name: Side): Promise<Database> => {
+    const wrap = (await load(kindOf(name)))[kindOf(name)]
+    return openDatabase(setup.stacks[name], urls[name], POOL_SIZE, (pool) => wrap(pool, { name }), load, name)
+  }
+  const databases = { a: await open('a'), b: await open('b') }
+
+  const directory = mkdtempSync(resolve('log-'))
+  const [cluster, address] = [`s${directory.slice(-6)}`, `127.0.0.1:${(await freePorts(1))[0]}`]
+  const config = {
+    cluster,
+    node: 1,
+    data: join(directory, 'data'),
+    members: [{ id: 1, address }],
+    resources: SIDES.map((name) => ({ name, kind: kindOf(name), url: urls[name] })),
+    raft: { segmentBytes: 4 * 2 ** 20 },
+  }
+  writeFileSync(join(directory, 'concordat.yaml'), JSON.stringify(config))
+  const { CoordinatorServer, loadConfig } = await load('server')
+  const coordinator = await CoordinatorServer.start(loadConfig(join(directory, 'concordat.yaml')), logger)
+
+  const { Concordat, currentTransaction }: typeof Core = await load('concordat')
+  const { joining } = await load('joining')
+  const options = { coordinators: address, logger, strict: setup.isStrict }
+  const concordat = new Concordat({ ...options, timeoutMs: patienceMs })
+  const resources = SIDES.map((side) => databases[side].resource)
+  const services: Joining[] = await Promise.all(
+    Array.from({ length: 2 * LEVELS }, () =>
+      joining({ ...options, cluster, resources, timeoutMaxMs: patienceMs, closeTimeoutMs: 1 }),
+    ),
+  )
+  const used = programs.flatMap(({ body }) => callsIn(body)).map(({ framework }) => framework)
+  const { route, server } = await serve(services, new Set(['run', ...used]))
+
+  const close = async (): Promise<void> => {
+    server.close().closeAllConnections()
+    await Promise.all([concordat, ...services].map((each) => each.close()))
+    await coordinator.stop()
+    await Promise.all(SIDES.map((side) => databases[side].close()))
+    rmSync(directory, { recursive: true })
+  }
+  return { isStrict: setup.isStrict, concordat, currentTransaction, databases, services, route, close }
+}
+
+/** One HTTP server for all services. It is also the layer outside their middleware. */
+async function serve(services: readonly Joining[], frameworks: ReadonlySet<Framework>) {
+  const routes: { readonly handler: Handler; readonly listener: RequestListener }[] = []
+  const routeAt = (url = ''): (typeof routes)[number] => routes[Number(url.split('/').at(-1))]!
+  const listeners = new Map<string, RequestListener>()
+  for (const [index, joins] of services.entries()) {
+    for (const framework of frameworks)
+      listeners.set(`${index} ${framework}`, await LISTENERS[framework](joins, (url) => routeAt(url).handler))
+  }
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
+    const { handler, listener } = routeAt(request.url)
+    if (handler.variant === 'access-log') request.once('end', handler.write)
+    if (handler.variant === 'overridden') overrideStatus(response)
+    listener(request, response)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const route: Deployment['route'] = (level, replica, framework, handler) => {
+    routes.push({ handler, listener: listeners.get(`${2 * level + replica} ${framework}`)! })
+    return `http://127.0.0.1:${(server.address() as AddressInfo).port}/${routes.length - 1}`
+  }
+  return { route, server }
+}
+
+function overrideStatus(response: ServerResponse): void {
+  const { writeHead } = response
+  response.writeHead = (_status: number, ...rest: unknown[]) => Reflect.apply(writeHead, response, [500, ...rest])
+}

@@ -1,0 +1,129 @@
+// How a handler is written for each framework. See `VARIANTS`.
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
+import { pipeline, Readable, Writable } from 'node:stream'
+import { setImmediate } from 'node:timers/promises'
+import type { Joining } from '../../../src/exports/joining.ts'
+import type { Framework } from '../matrix.ts'
+import type { Variant } from './program.ts'
+
+export type HeaderValues = Record<string, string>
+
+export interface Answer {
+  readonly status: number
+  readonly headers: HeaderValues
+}
+
+/** What a service does for one request, whatever its framework. */
+export interface Handler {
+  readonly variant: Variant | undefined
+  /** Runs the body of the call. @param ticket the request's header, as the handler sees it */
+  run(ticket: unknown): Promise<Answer>
+  /** Makes one more write. Never rejects. */
+  write(): Promise<void>
+  /** Lets the client send the end of the request, whose events then have the context of the socket. */
+  finishUpload(): void
+}
+
+export const TICKET = 'concordat-tx'
+/** `joins.run` does not read headers. These stand for the metadata of another transport. */
+export const METADATA = { ticket: 'x-ticket', report: 'x-report' } as const
+
+type HandlerAt = (url: string | undefined) => Handler
+
+export const LISTENERS: Readonly<Record<Framework, (joins: Joining, at: HandlerAt) => Promise<RequestListener>>> = {
+  node: async (joins, at) =>
+    joins.node((request, response) =>
+      respond(at(request.url), request, response).catch(() => response.writeHead(500).end()),
+    ),
+
+  async express(joins, at) {
+    const app = (await import('express')).default().set('env', 'test').use(joins.express())
+    return app.use((request, response, next) => void respond(at(request.url), request, response).catch(next))
+  },
+
+  async fastify(joins, at) {
+    const app = (await import('fastify')).default()
+    // Without a hook that waits, Fastify would notice that the first response was sent.
+    app.addHook('onSend', async ({ url }, _reply, payload) =>
+      at(url).variant === 'sent-twice' ? setImmediate(payload) : payload,
+    )
+    await app.register(joins.fastify())
+    app.addContentTypeParser('*', (_request, _body, done) => done(null))
+    app.addHook('onRequest', async ({ url, headers }) => {
+      if (at(url).variant === 'early-hook') await at(url).run(headers[TICKET])
+    })
+    app.post('/*', async ({ url, raw }, reply) => {
+      const handler = at(url)
+      if (handler.variant === 'early-hook') return 'done'
+      const answer = await runFor(handler, raw)
+      if (handler.variant === 'returned-conflict') return new Response('done', answer)
+      reply.code(answer.status).headers(answer.headers)
+      if (handler.variant === 'sent-twice') return void reply.send(Readable.from(chunks()))
+      return handler.variant === 'streamed' ? Readable.from(chunks(handler)) : 'done'
+    })
+    await app.ready()
+    return app.routing
+  },
+
+  async hono(joins, at) {
+    const app = new (await import('hono')).Hono().use(joins.hono()).onError((_, context) => context.text('failed', 500))
+    return overNode(app.post('*', ({ req }) => responseTo(at(req.url), req.raw)).fetch)
+  },
+
+  fetch: async (joins, at) => overNode(joins.fetch((request) => responseTo(at(request.url), request))),
+
+  run: async (joins, at) => async (request, response) => {
+    const handler = at(request.url)
+    let status = 500
+    const { ok, value, report } = await joins.run(request.headers[METADATA.ticket] as string, async () => {
+      const answer = await handler.run(undefined)
+      if (answer.status === 200) return handler.variant === 'lazy' ? { next: handler.write } : undefined
+      status = answer.status
+      throw new Error(`status ${status}`)
+    })
+    await value?.next()
+    response.writeHead(ok ? 200 : status, report === undefined ? {} : { [METADATA.report]: report }).end()
+  },
+}
+
+function runFor(handler: Handler, request: IncomingMessage): Promise<Answer> {
+  const run = (): Promise<Answer> => handler.run(request.headers[TICKET])
+  if (handler.variant === 'late-listener')
+    pipeline(request, new Writable({ write: (_chunk, _encoding, done) => done() }), handler.write)
+  if (handler.variant !== 'listener') return run()
+  handler.finishUpload()
+  return new Promise((resolve) => request.on('end', () => resolve(run())).resume())
+}
+
+async function respond(handler: Handler, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const { status, headers } = await runFor(handler, request)
+  response.writeHead(status, headers)
+  if (handler.variant === 'streamed') Readable.from(chunks(handler)).pipe(response)
+  else response.end('done')
+}
+
+async function responseTo(handler: Handler, request: Request): Promise<Response> {
+  const answer = await handler.run(request.headers.get(TICKET))
+  const pull = (controller: ReadableStreamDefaultController): Promise<void> =>
+    handler.write().then(() => controller.close())
+  return new Response(handler.variant === 'streamed' ? new ReadableStream({ pull }, { highWaterMark: 0 }) : '', answer)
+}
+
+async function* chunks(handler?: Handler): AsyncGenerator<string> {
+  yield 'do'
+  await handler?.write()
+  yield 'ne'
+}
+
+function overNode(handle: (request: Request) => Response | Promise<Response>): RequestListener {
+  return async ({ url, headers }, response) => {
+    const hangUp = new AbortController()
+    const init = { method: 'POST', headers: headers as HeaderValues, signal: hangUp.signal }
+    const request = new Request(`http://${headers.host}${url}`, init)
+    // The signal of a request follows its source only while the request is reachable.
+    response.on('close', () => request.signal.aborted || hangUp.abort())
+    const answer = await (async () => handle(request))().catch(() => new Response(null, { status: 500 }))
+    const body = await answer.text()
+    response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(body)
+  }
+}

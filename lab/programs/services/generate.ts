@@ -1,0 +1,164 @@
+import { createHash } from 'node:crypto'
+import { Prng } from '../../../src/base/prng.ts'
+import { cellName, FRAMEWORKS, type Framework, type ServiceCell, type Stack } from '../matrix.ts'
+import { SIDES } from '../program.ts'
+import {
+  type Call,
+  LEVELS,
+  SERVICE_HAZARDS,
+  type ServiceHazard,
+  type ServiceProgram,
+  type ServiceRound,
+  type ServiceSetup,
+  type Step,
+  VARIANTS,
+  type Variant,
+  WITH_MIDDLEWARE,
+} from './program.ts'
+
+export interface ServiceFocus {
+  readonly isStrict?: boolean | undefined
+  readonly only?: readonly string[] | undefined
+}
+
+const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
+/** Each call holds connections until the decision. */
+const CALLS_MAX = 4
+/** From the ninth call on, the caller reuses branch numbers. */
+const REPETITIONS = 11
+
+/** The same arguments give the same round, and a larger `count` only appends programs. */
+export function generateServiceRound(
+  cell: ServiceCell,
+  seed: number,
+  count: number,
+  { isStrict, only }: ServiceFocus = {},
+): ServiceRound {
+  const hash = createHash('sha1').update(`${cellName(cell)} ${seed}`)
+  const random = new Prng(hash.digest().readUIntBE(0, 6))
+  const drawnStrict = random.chance(0.5)
+  const a: Stack =
+    cell.server === 'postgres' ? PLAIN_PG : { ...PLAIN_PG, server: cell.server, driver: 'mysql2-promise' }
+  const setup: ServiceSetup = { cell, stacks: { a, b: PLAIN_PG }, isStrict: isStrict ?? drawnStrict }
+  const hazards = SERVICE_HAZARDS.filter((hazard) => (only?.includes(hazard) ?? true) && isPossible(hazard, setup))
+  const programs = Array.from({ length: count }, () => {
+    const hasHazard = hazards.length > 0 && random.chance(only === undefined ? 0.5 : 0.9)
+    return new ServiceGenerator(random, setup, hasHazard ? random.pick(hazards) : undefined).program()
+  })
+  return { seed, setup, programs }
+}
+
+function isPossible(hazard: ServiceHazard, { cell, isStrict }: ServiceSetup): boolean {
+  if (hazard === 'trigger') return cell.server !== 'postgres'
+  if (hazard === 'forwarded') return WITH_MIDDLEWARE.includes(cell.framework)
+  if (hazard === 'early-hook' && !isStrict) return false
+  return !isVariant(hazard) || (VARIANTS[hazard] as readonly Framework[]).includes(cell.framework)
+}
+
+function isVariant(hazard: ServiceHazard): hazard is Variant {
+  return hazard in VARIANTS
+}
+
+/** Generates a tree of ordinary calls. With a hazard, one more call in it has the hazard, and uses the cell's framework. */
+class ServiceGenerator {
+  readonly #random: Prng
+  readonly #cell: ServiceCell
+  readonly #isStrict: boolean
+  readonly #hazard: ServiceHazard | undefined
+  #callsLeft = CALLS_MAX
+
+  constructor(random: Prng, { cell, isStrict }: ServiceSetup, hazard: ServiceHazard | undefined) {
+    this.#random = random
+    this.#cell = cell
+    this.#isStrict = isStrict
+    this.#hazard = hazard
+  }
+
+  program(): ServiceProgram {
+    const random = this.#random
+    const hazard = this.#hazard
+    const body = hazard === 'repeated' ? this.#repetitions() : this.#around(0)
+    if (random.chance(hazard === undefined ? 0.2 : 0.4)) body.push({ kind: 'throw', isTransient: random.chance(0.6) })
+    return { hazards: hazard === undefined ? [] : [hazard], body }
+  }
+
+  /** A body with the hazardous call, which may be a level further down. */
+  #around(level: number): Step[] {
+    const isDeeper = level === 0 && this.#random.chance(0.35)
+    const call = isDeeper ? this.#call(this.#around(1)) : this.#hazardous(level)
+    const body = this.#body(level)
+    if (!this.#mayBeParallel(0.25)) return this.#insert(body, call)
+    return this.#insert(body, { kind: 'parallel', body: [call, this.#call(this.#work())] })
+  }
+
+  #hazardous(level: number): Call {
+    const random = this.#random
+    const hazard = this.#hazard
+    const call = (body: Step[]): Call => this.#call(body, this.#cell.framework)
+    if (hazard === 'forwarded') {
+      // Without `strict`, P10 does not cover a request that is not awaited.
+      const via = random.pick(['forward', 'forward-raw', this.#isStrict ? 'forward-unawaited' : 'forward'] as const)
+      const forward: Call = { ...this.#call([this.#write()], random.pick(['node', 'fetch'])), via, isOptional: true }
+      return { ...call(this.#insert(this.#work(), forward)), variant: random.pick(['relayed', undefined]) }
+    }
+    const body = this.#body(level + 1)
+    if (hazard === undefined || hazard === 'repeated') return call(body)
+    if (hazard === 'relayed') body.push(this.#call(this.#work()))
+    if (isVariant(hazard)) return { ...call(body), variant: hazard }
+    if (hazard === 'throw') return call([...body, { kind: 'throw', isTransient: random.chance(0.5) }])
+    this.#insert(body, { kind: hazard })
+    // The rollback of a failed call reveals an escape in another way.
+    if (hazard === 'trigger' && random.chance(0.3)) body.push({ kind: 'throw', isTransient: random.chance(0.5) })
+    return call(body)
+  }
+
+  #repetitions(): Step[] {
+    const work = this.#work().slice(0, 1)
+    const call = this.#call(this.#random.chance(0.5) ? work : [this.#call(work)], this.#cell.framework)
+    return Array.from({ length: REPETITIONS }, () => call)
+  }
+
+  #body(level: number): Step[] {
+    const body = this.#work()
+    while (level < LEVELS && this.#callsLeft > 0 && this.#random.chance(0.35)) {
+      this.#callsLeft -= 1
+      this.#insert(body, this.#call(this.#body(level + 1)))
+    }
+    return body.length > 1 && this.#mayBeParallel(0.15) ? [{ kind: 'parallel', body }] : body
+  }
+
+  /** A failure cancels the calls beside it, and an escape in a cancelled call cannot be reported. */
+  #mayBeParallel(probability: number): boolean {
+    return this.#hazard !== 'trigger' && this.#random.chance(probability)
+  }
+
+  #work(): Step[] {
+    const random = this.#random
+    const hook = (): Step => ({ kind: 'hook', after: random.pick(['afterCommit', 'afterRollback']) })
+    return Array.from({ length: random.pick([0, 1, 1, 2]) }, () => (random.chance(0.15) ? hook() : this.#write()))
+  }
+
+  #write(): Step {
+    return { kind: 'write', side: this.#random.pick(SIDES) }
+  }
+
+  #call(body: Step[], given?: Framework): Call {
+    const random = this.#random
+    const framework = given ?? (random.chance(0.5) ? this.#cell.framework : random.pick(FRAMEWORKS))
+    return {
+      kind: 'call',
+      replica: random.pick([0, 1]),
+      framework,
+      // A balancer needs the ticket.
+      via: framework === 'run' ? 'call' : random.chance(0.5) && this.#hazard !== 'balanced' ? 'fetch' : 'headers',
+      isOptional: random.chance(0.25),
+      isUnchecked: random.chance(0.3),
+      body,
+    }
+  }
+
+  #insert(body: Step[], step: Step): Step[] {
+    body.splice(this.#random.between(0, body.length), 0, step)
+    return body
+  }
+}

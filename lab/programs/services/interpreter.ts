@@ -1,0 +1,212 @@
+import { setImmediate } from 'node:timers/promises'
+import type { Transaction } from '../../../src/exports/concordat.ts'
+import type { Side } from '../program.ts'
+import { causesOf, PlannedError, type Reply, replied, type Trace } from '../trace.ts'
+import { CLIENTS, StatusError } from './client.ts'
+import type { Deployment } from './deployment.ts'
+import type { Answer, Handler } from './frameworks.ts'
+import { type Call, callsIn, type ServiceProgram, type Step, type Steps, VARIANTS } from './program.ts'
+import { Scope } from './scope.ts'
+
+/** The other headers describe the body or the connection. */
+const RELAYED_HEADER = /^concordat-/
+/** An ORM may send a statement only after this many promises. */
+const ORM_PROMISES = 20
+
+const MAY_FAIL: readonly Call['variant'][] = [
+  'conflict',
+  'returned-conflict',
+  'overridden',
+  'late-listener',
+  'forgotten',
+  'lazy',
+]
+
+/**
+ * Work below a failed optional call stays open until the coordinator knows the outcome, or else until the deadline. With a branch in a
+ * service, the caller always reports the outcome.
+ */
+const ANCHOR: Call = {
+  kind: 'call',
+  replica: 0,
+  framework: 'run',
+  via: 'call',
+  isOptional: false,
+  isUnchecked: false,
+  body: [{ kind: 'write', side: 'b' }],
+}
+
+let lastId = 0
+
+/** Runs one program, in the caller and in the services, and records what each part of it was told. */
+export class ServiceInterpreter {
+  readonly trace: Trace = { writes: [], attempts: [], errors: [], end: { kind: 'pending' }, isFinished: false }
+  readonly scopes: Scope[] = []
+  /** The hooks that have run. */
+  readonly hooks: { readonly scope: Scope; readonly after: string }[] = []
+  /** How many writes and unawaited requests have not ended. They may outlive their call. */
+  running = 0
+  readonly #deployment: Deployment
+
+  constructor(deployment: Deployment) {
+    this.#deployment = deployment
+  }
+
+  async run({ body }: ServiceProgram): Promise<void> {
+    const { trace } = this
+    const callback = async (tx: Transaction): Promise<void> => {
+      const attempt = { mayAbort: false, mustAbort: undefined, lateEscapes: new Map() }
+      const scope = new Scope(attempt, trace.attempts.push(attempt) === 1)
+      this.scopes.push(scope)
+      if (callsIn(body).some(({ isOptional }) => isOptional)) await this.#call(ANCHOR, scope, tx)
+      await this.#steps(body, scope, tx).catch((error: unknown) => {
+        // Work after a failed call is refused with an error that is not retryable, even if the failure was transient.
+        if (scope.mayFail && causesOf(error)[0]?.code === 'TXN_ENDED') scope.permitFailure()
+        throw error
+      })
+    }
+    trace.end = await this.#deployment.concordat.transaction({ attempts: 2 }, callback).then(
+      () => ({ kind: 'returned' }),
+      (error: unknown) => ({ kind: 'threw', error }),
+    )
+    trace.isFinished = true
+  }
+
+  async #steps(body: Steps, scope: Scope, tx: Transaction): Promise<void> {
+    for (const step of body) await this.#step(step, scope, tx)
+  }
+
+  async #step(step: Step, scope: Scope, tx: Transaction): Promise<unknown> {
+    const { b } = this.#deployment.databases
+    switch (step.kind) {
+      case 'call':
+        return this.#call(step, scope, tx)
+      case 'parallel': {
+        const running = step.body.map((each) => this.#step(each, scope, tx))
+        return Promise.all(running).finally(() => Promise.allSettled(running))
+      }
+      case 'write':
+        return this.#write(scope, step.side)
+      case 'failure':
+        scope.permitFailure()
+        scope.mustFail = 'a failed statement'
+        return b.pool.sql('select 1 / 0').then(undefined, () => {})
+      case 'throw':
+        if (step.isTransient && !scope.isFirstAttempt) return
+        scope.permitFailure(step.isTransient)
+        throw new PlannedError(step.isTransient)
+      case 'unprepared':
+        return scope.isFirstAttempt && b.pool.sql('insert into unprepared values (1)')
+      case 'trigger':
+        scope.attempt.lateEscapes.set('a', 'trigger')
+        return this.#write(scope, 'a', 'myisam_source')
+      case 'hook':
+        return tx[step.after](() => void this.hooks.push({ scope, after: step.after }))
+      case 'unclear-hook': {
+        scope.permitFailure()
+        scope.mustFail = 'a hook that may belong to a savepoint'
+        const client = b.ofConnection(await tx.enlist(b.resource))
+        await client.sql('savepoint unclear')
+        await setImmediate()
+        tx.afterCommit(() => {})
+        return client.sql('rollback to savepoint unclear')
+      }
+    }
+  }
+
+  #write(scope: Scope, side: Side, table = 'bookings'): Promise<void> {
+    const write = { id: ++lastId, side, attempt: scope.attempt, isTriggered: table !== 'bookings' }
+    return replied((reply) => {
+      this.trace.writes.push({ ...write, reply, scopes: scope.calls.map((call) => call.reply) })
+      return this.#insert(write.id, side, table)
+    })
+  }
+
+  /** Nothing awaits this write, so it must be committed with `scope`, or by itself without one. */
+  async #unobservedWrite(scope: Scope | undefined, promisesBefore = 0): Promise<void> {
+    const [id, reply]: [number, Reply] = [++lastId, { state: 'done' }]
+    const scopes = scope?.calls.map((call) => call.reply) ?? []
+    this.trace.writes.push({ id, side: 'b', attempt: scope?.attempt, isTriggered: false, reply, scopes })
+    for (let count = 0; count < promisesBefore; count++) await undefined
+    await this.#insert(id, 'b', 'bookings').catch(() => {})
+  }
+
+  async #insert(id: number, side: Side, table: string): Promise<void> {
+    await this.#outliving(this.#deployment.databases[side].pool.sql(`insert into ${table} values (${id}, 'service')`))
+  }
+
+  #outliving(work: PromiseLike<unknown>): Promise<unknown> {
+    this.running += 1
+    return Promise.resolve(work).finally(() => (this.running -= 1))
+  }
+
+  async #call(call: Call, parent: Scope, tx: Transaction): Promise<void> {
+    const isForwarded = call.via.startsWith('forward')
+    if (isForwarded && parent.ticket === undefined) return
+    const scope = parent.child(call.isOptional)
+    this.scopes.push(scope)
+    if (isForwarded && this.#deployment.isStrict) {
+      scope.permitFailure()
+      parent.permitFailure()
+      parent.mustFail = 'a forwarded ticket'
+    }
+    if (call.via === 'forward-unawaited') {
+      // The application takes the call for a success.
+      scope.reply.state = 'done'
+      return void this.#outliving(this.#send(call, scope, parent, tx)).catch(() => {})
+    }
+    const answer = await this.#send(call, scope, parent, tx).catch((error: unknown) => ({ error }))
+    const isDone = 'status' in answer && answer.status < 400
+    scope.reply.state = isDone ? 'done' : 'failed'
+    if ('status' in answer) parent.received = answer.headers
+    else this.trace.errors.push(answer.error)
+    if (isDone || call.isOptional) return
+    parent.mustFail = 'a failed call'
+    if (!call.isUnchecked || 'error' in answer) throw 'error' in answer ? answer.error : new StatusError(answer.status)
+    // The handler's status will not show that the failure was transient.
+    if (!parent.isCaller && scope.mayFail) parent.permitFailure()
+  }
+
+  #send(call: Call, scope: Scope, parent: Scope, tx: Transaction): Promise<Answer> {
+    const { framework, replica, variant, via } = call
+    const route = (to: number, handler: Handler): string =>
+      this.#deployment.route(parent.calls.length, to, framework, handler)
+    let finishUpload = (): void => {}
+    const uploadEnd = new Promise<void>((resolve) => (finishUpload = resolve))
+    const handler: Handler = {
+      variant,
+      run: (ticket) => this.#handle(call, scope, ticket),
+      write: () =>
+        variant === 'access-log' ? this.#unobservedWrite(undefined) : this.#write(scope, 'b').catch(() => {}),
+      finishUpload,
+    }
+    const failing: Handler = { ...handler, run: async () => ({ status: 503, headers: {} }) }
+    const branches = 2 * callsIn([call]).length
+    return CLIENTS[via](tx, {
+      url: route(replica, handler),
+      failingUrl: variant === 'balanced' ? route(1 - replica, failing) : undefined,
+      uploadEnd: variant === 'listener' || (variant === 'late-listener' && via !== 'fetch') ? uploadEnd : undefined,
+      // The default suffices only for the caller's small calls.
+      options: { optional: call.isOptional, ...(!(parent.isCaller && branches <= 4) && { branches }) },
+      ownTicket: parent.ticket!,
+    })
+  }
+
+  async #handle({ body, variant, framework }: Call, scope: Scope, ticket: unknown): Promise<Answer> {
+    scope.ticket = typeof ticket === 'string' ? ticket : undefined
+    const isConflict = variant === 'conflict' || variant === 'returned-conflict'
+    const isUnavailable = variant === 'unavailable' && scope.isFirstAttempt
+    if (isUnavailable) scope.permitFailure(true)
+    if (MAY_FAIL.includes(variant)) scope.permitFailure()
+    // Only one of the services that share a ticket may do work.
+    if (body.length > 1 && body.some((step) => step.kind === 'call' && step.via.startsWith('forward')))
+      scope.permitFailure()
+    await this.#steps(body, scope, this.#deployment.currentTransaction()!)
+    // A handler with Node's response ends its call at once, and a later statement is simply too late.
+    const endsAtOnce = (VARIANTS.listener as readonly string[]).includes(framework)
+    if (variant === 'forgotten') void this.#unobservedWrite(scope, endsAtOnce ? 0 : ORM_PROMISES)
+    const relayed = Object.entries(scope.received).filter(([name]) => RELAYED_HEADER.test(name))
+    const headers = variant === 'relayed' ? Object.fromEntries(relayed) : {}
+    return { status: isConflict ? 409 : isUnavailable ? 503 : 200, headers }
+  }
+}

@@ -1,0 +1,120 @@
+import type { Framework, ServiceCell, Stack } from '../matrix.ts'
+import type { Side } from '../program.ts'
+
+const WITH_REQUEST: readonly Framework[] = ['node', 'express', 'fastify']
+const WITH_RESPONSE: readonly Framework[] = ['hono', 'fetch']
+export const WITH_MIDDLEWARE = [...WITH_REQUEST, ...WITH_RESPONSE]
+const ALL: readonly Framework[] = [...WITH_MIDDLEWARE, 'run']
+
+/** How a call may differ from one that runs its body and succeeds, and the frameworks in which that is possible. */
+export const VARIANTS = {
+  /** The status 409. */
+  conflict: ALL,
+  /** The status 503, in the first attempt. */
+  unavailable: ALL,
+  /** The handler returns a `Response` with the status 409. */
+  'returned-conflict': ['fastify'],
+  /** An outer layer replaces the status with 500, and keeps the headers. */
+  overridden: WITH_MIDDLEWARE,
+  /** A balancer first sends the request to the other replica, which responds with 503. */
+  balanced: ALL,
+  /** The response has the headers of the last response that the handler received. */
+  relayed: WITH_MIDDLEWARE,
+  /** The route continues from a listener of the request, as it does behind a body parser such as multer. */
+  listener: WITH_REQUEST,
+  /** The callback of `pipeline()` writes after the response. */
+  'late-listener': WITH_REQUEST,
+  /** A listener that precedes the middleware writes, which must commit by itself. */
+  'access-log': WITH_REQUEST,
+  /** The body runs in an `onRequest` hook. Only under `strict`. */
+  'early-hook': ['fastify'],
+  /** The response's body writes when it is read. */
+  streamed: WITH_MIDDLEWARE,
+  /** The handler does not await its last write. */
+  forgotten: ALL,
+  /** The handler returns an iterator that writes. */
+  lazy: ['run'],
+  /** The handler calls `send()` without returning the reply, so Fastify sends a second response. */
+  'sent-twice': ['fastify'],
+} as const satisfies Record<string, readonly Framework[]>
+export type Variant = keyof typeof VARIANTS
+
+const OTHER_HAZARDS = ['failure', 'throw', 'unprepared', 'trigger', 'unclear-hook', 'repeated', 'forwarded'] as const
+export type ServiceHazard = Variant | (typeof OTHER_HAZARDS)[number]
+export const SERVICE_HAZARDS: readonly ServiceHazard[] = [...OTHER_HAZARDS, ...(Object.keys(VARIANTS) as Variant[])]
+
+/** A service calls only those of the next level, because a handler cannot call its own process. */
+export const LEVELS = 3
+
+export interface Call {
+  readonly kind: 'call'
+  readonly replica: 0 | 1
+  readonly framework: Framework
+  /** `tx.fetch`, `tx.headers` with `tx.joined`, or `tx.call`. The others pass on the handler's own ticket. */
+  readonly via: 'fetch' | 'headers' | 'call' | 'forward' | 'forward-raw' | 'forward-unawaited'
+  readonly isOptional: boolean
+  /** Whether the caller continues after an error status, although the call is not optional. */
+  readonly isUnchecked: boolean
+  readonly variant?: Variant | undefined
+  /** The handler. */
+  readonly body: Steps
+}
+
+/** Each is valid in the caller and in any handler, so that a program can shrink. */
+export type Step =
+  | Call
+  | { readonly kind: 'parallel'; readonly body: Steps }
+  | { readonly kind: 'write'; readonly side: Side }
+  /** A statement that fails, and whose error is caught. */
+  | { readonly kind: 'failure' }
+  /** A transient error is thrown only in the first attempt. */
+  | { readonly kind: 'throw'; readonly isTransient: boolean }
+  /** In the first attempt, PREPARE fails with a serialization failure. */
+  | { readonly kind: 'unprepared' }
+  /** A write whose trigger writes to a MyISAM table. */
+  | { readonly kind: 'trigger' }
+  | { readonly kind: 'hook'; readonly after: 'afterCommit' | 'afterRollback' }
+  /** A hook that may belong to a savepoint that is rolled back. */
+  | { readonly kind: 'unclear-hook' }
+export type Steps = readonly Step[]
+
+/** The callback of a transaction with two attempts. */
+export interface ServiceProgram {
+  readonly hazards: readonly ServiceHazard[]
+  readonly body: Steps
+}
+
+export interface ServiceSetup {
+  readonly cell: ServiceCell
+  /** `b` is always in PostgreSQL. */
+  readonly stacks: Readonly<Record<Side, Stack>>
+  readonly isStrict: boolean
+}
+
+export interface ServiceRound {
+  readonly seed: number
+  readonly setup: ServiceSetup
+  readonly programs: readonly ServiceProgram[]
+}
+
+/** The steps of `body` at any depth. */
+export function stepsIn(body: Steps): Step[] {
+  return body.flatMap((step) => [step, ...('body' in step ? stepsIn(step.body) : [])])
+}
+
+export function callsIn(body: Steps): Call[] {
+  return stepsIn(body).filter((step) => step.kind === 'call')
+}
+
+/** One line for each step. */
+export function formatServiceProgram({ body }: ServiceProgram): string[] {
+  return ['transaction', ...formatSteps(body)]
+}
+
+function formatSteps(body: Steps): string[] {
+  return body.flatMap(({ kind, ...fields }) => {
+    const shown = Object.entries(fields).filter(([key, value]) => key !== 'body' && (value ?? false) !== false)
+    const head = [kind, ...shown.map((field) => field.join('='))].join(' ')
+    return [head, ...('body' in fields ? formatSteps(fields.body) : [])].map((line) => `  ${line}`)
+  })
+}
