@@ -5,11 +5,12 @@ import { freePorts } from '../../src/demo/local-databases/free-ports.ts'
 import type * as Core from '../../src/exports/concordat.ts'
 import type { KeyValueStore } from '../../src/exports/kv.ts'
 import type { Inbox, Outbox } from '../../src/exports/messages.ts'
-import type { SagaDefinition, Sagas } from '../../src/exports/saga.ts'
+import { type Invoke, startNest } from './callbacks/nest.ts'
+import { Workers } from './callbacks/workers.ts'
 import { FaultProxy } from './fault-proxy.ts'
 import { MYSQL_USER } from './inspector.ts'
 import { type Setup, SIDES, type Side } from './program.ts'
-import type { Row, Untyped } from './stacks/client.ts'
+import type { Untyped } from './stacks/client.ts'
 import { type Database, openDatabase } from './stacks/database.ts'
 
 /** Where an application runs. */
@@ -32,17 +33,15 @@ export interface Application {
   /** MongoDB has none. */
   readonly outboxes: Readonly<Record<Side, Outbox | undefined>>
   readonly inboxes: Readonly<Record<Side, Inbox | undefined>>
-  /** Calls `work` as a NestJS method with the propagation `nested`. */
+  /** Calls `work` as a NestJS method with the propagation `nested`, which needs no application of NestJS. */
   readonly nestedMethod: (work: () => Promise<unknown>) => Promise<unknown>
-  /** A saga whose step inserts `row` in `side`. The first call starts its runner. */
-  readonly bookingSaga: () => Promise<SagaDefinition<Booking, void>>
+  /** The first call starts NestJS. */
+  readonly nest: () => Promise<Invoke>
+  readonly workers: Workers
+  /** The transactions about which Concordat has logged a warning. */
+  readonly warnedAbout: ReadonlySet<string | undefined>
   readonly proxies: Readonly<Record<Side, FaultProxy>>
   close(): Promise<void>
-}
-
-interface Booking {
-  readonly side: Side
-  readonly row: Row
 }
 
 interface Fleet {
@@ -85,8 +84,10 @@ export async function openApplication(setup: Setup, environment: Environment): P
   const { Concordat, outside, currentTransaction }: typeof Core = await load(environment, 'concordat')
   const dataDir = mkdtempSync(resolve('log-'))
   const resources = SIDES.map((side) => databases[side].resource)
+  const warnedAbout = new Set<string | undefined>()
+  const warn = ({ txid }: { readonly txid?: string }): void => void warnedAbout.add(txid)
   // Builds that predate `strict` refuse the option.
-  const options = { logger, timeoutMs: patienceMs, ...(setup.isStrict && { strict: true }) }
+  const options = { logger: { ...logger, warn }, timeoutMs: patienceMs, ...(setup.isStrict && { strict: true }) }
   const fleet = cell.mode === 'fleet' ? await startFleet(setup, environment, dataDir) : undefined
   const concordat = await {
     deciding: () =>
@@ -115,19 +116,11 @@ export async function openApplication(setup: Setup, environment: Environment): P
     GlobalTransaction({ propagation: 'nested' })(class Service {}.prototype, 'work', descriptor)
     return descriptor.value()
   }
-  let runner: Sagas | undefined
-  let booking: Promise<SagaDefinition<Booking, void>> | undefined
-  const startSaga = async (): Promise<SagaDefinition<Booking, void>> => {
-    const { sagas } = await load(environment, 'saga')
-    runner = sagas(concordat, { journal: databases.a.resource, create: true, logger }) as Sagas
-    const defined = runner.define('booking', (saga, { side, row }: Booking) =>
-      saga.step('insert', async () => void (await databases[side].pool.insert(row, 'query'))),
-    )
-    await runner.start()
-    return defined
-  }
+  const loadEntry = (name: string): Promise<Untyped> => load(environment, name)
+  let nest: Promise<Invoke> | undefined
+  const workers = new Workers({ concordat, database: databases.a.resource, logger, load: loadEntry, outside })
   const close = async (): Promise<void> => {
-    await runner?.close()
+    await workers.close()
     await bySide((side) => outboxes[side]?.close())
     await concordat.close()
     await participant?.close()
@@ -146,7 +139,9 @@ export async function openApplication(setup: Setup, environment: Environment): P
     outboxes,
     inboxes,
     nestedMethod,
-    bookingSaga: () => (booking ??= outside(startSaga)),
+    nest: () => (nest ??= outside(() => startNest(concordat, loadEntry))),
+    workers,
+    warnedAbout,
     proxies,
     close,
   }

@@ -1,18 +1,13 @@
 // The operations in which a part of a program fails, and may leave something behind that a later commit could take along.
 import { AsyncResource } from 'node:async_hooks'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { bookingSaga } from './callbacks/workers.ts'
 import type { Context, Interpreter } from './interpreter.ts'
 import type { Operation, Side } from './program.ts'
 import { bracket, type Client, type Row, type Work } from './stacks/client.ts'
 import { isRefusal, PlannedError, permitAbort, type Reply, replied } from './trace.ts'
 
 type Of<Kind> = Extract<Operation, { kind: Kind }>
-
-/** Violates a constraint that PostgreSQL checks only when the transaction ends. */
-const DOOMING = [
-  'create temp table if not exists doomed (id int unique deferrable initially deferred) on commit drop',
-  'insert into doomed values (1), (1)',
-]
 
 const PRISMA_TRANSACTION_CLOSED = 'P2028'
 
@@ -65,8 +60,12 @@ async function once(interpreter: Interpreter, { side, rest }: Of<'once'>, contex
   const elsewhere = () => write(databases.b.orm, 'b')
   if (rest !== 'nothing') permitAbort(context)
   await databases[side].orm.transaction!((client) => {
+    const writeInParallel = AsyncResource.bind(() =>
+      replied((reply) => client.insert(interpreter.newRow(side, reply, context), 'query')),
+    )
     const work = async (): Promise<void> => {
       await write(client, side)
+      if (rest === 'parallel') await writeInParallel()
       if (rest === 'elsewhere') await elsewhere()
     }
     const late = { late: () => write(client, side), 'late-elsewhere': elsewhere }[rest as string]
@@ -221,20 +220,27 @@ async function lateHandle(
 async function doomed(interpreter: Interpreter, { side, late }: Of<'doomed'>, context: Context): Promise<void> {
   const { databases, concordat, currentTransaction } = interpreter.app
   const { pool, original } = databases[side]
-  const booking = late === 'saga' ? await interpreter.app.bookingSaga() : undefined
+  const runSaga = late === 'saga' ? await interpreter.app.workers.sagaRunner() : undefined
   permitAbort(context)
-  for (const sql of DOOMING) await pool.sql(sql)
+  await doom(interpreter, side)
   const handler = async (): Promise<void> => {
     while (currentTransaction() !== undefined) await nextTurn()
     await replied((reply) => {
       const row = interpreter.newRow(side, reply, context)
-      if (booking !== undefined) return booking.run(crypto.randomUUID(), { side, row })
+      if (runSaga !== undefined) return runSaga(bookingSaga(pool, row))
       return late === 'original'
         ? original.insert(row, 'query')
         : concordat.transaction(async () => pool.insert(row, 'query'))
     })
   }
   void interpreter.track(handler())
+}
+
+/** Violates a constraint that PostgreSQL checks only when the transaction ends. */
+export async function doom({ app }: Interpreter, side: Side): Promise<void> {
+  const { pool } = app.databases[side]
+  await pool.sql('create temp table if not exists doomed (id int unique deferrable initially deferred) on commit drop')
+  await pool.sql('insert into doomed values (1), (1)')
 }
 
 function missing(interpreter: Interpreter, side: Side, { attempt }: Context): Promise<void> {
@@ -249,7 +255,7 @@ function missing(interpreter: Interpreter, side: Side, { attempt }: Context): Pr
 }
 
 /** Lets `run` call `work`, which then throws. Catches that error, and calls `late` in the async context of the work. */
-async function catchFailure(
+export async function catchFailure(
   interpreter: Interpreter,
   run: (failing: () => Promise<never>) => Promise<unknown>,
   work: () => PromiseLike<unknown>,
@@ -273,6 +279,6 @@ function undoneRow(interpreter: Interpreter, side: Side, { attempt }: Context): 
   return interpreter.newRow(side, { state: 'failed' }, { attempt })
 }
 
-async function untilEnd({ trace }: Interpreter): Promise<void> {
+export async function untilEnd({ trace }: Interpreter): Promise<void> {
   while (trace.end.kind === 'pending') await sleep(1)
 }

@@ -1,5 +1,7 @@
 import { createHash } from 'node:crypto'
 import { Prng } from '../../src/base/prng.ts'
+import { CallbackGenerator } from './callbacks/generate.ts'
+import { isCallbackHazard, isRequestHazard } from './callbacks/operations.ts'
 import { type Cell, cellName, hasOriginalPool, type OrmName, type Stack } from './matrix.ts'
 import type {
   Body,
@@ -70,9 +72,11 @@ export const ON_REQUEST: readonly Hazard[] = [
   'fan-out',
   'slow',
   'lookup',
-  // Each round would have to start a store, or a runner of sagas.
+  // Each round would have to start a store, a runner of sagas or a publisher.
   'key-value',
   'saga',
+  'step',
+  'publish',
   // It needs another database, in which every branch takes a slower path.
   'at-once',
 ]
@@ -152,6 +156,13 @@ function isPossible(
     case 'around':
     case 'crowded':
       return !hasProxy
+    // A write that follows the commit is expected to succeed.
+    case 'hook':
+    case 'step':
+    case 'publish':
+      return !hasProxy
+    case 'resave':
+      return orm === 'sequelize' || orm === 'mikro-orm'
     case 'loose-send':
       return isStrict && !hasProxy
     case 'entity':
@@ -245,6 +256,7 @@ class ProgramGenerator {
     const random = this.#random
     const [hazard] = this.#hazards
     const side = random.pick(SIDES)
+    if (isRequestHazard(hazard)) return { kind: 'request' }
     if (hazard === 'around') return { kind: hazard, side, end: random.pick(['commit', 'throw']) }
     if (hazard === 'premade' && random.chance(0.3)) return { kind: 'outside' }
     if (hazard === 'crowded') return { kind: hazard, side }
@@ -264,6 +276,8 @@ class ProgramGenerator {
   }
 
   #request(): Body {
+    const [hazard] = this.#hazards
+    if (isRequestHazard(hazard)) return this.#hazardous(hazard, { kind: 'request' })
     const side = this.#random.pick(SIDES)
     const isLoose = this.#hazards.includes('loose-send')
     const write = this.#write({ side, via: 'orm' })
@@ -323,6 +337,10 @@ class ProgramGenerator {
   #hazardous(hazard: Hazard, frame: Frame): Body {
     const random = this.#random
     const side = random.pick(SIDES.filter((each) => isPossible(hazard, this.#setup, each)))
+    // A savepoint in plain SQL also undoes parallel writes, as it does without Concordat.
+    if (['shadowed', 'savepoint', 'hook'].includes(hazard) && this.#hazards.includes('forgotten')) return []
+    if (isCallbackHazard(hazard))
+      return [new CallbackGenerator(random, this.#setup, () => this.#statement(TOP)).draw(hazard, side)]
     const route: Route = { side, via: random.pick(VIAS) }
     const direct: Route = { side, via: random.pick(DRIVER_VIAS) }
     switch (hazard) {
@@ -358,6 +376,7 @@ class ProgramGenerator {
       case 'unmarked':
       case 'unflushed':
       case 'missing':
+      case 'shadowed':
         return [{ kind: hazard, side }]
       case 'doomed': {
         const isOriginal = isPossible('original', this.#setup, side) && random.chance(0.5)
@@ -367,13 +386,10 @@ class ProgramGenerator {
         const isLate = isPossible('doomed', this.#setup, side) && random.chance(0.5)
         return [isLate ? { kind: 'doomed', side, late: 'saga' } : { kind: hazard, side }]
       }
-      // A savepoint in plain SQL also undoes parallel writes, as it does without Concordat.
-      case 'shadowed':
-        return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side }]
       case 'savepoint': {
         const isOfOrm = SAVEPOINT_ORMS.includes(this.#setup.stacks[side].orm)
         const via = isOfOrm ? 'orm' : random.pick(['enlisted', 'borrowed'] as const)
-        return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, side, via, isShared: random.chance(0.5) }]
+        return [{ kind: hazard, side, via, isShared: random.chance(0.5) }]
       }
       case 'late-handle':
         return [{ kind: hazard, side, isSavepoint: random.chance(0.5) }]
@@ -419,7 +435,7 @@ class ProgramGenerator {
         ]
       }
       case 'once': {
-        const rest = random.pick(['nothing', 'elsewhere', 'late', 'late-elsewhere'] as const)
+        const rest = random.pick(['nothing', 'elsewhere', 'late', 'late-elsewhere', 'parallel'] as const)
         return [{ kind: hazard, side: rest.endsWith('elsewhere') ? 'a' : side, rest }]
       }
       case 'method': {

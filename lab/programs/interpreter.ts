@@ -1,5 +1,6 @@
 import type { Transaction } from '../../src/exports/concordat.ts'
 import type { Application } from './application.ts'
+import { performCallback } from './callbacks/perform.ts'
 import { failWork } from './failed-work.ts'
 import { put } from './key-value.ts'
 import { hasOriginalPool } from './matrix.ts'
@@ -28,9 +29,11 @@ export interface Handle {
 
 /** What surrounds an operation. */
 export interface Context {
-  readonly tx?: Transaction
+  readonly tx?: Transaction | undefined
   readonly attempt?: Attempt | undefined
   readonly nested?: { readonly [side in Side]?: Handle }
+  /** The methods of NestJS around it, whose failure undoes its writes in all databases. */
+  readonly methods?: readonly Reply[]
   /** The transaction that is open around `transaction()`. */
   readonly earlier?: Handle | undefined
   readonly premade?: Premade
@@ -79,9 +82,10 @@ export class Interpreter {
   }
 
   /** Records a write, and returns its row. */
-  newRow(side: Side, reply: Reply, { attempt, nested }: Context, isTriggered = false): Row {
+  newRow(side: Side, reply: Reply, { attempt, nested, methods = [] }: Context, isTriggered = false): Row {
     const id = this.#firstId + this.trace.writes.length
-    this.trace.writes.push({ id, side, reply, attempt, scopes: nested?.[side]?.scopes ?? [], isTriggered })
+    const scopes = [...methods, ...(nested?.[side]?.scopes ?? [])]
+    this.trace.writes.push({ id, side, reply, attempt, scopes, isTriggered })
     return { id, who: this.tag }
   }
 
@@ -144,6 +148,13 @@ export class Interpreter {
       case 'late-handle':
       case 'remembered':
         return failWork(this, operation, context)
+      case 'call':
+      case 'late-call':
+      case 'resave':
+      case 'hook':
+      case 'lazy':
+      case 'step':
+        return performCallback(this, operation, context)
       default:
         return makeMistake(this, operation, context)
     }

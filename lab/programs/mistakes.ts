@@ -1,6 +1,7 @@
 // The operations that each stand for one mistake of an application. They have no body.
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { bookingSaga } from './callbacks/workers.ts'
 import type { Context, Interpreter } from './interpreter.ts'
 import type { Body, Operation, Side } from './program.ts'
 import type { Client } from './stacks/client.ts'
@@ -144,9 +145,9 @@ function namesake(interpreter: Interpreter, operation: Of<'namesake'>, context: 
   return interpreter.through(operation, context, async (client) => {
     if (isTemporary) await client.sql('create temporary table scratch (n int)')
     else {
-      await client.use!('archive')
+      await client.withName!('use ??', 'archive')
       await client.sql('delete from myisam_rows')
-      await client.use!(side)
+      await client.withName!('use ??', side)
     }
     const who = isTemporary ? 'row_count()' : 'null'
     await replied((reply) =>
@@ -174,11 +175,9 @@ function lookup(interpreter: Interpreter, operation: Of<'lookup'>, context: Cont
 
 async function saga(interpreter: Interpreter, side: Side, context: Context): Promise<void> {
   permitAbort(context)
-  const booking = await interpreter.app.bookingSaga()
-  await replied((reply) => {
-    const row = interpreter.newRow(side, reply, context)
-    return booking.run(crypto.randomUUID(), { side, row })
-  })
+  const { databases, workers } = interpreter.app
+  const run = await workers.sagaRunner()
+  await replied((reply) => run(bookingSaga(databases[side].pool, interpreter.newRow(side, reply, context))))
 }
 
 function unended(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {

@@ -1,3 +1,4 @@
+import { CALLBACK_HAZARDS, type CallbackOperation, REQUEST_HAZARDS } from './callbacks/operations.ts'
 import type { Cell, Stack } from './matrix.ts'
 
 /** The name of one of a program's two databases. */
@@ -60,6 +61,7 @@ export const HAZARDS = [
   'race',
   'fan-out',
   'slow',
+  ...CALLBACK_HAZARDS,
   'key-value',
   'self-wait',
   'network',
@@ -68,7 +70,14 @@ export const HAZARDS = [
 export type Hazard = (typeof HAZARDS)[number]
 
 /** These exclude all others. They determine a program's frame, except for `eager`, which only the commit reveals. */
-export const SOLE_HAZARDS: readonly Hazard[] = ['abandoned', 'around', 'crowded', 'loose-send', 'eager']
+export const SOLE_HAZARDS: readonly Hazard[] = [
+  'abandoned',
+  'around',
+  'crowded',
+  'loose-send',
+  'eager',
+  ...REQUEST_HAZARDS,
+]
 
 /** The ways to call a driver. A client that lacks one uses `query`. */
 export const CALL_STYLES = ['query', 'text', 'callback', 'prepared', 'events'] as const
@@ -153,8 +162,12 @@ export type Operation =
   | { readonly kind: 'close-callback'; readonly side: Side }
   /** Makes a plain call inside a nested transaction, for whose end that call waits, and catches the error. */
   | { readonly kind: 'self-wait'; readonly side: Side }
-  /** Calls `once()` in a transaction of the ORM, with work that writes and fails. `rest` is what else that work writes. */
-  | { readonly kind: 'once'; readonly side: Side; readonly rest: 'nothing' | 'elsewhere' | 'late' | 'late-elsewhere' }
+  /** Calls `once()` in a transaction of the ORM, with work that writes and fails. `rest` is what else that work or `parallel` code writes. */
+  | {
+      readonly kind: 'once'
+      readonly side: Side
+      readonly rest: 'nothing' | 'elsewhere' | 'late' | 'late-elsewhere' | 'parallel'
+    }
   /** Calls a nested method that writes to both databases and fails. `rest` is what it does after its rollback. */
   | { readonly kind: 'method'; readonly side: Side; readonly rest: 'nothing' | 'late' | 'late-joined' | 'late-entity' }
   /** Fails the attempt, which changes an ORM's object before or after that. */
@@ -221,6 +234,7 @@ export type Operation =
   /** Passes the handle of the surrounding nested transaction, unless it `isLoose`. */
   | { readonly kind: 'send'; readonly side: Side; readonly isLoose: boolean }
   | Nested
+  | CallbackOperation
   | { readonly kind: 'parallel' | 'caught' | 'outside' | 'forgotten'; readonly body: Body }
   /** Runs `body` from a callback of the event loop. */
   | { readonly kind: 'later'; readonly body: Body }

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Application, bySide, type Environment, openApplication } from './application.ts'
+import { INDEPENDENT } from './callbacks/operations.ts'
 import { borrowAll, runProgram } from './frames.ts'
 import { type Inspector, openInspector } from './inspector.ts'
 import { Interpreter } from './interpreter.ts'
@@ -38,6 +39,8 @@ export async function runRound({ setup, programs }: Round, environment: Environm
   if (setup.isCold) await (await openApplication({ ...setup, isCold: false }, environment)).close()
   const app = await openApplication(setup, environment)
   await bySide((side) => inspectors[side].deleteRows())
+  // Loading NestJS would use up the time of a transaction.
+  if (programs.some(({ body }) => flatten(body).some((each) => 'propagation' in each))) await app.nest()
 
   const started = await runAll(app, programs, patienceMs)
   await bySide((side) => app.proxies[side].disarm())
@@ -101,6 +104,7 @@ function hasTimedOut({ end }: Trace): boolean {
 function runsAlone({ hazards, body }: Program, { poolSize }: Setup): boolean {
   if (hazards.some((hazard) => SOLE_HAZARDS.includes(hazard))) return true
   if (hazards.some((hazard) => ['fan-out', 'slow', 'saga'].includes(hazard))) return true
+  if (flatten(body).some((each) => each.kind === 'call' && INDEPENDENT.includes(each.propagation))) return true
   if (poolSize >= POOL_WITH_SPARE) return false
   return (
     hazards.some((hazard) => ['original', 'helper', 'cursor-callback'].includes(hazard)) ||

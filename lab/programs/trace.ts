@@ -22,7 +22,7 @@ export interface Write {
   readonly reply: Reply
   /** Undefined for a write that is meant to be independent of `transaction()`. A premade one belongs to the last attempt that awaits it. */
   attempt: Attempt | undefined
-  /** The application's own transactions and savepoints around it. */
+  /** The application's own transactions, savepoints and methods around it. */
   readonly scopes: readonly Reply[]
   /** Whether a trigger makes it, in a table that cannot roll back. */
   readonly isTriggered: boolean

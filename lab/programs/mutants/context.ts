@@ -1,5 +1,7 @@
 // Faults that send a write in the wrong transaction, too late, or not at all.
 import { edit } from '../../sim/mutants/mutant.ts'
+import { LAZY_MUTANTS } from './lazy.ts'
+import { METHOD_MUTANTS } from './methods.ts'
 import {
   AMBIENT,
   has,
@@ -22,6 +24,8 @@ const ALLOW_DURING_COMMIT = edit(LATE_WORK, 'tx.hooks === undefined', 'true')
 const NEVER_RESEND = edit(LATE_WORK, 'sentIn?.hasFailed !== true', 'true')
 
 export const CONTEXT_MUTANTS: readonly ProgramMutant[] = [
+  ...METHOD_MUTANTS,
+  ...LAZY_MUTANTS,
   {
     name: "a transaction in outside() that writes on the outer one's connection",
     cell: PG,

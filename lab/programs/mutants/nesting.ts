@@ -1,5 +1,6 @@
 // Faults of nested transactions and savepoints.
 import { edit } from '../../sim/mutants/mutant.ts'
+import type { Hook } from '../callbacks/operations.ts'
 import {
   AMBIENT,
   has,
@@ -17,6 +18,14 @@ import {
 
 const SAVEPOINT_SCOPE = 'src/workflows/sql-tables/savepoint-scope.ts'
 const IGNORE_GUEST_WORK = edit(QUEUE, 'this.work.poison(undoneGuestWork(this.resource))', 'void 0')
+
+const hook = (form: Hook['form']) =>
+  ({
+    cell: PG,
+    hazard: 'hook',
+    shape: has((each) => each.kind === 'hook' && each.form === form),
+    roundPrograms: 8,
+  }) as const
 
 export const NESTING_MUTANTS: readonly ProgramMutant[] = [
   {
@@ -107,6 +116,35 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     shape: has((each) => each.kind === 'once' && each.rest === 'late-elsewhere'),
     check: 'surviving-write',
     edits: [edit(SAVEPOINT_SCOPE, 'if (isElsewhere ||', 'if (isElsewhere) continue; else if (')],
+  },
+  {
+    name: 'a parallel write that the rollback of failed once() work undoes',
+    cell: PG,
+    hazard: 'once',
+    isStrict: false,
+    shape: has((each) => each.kind === 'once' && each.rest === 'parallel'),
+    roundPrograms: 8,
+    check: 'lost-write',
+    edits: [edit(SAVEPOINT_SCOPE, 'place.branch.onLostWork)', '() => {})')],
+  },
+  {
+    name: 'a commit hook that the rollback of a parallel savepoint drops',
+    ...hook('beside'),
+    check: 'lost-write',
+    edits: [edit('src/client/hooks.ts', '!isUndone(own) || ', '')],
+  },
+  {
+    name: 'a commit hook that the rollback of a queued savepoint drops',
+    ...hook('queued'),
+    check: 'lost-write',
+    edits: [edit(QUEUE, 'nests && mustWait &&', 'false &&')],
+  },
+  {
+    name: 'a commit hook that runs after a rollback to a savepoint whose name is a placeholder',
+    ...hook('placeholder'),
+    cell: MARIADB,
+    check: 'surviving-write',
+    edits: [edit(`${SQL}/ambient/savepoints.ts`, "if (kind === 'rollbackTo') for", 'if (false) for')],
   },
   {
     name: 'a transaction that the rest of a rolled-back method begins',

@@ -31,8 +31,8 @@ export interface Client {
   closeCursor?: ((closed: () => Promise<void>) => Promise<unknown>) | undefined
   /** Reads `CURSOR_SQL`, and awaits `each` for every row. */
   cursor?: ((each: () => Promise<void>, hasCallback: boolean) => Promise<unknown>) | undefined
-  /** Selects a database with a placeholder. */
-  use?: ((database: string) => Promise<unknown>) | undefined
+  /** Sends SQL with a placeholder for an identifier. */
+  withName?: ((text: string, name: string) => Promise<unknown>) | undefined
   /** Streams a result whose last row takes a minute. */
   slowStream?: (() => Readable) | undefined
   /** Reads one value with a type parser. */

@@ -60,7 +60,7 @@ function clientOf(call: Call, target: Untyped, core: Untyped, isConnection: bool
     handle: target,
     insert,
     sql: (text) => call(target, 'query', text),
-    use: (database) => call(target, 'query', 'use ??', [database]),
+    withName: (text, name) => call(target, 'query', text, [name]),
     parse: (typeCast) => call(target, 'query', { sql: 'select 1', typeCast }),
     load({ id, who }, onRead) {
       async function* lines(): AsyncGenerator<Buffer> {

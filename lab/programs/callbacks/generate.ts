@@ -1,0 +1,126 @@
+import type { Prng } from '../../../src/base/prng.ts'
+import type { Propagation } from '../../../src/exports/nestjs.ts'
+import { type Body, CALL_STYLES, type Operation, type Setup, SIDES, type Side } from '../program.ts'
+import {
+  BEGINNING,
+  type Call,
+  type CallbackHazard,
+  COLD_FORMS,
+  HOOK_FORMS,
+  INDEPENDENT,
+  JOINING,
+  LAZY_FORMS,
+  type LateCall,
+  type LazyForm,
+  type Method,
+  MISHAPS,
+  type Step,
+} from './operations.ts'
+
+const DEPTH_MAX = 2
+const INNER: readonly Propagation[] = [...JOINING, 'nested', 'nested', 'nested']
+
+/** Draws the operations of callbacks. It leaves out what only causes a warning without `strict`. */
+export class CallbackGenerator {
+  readonly #random: Prng
+  readonly #setup: Setup
+  readonly #statement: () => Operation
+
+  /** @param statement draws any statement of a transaction */
+  constructor(random: Prng, setup: Setup, statement: () => Operation) {
+    this.#random = random
+    this.#setup = setup
+    this.#statement = statement
+  }
+
+  draw(hazard: CallbackHazard, side: Side): Operation {
+    const random = this.#random
+    switch (hazard) {
+      case 'propagation':
+        return this.#call(this.#method([...INNER, ...INDEPENDENT]), 1, false)
+      case 'beginning':
+        return this.#call(
+          random.chance(0.3) ? { by: 'transaction', propagation: 'required' } : this.#method(BEGINNING),
+          1,
+          true,
+        )
+      case 'late-method':
+        return this.#lateCall(side)
+      case 'resave':
+        return { kind: hazard, side }
+      case 'lazy':
+        // Even under `strict`, other results of a hook only cause a warning.
+        if (random.chance(0.5)) return { kind: hazard, side, returnedBy: 'hook', form: random.pick(COLD_FORMS) }
+        return { kind: hazard, side, returnedBy: 'once', form: this.#refusedForm() }
+      case 'publish':
+        return { kind: 'lazy', side, returnedBy: hazard, form: this.#refusedForm() }
+      case 'step':
+        return this.#step(side)
+      case 'hook': {
+        const { driver } = this.#setup.stacks[side]
+        return {
+          kind: hazard,
+          side,
+          form: random.pick(HOOK_FORMS.filter((form) => form !== 'placeholder' || driver.startsWith('mysql2'))),
+        }
+      }
+    }
+  }
+
+  #method(propagations: readonly Propagation[]): Method {
+    return { by: this.#random.pick(['decorator', 'cls']), propagation: this.#random.pick(propagations) }
+  }
+
+  #call(method: Method, depth: number, isFirst: boolean): Call {
+    const random = this.#random
+    const hasTransaction = method.propagation !== 'notSupported'
+    const begins = isFirst || method.propagation === 'requiresNew'
+    const isLazy = hasTransaction && (this.#setup.isStrict || !begins) && random.chance(begins ? 0.4 : 0.2)
+    const draw = (): Operation => {
+      if (isLazy || !hasTransaction) return this.#write()
+      return depth < DEPTH_MAX && random.chance(0.4)
+        ? this.#call(this.#method(INNER), depth + 1, false)
+        : this.#statement()
+    }
+    const body: Body = Array.from({ length: random.between(1, 3) }, () => this.#forking(draw()))
+    const end = random.pick(['return', 'throw'] as const)
+    return { kind: 'call', ...method, end, ...(isLazy && { lazy: random.pick(LAZY_FORMS) }), body }
+  }
+
+  /** The other styles of MikroORM share an `EntityManager` with the method's caller, which the hazard `resave` covers. */
+  #forking(operation: Operation): Operation {
+    if (operation.kind !== 'write' || this.#setup.stacks[operation.side].orm !== 'mikro-orm') return operation
+    return { ...operation, style: this.#random.pick(['query', 'callback']) }
+  }
+
+  #lateCall(side: Side): LateCall {
+    const { isStrict, stacks } = this.#setup
+    const canDoom = isStrict && stacks[side].server === 'postgres'
+    const when = this.#random.pick(['unawaited', 'failed', ...(canDoom ? (['committing'] as const) : [])] as const)
+    const method = this.#method(when === 'unawaited' ? JOINING : [...JOINING, 'nested', 'never'])
+    return { kind: 'late-call', side, when, ...method }
+  }
+
+  #step(side: Side): Step {
+    const random = this.#random
+    const method = random.pick(['step', 'call', 'tcc'] as const)
+    const canEscape = method !== 'call' && this.#setup.stacks[side].driver === 'pg'
+    const mishap = random.pick(MISHAPS.filter((each) => each !== 'escape' || canEscape))
+    return { kind: 'step', side, method, end: random.pick(['return', 'refuse']), mishap, form: this.#refusedForm() }
+  }
+
+  #refusedForm(): LazyForm {
+    return this.#random.pick(this.#setup.isStrict ? LAZY_FORMS : COLD_FORMS)
+  }
+
+  /** A write that needs no transaction. */
+  #write(): Operation {
+    const random = this.#random
+    return {
+      kind: 'write',
+      side: random.pick(SIDES),
+      via: random.pick(['orm', 'pool']),
+      style: random.pick(CALL_STYLES),
+    }
+  }
+}
