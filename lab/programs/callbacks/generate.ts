@@ -1,5 +1,6 @@
 import type { Prng } from '../../../src/base/prng.ts'
 import type { Propagation } from '../../../src/exports/nestjs.ts'
+import type { OrmName } from '../matrix.ts'
 import { type Body, CALL_STYLES, type Operation, type Setup, SIDES, type Side } from '../program.ts'
 import {
   BEGINNING,
@@ -18,6 +19,7 @@ import {
 } from './operations.ts'
 
 const DEPTH_MAX = 2
+const SHARING_ORMS: readonly OrmName[] = ['typeorm', 'mikro-orm']
 const INNER: readonly Propagation[] = [...JOINING, 'nested', 'nested', 'nested']
 
 /** Draws the operations of callbacks. It leaves out what only causes a warning without `strict`. */
@@ -82,14 +84,14 @@ export class CallbackGenerator {
         ? this.#call(this.#method(INNER), depth + 1, false)
         : this.#statement()
     }
-    const body: Body = Array.from({ length: random.between(1, 3) }, () => this.#forking(draw()))
+    const body: Body = Array.from({ length: random.between(1, 3) }, () => this.#unshared(draw()))
     const end = random.pick(['return', 'throw'] as const)
     return { kind: 'call', ...method, end, ...(isLazy && { lazy: random.pick(LAZY_FORMS) }), body }
   }
 
-  /** The other styles of MikroORM share an `EntityManager` with the method's caller, which the hazard `resave` covers. */
-  #forking(operation: Operation): Operation {
-    if (operation.kind !== 'write' || this.#setup.stacks[operation.side].orm !== 'mikro-orm') return operation
+  /** The other styles of these ORMs keep an object for the program's next attempt, and would share it with the method's caller. */
+  #unshared(operation: Operation): Operation {
+    if (operation.kind !== 'write' || !SHARING_ORMS.includes(this.#setup.stacks[operation.side].orm)) return operation
     return { ...operation, style: this.#random.pick(['query', 'callback']) }
   }
 
