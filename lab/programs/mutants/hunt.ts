@@ -33,6 +33,8 @@ const CANDIDATES = 500
 const ROUNDS_MAX = 100
 /** Mutants may hang. On a busy machine, this limit only ends a round early. */
 const PATIENCE_MS = 3_000
+/** A leak or an uncaught exception belongs to no single program. */
+const CHECKS_OF_ROUND: readonly Check[] = ['leaked-connection', 'left-in-transaction', 'crash']
 
 /** Runs generated programs against a mutant until one fails the expected check. @returns all checks that failed */
 export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise<Check[]> {
@@ -53,9 +55,9 @@ export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise
         entry,
         patienceMs: PATIENCE_MS,
       })
-      // A mutant that cannot even start proves nothing. A leak or an uncaught exception belongs to no single program.
+      // A mutant that cannot even start proves nothing.
       for (const { check, program } of outcomes.length > 0 ? violations : [])
-        if (program !== undefined || check === 'leaked-connection' || check === 'crash') failed.add(check)
+        if (program !== undefined || CHECKS_OF_ROUND.includes(check)) failed.add(check)
     }
     return [...failed]
   } finally {

@@ -13,6 +13,7 @@ const WITHHOLDS = "return this.phase === 'working' || this.#tx.branches.some("
 
 const NODE = 'postgres/joined/node'
 const FASTIFY = 'postgres/joined/fastify'
+const HONO = 'postgres/joined/hono'
 const FETCH = 'postgres/joined/fetch'
 const RUN = 'postgres/joined/run'
 
@@ -190,10 +191,37 @@ const MUTANTS: readonly ServiceMutant[] = [
   },
   {
     name: "a report that Hono copies over the service's own",
-    cell: 'postgres/joined/hono',
+    cell: HONO,
     hazard: 'relayed',
     check: 'needless-abort',
     edits: [edit(MIDDLEWARE, 'if (value !== null) context.res.headers.set(name, value)', '')],
+  },
+  {
+    name: 'an error status in a Response that Fastify ignores',
+    cell: FASTIFY,
+    hazard: 'returned-conflict',
+    shape: hasCall(
+      ({ variant, via, isOptional, body }) => variant !== undefined && via === 'headers' && isOptional && writes(body),
+    ),
+    check: 'surviving-write',
+    edits: [
+      edit(MIDDLEWARE, 'payload instanceof Response ? payload.status : reply.statusCode', 'reply.statusCode'),
+      edit(ADD_REPORT, 'joined.headers(status < FAILED_STATUS)', 'joined.headers(true)'),
+    ],
+  },
+  {
+    name: 'a call that stays open after Hono has failed to read its response',
+    cell: HONO,
+    hazard: 'unreadable',
+    check: 'left-in-transaction',
+    edits: [
+      edit(MIDDLEWARE, 'response = await withReport(context.res, joined, context.error === undefined)', ''),
+      edit(
+        MIDDLEWARE,
+        'context.res = response',
+        'context.res = response = await withReport(context.res, joined, context.error === undefined)',
+      ),
+    ],
   },
   {
     name: 'a write in a streamed body that commits by itself',

@@ -13,6 +13,8 @@ export interface Outgoing {
   /** If defined, the end of the request is sent only when this resolves, or after the response. */
   readonly uploadEnd: Promise<void> | undefined
   readonly options: CallOptions
+  /** Whether `tx.joined` gets the status besides the headers. */
+  readonly passesStatus: boolean
   /** The header of the request that the caller itself is handling. */
   readonly ownTicket: string
 }
@@ -37,7 +39,7 @@ export const CLIENTS: Readonly<Record<Call['via'], (tx: Transaction, outgoing: O
 
   async headers(tx, outgoing) {
     const answer = await post(outgoing, await tx.headers(outgoing.options))
-    tx.joined(answer.headers, answer.status)
+    tx.joined(answer.headers, outgoing.passesStatus ? answer.status : undefined)
     return answer
   },
 

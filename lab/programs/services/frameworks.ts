@@ -104,9 +104,14 @@ async function respond(handler: Handler, request: IncomingMessage, response: Ser
 
 async function responseTo(handler: Handler, request: Request): Promise<Response> {
   const answer = await handler.run(request.headers.get(TICKET))
+  if (handler.variant === 'unreadable') return Object.defineProperty(new Response(), 'statusText', { get: refuse })
   const pull = (controller: ReadableStreamDefaultController): Promise<void> =>
     handler.write().then(() => controller.close())
   return new Response(handler.variant === 'streamed' ? new ReadableStream({ pull }, { highWaterMark: 0 }) : '', answer)
+}
+
+function refuse(): never {
+  throw new Error('the response is not valid')
 }
 
 async function* chunks(handler?: Handler): AsyncGenerator<string> {
@@ -121,7 +126,7 @@ function overNode(handle: (request: Request) => Response | Promise<Response>): R
     const init = { method: 'POST', headers: headers as HeaderValues, signal: hangUp.signal }
     const request = new Request(`http://${headers.host}${url}`, init)
     // The signal of a request follows its source only while the request is reachable.
-    response.on('close', () => request.signal.aborted || hangUp.abort())
+    response.on('close', () => response.writableFinished || request.signal.aborted || hangUp.abort())
     const answer = await (async () => handle(request))().catch(() => new Response(null, { status: 500 }))
     const body = await answer.text()
     response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(body)

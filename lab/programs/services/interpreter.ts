@@ -20,6 +20,7 @@ const MAY_FAIL: readonly Call['variant'][] = [
   'late-listener',
   'forgotten',
   'lazy',
+  'unreadable',
 ]
 
 /**
@@ -82,6 +83,7 @@ export class ServiceInterpreter {
       case 'call':
         return this.#call(step, scope, tx)
       case 'parallel': {
+        scope.hasParallelSteps = true
         const running = step.body.map((each) => this.#step(each, scope, tx))
         return Promise.all(running).finally(() => Promise.allSettled(running))
       }
@@ -160,6 +162,9 @@ export class ServiceInterpreter {
     scope.reply.state = isDone ? 'done' : 'failed'
     if ('status' in answer) parent.received = answer.headers
     else this.trace.errors.push(answer.error)
+    // Without a report, `tx.joined` cannot tell an optional call from another that is open.
+    if ('error' in answer && call.via === 'headers' && call.isOptional && scope.mayFail && parent.hasParallelSteps)
+      parent.permitFailure()
     if (isDone || call.isOptional) return
     parent.mustFail = 'a failed call'
     if (!call.isUnchecked || 'error' in answer) throw 'error' in answer ? answer.error : new StatusError(answer.status)
@@ -188,6 +193,7 @@ export class ServiceInterpreter {
       uploadEnd: variant === 'listener' || (variant === 'late-listener' && via !== 'fetch') ? uploadEnd : undefined,
       // The default suffices only for the caller's small calls.
       options: { optional: call.isOptional, ...(!(parent.isCaller && branches <= 4) && { branches }) },
+      passesStatus: variant !== 'returned-conflict',
       ownTicket: parent.ticket!,
     })
   }

@@ -12,7 +12,7 @@ export const VARIANTS = {
   conflict: ALL,
   /** The status 503, in the first attempt. */
   unavailable: ALL,
-  /** The handler returns a `Response` with the status 409. */
+  /** The handler returns a `Response` with the status 409, which the caller does not pass to `tx.joined`. */
   'returned-conflict': ['fastify'],
   /** An outer layer replaces the status with 500, and keeps the headers. */
   overridden: WITH_MIDDLEWARE,
@@ -30,6 +30,8 @@ export const VARIANTS = {
   'early-hook': ['fastify'],
   /** The response's body writes when it is read. */
   streamed: WITH_MIDDLEWARE,
+  /** The response throws when it is read, as an invalid one of @hono/node-server does. */
+  unreadable: WITH_RESPONSE,
   /** The handler does not await its last write. */
   forgotten: ALL,
   /** The handler returns an iterator that writes. */

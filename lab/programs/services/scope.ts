@@ -9,6 +9,7 @@ export class Scope {
   /** Whether the call seemed to succeed to the code that made it. */
   readonly reply: Reply = { state: 'pending' }
   mayFail = false
+  hasParallelSteps = false
   /** Why it must not become a part of a commit. */
   mustFail: string | undefined
   /** The header of the handler's request. */
