@@ -76,6 +76,7 @@ export {
   RETRYABLE,
   voteToAbort,
   withEscapeMark,
+  withoutEscapeMark,
   withoutWitnessMark,
   withWitnessMark,
 } from './transaction.ts'

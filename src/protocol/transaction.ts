@@ -32,6 +32,10 @@ export function withEscapeMark(participant: string): string {
   return participant + ESCAPED_SUFFIX
 }
 
+export function withoutEscapeMark(participant: string): string {
+  return participant.endsWith(ESCAPED_SUFFIX) ? participant.slice(0, -ESCAPED_SUFFIX.length) : participant
+}
+
 export function voteToAbort(isRetryable: boolean): CastVote {
   return isRetryable ? { vote: 'abort', evidence: RETRYABLE } : { vote: 'abort' }
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { makeTxid } from '../../../base/index.ts'
-import { refusal } from '../../../protocol/index.ts'
-import { abortResponse, commitResponse } from './outcome-responses.ts'
+import { refusal, withEscapeMark } from '../../../protocol/index.ts'
+import { abortResponse, commitResponse, inquiryResponse } from './outcome-responses.ts'
 
 const txid = makeTxid(1, new Uint8Array(10))
 
@@ -12,5 +12,14 @@ test.each(Object.entries({ abortResponse, commitResponse }))(
     const forgotten = respond(txid, { kind: 'outcome', outcome: { kind: 'forgotten' } })
     expect(forgotten.status).toBe(422)
     expect(forgotten).toEqual(respond(txid, refusal('TXN_TOO_OLD')))
+  },
+)
+
+test.each(Object.entries({ abortResponse, commitResponse, inquiryResponse }))(
+  'P10: %s reports an escape',
+  (_, respond) => {
+    const outcome = { kind: 'aborted', reason: 'votedAbort', participant: withEscapeMark('payments') } as const
+    const body = JSON.parse(String(respond(txid, { kind: 'outcome', outcome }).body))
+    expect(body).toMatchObject({ code: 'BRANCH_ESCAPED', participant: 'payments' })
   },
 )

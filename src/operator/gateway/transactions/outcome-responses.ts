@@ -1,9 +1,15 @@
 import type { Txid } from '../../../base/index.ts'
 import type { AbortReason, Knowledge, Outcome, Reply } from '../../../protocol/index.ts'
-import { refusal, resourceOfJoined } from '../../../protocol/index.ts'
+import { refusal, resourceOfJoined, withoutEscapeMark } from '../../../protocol/index.ts'
 import { type GatewayResponse, json } from '../http/response.ts'
 
 type Aborted = Extract<Outcome, { kind: 'aborted' }>
+
+interface Cause {
+  readonly reason: AbortReason
+  readonly participant?: string
+  readonly code?: 'BRANCH_ESCAPED'
+}
 
 const REASONS: Readonly<Record<AbortReason, string>> = {
   votedAbort: 'voted to abort',
@@ -36,7 +42,7 @@ export function inquiryResponse(txid: Txid, reply: Reply): GatewayResponse {
 
 function stateOf(txid: Txid, known: Knowledge): object {
   const isDecided = known.kind === 'committed' || known.kind === 'aborted'
-  const cause = known.kind === 'aborted' ? { reason: known.reason, participant: shown(known.participant) } : {}
+  const cause = known.kind === 'aborted' ? causeOf(known) : {}
   return { txid, outcome: isDecided ? known.kind : 'unknown', state: known.kind, ...cause }
 }
 
@@ -46,16 +52,32 @@ function outcomeOf(reply: Reply): Outcome | undefined {
   return outcome.kind === 'committed' || outcome.kind === 'aborted' ? outcome : undefined
 }
 
-function abortedBody(txid: Txid, { reason, participant }: Aborted): object {
-  const name = shown(participant)
+function causeOf({ reason, participant }: Aborted): Cause {
+  if (participant === undefined) return { reason }
+  const plain = withoutEscapeMark(participant)
+  // A database that the coordinators vote for appears under its configured name.
+  return {
+    reason,
+    participant: resourceOfJoined(plain) ?? plain,
+    ...(plain !== participant && { code: 'BRANCH_ESCAPED' }),
+  }
+}
+
+function abortedBody(txid: Txid, outcome: Aborted): object {
+  const { reason, participant } = outcome
+  const cause = causeOf(outcome)
+  const name = cause.participant
   // A requested abort or a vote to abort would recur on a retry.
   const retryable = reason !== 'votedAbort' && reason !== 'requested'
   const isUnprepared = reason === 'votedAbort' && name !== participant
   const why = isUnprepared
     ? `its branch in ${name} is not prepared. Run the statements of "prepare" before the commit, on the connection to that database. After an earlier error in the transaction, PREPARE TRANSACTION rolls back without an error`
     : `${name === undefined ? '' : `${name} `}${REASONS[reason]}`
-  const message = `the transaction was rolled back: ${why}`
-  return { txid, outcome: 'aborted', reason, ...(name !== undefined && { participant: name }), retryable, message }
+  const message =
+    cause.code === undefined
+      ? `the transaction was rolled back: ${why}`
+      : `the transaction was aborted, but a part of its work in ${name} may have stayed; check the data there`
+  return { txid, outcome: 'aborted', ...cause, retryable, message }
 }
 
 /** The outcome is unknown: an earlier attempt may have been decided, whatever happened to this one. */
@@ -67,9 +89,4 @@ function unknown(txid: Txid, reply: Reply): GatewayResponse {
       : { code: 'OUTCOME_PENDING', message: 'the transaction is not decided yet', retryable: true }
   const status = retryable ? 503 : 422
   return json(status, { txid, outcome: 'unknown', code, retryable, message }, retryable ? { 'retry-after': '1' } : {})
-}
-
-/** The configured name of a database that the coordinators vote for. */
-function shown(participant: string | undefined): string | undefined {
-  return participant === undefined ? undefined : (resourceOfJoined(participant) ?? participant)
 }

@@ -85,6 +85,7 @@ export const begunResponse = z
 
 const committed = z.literal('committed')
 const aborted = z.literal('aborted')
+const ESCAPED = "BRANCH_ESCAPED: a part of the participant's work may have stayed despite the abort."
 const reason = z.enum(['votedAbort', 'deadline', 'requested', 'presumed', 'unreachable'])
 
 export const committedResponse = z
@@ -95,7 +96,7 @@ export const abortedResponse = z
   .object({
     txid: txidText,
     outcome: aborted,
-    code: z.literal('TXN_ABORTED').optional(),
+    code: z.enum(['TXN_ABORTED', 'BRANCH_ESCAPED']).optional().describe(ESCAPED),
     reason,
     participant: z.string().optional().describe('The participant that caused it, if one did.'),
     retryable: z.boolean().describe('Whether the same work in a new transaction may succeed.'),
@@ -125,6 +126,7 @@ export const stateResponse = z
       .describe(
         'preparing: not decided yet; unknown: no record, which does not prove an abort; forgotten: it ended too long ago.',
       ),
+    code: z.literal('BRANCH_ESCAPED').optional().describe(ESCAPED),
     reason: reason.optional(),
     participant: z.string().optional(),
   })
