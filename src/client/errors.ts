@@ -103,7 +103,6 @@ export class RequestRefusedError extends ConcordatError {
 /** A call came after the end of its transaction. Usually a promise in the callback was not awaited. */
 export class TransactionEndedError extends ConcordatError {
   readonly code = 'TXN_ENDED'
-  override readonly retryable: boolean
   readonly txid: Txid
 
   /** @param cause why the transaction was aborted, if it was */
@@ -112,7 +111,6 @@ export class TransactionEndedError extends ConcordatError {
     const advice =
       '; use it only inside its callback, and await every call (to run code outside of the transaction, use outside())'
     super(`transaction ${txid} has ended and takes no more work${why ?? advice}`, cause && { cause })
-    this.retryable = cause instanceof ConcordatError && cause.retryable
     this.txid = txid
   }
 }

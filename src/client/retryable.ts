@@ -2,11 +2,17 @@ import { withCauses } from '../base/index.ts'
 import { escapeIn, isFromDatabase, isRetryable, sayRetryable } from '../databases/sql/index.ts'
 import type { Branch } from './branches/branch.ts'
 import { databasesIn } from './branches/branch.ts'
+import { TransactionEndedError } from './errors.ts'
 
 /**
  * Sets `retryable` on an error that a failed statement caused, even if an ORM or the application wrapped or replaced the database's error.
  */
 export function markRetryable(thrown: unknown, branches: readonly Branch[]): void {
+  // Only now, because within the callback a retry of the refused statement could never succeed.
+  for (const error of withCauses(thrown)) {
+    if (error instanceof TransactionEndedError && error.cause !== undefined)
+      Reflect.set(error, 'retryable', mayRunAgain(error.cause))
+  }
   const poisons = databasesIn(branches).flatMap(({ session }) => session?.poisonedBy ?? [])
   if (poisons.length > 0) sayRetryable(thrown, poisons.find(isRetryable))
   // The rollback of an ORM's nested transaction has healed the branch.

@@ -142,11 +142,23 @@ describe('a called service that fails', () => {
     let attempts = 0
     const work = concordat.transaction({ attempts: 2 }, async (tx) => {
       await post(tx, url, `attempt ${++attempts}`)
-      await goOn(tx)
+      await goOn(tx).catch((error) => {
+        // A loop around the statement would never end.
+        expect(error.retryable).toBe(false)
+        throw error
+      })
     })
     await expect(work).rejects.toMatchObject({ code: 'TXN_ENDED', retryable: true, cause: { reason: 'callFailed' } })
     expect(attempts).toBe(2)
     await places.quiet()
+  })
+
+  test('P10: a success without a report is not retried, because the service may have committed by itself', async () => {
+    let calls = 0
+    const url = await serve((_, response) => response.end(String(++calls)))
+    const work = concordat.transaction({ attempts: 2 }, (tx) => post(tx, url, 'plain'))
+    await expect(work).rejects.toMatchObject({ reason: 'callFailed', retryable: false })
+    expect(calls).toBe(1)
   })
 
   test('an optional call that fails leaves nothing, and the rest commits', async () => {

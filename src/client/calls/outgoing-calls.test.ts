@@ -170,12 +170,20 @@ describe('tx.fetch', () => {
     expect(coordinators.commits).toEqual([])
   })
 
-  const UNKNOWN: readonly [string, () => void][] = [
+  test('P7: an abort is reported even if no call named a branch, because a service behind a failed optional call may wait for it', async () => {
+    answer = (request, response) => report(request, response, { used: 0 })
+    await failure(concordat.transaction((tx) => tx.fetch(url).then(() => tx.abort())))
+    await concordat.close()
+    expect(coordinators.aborts).toHaveLength(1)
+  })
+
+  const UNKNOWN: readonly [what: string, arrange: () => void, isRetryable?: false][] = [
     [
       'an answer without a report',
       () => {
         answer = (_request, response) => response.end('hello')
       },
+      false,
     ],
     [
       'a gateway’s 502',
@@ -195,12 +203,14 @@ describe('tx.fetch', () => {
         const txid = '01977420-dc00-7303-8303-030303030303'
         answer = (request, response) => report(request, response, { txid })
       },
+      false,
     ],
     [
       'a report of another call',
       () => {
         answer = (request, response) => report(request, response, { call: 9 })
       },
+      false,
     ],
     [
       'numbers that the call was not given',
@@ -224,23 +234,26 @@ describe('tx.fetch', () => {
     ],
   ]
 
-  test.each(UNKNOWN)('P1: %s aborts the transaction, even if the callback goes on', async (_what, arrange) => {
-    arrange()
-    const flights = new MemoryResource('flights')
-    const error = await failure(
-      careless(async (tx) => {
-        await tx.enlist(flights)
-        await tx.fetch(url)
-      }),
-    )
-    expect(error).toBeInstanceOf(TransactionAbortedError)
-    expect(error).toMatchObject({ reason: 'callFailed', retryable: true })
-    expect(coordinators.commits).toEqual([])
-    expect(flights.branches[0]?.log).toEqual(['abort'])
-    // A service that joined without being reported hears of the abort when it asks.
-    await concordat.close()
-    expect(coordinators.aborts).toMatchObject([{ txid: error.txid }])
-  })
+  test.each(UNKNOWN)(
+    'P1: %s aborts the transaction, even if the callback goes on',
+    async (_what, arrange, isRetryable = undefined) => {
+      arrange()
+      const flights = new MemoryResource('flights')
+      const error = await failure(
+        careless(async (tx) => {
+          await tx.enlist(flights)
+          await tx.fetch(url)
+        }),
+      )
+      expect(error).toBeInstanceOf(TransactionAbortedError)
+      expect(error).toMatchObject({ reason: 'callFailed', retryable: isRetryable ?? true })
+      expect(coordinators.commits).toEqual([])
+      expect(flights.branches[0]?.log).toEqual(['abort'])
+      // A service that joined without being reported hears of the abort when it asks.
+      await concordat.close()
+      expect(coordinators.aborts).toMatchObject([{ txid: error.txid }])
+    },
+  )
 
   test.each(UNKNOWN)('an optional call goes without: %s', async (_what, arrange) => {
     arrange()

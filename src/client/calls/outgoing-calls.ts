@@ -80,6 +80,7 @@ const enders = new WeakMap<ReadableStream, AbortController>()
  * 2. A call that failed or brought no report aborts the transaction, unless it is optional. An error status is a failure, whatever
  *    the report says, because the application may repeat the call.
  * 3. The coordinators send PREPARE only to branches that a report named, so no other branch can commit.
+ * 4. A success without a report is not retryable: the handler has probably run outside the transaction, and a retry would repeat its work.
  */
 export class OutgoingCalls {
   readonly escapes = new ServiceEscapes()
@@ -91,7 +92,6 @@ export class OutgoingCalls {
   /** The values of the tickets that were sent and the reports that were read. */
   readonly #exchanged = new Set<string>()
   #count = 0
-  #anyFailed = false
   /** The call that aborted the transaction. */
   #abortedBy: number | undefined
 
@@ -100,9 +100,12 @@ export class OutgoingCalls {
     this.#numbers = numbers
   }
 
-  /** Whether a service may have joined without a report. Such a service learns of an abort only when it asks the coordinators. */
+  /**
+   * Whether a service may have joined without a report, even behind a successful call. Such a service learns of an abort only when it asks
+   * the coordinators.
+   */
   get mayBeJoined(): boolean {
-    return this.#open.size > 0 || this.#anyFailed
+    return this.#count > 0
   }
 
   /** The branch numbers of calls that have not answered yet. */
@@ -160,9 +163,9 @@ export class OutgoingCalls {
       throw error
     }
     const what = own === undefined ? 'brought no report; pass the report of joins.run() to report()' : 'failed'
-    if (own === undefined) this.#failed(call, what, true, undefined)
+    if (own === undefined) this.#failed(call, what, false, undefined)
     else if (this.#take(own, undefined)) return value
-    throw this.#aborted(`call ${call} ${what}`, true, undefined)
+    throw this.#aborted(`call ${call} ${what}`, own !== undefined, undefined)
   }
 
   async #fetch(input: string | URL | Request, init: RequestInit, options: CallOptions): Promise<Response> {
@@ -191,12 +194,14 @@ export class OutgoingCalls {
     const { status } = answer
     const isReported = report?.call === call
     const unreported = `was answered with status ${status} and without a report`
-    const hasJoined = isReported ? this.#take(report, status) : this.#failed(call, unreported, true, undefined)
+    const hasJoined = isReported
+      ? this.#take(report, status)
+      : this.#failed(call, unreported, status >= FAILED_STATUS, undefined)
     // Only the response tells the application that an optional call has failed. Released programs may call a service that does not join.
     const isMisleading = !hasJoined && options.optional === true && status < FAILED_STATUS
     if (!isMisleading || !(isReported || this.#tx.isStrict)) return answer
     ender.abort()
-    if (!isReported) throw this.#aborted(`call ${call} ${unreported}, so its outcome is unknown`, true, undefined)
+    if (!isReported) throw this.#aborted(`call ${call} ${unreported}, so its outcome is unknown`, false, undefined)
     return new Response(rolledBackDespite(call, status), { status: 502, statusText: 'Rolled Back' })
   }
 
@@ -206,7 +211,7 @@ export class OutgoingCalls {
     if (report === undefined || !this.#open.has(report.call)) {
       const error = this.#aborted(
         `an answer has no ${REPORT_HEADER} header for an open call of this transaction`,
-        true,
+        status === undefined || status >= FAILED_STATUS,
         undefined,
       )
       if ([...this.#open.values()].some(({ optional }) => !optional)) this.#tx.abortWith(error)
@@ -315,7 +320,6 @@ export class OutgoingCalls {
   #failed(call: number, what: string, retryable: boolean, cause: unknown): false {
     const open = this.#open.get(call)
     this.#open.delete(call)
-    this.#anyFailed = true
     this.#abortIfEscaped(call, this.escapes.rollBack(call))
     if (open?.optional === true) return false
     this.#abortedBy ??= call
