@@ -1,6 +1,6 @@
 import { type Clock, type Logger, Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
 import { awaitEager, mayRunAgain } from '../../client/index.ts'
-import { escapeIn } from '../../databases/sql/index.ts'
+import { escapeIn, UnsafeCallError, warnOnce } from '../../databases/sql/index.ts'
 import { type CastVote, type Decision, ESCAPED, ESCAPED_VOTE, type Vote, voteToAbort } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/local-participant.ts'
@@ -110,11 +110,11 @@ export class HandlerCalls {
   }
 
   async #try(key: BranchKey, decision: Decision, isForgotten: boolean): Promise<BranchEnd | 'lost' | undefined> {
-    const { handlers, journal, logger, options } = this.#parts
+    const { handlers, journal, logger } = this.#parts
     try {
       return await journal.end(key, decision, async (sql) => {
         const result: unknown = await this.#ending.inside(async () =>
-          awaitEager<unknown>(`the handler ${decision}`, handlers[decision](key, sql), options.isStrict),
+          awaitEager<unknown>(`the handler ${decision}`, handlers[decision](key, sql), false),
         )
         if (decision === 'commit') return result === 'unknown' ? 'unknown' : 'committed'
         // Another instance may have committed it, which only a shared journal would know.
@@ -122,6 +122,8 @@ export class HandlerCalls {
       })
     } catch (thrown) {
       if (thrown instanceof JournalOverError) throw thrown
+      // No retry can fix it, and no caller receives it.
+      if (thrown instanceof UnsafeCallError) warnOnce(thrown.message)
       logger.warn({ gid: key.gid, decision, err: toError(thrown) }, 'a decision could not be carried out; trying again')
       return undefined
     }

@@ -26,7 +26,7 @@ export interface InstanceOptions<Sql = undefined> extends ServiceHandlers<Sql> {
   readonly logger?: Logger
   /** Limit of concurrent `prepare` handlers, and of concurrent `commit` and `abort` handlers. Default 32. */
   readonly concurrency?: number
-  /** Refuses an Observable or a generator from `work`, `commit` or `abort`, whose work is not awaited. Default false: a warning. */
+  /** Refuses an Observable or a generator from the callback of `work`, whose work is not awaited. Default false: a warning. */
   readonly strict?: boolean
 }
 
