@@ -5,6 +5,7 @@ import { connect, createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { json, text } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
+import { Metadata } from '@grpc/grpc-js'
 import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
@@ -12,7 +13,7 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { deferred } from '../../src/base/index.ts'
 import { currentTransaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
-import { serve } from './joining.support.ts'
+import { joiningOf, serve } from './joining.support.ts'
 import { Shop } from './shop.support.ts'
 
 const shop = new Shop()
@@ -244,6 +245,75 @@ test('P10: under strict, joins.run fails if its handler forwards the ticket over
   )
   await expect(ended).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
   await expectEntries()
+})
+
+test('P10: under strict, an earlier copy of the ticket that is sent after the response rolls the call back', async () => {
+  const last = await serve(await lastListener())
+  const isAnswered = deferred<void>()
+  let sent: Promise<unknown> | undefined
+  const url = await serve((request, response) => {
+    const headers = ticketOf(request)
+    shop.joins.node(async () => {
+      await note('middle')
+      sent = isAnswered.promise.then(() => fetch(last, { headers }))
+      response.end()
+    })(request, response)
+  })
+  const ended = shop.concordat.transaction(async (tx) => {
+    await tx.fetch(url)
+    isAnswered.resolve()
+    await sent
+  })
+  await expect(ended).rejects.toMatchObject({ code: 'TXN_ABORTED' })
+  await expectEntries()
+})
+
+test('under strict, Hono also marks the request of Node.js', async () => {
+  const app = new Hono<{ Bindings: { incoming: IncomingMessage } }>().use(shop.joins.hono())
+  app.get('/', (context) => context.json(ticketOf(context.env.incoming)))
+  const url = await serve((incoming, response) => {
+    const request = new Request('http://a.invalid/', { headers: ticketOf(incoming) })
+    void Promise.resolve(app.fetch(request, { incoming })).then(async (answer) =>
+      response.writeHead(200, Object.fromEntries(answer.headers)).end(await answer.text()),
+    )
+  })
+  const copy = await shop.concordat.transaction(async (tx) => (await tx.fetch(url)).json())
+  expect(await shop.joins.run((copy as Ticket)['concordat-tx'], () => {})).toMatchObject({ ok: false })
+})
+
+test('P10: under strict, a ticket in the metadata of gRPC cannot be forwarded', async () => {
+  const last = await service()
+  const ended = shop.concordat.transaction((tx) =>
+    tx.call(async ({ ticket, report }) => {
+      const metadata = new Metadata()
+      metadata.set('concordat-tx', ticket)
+      const forward = () => last.run(metadata.clone().get('concordat-tx'), () => note('last'))
+      const result = await shop.joins.run(metadata.get('concordat-tx'), forward)
+      report(result.report)
+      return result.value
+    }),
+  )
+  expect(await ended).toMatchObject({ ok: false, error: { code: 'JOIN_BAD_HEADER' } })
+})
+
+test('a service warns if a transaction commits without its successful call', async () => {
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warning.mockRestore())
+  const last = await joiningOf(shop.fleet, { resources: [shop.stock] })
+  await shop.concordat.transaction((tx) =>
+    tx.call(async ({ ticket, report }) => {
+      const result = await shop.joins.run(ticket, () => note('middle').then(() => last.run(ticket, () => note('last'))))
+      report(result.report)
+    }),
+  )
+  await expectEntries('middle')
+  expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
+})
+
+test('the middleware accepts a request that has only headers', () => {
+  const next = vi.fn()
+  shop.joins.express()({ headers: {} } as never, {} as never, next)
+  expect(next).toHaveBeenCalledOnce()
 })
 
 test('a caller in the same process may still be sending its request when the service joins', async () => {

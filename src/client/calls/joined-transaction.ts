@@ -64,6 +64,9 @@ const KEEP_MS = 60_000
 const FORWARDED_TICKET =
   "A joined handler has forwarded the header concordat-tx, so another service's work could be missing from the commit. Call services that join with tx.fetch(), and remove the header for others."
 
+const LEFT_OUT =
+  'a transaction has ended without a call that had succeeded here, so the call is rolled back; its response was lost, or its ticket was sent more than once'
+
 const SHARED_TICKET =
   'a joined call has failed, because its handler forwarded the header concordat-tx and several services did work for it; call other services with tx.fetch()'
 
@@ -225,8 +228,11 @@ export class JoinedTransaction {
   /** Takes the start of a request that carries this call's ticket. Outside the call's context, it may be the caller's own request. */
   noteRequest(ticket: string): void {
     if (ambientTransaction() !== this.#ambient || this.#tx.calls?.owns(ticket) === true) return
-    if (this.isStrict && this.phase === 'working') this.abortWith(new UnsafeCallError(FORWARDED_TICKET))
-    else warnOnce(FORWARDED_TICKET)
+    // Also under `strict`, because the caller learns only that the call has failed.
+    warnOnce(FORWARDED_TICKET)
+    if (!this.isStrict) return
+    if (this.phase === 'working') this.abortWith(new UnsafeCallError(FORWARDED_TICKET))
+    else this.giveUp('its handler forwarded the ticket after the response')
   }
 
   /**
@@ -280,7 +286,12 @@ export class JoinedTransaction {
     const found = this.#find(branch)
     if (found === undefined || this.phase === 'working') return
     await this.#votes.get(branch)
-    if (found.phase === 'open') this.giveUp(`the transaction was decided (${decision}) without its vote`)
+    if (found.phase === 'open') {
+      // To a participant without a vote, the coordinators present a finished commit as forgotten.
+      if (this.phase === 'joined' && (decision === 'commit' || isForgotten))
+        warn(this.#parts.work.logger, { txid: this.txid }, LEFT_OUT)
+      this.giveUp(`the transaction was decided (${decision}) without its vote`)
+    }
     const resource = this.#parts.resource(found.resource.name)
     if (found.phase !== 'ended') {
       this.#decisions.set(branch, decision)

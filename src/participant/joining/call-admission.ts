@@ -1,4 +1,3 @@
-import type { IncomingMessage } from 'node:http'
 import { type ClusterId, ConcordatError, type Logger } from '../../base/index.ts'
 import type { JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
 import {
@@ -8,9 +7,9 @@ import {
   parseCallTicket,
   REPORT_HEADER,
 } from '../../protocol/index.ts'
-import { ANSWER_HEADERS, headerOf } from '../http/service-messages.ts'
+import { ANSWER_HEADERS } from '../http/service-messages.ts'
 import type { JoinedCalls } from './joined-calls.ts'
-import { SPENT, spendTicket } from './spend-ticket.ts'
+import { SPENT } from './spend-ticket.ts'
 
 /** The answer to a refused call, whose handler does not run. */
 export interface RefusedCall {
@@ -72,18 +71,11 @@ export class CallAdmission {
     return this.#byRequest.get(request) ?? this.#byRequest.get((request as { raw: object }).raw)
   }
 
-  admitRequest(request: IncomingMessage | Request): Admitted {
-    const header =
-      'rawHeaders' in request
-        ? headerOf(request.headers, BRANCH_HEADER)
-        : (request.headers.get(BRANCH_HEADER) ?? undefined)
-    const admitted = this.admit(request, header)
-    if (admitted.kind === 'joined' && admitted.joined.isStrict) spendTicket(request, header!)
-    return admitted
-  }
-
-  /** @param header the value of `concordat-tx` in `request`, if present */
-  admit(request: object, header: string | undefined): Admitted {
+  /**
+   * @param header the value of `concordat-tx` in `request`, if present
+   * @param spend replaces that value: see `SPENT`
+   */
+  admit(request: object, header: string | undefined, spend: (spent: string) => void): Admitted {
     if (header === undefined) return { kind: 'plain' }
     const ticket = ticketOf(header)
     if (ticket === undefined) {
@@ -93,7 +85,9 @@ export class CallAdmission {
       const message = `the ticket (the header ${BRANCH_HEADER}) ${problem}`
       return this.#refuse(400, 'JOIN_BAD_HEADER', message, undefined)
     }
-    return this.#refusalFor(ticket) ?? this.#join(request, ticket)
+    const admitted = this.#refusalFor(ticket) ?? this.#join(request, ticket)
+    if (admitted.kind === 'joined' && admitted.joined.isStrict) spend(SPENT + header)
+    return admitted
   }
 
   /** The call whose ticket is `header`, which a request of this process carries. */

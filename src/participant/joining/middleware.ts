@@ -1,9 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
-import { FAILED_STATUS } from '../../protocol/index.ts'
+import { BRANCH_HEADER, FAILED_STATUS } from '../../protocol/index.ts'
+import { headerOf } from '../http/service-messages.ts'
 import { REPORT_HEADERS, reportIn, withReport } from './add-report.ts'
 import type { Admitted, CallAdmission } from './call-admission.ts'
 import { continueIn } from './continue-in.ts'
+import { spendInFetch, spendInNode } from './spend-ticket.ts'
 
 /** A handler for `http.createServer`. */
 export type JoiningNodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown
@@ -19,6 +21,7 @@ export type FetchHandler = (request: Request) => Promise<Response> | Response
 /** The part of Hono's context that is used. */
 export interface JoiningHonoContext {
   readonly req: { readonly raw: Request }
+  readonly env?: unknown
   res: Response
   readonly error: Error | undefined
 }
@@ -59,7 +62,7 @@ export type FastifyJoining = (instance: JoiningFastifyInstance) => Promise<void>
 export function fastifyJoining(admission: CallAdmission): FastifyJoining {
   const plugin: FastifyJoining = async (instance) => {
     instance.addHook('onRequest', async ({ raw }, reply) => {
-      const admitted = admission.admitRequest(raw)
+      const admitted = admitNode(admission, raw)
       if (admitted.kind === 'refused') {
         for (const [name, value] of Object.entries(admitted.headers)) reply.header(name, value)
         return reply.code(admitted.status).send(admitted.body)
@@ -94,7 +97,8 @@ export function fastifyJoining(admission: CallAdmission): FastifyJoining {
 /** For Hono. */
 export function honoMiddleware(admission: CallAdmission): HonoMiddleware {
   return async (context, next) => {
-    const admitted = admitFetch(admission, context.req.raw)
+    const { incoming } = (context.env ?? {}) as { readonly incoming?: IncomingMessage }
+    const admitted = admitFetch(admission, context.req.raw, incoming)
     if (admitted.kind === 'refused') return new Response(admitted.body, admitted)
     if (admitted.kind === 'plain') {
       await next()
@@ -137,8 +141,13 @@ async function failure(joined: JoinedTransaction, error: unknown): Promise<Respo
   return new Response(null, { status: 500, headers: [...(await joined.answerThrown(error))] })
 }
 
-function admitFetch(admission: CallAdmission, request: Request): Admitted {
-  const admitted = admission.admitRequest(request)
+function admitNode(admission: CallAdmission, request: IncomingMessage): Admitted {
+  return admission.admit(request, headerOf(request.headers, BRANCH_HEADER), (spent) => spendInNode(request, spent))
+}
+
+function admitFetch(admission: CallAdmission, request: Request, incoming?: IncomingMessage): Admitted {
+  const header = request.headers.get(BRANCH_HEADER) ?? undefined
+  const admitted = admission.admit(request, header, (spent) => spendInFetch(request, incoming, spent))
   if (admitted.kind === 'joined')
     request.signal.addEventListener('abort', () => admitted.joined.hungUp(), { once: true })
   return admitted
@@ -151,7 +160,7 @@ export function joinNode(
   response: ServerResponse,
   proceed: () => unknown,
 ): unknown {
-  const admitted = admission.admitRequest(request)
+  const admitted = admitNode(admission, request)
   if (admitted.kind === 'refused') {
     return response.writeHead(admitted.status, admitted.headers).end(admitted.body)
   }

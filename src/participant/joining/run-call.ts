@@ -1,6 +1,7 @@
 import { InvalidOptionsError, option } from '../../base/index.ts'
 import { type Carried, carriedString, packReport, type Transaction } from '../../client/index.ts'
 import type { CallAdmission } from './call-admission.ts'
+import { spendInCarrier } from './spend-ticket.ts'
 
 /** The work of a service for one call. `tx` is undefined if the call has no ticket. */
 export type JoinHandler<T> = (tx: Transaction | undefined) => T | PromiseLike<T>
@@ -30,7 +31,7 @@ export async function runCall<T>(
   if (typeof handler !== 'function') throw new InvalidOptionsError('handler', 'a function', handler)
   checkOptions(options)
   const { signal } = options
-  const admitted = admission.admit({}, carriedString(ticket))
+  const admitted = admission.admit({}, carriedString(ticket), (spent) => spendInCarrier(ticket, spent))
   if (admitted.kind === 'refused') return { ok: false, error: admitted.error, report: admitted.report }
   if (admitted.kind === 'plain') return settle(() => handler(undefined))
 

@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http'
+import type { Carried } from '../../client/index.ts'
 import { BRANCH_HEADER } from '../../protocol/index.ts'
 
 /**
@@ -7,19 +8,24 @@ import { BRANCH_HEADER } from '../../protocol/index.ts'
  */
 export const SPENT = 'spent;'
 
-export function spendTicket(request: IncomingMessage | Request, ticket: string): void {
-  const spent = SPENT + ticket
-  if (!('rawHeaders' in request)) return trySet(request.headers, spent)
-  const { headers, rawHeaders } = request
+/** Marks the ticket in a request of Node.js. Hand-made requests may have no `rawHeaders`. */
+export function spendInNode({ headers, rawHeaders = [] }: IncomingMessage, spent: string): void {
   headers[BRANCH_HEADER] = spent
   for (let index = 0; index < rawHeaders.length; index += 2)
     if (rawHeaders[index]!.toLowerCase() === BRANCH_HEADER) rawHeaders[index + 1] = spent
 }
 
-function trySet(headers: Headers, spent: string): void {
+/** @param incoming the request of Node.js from which `request` was made, if it is known */
+export function spendInFetch(request: Request, incoming: IncomingMessage | undefined, spent: string): void {
+  if (incoming?.headers?.[BRANCH_HEADER] !== undefined) spendInNode(incoming, spent)
   try {
-    headers.set(BRANCH_HEADER, spent)
+    request.headers.set(BRANCH_HEADER, spent)
   } catch {
     // In Deno, a request's headers are immutable.
   }
+}
+
+/** gRPC's `metadata.get()` returns the metadata's own array. A string cannot be marked. */
+export function spendInCarrier(carried: Carried, spent: string): void {
+  if (Array.isArray(carried)) Reflect.set(carried, 0, spent)
 }
