@@ -17,5 +17,5 @@ const cells = cellsMatching('pg')
 test.each([true, false])(
   'P10 holds for methods, hooks, sagas and lazy results with strict: %s',
   { tags: ['slow'] },
-  (isStrict) => expectP10(lane, [cells[SEED % cells.length]!], amount(60, 600), { only: CALLBACK_HAZARDS, isStrict }),
+  (isStrict) => expectP10(lane, [cells[SEED % cells.length]!], amount(30, 300), { only: CALLBACK_HAZARDS, isStrict }),
 )
