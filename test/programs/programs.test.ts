@@ -36,11 +36,11 @@ testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for eve
   expectP10(lane, sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
 )
 
-// One framework for each server, and six successive seeds cover all. A third of the calls use the other frameworks.
-for (const [index, server] of ['postgres', 'mariadb', 'mysql'].entries()) {
+// Twelve successive seeds cover the cells. Each cell also has calls with all other frameworks.
+for (const server of ['postgres', SEED % 12 < 6 ? 'mariadb' : 'mysql']) {
   const cells = SERVICE_CELLS.filter((cell) => cell.server === server)
   test(`P10 holds for services that join on ${server}`, { tags: slowOn(server) }, () =>
-    expectP10(lane, [cells[(SEED + 2 * index) % cells.length]!], amount(80, 2_000)),
+    expectP10(lane, [cells[SEED % cells.length]!], amount(80, 2_000)),
   )
 }
 

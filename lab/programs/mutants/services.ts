@@ -27,6 +27,9 @@ const hasCall =
 const abortsAfterWrite = (program: ServiceProgram): boolean =>
   throws(program) && hasCall(({ variant, body }) => variant !== undefined && writes(body))(program)
 
+const relaysToCommit = (program: ServiceProgram): boolean =>
+  !throws(program) && hasCall(({ variant, body }) => variant !== undefined && writes(body))(program)
+
 const MUTANTS: readonly ServiceMutant[] = [
   {
     name: 'a service that withholds the unused branch numbers of an earlier call',
@@ -183,9 +186,35 @@ const MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(OUTGOING, 'const wasOpen = this.#tx.isOpen', 'const wasOpen = true')],
   },
   {
+    name: 'a TXN_ENDED that hides a transient failure of a call',
+    cell: NODE,
+    hazard: 'unavailable',
+    shape: ({ body: [first, second] }) =>
+      first?.kind === 'call' &&
+      first.variant !== undefined &&
+      first.isUnchecked &&
+      !first.isOptional &&
+      second?.kind === 'write',
+    check: 'needless-abort',
+    edits: [edit('src/client/retryable.ts', 'mayRunAgain(error.cause)', 'false')],
+  },
+  {
+    name: 'an abort that is not reported to a service below a failed optional call',
+    cell: NODE,
+    hazard: 'overridden',
+    shape: (program) => {
+      const [outer, inner, ...others] = callsIn(program.body)
+      const isBelow = outer?.body.length === 1 && outer.body[0] === inner && !outer.isOptional && others.length === 0
+      return isBelow && inner?.isOptional === true && abortsAfterWrite(program)
+    },
+    check: 'left-in-transaction',
+    edits: [edit(OUTGOING, 'return this.#count > 0', 'return this.#open.size > 0 || this.#abortedBy !== undefined')],
+  },
+  {
     name: "a report in writeHead() that replaces the service's own",
     cell: NODE,
     hazard: 'relayed',
+    shape: relaysToCommit,
     check: 'needless-abort',
     edits: [edit(ADD_REPORT, 'rest.map((argument) => moveReport(argument, response))', 'rest')],
   },
@@ -193,6 +222,7 @@ const MUTANTS: readonly ServiceMutant[] = [
     name: "a report that Hono copies over the service's own",
     cell: HONO,
     hazard: 'relayed',
+    shape: relaysToCommit,
     check: 'needless-abort',
     edits: [edit(MIDDLEWARE, 'if (value !== null) context.res.headers.set(name, value)', '')],
   },
@@ -262,8 +292,8 @@ const MUTANTS: readonly ServiceMutant[] = [
     shape: hasCall(({ via }) => via === 'forward-unawaited'),
     check: 'lost-write',
     edits: [
-      edit(`${JOINING}/call-admission.ts`, 'spendTicket(request, header!)', 'void 0'),
-      edit(JOINED, 'this.abortWith(new UnsafeCallError(FORWARDED_TICKET))', 'void 0'),
+      edit(`${JOINING}/call-admission.ts`, 'spend(SPENT + header)', 'void 0'),
+      edit(JOINED, 'if (!this.isStrict) return\n', 'return\n'),
     ],
   },
   {

@@ -67,7 +67,7 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
     ),
   )
   const used = programs.flatMap(({ body }) => callsIn(body)).map(({ framework }) => framework)
-  const { route, server } = await serve(services, new Set(['run', ...used]))
+  const { route, server } = await serve(services, new Set(used))
 
   const close = async (): Promise<void> => {
     server.close().closeAllConnections()

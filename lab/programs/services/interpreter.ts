@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises'
 import type { Transaction } from '../../../src/exports/concordat.ts'
 import type { Side } from '../program.ts'
-import { causesOf, PlannedError, type Reply, replied, type Trace } from '../trace.ts'
+import { PlannedError, type Reply, replied, type Trace } from '../trace.ts'
 import { CLIENTS, StatusError } from './client.ts'
 import type { Deployment } from './deployment.ts'
 import type { Answer, Handler } from './frameworks.ts'
@@ -22,20 +22,6 @@ const MAY_FAIL: readonly Call['variant'][] = [
   'lazy',
   'unreadable',
 ]
-
-/**
- * Work below a failed optional call stays open until the coordinator knows the outcome, or else until the deadline. With a branch in a
- * service, the caller always reports the outcome.
- */
-const ANCHOR: Call = {
-  kind: 'call',
-  replica: 0,
-  framework: 'run',
-  via: 'call',
-  isOptional: false,
-  isUnchecked: false,
-  body: [{ kind: 'write', side: 'b' }],
-}
 
 let lastId = 0
 
@@ -59,12 +45,10 @@ export class ServiceInterpreter {
       const attempt = { mayAbort: false, mustAbort: undefined, lateEscapes: new Map() }
       const scope = new Scope(attempt, trace.attempts.push(attempt) === 1)
       this.scopes.push(scope)
-      if (callsIn(body).some(({ isOptional }) => isOptional)) await this.#call(ANCHOR, scope, tx)
-      await this.#steps(body, scope, tx).catch((error: unknown) => {
-        // Work after a failed call is refused with an error that is not retryable, even if the failure was transient.
-        if (scope.mayFail && causesOf(error)[0]?.code === 'TXN_ENDED') scope.permitFailure()
-        throw error
-      })
+      // The coordinator does not learn of a commit in one phase, so work below a failed optional call would stay open until its deadline.
+      if (callsIn(body).some(({ isOptional }) => isOptional))
+        await Promise.all([this.#write(scope, 'a'), this.#write(scope, 'b')])
+      await this.#steps(body, scope, tx)
     }
     trace.end = await this.#deployment.concordat.transaction({ attempts: 2 }, callback).then(
       () => ({ kind: 'returned' }),
