@@ -130,4 +130,14 @@ export const LAZY_MUTANTS: readonly ProgramMutant[] = [
     ...saga('lazy-follow-up', 'step'),
     edits: [edit(STEP_RUNNER, 'this.#eager(point, work(tx))', 'work(tx)')],
   },
+  {
+    name: 'a lazy call of a saga that counts as done',
+    ...saga('lazy-work', 'call'),
+    edits: [edit(STEP_RUNNER, 'this.#eager(`call ', '((_, result) => result)(`call ')],
+  },
+  {
+    name: 'a lazy compensation of a call that counts as done',
+    ...saga('lazy-follow-up', 'call'),
+    edits: [edit(STEP_RUNNER, 'this.#eager(`undo ', '((_, result) => result)(`undo ')],
+  },
 ]
