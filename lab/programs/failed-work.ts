@@ -1,15 +1,22 @@
 // The operations in which a part of a program fails, and may leave something behind that a later commit could take along.
-import { AsyncResource } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import type { Transaction } from '../../src/exports/concordat.ts'
 import { bookingSaga } from './callbacks/workers.ts'
 import type { Context, Interpreter } from './interpreter.ts'
 import type { Operation, Side } from './program.ts'
-import { bracket, type Client, type Row, type Work } from './stacks/client.ts'
+import { bracket, type Client, type Entity, type Row, type Untyped, type Work } from './stacks/client.ts'
 import { isRefusal, PlannedError, permitAbort, type Reply, replied } from './trace.ts'
 
 type Of<Kind> = Extract<Operation, { kind: Kind }>
 
 const PRISMA_TRANSACTION_CLOSED = 'P2028'
+
+/** The entity that each program keeps for its retry. */
+const loadedEntities = new WeakMap<Interpreter, Entity>()
+
+/** Runs a function in an async context that has never had a transaction. */
+export const inOtherRequest: <T>(work: () => Promise<T>) => Promise<T> = AsyncLocalStorage.snapshot()
 
 export function failWork(
   interpreter: Interpreter,
@@ -21,6 +28,7 @@ export function failWork(
     | 'doomed'
     | 'missing'
     | 'unmarked'
+    | 'unnoticed'
     | 'shadowed'
     | 'savepoint'
     | 'late-handle'
@@ -42,7 +50,9 @@ export function failWork(
     case 'missing':
       return missing(interpreter, operation.side, context)
     case 'unmarked':
-      return unmarked(interpreter, operation.side, context)
+      return unmarked(interpreter, operation, context)
+    case 'unnoticed':
+      return unnoticed(interpreter, operation.side, context)
     case 'savepoint':
       return savepoint(interpreter, operation, context)
     case 'late-handle':
@@ -127,16 +137,35 @@ async function detached(interpreter: Interpreter, { side, change }: Of<'detached
   throw new PlannedError()
 }
 
-async function unmarked(interpreter: Interpreter, side: Side, context: Context): Promise<never> {
+async function unmarked(interpreter: Interpreter, operation: Of<'unmarked'>, context: Context): Promise<never> {
+  const { side, value, isLate } = operation
   const { databases, concordat, outside } = interpreter.app
   const { orm } = databases[side]
   const cart = await outside(orm.newCart!)
-  cart.rows.push(undoneRow(interpreter, side, context))
+  const row = undoneRow(interpreter, side, context)
+  const change = (): unknown => (value === 'json' ? cart.rows.push(row) : cart.due.setTime(row.id))
+  if (!isLate) change()
   const checkOut = async (): Promise<void> => {
-    for (const row of cart.rows) await orm.insert(row, 'query')
+    if (cart.rows.length > 0 || cart.due.getTime() > 0) await orm.insert(row, 'query')
   }
-  void interpreter.track(untilEnd(interpreter).then(() => outside(() => concordat.transaction(checkOut))))
+  const afterwards = async (): Promise<void> => {
+    await untilEnd(interpreter)
+    if (isLate) change()
+    await nextTurn()
+    await outside(() => concordat.transaction(checkOut))
+  }
+  void interpreter.track(afterwards())
   throw new PlannedError()
+}
+
+async function unnoticed(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {
+  const { databases, outside } = interpreter.app
+  permitAbort(context)
+  if (context.attempt !== interpreter.trace.attempts[0]) return loadedEntities.get(interpreter)?.save()
+  const row = undoneRow(interpreter, side, context)
+  const object = await outside(() => databases[side].orm.newLoaded!(row.id))
+  loadedEntities.set(interpreter, object)
+  return object.set(row)
 }
 
 async function remembered(interpreter: Interpreter, operation: Of<'remembered'>, context: Context): Promise<void> {
@@ -223,17 +252,32 @@ async function doomed(interpreter: Interpreter, { side, late }: Of<'doomed'>, co
   const runSaga = late === 'saga' ? await interpreter.app.workers.sagaRunner() : undefined
   permitAbort(context)
   await doom(interpreter, side)
+  const other = late === 'released' ? await beginOther(interpreter, side) : undefined
   const handler = async (): Promise<void> => {
     while (currentTransaction() !== undefined) await nextTurn()
     await replied((reply) => {
       const row = interpreter.newRow(side, reply, context)
+      if (other !== undefined) return other.client.insert(row, 'query')
       if (runSaga !== undefined) return runSaga(bookingSaga(pool, row))
       return late === 'original'
         ? original.insert(row, 'query')
         : concordat.transaction(async () => pool.insert(row, 'query'))
     })
   }
-  void interpreter.track(handler())
+  void interpreter.track(handler().finally(other?.commit))
+}
+
+/** Begins another request's transaction. @returns its raw client of `pg`, as an earlier user of the pool may have kept it */
+function beginOther(interpreter: Interpreter, side: Side): Promise<{ readonly client: Client; commit(): void }> {
+  const { resource, original, ofConnection } = interpreter.app.databases[side]
+  return new Promise((resolve, reject) => {
+    const work = async (tx: Transaction): Promise<void> => {
+      const { rows }: Untyped = await ofConnection(await tx.enlist(resource)).sql('select pg_backend_pid() as pid')
+      const raw = original.handle._clients.find(({ processID }: Untyped) => processID === rows[0].pid)
+      await new Promise<void>((commit) => resolve({ client: ofConnection(raw), commit }))
+    }
+    interpreter.track(inOtherRequest(() => interpreter.app.concordat.transaction({ attempts: 1 }, work))).catch(reject)
+  })
 }
 
 /** Violates a constraint that PostgreSQL checks only when the transaction ends. */

@@ -88,6 +88,9 @@ async function afterAbandoning(
   { side, by, sessions, nextUser }: Extract<Frame, { kind: 'abandoned' }>,
   transact: () => Promise<void>,
 ): Promise<void> {
+  const sagaId = crypto.randomUUID()
+  // The first saga creates the tables.
+  if (nextUser === 'saga') await app.workers.beginSaga(crypto.randomUUID())
   for (const client of sessions === 'all' ? await borrowAll(app, side) : [await app.databases[side].borrow()]) {
     const neverCommitted: Handle = { client, scopes: [{ state: 'failed' }] }
     await client.sql(by)
@@ -96,6 +99,7 @@ async function afterAbandoning(
     })
     client.release()
   }
+  if (nextUser === 'saga') await app.workers.launchSaga(sagaId)
   if (nextUser === 'list') await app.outboxes[side]!.list().catch(() => {})
   if (nextUser === 'send')
     await app.outside(() => interpreter.run([{ kind: 'send', side, isLoose: false }], {})).catch(() => {})
@@ -105,4 +109,8 @@ async function afterAbandoning(
     await client.sql(by === 'begin' ? 'rollback' : 'rollback; set autocommit = 1')
     client.release()
   }
+  if (nextUser !== 'saga') return
+  // The oracle reads no sagas, so this row stands for the one that was reported as begun.
+  const row = interpreter.newRow(side, { state: 'done' }, {})
+  if (!(await app.workers.beginSaga(sagaId))) await app.databases[side].pool.insert(row, 'query')
 }

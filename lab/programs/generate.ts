@@ -166,7 +166,7 @@ function isPossible(
     case 'loose-send':
       return isStrict && !hasProxy
     case 'entity':
-      return isStrict && ['sequelize', 'mikro-orm', 'mongoose'].includes(orm)
+      return isStrict && (server === 'mongodb' || orm === 'sequelize' || orm === 'mikro-orm')
     case 'unflushed':
       return isStrict && orm === 'mikro-orm'
     case 'remembered':
@@ -263,7 +263,8 @@ class ProgramGenerator {
     if (hazard === 'abandoned') {
       const by = this.#setup.stacks[side].server === 'postgres' ? 'begin' : random.pick(['begin', 'set autocommit = 0'])
       const sessions = random.chance(0.25) ? 'all' : 'one'
-      return { kind: hazard, side, by, sessions, nextUser: random.pick(['transaction', 'list', 'send']) }
+      const saga = side === 'a' ? (['saga'] as const) : []
+      return { kind: hazard, side, by, sessions, nextUser: random.pick(['transaction', 'list', 'send', ...saga]) }
     }
     return { kind: hazard === 'loose-send' || (hazard === undefined && random.chance(0.1)) ? 'request' : 'transaction' }
   }
@@ -370,16 +371,20 @@ class ProgramGenerator {
         return this.#surround(side, this.#write({ side, via: 'original' }))
       case 'cursor-callback':
       case 'unended':
-      case 'inner':
       case 'close-callback':
       case 'self-wait':
-      case 'unmarked':
       case 'unflushed':
       case 'missing':
       case 'shadowed':
         return [{ kind: hazard, side }]
+      case 'inner':
+        return [{ kind: hazard, side, isConcurrent: random.chance(0.5) }]
+      case 'unmarked':
+        return [{ kind: hazard, side, value: random.pick(['json', 'date']), isLate: random.chance(0.5) }]
       case 'doomed': {
         const isOriginal = isPossible('original', this.#setup, side) && random.chance(0.5)
+        if (isOriginal && this.#setup.stacks[side].driver === 'pg' && random.chance(0.4))
+          return [{ kind: hazard, side, late: 'released' }]
         return [{ kind: hazard, side, late: isOriginal ? 'original' : 'transaction' }]
       }
       case 'saga': {
@@ -451,6 +456,7 @@ class ProgramGenerator {
       }
       case 'detached':
         if (random.chance(0.2)) return [{ kind: 'update', side, isSaved: true, isKept: true }, { kind: 'retry' }]
+        if (random.chance(0.15)) return [{ kind: 'unnoticed', side }, { kind: 'retry' }]
         return [{ kind: hazard, side, change: random.pick(DETACHED_CHANGES) }]
       case 'overlap': {
         const form = random.pick(OVERLAP_FORMS)

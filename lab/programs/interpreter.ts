@@ -143,6 +143,7 @@ export class Interpreter {
       case 'doomed':
       case 'missing':
       case 'unmarked':
+      case 'unnoticed':
       case 'shadowed':
       case 'savepoint':
       case 'late-handle':

@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { bookingSaga } from './callbacks/workers.ts'
+import { inOtherRequest } from './failed-work.ts'
 import type { Context, Interpreter } from './interpreter.ts'
 import type { Body, Operation, Side } from './program.ts'
 import type { Client } from './stacks/client.ts'
@@ -54,7 +55,7 @@ export function makeMistake(interpreter: Interpreter, operation: Mistake, contex
     case 'unended':
       return unended(interpreter, operation.side, context)
     case 'inner':
-      return inner(interpreter, operation.side, context)
+      return inner(interpreter, operation, context)
     case 'straggler':
       return straggler(interpreter, operation, context)
     case 'premade':
@@ -189,11 +190,12 @@ function unended(interpreter: Interpreter, side: Side, context: Context): Promis
 }
 
 /** The row must exist if and only if the inner transaction reports a commit. */
-function inner(interpreter: Interpreter, side: Side, context: Context): Promise<unknown> {
+function inner(interpreter: Interpreter, { side, isConcurrent }: Of<'inner'>, context: Context): Promise<unknown> {
   const { concordat, outside } = interpreter.app
+  const apart: typeof inOtherRequest = isConcurrent ? inOtherRequest : outside
   return interpreter.through({ side, via: 'enlisted' }, context, (client) =>
     replied((reply) =>
-      outside(() => concordat.transaction(async () => client.insert(interpreter.newRow(side, reply, {}), 'query'))),
+      apart(() => concordat.transaction(async () => client.insert(interpreter.newRow(side, reply, {}), 'query'))),
     ).catch((error) => isRefusal(error) || Promise.reject(error)),
   )
 }

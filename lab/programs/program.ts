@@ -150,8 +150,8 @@ export type Operation =
   | { readonly kind: 'cursor-callback'; readonly side: Side }
   /** Writes after BEGIN on a borrowed connection, and releases it without COMMIT. */
   | { readonly kind: 'unended'; readonly side: Side }
-  /** Writes on the enlisted client, in another transaction that runs in `outside()`. */
-  | { readonly kind: 'inner'; readonly side: Side }
+  /** Writes on the enlisted client, in another transaction. That runs in `outside()`, or in another request if it `isConcurrent`. */
+  | { readonly kind: 'inner'; readonly side: Side; readonly isConcurrent: boolean }
   /** Fails the attempt, and writes afterwards. If it `isJoined`, it joins the current transaction or else begins one. */
   | (Route & { readonly kind: 'straggler'; readonly style: Style; readonly isJoined: boolean })
   /** Awaits a lazy write that was made before `transaction()`. */
@@ -174,12 +174,17 @@ export type Operation =
   | { readonly kind: 'entity'; readonly side: Side; readonly isLate: boolean; readonly form: EntityForm }
   /** Fails the attempt, and then changes and saves an entity of MikroORM that it has loaded. */
   | { readonly kind: 'detached'; readonly side: Side; readonly change: DetachedChange }
-  /** Makes the commit fail, and writes during it: in another transaction, on the original pool, or in a saga. */
-  | { readonly kind: 'doomed'; readonly side: Side; readonly late: 'transaction' | 'original' | 'saga' }
+  /**
+   * Makes the commit fail, and writes during it: in another transaction, on the original pool, in a saga, or on a `released` client that
+   * another transaction has by now.
+   */
+  | { readonly kind: 'doomed'; readonly side: Side; readonly late: 'transaction' | 'original' | 'saga' | 'released' }
   /** In a transaction of Prisma, writes beside the deletion of a missing record, and catches the error of that. */
   | { readonly kind: 'missing'; readonly side: Side }
-  /** Changes a JSON value of an ORM's object in place, and fails the attempt. A later transaction writes what that value contains. */
-  | { readonly kind: 'unmarked'; readonly side: Side }
+  /** Fails the attempt, which changes a value of an ORM's object in place before or after that. A later transaction writes its content. */
+  | { readonly kind: 'unmarked'; readonly side: Side; readonly value: 'json' | 'date'; readonly isLate: boolean }
+  /** Changes a loaded entity of MikroORM in the first attempt, without a call of its `EntityManager`. A retry flushes that. */
+  | { readonly kind: 'unnoticed'; readonly side: Side }
   | {
       readonly kind: 'overlap'
       readonly side: Side
@@ -282,7 +287,8 @@ export type Frame =
       readonly side: Side
       readonly by: string
       readonly sessions: 'one' | 'all'
-      readonly nextUser: 'transaction' | 'list' | 'send'
+      /** Only `a` stores sagas. */
+      readonly nextUser: 'transaction' | 'list' | 'send' | 'saga'
     }
 
 /**

@@ -105,6 +105,7 @@ function runsAlone({ hazards, body }: Program, { poolSize }: Setup): boolean {
   if (hazards.some((hazard) => SOLE_HAZARDS.includes(hazard))) return true
   if (hazards.some((hazard) => ['fan-out', 'slow', 'saga'].includes(hazard))) return true
   if (flatten(body).some((each) => each.kind === 'call' && INDEPENDENT.includes(each.propagation))) return true
+  if (body.some((each) => each.kind === 'doomed' && each.late === 'released')) return true
   if (poolSize >= POOL_WITH_SPARE) return false
   return (
     hazards.some((hazard) => ['original', 'helper', 'cursor-callback'].includes(hazard)) ||

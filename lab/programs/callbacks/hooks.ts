@@ -1,13 +1,15 @@
 // A commit hook must run if and only if the work around its registration commits.
 import { AsyncResource } from 'node:async_hooks'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { catchFailure } from '../failed-work.ts'
+import { catchFailure, untilEnd } from '../failed-work.ts'
 import type { Context, Interpreter } from '../interpreter.ts'
-import { permitAbort } from '../trace.ts'
+import type { Side } from '../program.ts'
+import { causesOf, PlannedError, permitAbort } from '../trace.ts'
 import type { Hook } from './operations.ts'
 import { planWrites } from './workflows.ts'
 
 export async function hook(interpreter: Interpreter, { side, form }: Hook, context: Context): Promise<unknown> {
+  if (form === 'late') return lateRollbackHook(interpreter, side, context)
   const { pool } = interpreter.app.databases[side]
   const write = planWrites(interpreter, [side], { state: form === 'placeholder' ? 'failed' : 'done' }, context)
   const register = (): void => context.tx!.afterCommit(write)
@@ -39,4 +41,16 @@ export async function hook(interpreter: Interpreter, { side, form }: Hook, conte
         await client.sql('release savepoint named')
       })
   }
+}
+
+function lateRollbackHook(interpreter: Interpreter, side: Side, { tx }: Context): never {
+  const register = (): void => {
+    const { end } = interpreter.trace
+    // No hook runs after an escape.
+    if (end.kind === 'threw' && causesOf(end.error).some(({ code }) => code === 'BRANCH_ESCAPED')) return
+    const write = planWrites(interpreter, [side], { state: 'done' }, {})
+    tx!.afterRollback(() => interpreter.track(write().then(() => {})))
+  }
+  void interpreter.track(untilEnd(interpreter).then(register))
+  throw new PlannedError()
 }

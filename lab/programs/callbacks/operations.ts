@@ -64,11 +64,12 @@ export interface Step {
   readonly form: LazyForm
 }
 
-export const HOOK_FORMS = ['beside', 'queued', 'placeholder'] as const
+export const HOOK_FORMS = ['beside', 'queued', 'placeholder', 'late'] as const
 
 /**
  * Registers a commit hook that writes, while a savepoint is open that then rolls back. The code runs `beside` the savepoint, has awaited
  * a statement behind which the savepoint was `queued`, or is inside of one whose rollback names it with a `placeholder`.
+ * `late` code instead registers a rollback hook, after its attempt has failed.
  */
 export interface Hook {
   readonly kind: 'hook'

@@ -27,6 +27,7 @@ export class Workers {
   readonly #deliveries = new Map<string, () => unknown>()
   #runner: Sagas | undefined
   #definition: Promise<SagaDefinition<null, unknown>> | undefined
+  #started: Promise<unknown> | undefined
   #outbox: Promise<Outbox> | undefined
 
   constructor(parts: Parts) {
@@ -35,13 +36,27 @@ export class Workers {
 
   /** @returns a function that runs a script as a new saga, and waits for its end */
   async sagaRunner(): Promise<(script: Script) => Promise<unknown>> {
-    this.#definition ??= this.#parts.outside(() => this.#startRunner())
-    const definition = await this.#definition
+    const definition = await this.#defined()
+    this.#started ??= this.#parts.outside(() => this.#runner!.start())
+    await this.#started
     return (script) => {
       const id = crypto.randomUUID()
       this.#scripts.set(id, script)
       return definition.run(id, null, { waitMs: Number.POSITIVE_INFINITY })
     }
+  }
+
+  /** Begins a saga that does nothing, with a statement outside of any transaction. */
+  async launchSaga(id: string): Promise<void> {
+    const definition = await this.#defined()
+    const running = this.#parts.outside(() => definition.run(id, null, { waitMs: 0 }))
+    await running.catch((error) => error.code === 'SAGA_PENDING' || Promise.reject(error))
+  }
+
+  /** The same in a transaction. @returns false if it is stored already */
+  async beginSaga(id: string): Promise<boolean> {
+    const definition = await this.#defined()
+    return this.#parts.outside(() => definition.begin(id, null))
   }
 
   /** Sends a message for which `publish` calls `deliver`, and waits until it counts as published. Calls must not overlap. */
@@ -59,14 +74,17 @@ export class Workers {
     await (await this.#outbox)?.close()
   }
 
-  async #startRunner(): Promise<SagaDefinition<null, unknown>> {
+  #defined(): Promise<SagaDefinition<null, unknown>> {
+    this.#definition ??= this.#parts.outside(() => this.#define())
+    return this.#definition
+  }
+
+  async #define(): Promise<SagaDefinition<null, unknown>> {
     const { concordat, database, logger, load } = this.#parts
     const { sagas, Refused } = await load('saga')
     this.#runner = sagas(concordat, { journal: database, create: true, logger }) as Sagas
     const run = (saga: Saga): unknown => this.#scripts.get(saga.id)?.(saga, new Refused('the program changed its mind'))
-    const definition = this.#runner.define<null, unknown>('script', run)
-    await this.#runner.start()
-    return definition
+    return this.#runner.define<null, unknown>('script', run)
   }
 
   async #startPublisher(): Promise<Outbox> {

@@ -84,6 +84,17 @@ export const CONNECTION_MUTANTS: readonly ProgramMutant[] = [
     check: 'surviving-write',
     edits: [edit('src/databases/mysql/driver.ts', 'await this.run(PLAIN_ROLLBACK)', '')],
   },
+  ...Object.entries({ pg: PG, mysql2: MARIADB }).map(
+    ([driver, cell]): ProgramMutant => ({
+      name: `a saga that is begun in an abandoned transaction with ${driver}`,
+      cell,
+      hazard: 'abandoned',
+      shape: ({ frame }) => frame.kind === 'abandoned' && frame.nextUser === 'saga' && frame.sessions === 'all',
+      roundPrograms: 2,
+      check: 'lost-write',
+      edits: [edit('src/workflows/sql-tables/table-sessions.ts', 'autocommit === undefined', 'true')],
+    }),
+  ),
   {
     name: "the application's reserve() that postgres.js 3 loses when a branch's connection closes",
     cell: POSTGRES_JS,

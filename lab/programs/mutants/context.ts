@@ -34,6 +34,13 @@ export const CONTEXT_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(`${SQL}/ambient/statement-gate.ts`, 'refuseForeign(queue, false)', 'undefined')],
   },
   {
+    name: "a transaction that writes on a concurrent one's connection",
+    cell: PG,
+    hazard: 'inner',
+    check: 'lost-write',
+    edits: [edit(`${SQL}/ambient/statement-gate.ts`, 'isAfterBegin && surroundingTxid()', 'surroundingTxid()')],
+  },
+  {
     name: 'a write in a transaction that is open around transaction()',
     cell: PG,
     hazard: 'around',
@@ -185,6 +192,17 @@ export const CONTEXT_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'doomed',
     check: 'surviving-write',
     edits: [ALLOW_DURING_COMMIT],
+  },
+  {
+    name: 'a write on a released client during a commit that fails',
+    cell: PG,
+    hazard: 'doomed',
+    shape: has((each) => each.kind === 'doomed' && each.late === 'released'),
+    roundPrograms: 8,
+    check: 'surviving-write',
+    edits: [
+      edit(`${SQL}/ambient/connection-watch.ts`, 'return refuseLateWork(', 'if (tx?.hasFailed) return refuseLateWork('),
+    ],
   },
   {
     name: 'a saga that runs during a commit that fails',

@@ -31,6 +31,13 @@ const detached = (change: DetachedChange): Search => ({
   shape: has((each) => each.kind === 'detached' && each.change === change),
   check: 'lost-write',
 })
+const unmarked = (value: 'json' | 'date', isLate: boolean): Search => ({
+  cell: 'pg/sequelize/deciding/on',
+  hazard: 'unmarked',
+  shape: has((each) => each.kind === 'unmarked' && each.value === value && each.isLate === isLate),
+  roundPrograms: 8,
+  check: 'surviving-write',
+})
 
 export const ENTITY_MUTANTS: readonly ProgramMutant[] = [
   {
@@ -166,6 +173,25 @@ export const ENTITY_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'unmarked',
     check: 'surviving-write',
     edits: [edit(`${SQL}/orm-objects/restorer.ts`, 'this.#checkSuspect(value)', '')],
+  },
+  {
+    name: 'an unmarked change of a JSON value after its attempt has failed',
+    ...unmarked('json', true),
+    edits: [edit(`${SQL}/orm-objects/restorer.ts`, 'this.#watchLateRead(value)', 'void 0')],
+  },
+  {
+    name: 'an unmarked change of a Date that a failed attempt leaves',
+    ...unmarked('date', false),
+    edits: [edit(`${SQL}/orm-objects/snapshot.ts`, ' || value instanceof Date', '')],
+  },
+  {
+    name: 'a retry that flushes the change of an attempt that never called MikroORM',
+    cell: MIKRO_ORM,
+    hazard: 'detached',
+    shape: has((each) => each.kind === 'unnoticed'),
+    roundPrograms: 8,
+    check: 'surviving-write',
+    edits: [edit(UNIT_OF_WORK, 'entities.some(isSuspect)', 'false')],
   },
   {
     name: "a query builder's values that a listener of TypeORM changed in a failed attempt",

@@ -1,6 +1,6 @@
 // Faults with the sessions and documents of Mongoose.
 import { edit } from '../../sim/mutants/mutant.ts'
-import { MONGOOSE, type ProgramMutant } from './mutant.ts'
+import { MONGODB, MONGOOSE, type ProgramMutant } from './mutant.ts'
 
 const INTEGRATION = 'src/integrations/mongoose/mongoose.ts'
 const INTERNALS = 'src/databases/mongodb/mongoose-internals.ts'
@@ -28,6 +28,14 @@ export const MONGOOSE_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'entity',
     check: 'surviving-write',
     edits: [edit(INTERNALS, '  interceptChanges(library)\n', '')],
+  },
+  {
+    name: 'a document of Mongoose that is not restored if only its client is a participant',
+    cell: MONGODB,
+    hazard: 'entity',
+    roundPrograms: 8,
+    check: 'surviving-write',
+    edits: [edit('src/databases/mongodb/mongodb.ts', '  trackLoadedMongoose(client)\n', '')],
   },
 ]
 

@@ -147,6 +147,25 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(`${SQL}/ambient/savepoints.ts`, "if (kind === 'rollbackTo') for", 'if (false) for')],
   },
   {
+    name: 'a commit hook of Sequelize that runs when its savepoint is released',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'beside',
+    check: 'crash',
+    edits: [edit(`${SQL}/sequelize/internals.ts`, "typeof hook !== 'function'", 'true')],
+  },
+  {
+    name: 'a rollback hook that is refused after its attempt has failed',
+    ...hook('late'),
+    check: 'lost-write',
+    edits: [edit('src/client/active-transaction.ts', 'this.#failedHooks ?? this.hooks', 'this.hooks')],
+  },
+  {
+    name: 'a rollback hook that is dropped after its attempt has failed',
+    ...hook('late'),
+    check: 'lost-write',
+    edits: [edit('src/client/hooks.ts', 'this.#ended !== undefined', 'false')],
+  },
+  {
     name: 'a transaction that the rest of a rolled-back method begins',
     cell: PG,
     hazard: 'method',

@@ -39,8 +39,8 @@ export interface Client {
   parse?: ((parser: () => void) => PromiseLike<unknown>) | undefined
   /** Inserts a row with LOAD DATA, from a stream that first awaits `onRead`. */
   load?: ((row: Row, onRead: () => Promise<void>) => Promise<unknown>) | undefined
-  /** Creates an object of the ORM whose attribute `rows` is a JSON value. */
-  newCart?: (() => { readonly rows: Row[] }) | undefined
+  /** Creates an object of the ORM with an empty JSON value and a date at the epoch. */
+  newCart?: (() => { readonly rows: Row[]; readonly due: Date }) | undefined
   /** Queues an insert until the next flush. */
   persist?: ((row: Row) => unknown) | undefined
   /** Prepares the update of a blank row, and resolves to a function that sends it. `key` is the same in each attempt. */
@@ -57,6 +57,8 @@ export interface Client {
   newEntity?: (() => Entity) | undefined
   /** The same for a stored object that `set` loads. */
   newStored?: ((form: EntityForm) => Entity) | undefined
+  /** The same for an object that is loaded already, and whose `set` does not call the ORM. */
+  newLoaded?: ((id: number) => Entity) | undefined
   /** Loads a blank row. @returns a function that gives it its value, and flushes */
   keep?: ((row: Row, change: DetachedChange) => Promise<() => Promise<unknown>>) | undefined
   /** Creates an `EntityManager` that remembers rows in this way. */

@@ -131,6 +131,15 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
       },
     }
   }
+  function newLoaded(id: number): Entity {
+    const em = fork()
+    const booking = em.merge(Booking, { id, who: BLANK })
+    const save = async (): Promise<void> => {
+      await fork().insert(Booking, { id, who: BLANK })
+      await em.flush()
+    }
+    return { set: (row) => Object.assign(booking, row), save }
+  }
   async function keep({ id, who }: Row, change: DetachedChange): Promise<() => Promise<void>> {
     const em = fork()
     await (change === 'inserted' ? flush(em, { id, who: BLANK }) : em.insert(Booking, { id, who: BLANK }))
@@ -168,6 +177,7 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     handle: em,
     newEntity,
     newStored,
+    newLoaded,
     keep,
     newManager,
     edit: (row, operation) => (operation.isKept ? editKept(row, operation) : edit(fork(em), row, operation.isSaved)),

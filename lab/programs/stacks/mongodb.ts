@@ -1,12 +1,13 @@
 // MongoDB has no SQL, savepoints or outbox, so its programs only write and read documents. See `withoutSql`.
 import { MongoClient } from 'mongodb'
+import mongoose from 'mongoose'
 import { PlannedError } from '../trace.ts'
-import type { Client, Untyped, Work } from './client.ts'
+import type { Client, Entity, Untyped, Work } from './client.ts'
 import type { Database } from './database.ts'
 
 /** @param wrap calls `mongodb()` */
-export function openMongodb(url: string, wrap: (client: MongoClient) => Untyped): Database {
-  const client = new MongoClient(url, { monitorCommands: true })
+export async function openMongodb(url: string, wrap: (client: MongoClient) => Untyped): Promise<Database> {
+  const client = await new MongoClient(url, { monitorCommands: true }).connect()
   const bookings: Untyped = client.db().collection('bookings')
   const resource = wrap(client)
   const clientOf = (options: () => unknown): Client => ({
@@ -25,7 +26,14 @@ export function openMongodb(url: string, wrap: (client: MongoClient) => Untyped)
       // If its first command was refused, the server does not know the transaction.
       await session.commitTransaction().catch(() => Promise.reject(new PlannedError()))
     })
-  const pool: Client = { ...clientOf(() => resource.sessionOptions()), transaction }
+  let Booking: Untyped
+  /** A document of Mongoose, in an application that gives Concordat only the client. */
+  const newEntity = (): Entity => {
+    Booking ??= modelOver(client)
+    const booking = new Booking()
+    return { set: ({ id, who }) => booking.set({ _id: id, who }), save: async () => booking.who && booking.save() }
+  }
+  const pool: Client = { ...clientOf(() => resource.sessionOptions()), transaction, newEntity }
   return {
     resource,
     orm: pool,
@@ -35,4 +43,10 @@ export function openMongodb(url: string, wrap: (client: MongoClient) => Untyped)
     borrow: async () => ({ ...pool, release() {} }),
     close: () => client.close(),
   }
+}
+
+/** @param client must be connected */
+function modelOver(client: Untyped): unknown {
+  const schema = new mongoose.Schema({ _id: Number, who: String }, { autoCreate: false, autoIndex: false })
+  return mongoose.createConnection().setClient(client).model('Booking', schema, 'bookings')
 }

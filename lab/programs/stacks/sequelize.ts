@@ -13,7 +13,7 @@ export async function sequelize(instance: Untyped): Promise<Client> {
   Guest.hasMany(Booking, { foreignKey: 'who', constraints: false })
   Guest.beforeUpdate((_: unknown, { row, transaction }: Untyped) => Booking.create(row, { transaction }))
   // Carts have no table either.
-  const Cart = instance.define('Cart', { rows: { type: 'JSON' } })
+  const Cart = instance.define('Cart', { rows: { type: 'JSON' }, due: { type: 'DATE' } })
   const guestOf = ({ who }: Row): Untyped => Guest.build({ who }, { isNewRecord: false, raw: true })
 
   /** Instances whose save was rolled back. A later attempt or program saves them again, under its own id. */
@@ -59,7 +59,7 @@ export async function sequelize(instance: Untyped): Promise<Client> {
     handle: transaction,
     newEntity,
     findOrCreate: (row) => Booking.findCreateFind({ where: { id: row.id }, defaults: row, transaction }),
-    newCart: () => Cart.build({ rows: [] }),
+    newCart: () => Cart.build({ rows: [], due: new Date(0) }),
     insert: (row, style) => idioms[style]?.(row, { transaction }) ?? Booking.create(row, { transaction }),
     sql: (text) => instance.query(text, { transaction }),
     // Outside of Concordat's transactions, Sequelize 6 names its third level like the second. The program then sets a savepoint itself.
