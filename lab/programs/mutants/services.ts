@@ -297,6 +297,18 @@ const MUTANTS: readonly ServiceMutant[] = [
     ],
   },
   {
+    name: "a ticket that is forwarded from gRPC's metadata, under strict",
+    cell: RUN,
+    hazard: 'forwarded',
+    shape: hasCall(({ via }) => via === 'forward-unawaited'),
+    check: 'lost-write',
+    edits: [
+      edit(`${JOINING}/spend-ticket.ts`, 'Reflect.set(carried, 0, spent)', 'return'),
+      // Concordat does not see a request of gRPC.
+      edit(JOINED, 'if (!this.isStrict) return\n', 'return\n'),
+    ],
+  },
+  {
     name: 'an iterator from joins.run whose writes commit by themselves',
     cell: RUN,
     hazard: 'lazy',

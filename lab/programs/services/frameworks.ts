@@ -75,8 +75,10 @@ export const LISTENERS: Readonly<Record<Framework, (joins: Joining, at: HandlerA
   run: async (joins, at) => async (request, response) => {
     const handler = at(request.url)
     let status = 500
-    const { ok, value, report } = await joins.run(request.headers[METADATA.ticket] as string, async () => {
-      const answer = await handler.run(undefined)
+    // An array, as in gRPC's metadata.
+    const ticket = [request.headers[METADATA.ticket]]
+    const { ok, value, report } = await joins.run(ticket, async () => {
+      const answer = await handler.run(ticket[0])
       if (answer.status === 200) return handler.variant === 'lazy' ? { next: handler.write } : undefined
       status = answer.status
       throw new Error(`status ${status}`)

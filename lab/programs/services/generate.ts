@@ -13,7 +13,6 @@ import {
   type Step,
   VARIANTS,
   type Variant,
-  WITH_MIDDLEWARE,
 } from './program.ts'
 
 export interface ServiceFocus {
@@ -50,7 +49,6 @@ export function generateServiceRound(
 
 function isPossible(hazard: ServiceHazard, { cell, isStrict }: ServiceSetup): boolean {
   if (hazard === 'trigger') return cell.server !== 'postgres'
-  if (hazard === 'forwarded') return WITH_MIDDLEWARE.includes(cell.framework)
   if (hazard === 'early-hook' && !isStrict) return false
   return !isVariant(hazard) || (VARIANTS[hazard] as readonly Framework[]).includes(cell.framework)
 }
@@ -99,7 +97,8 @@ class ServiceGenerator {
       // Without `strict`, P10 does not cover a request that is not awaited.
       const via = random.pick(['forward', 'forward-raw', this.#isStrict ? 'forward-unawaited' : 'forward'] as const)
       const forward: Call = { ...this.#call([this.#write()], random.pick(['node', 'fetch'])), via, isOptional: true }
-      return { ...call(this.#insert(this.#work(), forward)), variant: random.pick(['relayed', undefined]) }
+      const variant = this.#cell.framework === 'run' ? undefined : random.pick(['relayed', undefined] as const)
+      return { ...call(this.#insert(this.#work(), forward)), variant }
     }
     const body = this.#body(level + 1)
     if (hazard === undefined || hazard === 'repeated') return call(body)

@@ -3,7 +3,7 @@ import type { Side } from '../program.ts'
 
 const WITH_REQUEST: readonly Framework[] = ['node', 'express', 'fastify']
 const WITH_RESPONSE: readonly Framework[] = ['hono', 'fetch']
-export const WITH_MIDDLEWARE = [...WITH_REQUEST, ...WITH_RESPONSE]
+const WITH_MIDDLEWARE = [...WITH_REQUEST, ...WITH_RESPONSE]
 const ALL: readonly Framework[] = [...WITH_MIDDLEWARE, 'run']
 
 /** How a call may differ from one that runs its body and succeeds, and the frameworks in which that is possible. */
