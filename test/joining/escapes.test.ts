@@ -290,6 +290,16 @@ eachProduct((product) => {
       )
     })
 
+    test('in its vote, if the response has lost that part of the report', async () => {
+      joins = await service({ timeoutMaxMs: 2_000 })
+      await expectEscape(
+        transaction(async (tx) => {
+          await tx.call(async ({ ticket, report }) => report((await joins.run(ticket, escaping)).report?.split(' ')[0]))
+          await until('the call is rolled back', () => joins.openCount === 0)
+        }),
+      )
+    })
+
     test('so outcome() does not answer aborted, also after a lost commit request', async () => {
       const lost = vi.spyOn(RemoteCoordinators.prototype, 'commit').mockRejectedValue(new Error('no answer'))
       onTestFinished(() => lost.mockRestore())

@@ -12,10 +12,10 @@ import {
 import {
   type CoordinatorClient,
   type Decision,
-  databaseOf,
   type Outcome,
   type Refusal,
   type Reply,
+  resourceOfJoined,
   withEscapeMark,
 } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
@@ -342,10 +342,15 @@ export class Committer {
    */
   async #explain(tx: ActiveTransaction, outcome: Outcome & { kind: 'aborted' }): Promise<Error> {
     const { txid, branches } = tx
-    const escaped = branches.find(({ record }) => withEscapeMark(record.participant) === outcome.participant)?.record
+    // An outcome does not say which process of a joined service has voted.
+    const nameOf = (participant = ''): string => resourceOfJoined(participant) ?? participant
+    const escaped = branches.find(
+      ({ record }) =>
+        record.kind === 'service' && withEscapeMark(nameOf(record.participant)) === nameOf(outcome.participant),
+    )
     if (escaped !== undefined) {
-      const { branch, participant } = escaped
-      tx.noteVotedEscape(makeGid(await tx.cluster(), txid, branch), databaseOf(escaped) ?? participant)
+      const { branch, participant } = escaped.record
+      tx.noteVotedEscape(makeGid(await tx.cluster(), txid, branch), nameOf(participant))
       return decidedAbort(txid, { ...outcome, participant }, undefined)
     }
     const aborter = branches.find(({ record }) => record.participant === outcome.participant)
