@@ -117,7 +117,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
 
 function isPossible(
   hazard: Hazard,
-  { stacks, isStrict, hasProxy, hasStore, hasEagerTable }: Setup,
+  { cell, stacks, isStrict, hasProxy, hasStore, hasEagerTable }: Setup,
   side: Side,
 ): boolean {
   const { server, driver, orm } = stacks[side]
@@ -166,7 +166,9 @@ function isPossible(
     case 'loose-send':
       return isStrict && !hasProxy
     case 'entity':
-      return isStrict && (server === 'mongodb' || orm === 'sequelize' || orm === 'mikro-orm')
+      // With only the client, and without internals, Concordat cannot see an assignment to a document of Mongoose.
+      if (server === 'mongodb') return isStrict && (orm === 'mongoose' || cell.internals === 'on')
+      return isStrict && (orm === 'sequelize' || orm === 'mikro-orm')
     case 'unflushed':
       return isStrict && orm === 'mikro-orm'
     case 'remembered':
