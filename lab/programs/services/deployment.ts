@@ -13,7 +13,8 @@ import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { type Database, openDatabase } from '../stacks/database.ts'
 import { type Handler, LISTENERS } from './frameworks.ts'
-import { callsIn, LEVELS, type ServiceRound } from './program.ts'
+import { type OwnService, serviceNameOf, startOwnService } from './participants.ts'
+import { callsIn, enlistsIn, LEVELS, type ServiceRound } from './program.ts'
 
 /** A coordinator, a caller, and two replicas of a service for each level. They share a process and its pools, but no async context. */
 export interface Deployment {
@@ -22,6 +23,8 @@ export interface Deployment {
   readonly currentTransaction: typeof Core.currentTransaction
   readonly databases: Readonly<Record<Side, Database>>
   readonly services: readonly Joining[]
+  /** Only those that the round uses. */
+  readonly ownServices: ReadonlyMap<Side, OwnService>
   /** @returns the URL at which a service runs `handler` */
   route(level: number, replica: number, framework: Framework, handler: Handler): string
   close(): Promise<void>
@@ -44,12 +47,14 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
 
   const directory = mkdtempSync(resolve('log-'))
   const [cluster, address] = [`s${directory.slice(-6)}`, `127.0.0.1:${(await freePorts(1))[0]}`]
+  const ownSides = [...new Set(programs.flatMap(({ body }) => enlistsIn(body)).map(({ side }) => side))]
   const config = {
     cluster,
     node: 1,
     data: join(directory, 'data'),
     members: [{ id: 1, address }],
     resources: SIDES.map((name) => ({ name, kind: kindOf(name), url: urls[name] })),
+    participants: ownSides.map(serviceNameOf),
     raft: { segmentBytes: 4 * 2 ** 20 },
   }
   writeFileSync(join(directory, 'concordat.yaml'), JSON.stringify(config))
@@ -66,17 +71,23 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
       joining({ ...options, cluster, resources, timeoutMaxMs: patienceMs, closeTimeoutMs: 1 }),
     ),
   )
+  const ownServices = new Map<Side, OwnService>()
+  for (const side of ownSides)
+    ownServices.set(
+      side,
+      await startOwnService(side, { setup, url: urls[side], load, options: { ...options, cluster } }),
+    )
   const used = programs.flatMap(({ body }) => callsIn(body)).map(({ framework }) => framework)
   const { route, server } = await serve(services, new Set(used))
 
   const close = async (): Promise<void> => {
     server.close().closeAllConnections()
-    await Promise.all([concordat, ...services].map((each) => each.close()))
+    await Promise.all([concordat, ...services, ...ownServices.values()].map((each) => each.close()))
     await coordinator.stop()
     await Promise.all(SIDES.map((side) => databases[side].close()))
     rmSync(directory, { recursive: true })
   }
-  return { isStrict: setup.isStrict, concordat, currentTransaction, databases, services, route, close }
+  return { isStrict: setup.isStrict, concordat, currentTransaction, databases, services, ownServices, route, close }
 }
 
 /** One HTTP server for all services. It is also the layer outside their middleware. */

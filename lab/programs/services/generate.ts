@@ -4,6 +4,10 @@ import { cellName, FRAMEWORKS, type Framework, type ServiceCell, type Stack } fr
 import { SIDES } from '../program.ts'
 import {
   type Call,
+  type Enlist,
+  enlistsIn,
+  HANDLER_FAULTS,
+  type HandlerFault,
   LEVELS,
   SERVICE_HAZARDS,
   type ServiceHazard,
@@ -11,6 +15,7 @@ import {
   type ServiceRound,
   type ServiceSetup,
   type Step,
+  type Steps,
   VARIANTS,
   type Variant,
 } from './program.ts'
@@ -57,6 +62,11 @@ function isVariant(hazard: ServiceHazard): hazard is Variant {
   return hazard in VARIANTS
 }
 
+/** Only a vote reports an escape in `work()`, so the caller must request the commit. */
+function mayThrowAfter(body: Steps): boolean {
+  return !enlistsIn(body).some(({ fault }) => fault === 'escaping-work')
+}
+
 /** Generates a tree of ordinary calls. With a hazard, one more call in it has the hazard, and uses the cell's framework. */
 class ServiceGenerator {
   readonly #random: Prng
@@ -76,7 +86,8 @@ class ServiceGenerator {
     const random = this.#random
     const hazard = this.#hazard
     const body = hazard === 'repeated' ? this.#repetitions() : this.#around(0)
-    if (random.chance(hazard === undefined ? 0.2 : 0.4)) body.push({ kind: 'throw', isTransient: random.chance(0.6) })
+    if (random.chance(hazard === undefined ? 0.2 : 0.4) && mayThrowAfter(body))
+      body.push({ kind: 'throw', isTransient: random.chance(0.6) })
     return { hazards: hazard === undefined ? [] : [hazard], body }
   }
 
@@ -89,10 +100,11 @@ class ServiceGenerator {
     return this.#insert(body, { kind: 'parallel', body: [call, this.#call(this.#work())] })
   }
 
-  #hazardous(level: number): Call {
+  #hazardous(level: number): Step {
     const random = this.#random
     const hazard = this.#hazard
     const call = (body: Step[]): Call => this.#call(body, this.#cell.framework)
+    if (hazard === 'handlers') return this.#enlist()
     if (hazard === 'forwarded') {
       // Without `strict`, P10 does not cover a request that is not awaited.
       const via = random.pick(['forward', 'forward-raw', this.#isStrict ? 'forward-unawaited' : 'forward'] as const)
@@ -109,6 +121,15 @@ class ServiceGenerator {
     // The rollback of a failed call reveals an escape in another way.
     if (hazard === 'trigger' && random.chance(0.3)) body.push({ kind: 'throw', isTransient: random.chance(0.5) })
     return call(body)
+  }
+
+  #enlist(): Enlist {
+    const escapes = (fault: HandlerFault | undefined): boolean => fault?.startsWith('escaping') === true
+    const faults = HANDLER_FAULTS.filter((fault) =>
+      escapes(fault) ? this.#cell.server !== 'postgres' : fault !== 'lazy-work' || this.#isStrict,
+    )
+    const fault = this.#random.pick([undefined, ...faults])
+    return { kind: 'enlist', side: escapes(fault) ? 'a' : this.#random.pick(SIDES), fault }
   }
 
   #repetitions(): Step[] {

@@ -2,10 +2,12 @@ import { setImmediate } from 'node:timers/promises'
 import type { Transaction } from '../../../src/exports/concordat.ts'
 import type { Side } from '../program.ts'
 import { PlannedError, type Reply, replied, type Trace } from '../trace.ts'
+import { handlersOf } from './branch-handlers.ts'
 import { CLIENTS, StatusError } from './client.ts'
 import type { Deployment } from './deployment.ts'
 import type { Answer, Handler } from './frameworks.ts'
-import { type Call, callsIn, type ServiceProgram, type Step, type Steps, VARIANTS } from './program.ts'
+import { nameDatabasesIn } from './participants.ts'
+import { type Call, callsIn, enlistsIn, type ServiceProgram, type Step, type Steps, VARIANTS } from './program.ts'
 import { Scope } from './scope.ts'
 
 /** The other headers describe the body or the connection. */
@@ -52,7 +54,7 @@ export class ServiceInterpreter {
     }
     trace.end = await this.#deployment.concordat.transaction({ attempts: 2 }, callback).then(
       () => ({ kind: 'returned' }),
-      (error: unknown) => ({ kind: 'threw', error }),
+      (error: unknown) => ({ kind: 'threw', error: nameDatabasesIn(error) }),
     )
     trace.isFinished = true
   }
@@ -66,6 +68,11 @@ export class ServiceInterpreter {
     switch (step.kind) {
       case 'call':
         return this.#call(step, scope, tx)
+      case 'enlist': {
+        const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, step.side, state))
+        const service = this.#deployment.ownServices.get(step.side)!
+        return service.call(tx, handlers).catch((error: unknown) => this.trace.errors.push(error))
+      }
       case 'parallel': {
         scope.hasParallelSteps = true
         const running = step.body.map((each) => this.#step(each, scope, tx))
@@ -110,11 +117,22 @@ export class ServiceInterpreter {
 
   /** Nothing awaits this write, so it must be committed with `scope`, or by itself without one. */
   async #unobservedWrite(scope: Scope | undefined, promisesBefore = 0): Promise<void> {
-    const [id, reply]: [number, Reply] = [++lastId, { state: 'done' }]
-    const scopes = scope?.calls.map((call) => call.reply) ?? []
-    this.trace.writes.push({ id, side: 'b', attempt: scope?.attempt, isTriggered: false, reply, scopes })
+    const id = this.#newWrite(scope, 'b', 'done')
     for (let count = 0; count < promisesBefore; count++) await undefined
     await this.#insert(id, 'b', 'bookings').catch(() => {})
+  }
+
+  #newWrite(scope: Scope | undefined, side: Side, state: Reply['state']): number {
+    const scopes = scope?.calls.map((call) => call.reply) ?? []
+    this.trace.writes.push({
+      id: ++lastId,
+      side,
+      attempt: scope?.attempt,
+      isTriggered: false,
+      reply: { state },
+      scopes,
+    })
+    return lastId
   }
 
   async #insert(id: number, side: Side, table: string): Promise<void> {
@@ -170,7 +188,7 @@ export class ServiceInterpreter {
       finishUpload,
     }
     const failing: Handler = { ...handler, run: async () => ({ status: 503, headers: {} }) }
-    const branches = 2 * callsIn([call]).length
+    const branches = 2 * callsIn([call]).length + enlistsIn([call]).length
     return CLIENTS[via](tx, {
       url: route(replica, handler),
       failingUrl: variant === 'balanced' ? route(1 - replica, failing) : undefined,

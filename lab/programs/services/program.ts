@@ -41,7 +41,34 @@ export const VARIANTS = {
 } as const satisfies Record<string, readonly Framework[]>
 export type Variant = keyof typeof VARIANTS
 
-const OTHER_HAZARDS = ['failure', 'throw', 'unprepared', 'trigger', 'unclear-hook', 'repeated', 'forwarded'] as const
+/** How a service with its own handlers may differ from one whose `work` records a write, and whose `commit` books it. */
+export const HANDLER_FAULTS = [
+  /** `prepare` has a transient failure, in the first attempt. */
+  'transient-prepare',
+  /** `prepare` wraps a transient failure in an error with `retryable: false`. */
+  'refusing-prepare',
+  /** A procedure commits the local transaction. Only in MySQL and MariaDB. */
+  'escaping-prepare',
+  'escaping-work',
+  /** The handler returns a cold Observable: `work` only under `strict`, and the others only the first time. */
+  'lazy-work',
+  'lazy-commit',
+  'lazy-abort',
+  /** `commit` does its work and returns a hot Observable. */
+  'hot-commit',
+] as const
+export type HandlerFault = (typeof HANDLER_FAULTS)[number]
+
+const OTHER_HAZARDS = [
+  'failure',
+  'throw',
+  'unprepared',
+  'trigger',
+  'unclear-hook',
+  'repeated',
+  'forwarded',
+  'handlers',
+] as const
 export type ServiceHazard = Variant | (typeof OTHER_HAZARDS)[number]
 export const SERVICE_HAZARDS: readonly ServiceHazard[] = [...OTHER_HAZARDS, ...(Object.keys(VARIANTS) as Variant[])]
 
@@ -62,9 +89,18 @@ export interface Call {
   readonly body: Steps
 }
 
+/** A call to a service with its own handlers. Its error is caught, so only the service's vote can prevent the commit. */
+export interface Enlist {
+  readonly kind: 'enlist'
+  /** The database of its journal. */
+  readonly side: Side
+  readonly fault: HandlerFault | undefined
+}
+
 /** Each is valid in the caller and in any handler, so that a program can shrink. */
 export type Step =
   | Call
+  | Enlist
   | { readonly kind: 'parallel'; readonly body: Steps }
   | { readonly kind: 'write'; readonly side: Side }
   /** A statement that fails, and whose error is caught. */
@@ -106,6 +142,10 @@ export function stepsIn(body: Steps): Step[] {
 
 export function callsIn(body: Steps): Call[] {
   return stepsIn(body).filter((step) => step.kind === 'call')
+}
+
+export function enlistsIn(body: Steps): Enlist[] {
+  return stepsIn(body).filter((step) => step.kind === 'enlist')
 }
 
 /** One line for each step. */

@@ -61,6 +61,7 @@ export async function runServiceRound(round: ServiceRound, environment: Environm
     }
   }
   const nothingPrepared = async (): Promise<boolean> =>
+    [...deployment.ownServices.values()].every((service) => service.isIdle()) &&
     (await Promise.all(inspectors.map((each) => each.prepared()))).flat().length === 0
   const nothingOpen = async (): Promise<boolean> =>
     deployment.services.every(({ openCount }) => openCount === 0) &&
@@ -99,6 +100,10 @@ async function runAll({ programs }: ServiceRound, deployment: Deployment, patien
 function judgeProgram({ trace, scopes, hooks }: ServiceInterpreter, evidence: Evidence): Violation | undefined {
   const found = judge(TRANSACTION, trace, evidence)
   if (found !== undefined) return found
+  const final = scopes.find(
+    ({ attempt, mustNotRetry }) => mustNotRetry !== undefined && attempt !== trace.attempts.at(-1),
+  )
+  if (final !== undefined) return { check: 'ignored-failure', what: `it was retried after ${final.mustNotRetry}` }
   const committed = scopes.filter(({ attempt }) => trace.end.kind === 'returned' && attempt === trace.attempts.at(-1))
   const reason = committed.find(({ isKept, mustFail }) => isKept && mustFail !== undefined)?.mustFail
   if (reason !== undefined) return { check: 'ignored-failure', what: `it committed after ${reason}` }

@@ -12,6 +12,8 @@ export class Scope {
   hasParallelSteps = false
   /** Why it must not become a part of a commit. */
   mustFail: string | undefined
+  /** Why its attempt must be the last. */
+  mustNotRetry: string | undefined
   /** The header of the handler's request. */
   ticket: string | undefined
   /** The headers of the last response that it received. */

@@ -1,0 +1,84 @@
+// Faults of services with their own handlers.
+import { edit } from '../../sim/mutants/mutant.ts'
+import { enlistsIn, type HandlerFault } from '../services/program.ts'
+import type { ServiceMutant } from './mutant.ts'
+
+const CALLS = 'src/participant/service/handler-calls.ts'
+const MANAGER = 'src/participant/service/branch-manager.ts'
+const EVIDENCE = 'recorded.hasEscaped ? ESCAPED : cast?.evidence'
+const TRUSTS_LAZY_RESULTS = edit(
+  CALLS,
+  'handlers[decision](key, sql), false)',
+  '(async () => handlers[decision](key, sql))(), false)',
+)
+
+/** Programs with this fault. Only those with a lazy `abort` throw. */
+function having(fault: HandlerFault): Pick<ServiceMutant, 'cell' | 'hazard' | 'shape' | 'roundPrograms'> {
+  return {
+    cell: `${fault.startsWith('escaping') ? 'mariadb' : 'postgres'}/joined/run`,
+    hazard: 'handlers',
+    shape: ({ body }) =>
+      enlistsIn(body)[0]?.fault === fault && (body.at(-1)?.kind === 'throw') === (fault === 'lazy-abort'),
+    roundPrograms: 3,
+  }
+}
+
+export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
+  {
+    name: 'a transient failure of the handler prepare that is not retried',
+    ...having('transient-prepare'),
+    check: 'needless-abort',
+    edits: [edit(CALLS, 'voteToAbort(mayRunAgain(thrown))', 'voteToAbort(false)')],
+  },
+  {
+    name: 'a retry that the error of the handler prepare has forbidden',
+    ...having('refusing-prepare'),
+    check: 'ignored-failure',
+    edits: [
+      edit(CALLS, 'import { escapeIn,', 'import { escapeIn, isRetryable,'),
+      edit(CALLS, 'mayRunAgain(thrown)', 'isRetryable(thrown)'),
+    ],
+  },
+  {
+    name: 'a retry after an escape in the handler prepare',
+    ...having('escaping-prepare'),
+    check: 'surviving-write',
+    edits: [edit(CALLS, EVIDENCE, 'cast?.evidence')],
+  },
+  {
+    name: 'an escape in the handler prepare that is reported as an abort',
+    ...having('escaping-prepare'),
+    check: 'surviving-write',
+    edits: [edit(CALLS, EVIDENCE, 'recorded.hasEscaped ? undefined : cast?.evidence')],
+  },
+  {
+    name: 'an escape in work that is reported as an abort',
+    ...having('escaping-work'),
+    check: 'surviving-write',
+    edits: [edit(MANAGER, 'if (escapeIn(thrown) !== undefined) open.evidence = ESCAPED', '')],
+  },
+  {
+    name: 'an Observable from the work of a service that counts as done, under strict',
+    ...having('lazy-work'),
+    check: 'lost-write',
+    edits: [edit(MANAGER, 'await work(open.key, sql), options.isStrict', 'await work(open.key, sql), false')],
+  },
+  {
+    name: 'an Observable from the handler commit that counts as done',
+    ...having('lazy-commit'),
+    check: 'lost-write',
+    edits: [TRUSTS_LAZY_RESULTS],
+  },
+  {
+    name: 'an Observable from the handler abort that counts as done',
+    ...having('lazy-abort'),
+    check: 'surviving-write',
+    edits: [TRUSTS_LAZY_RESULTS],
+  },
+  {
+    name: 'a handler commit that is repeated after a hot Observable',
+    ...having('hot-commit'),
+    check: 'surviving-write',
+    edits: [edit(CALLS, '(key, sql), false)', '(key, sql), this.#parts.options.isStrict)')],
+  },
+]

@@ -1,0 +1,75 @@
+import type * as Core from '../../../src/exports/concordat.ts'
+import type * as Own from '../../../src/exports/participant.ts'
+import { SIDES, type Side } from '../program.ts'
+import type { Untyped } from '../stacks/client.ts'
+import { TICKET } from './frameworks.ts'
+import type { ServiceSetup } from './program.ts'
+
+export interface Sql {
+  query(text: string): Promise<unknown>
+}
+
+/** What a service does for one branch. */
+export type BranchHandlers = Readonly<Record<'work' | 'prepare' | 'commit' | 'abort', (sql: Sql) => unknown>>
+
+/** A service with its own handlers, whose journal is in one of the two databases. */
+export interface OwnService {
+  /** Enlists the service and calls it. */
+  call(tx: Core.Transaction, handlers: BranchHandlers): Promise<unknown>
+  isIdle(): boolean
+  close(): Promise<void>
+}
+
+export interface OwnServiceParts {
+  readonly setup: ServiceSetup
+  readonly url: string
+  readonly load: (name: string) => Promise<Untyped>
+  readonly options: Pick<Own.ParticipantOptions, 'coordinators' | 'cluster' | 'logger' | 'strict'>
+}
+
+const POOL_SIZE = 10
+
+export function serviceNameOf(side: Side): string {
+  return `own-${side}`
+}
+
+/** The oracle knows only databases, so this replaces the name of a service in BRANCH_ESCAPED with that of its database. */
+export function nameDatabasesIn(error: Untyped): unknown {
+  if (error?.code !== 'BRANCH_ESCAPED') return error
+  const sideOf = (name: string): string => SIDES.find((side) => serviceNameOf(side) === name) ?? name
+  return Object.assign(error, { resource: sideOf(error.resource), resources: error.resources?.map(sideOf) })
+}
+
+export async function startOwnService(side: Side, { setup, url, load, options }: OwnServiceParts): Promise<OwnService> {
+  const { outside, service }: typeof Core = await load('concordat')
+  const { participant, postgresJournal, mysqlJournal }: typeof Own = await load('participant')
+  const isPostgres = setup.stacks[side].server === 'postgres'
+  const driver = isPostgres
+    ? (await import('../stacks/pg.ts')).PG
+    : (await import('../stacks/mysql2.ts')).mysqlDriver(true)
+  const pool: Untyped = driver.createPool(url, POOL_SIZE)
+  await pool.query('drop table if exists concordat_journal, concordat_journal_meta')
+
+  const name = serviceNameOf(side)
+  const branches = new Map<string, BranchHandlers>()
+  const run =
+    (handler: keyof BranchHandlers) =>
+    ({ gid }: Own.BranchKey, sql: Sql): Untyped =>
+      branches.get(gid)?.[handler](sql)
+  const own = await participant<Untyped>({
+    ...options,
+    name,
+    journal: (isPostgres ? postgresJournal : mysqlJournal)(pool, { create: true }),
+    prepare: run('prepare'),
+    commit: run('commit'),
+    abort: run('abort'),
+  })
+  return {
+    async call(tx, handlers) {
+      const ticket = (await tx.enlist(service(name))).headers()[TICKET]!
+      return outside(() => own.work(ticket, ({ gid }, sql) => branches.set(gid, handlers).get(gid)!.work(sql)))
+    },
+    isIdle: () => own.open().length === 0,
+    close: () => own.close().then(() => pool.end()),
+  }
+}
