@@ -317,6 +317,32 @@ const MUTANTS: readonly ServiceMutant[] = [
     check: 'surviving-write',
     edits: [edit(`${JOINING}/run-call.ts`, " && typeof next !== 'function') return value", ') return value')],
   },
+  {
+    name: 'a retry after tx.fetch() has reached a service without the middleware',
+    cell: NODE,
+    hazard: 'unjoined',
+    shape: hasCall(({ variant, via }) => variant !== undefined && via === 'fetch'),
+    check: 'ignored-failure',
+    edits: [edit(OUTGOING, 'unreported, status >= FAILED_STATUS,', 'unreported, true,')],
+  },
+  {
+    name: 'a retry after tx.joined() has found no report in a success',
+    cell: NODE,
+    hazard: 'unjoined',
+    shape: hasCall(({ variant, via }) => variant !== undefined && via === 'headers'),
+    check: 'ignored-failure',
+    edits: [edit(OUTGOING, 'status === undefined || status >= FAILED_STATUS,', 'true,')],
+  },
+  {
+    name: 'a retry after tx.call() has succeeded without a report',
+    cell: RUN,
+    hazard: 'unjoined',
+    check: 'ignored-failure',
+    edits: [
+      edit(OUTGOING, 'this.#failed(call, what, false,', 'this.#failed(call, what, true,'),
+      edit(OUTGOING, ', own !== undefined, undefined)', ', true, undefined)'),
+    ],
+  },
 ]
 
 /** Their programs are slower than the others. */

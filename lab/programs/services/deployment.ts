@@ -103,7 +103,8 @@ async function serve(services: readonly Joining[], frameworks: ReadonlySet<Frame
     const { handler, listener } = routeAt(request.url)
     if (handler.variant === 'access-log') request.once('end', handler.write)
     if (handler.variant === 'overridden') overrideStatus(response)
-    listener(request, response)
+    if (handler.variant === 'unjoined') void handler.write().then(() => response.end())
+    else listener(request, response)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const route: Deployment['route'] = (level, replica, framework, handler) => {

@@ -4,6 +4,7 @@ import { cellName, FRAMEWORKS, type Framework, type ServiceCell, type Stack } fr
 import { SIDES } from '../program.ts'
 import {
   type Call,
+  callsIn,
   type Enlist,
   enlistsIn,
   HANDLER_FAULTS,
@@ -62,8 +63,10 @@ function isVariant(hazard: ServiceHazard): hazard is Variant {
   return hazard in VARIANTS
 }
 
-/** Only a vote reports an escape in `work()`, so the caller must request the commit. */
 function mayThrowAfter(body: Steps): boolean {
+  // The application's own `retryable` would decide.
+  if (callsIn(body).some(({ variant }) => variant === 'unjoined')) return false
+  // Only a vote reports this escape, so the caller must request the commit.
   return !enlistsIn(body).some(({ fault }) => fault === 'escaping-work')
 }
 
@@ -93,7 +96,8 @@ class ServiceGenerator {
 
   /** A body with the hazardous call, which may be a level further down. */
   #around(level: number): Step[] {
-    const isDeeper = level === 0 && this.#random.chance(0.35)
+    // A handler whose call has failed responds with 500, after which its own caller retries.
+    const isDeeper = level === 0 && this.#hazard !== 'unjoined' && this.#random.chance(0.35)
     const call = isDeeper ? this.#call(this.#around(1)) : this.#hazardous(level)
     const body = this.#body(level)
     if (!this.#mayBeParallel(0.25)) return this.#insert(body, call)
@@ -105,6 +109,7 @@ class ServiceGenerator {
     const hazard = this.#hazard
     const call = (body: Step[]): Call => this.#call(body, this.#cell.framework)
     if (hazard === 'handlers') return this.#enlist()
+    if (hazard === 'unjoined') return { ...call([]), variant: hazard, isOptional: false }
     if (hazard === 'forwarded') {
       // Without `strict`, P10 does not cover a request that is not awaited.
       const via = random.pick(['forward', 'forward-raw', this.#isStrict ? 'forward-unawaited' : 'forward'] as const)

@@ -154,6 +154,11 @@ export class ServiceInterpreter {
       parent.permitFailure()
       parent.mustFail = 'a forwarded ticket'
     }
+    if (call.variant === 'unjoined') {
+      scope.permitFailure()
+      parent.mustFail = 'a success without a report'
+      parent.mustNotRetry = 'a call that has committed by itself'
+    }
     if (call.via === 'forward-unawaited') {
       // The application takes the call for a success.
       scope.reply.state = 'done'
@@ -184,7 +189,9 @@ export class ServiceInterpreter {
       variant,
       run: (ticket) => this.#handle(call, scope, ticket),
       write: () =>
-        variant === 'access-log' ? this.#unobservedWrite(undefined) : this.#write(scope, 'b').catch(() => {}),
+        variant === 'access-log' || variant === 'unjoined'
+          ? this.#unobservedWrite(undefined)
+          : this.#write(scope, 'b').catch(() => {}),
       finishUpload,
     }
     const failing: Handler = { ...handler, run: async () => ({ status: 503, headers: {} }) }

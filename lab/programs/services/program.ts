@@ -38,6 +38,8 @@ export const VARIANTS = {
   lazy: ['run'],
   /** The handler calls `send()` without returning the reply, so Fastify sends a second response. */
   'sent-twice': ['fastify'],
+  /** The service has no middleware, so its write commits by itself and its response has no report. */
+  unjoined: ALL,
 } as const satisfies Record<string, readonly Framework[]>
 export type Variant = keyof typeof VARIANTS
 
