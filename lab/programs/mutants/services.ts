@@ -1,6 +1,7 @@
 // Faults with services that join.
 import { edit } from '../../sim/mutants/mutant.ts'
 import { type Call, callsIn, type ServiceProgram, type Steps, stepsIn } from '../services/program.ts'
+import { EXPIRY_MUTANTS } from './expiry.ts'
 import { HANDLER_MUTANTS } from './handlers.ts'
 import type { ServiceMutant } from './mutant.ts'
 
@@ -346,6 +347,6 @@ const MUTANTS: readonly ServiceMutant[] = [
 ]
 
 /** Their programs are slower than the others. */
-export const SERVICE_MUTANTS = [...MUTANTS, ...HANDLER_MUTANTS].map(
+export const SERVICE_MUTANTS = [...MUTANTS, ...HANDLER_MUTANTS, ...EXPIRY_MUTANTS].map(
   (mutant): ServiceMutant => ({ roundPrograms: 9, ...mutant }),
 )

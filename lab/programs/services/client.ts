@@ -3,6 +3,7 @@ import { type IncomingMessage, request } from 'node:http'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import type { CallOptions, Transaction } from '../../../src/exports/concordat.ts'
+import { ESCAPES_HEADER } from '../../../src/protocol/index.ts'
 import { type Answer, type HeaderValues, METADATA, TICKET } from './frameworks.ts'
 import type { Call } from './program.ts'
 
@@ -15,6 +16,7 @@ export interface Outgoing {
   readonly options: CallOptions
   /** Whether `tx.joined` gets the status besides the headers. */
   readonly passesStatus: boolean
+  readonly losesEscapes: boolean
   /** The header of the request that the caller itself is handling. */
   readonly ownTicket: string
 }
@@ -39,6 +41,7 @@ export const CLIENTS: Readonly<Record<Call['via'], (tx: Transaction, outgoing: O
 
   async headers(tx, outgoing) {
     const answer = await post(outgoing, await tx.headers(outgoing.options))
+    if (outgoing.losesEscapes) delete answer.headers[ESCAPES_HEADER]
     tx.joined(answer.headers, outgoing.passesStatus ? answer.status : undefined)
     return answer
   },
@@ -46,7 +49,8 @@ export const CLIENTS: Readonly<Record<Call['via'], (tx: Transaction, outgoing: O
   call: (tx, outgoing) =>
     tx.call(async ({ ticket, report }) => {
       const answer = await post(outgoing, { [METADATA.ticket]: ticket })
-      report(answer.headers[METADATA.report])
+      const packed = answer.headers[METADATA.report]
+      report(outgoing.losesEscapes ? packed?.split(' ')[0] : packed)
       if (answer.status !== 200) throw new StatusError(answer.status)
       return answer
     }, outgoing.options),

@@ -12,6 +12,7 @@ import type { Framework } from '../matrix.ts'
 import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { type Database, openDatabase } from '../stacks/database.ts'
+import { SERVICE_CLOCK } from './deadline.ts'
 import { type Handler, LISTENERS } from './frameworks.ts'
 import { type OwnService, serviceNameOf, startOwnService } from './participants.ts'
 import { callsIn, enlistsIn, LEVELS, type ServiceRound } from './program.ts'
@@ -68,7 +69,10 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
   const resources = SIDES.map((side) => databases[side].resource)
   const services: Joining[] = await Promise.all(
     Array.from({ length: 2 * LEVELS }, () =>
-      joining({ ...options, cluster, resources, timeoutMaxMs: patienceMs, closeTimeoutMs: 1 }),
+      joining(
+        { ...options, cluster, resources, timeoutMaxMs: patienceMs, closeTimeoutMs: 1 },
+        { clock: SERVICE_CLOCK },
+      ),
     ),
   )
   const ownServices = new Map<Side, OwnService>()
@@ -104,6 +108,7 @@ async function serve(services: readonly Joining[], frameworks: ReadonlySet<Frame
     if (handler.variant === 'access-log') request.once('end', handler.write)
     if (handler.variant === 'overridden') overrideStatus(response)
     if (handler.variant === 'unjoined') void handler.write().then(() => response.end())
+    else if (handler.deadline !== undefined) handler.deadline.during(() => listener(request, response))
     else listener(request, response)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')

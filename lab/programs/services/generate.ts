@@ -54,7 +54,7 @@ export function generateServiceRound(
 }
 
 function isPossible(hazard: ServiceHazard, { cell, isStrict }: ServiceSetup): boolean {
-  if (hazard === 'trigger') return cell.server !== 'postgres'
+  if (hazard === 'trigger' || hazard === 'expired-escape') return cell.server !== 'postgres'
   if (hazard === 'early-hook' && !isStrict) return false
   return !isVariant(hazard) || (VARIANTS[hazard] as readonly Framework[]).includes(cell.framework)
 }
@@ -66,8 +66,11 @@ function isVariant(hazard: ServiceHazard): hazard is Variant {
 function mayThrowAfter(body: Steps): boolean {
   // The application's own `retryable` would decide.
   if (callsIn(body).some(({ variant }) => variant === 'unjoined')) return false
-  // Only a vote reports this escape, so the caller must request the commit.
-  return !enlistsIn(body).some(({ fault }) => fault === 'escaping-work')
+  // Only a vote reports these escapes, so the caller must request the commit.
+  return (
+    !callsIn(body).some(({ losesEscapes }) => losesEscapes) &&
+    !enlistsIn(body).some(({ fault }) => fault === 'escaping-work')
+  )
 }
 
 /** Generates a tree of ordinary calls. With a hazard, one more call in it has the hazard, and uses the cell's framework. */
@@ -110,6 +113,7 @@ class ServiceGenerator {
     const call = (body: Step[]): Call => this.#call(body, this.#cell.framework)
     if (hazard === 'handlers') return this.#enlist()
     if (hazard === 'unjoined') return { ...call([]), variant: hazard, isOptional: false }
+    if (hazard === 'expired-escape') return this.#expiredEscape()
     if (hazard === 'forwarded') {
       // Without `strict`, P10 does not cover a request that is not awaited.
       const via = random.pick(['forward', 'forward-raw', this.#isStrict ? 'forward-unawaited' : 'forward'] as const)
@@ -135,6 +139,15 @@ class ServiceGenerator {
     )
     const fault = this.#random.pick([undefined, ...faults])
     return { kind: 'enlist', side: escapes(fault) ? 'a' : this.#random.pick(SIDES), fault }
+  }
+
+  /** The call uses only one database, because each of its branches would report the escape as its own. */
+  #expiredEscape(): Call {
+    const random = this.#random
+    const work = this.#work().filter((step) => !('side' in step) || step.side === 'a')
+    const call = this.#call(this.#insert(work, { kind: 'trigger' }), this.#cell.framework)
+    const variant = random.pick(['expired', 'swept'] as const)
+    return { ...call, variant, losesEscapes: call.via !== 'fetch' && random.chance(0.7) }
   }
 
   #repetitions(): Step[] {

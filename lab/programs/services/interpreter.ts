@@ -4,6 +4,7 @@ import type { Side } from '../program.ts'
 import { PlannedError, type Reply, replied, type Trace } from '../trace.ts'
 import { handlersOf } from './branch-handlers.ts'
 import { CLIENTS, StatusError } from './client.ts'
+import { Deadline } from './deadline.ts'
 import type { Deployment } from './deployment.ts'
 import type { Answer, Handler } from './frameworks.ts'
 import { nameDatabasesIn } from './participants.ts'
@@ -179,15 +180,21 @@ export class ServiceInterpreter {
     if (!parent.isCaller && scope.mayFail) parent.permitFailure()
   }
 
-  #send(call: Call, scope: Scope, parent: Scope, tx: Transaction): Promise<Answer> {
+  async #send(call: Call, scope: Scope, parent: Scope, tx: Transaction): Promise<Answer> {
     const { framework, replica, variant, via } = call
     const route = (to: number, handler: Handler): string =>
       this.#deployment.route(parent.calls.length, to, framework, handler)
     let finishUpload = (): void => {}
     const uploadEnd = new Promise<void>((resolve) => (finishUpload = resolve))
+    const expires = (variant === 'expired' || variant === 'swept') && scope.isFirstAttempt
+    const deadline = expires ? new Deadline() : undefined
     const handler: Handler = {
       variant,
-      run: (ticket) => this.#handle(call, scope, ticket),
+      deadline,
+      run: (ticket) => {
+        deadline?.noteHandler()
+        return this.#handle(call, scope, ticket)
+      },
       write: () =>
         variant === 'access-log' || variant === 'unjoined'
           ? this.#unobservedWrite(undefined)
@@ -196,15 +203,19 @@ export class ServiceInterpreter {
     }
     const failing: Handler = { ...handler, run: async () => ({ status: 503, headers: {} }) }
     const branches = 2 * callsIn([call]).length + enlistsIn([call]).length
-    return CLIENTS[via](tx, {
+    const answer = await CLIENTS[via](tx, {
       url: route(replica, handler),
       failingUrl: variant === 'balanced' ? route(1 - replica, failing) : undefined,
       uploadEnd: variant === 'listener' || (variant === 'late-listener' && via !== 'fetch') ? uploadEnd : undefined,
       // The default suffices only for the caller's small calls.
       options: { optional: call.isOptional, ...(!(parent.isCaller && branches <= 4) && { branches }) },
       passesStatus: variant !== 'returned-conflict',
+      losesEscapes: call.losesEscapes === true,
       ownTicket: parent.ticket!,
     })
+    deadline?.pass()
+    if (variant === 'swept') await deadline?.swept
+    return answer
   }
 
   async #handle({ body, variant, framework }: Call, scope: Scope, ticket: unknown): Promise<Answer> {

@@ -40,6 +40,10 @@ export const VARIANTS = {
   'sent-twice': ['fastify'],
   /** The service has no middleware, so its write commits by itself and its response has no report. */
   unjoined: ALL,
+  /** In the first attempt, the call's deadline passes in its service after the response. */
+  expired: ALL,
+  /** The same, and the caller waits until the service has removed the call from its memory. */
+  swept: ALL,
 } as const satisfies Record<string, readonly Framework[]>
 export type Variant = keyof typeof VARIANTS
 
@@ -70,6 +74,7 @@ const OTHER_HAZARDS = [
   'repeated',
   'forwarded',
   'handlers',
+  'expired-escape',
 ] as const
 export type ServiceHazard = Variant | (typeof OTHER_HAZARDS)[number]
 export const SERVICE_HAZARDS: readonly ServiceHazard[] = [...OTHER_HAZARDS, ...(Object.keys(VARIANTS) as Variant[])]
@@ -87,6 +92,8 @@ export interface Call {
   /** Whether the caller continues after an error status, although the call is not optional. */
   readonly isUnchecked: boolean
   readonly variant?: Variant | undefined
+  /** Whether the response loses the part of the report that names escapes. Not with `tx.fetch`. */
+  readonly losesEscapes?: boolean
   /** The handler. */
   readonly body: Steps
 }
