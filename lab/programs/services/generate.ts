@@ -165,9 +165,12 @@ class ServiceGenerator {
     return body.length > 1 && this.#mayBeParallel(0.15) ? [{ kind: 'parallel', body }] : body
   }
 
-  /** A failure cancels the calls beside it, and an escape in a cancelled call cannot be reported. */
+  /**
+   * A failure cancels the calls beside it. An escape in a cancelled call cannot be reported, and the retryable error of such a call
+   * hides that a service without the middleware has committed.
+   */
   #mayBeParallel(probability: number): boolean {
-    return this.#hazard !== 'trigger' && this.#random.chance(probability)
+    return this.#hazard !== 'trigger' && this.#hazard !== 'unjoined' && this.#random.chance(probability)
   }
 
   #work(): Step[] {
