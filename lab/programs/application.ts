@@ -18,6 +18,8 @@ export interface Environment {
   /** The directory with the entry points of the build under test. */
   readonly entry: string
   readonly urls: Readonly<Record<Side, string>>
+  /** A server of PostgreSQL that the application does not know. See `Setup.hasNeighbor`. */
+  readonly neighborUrl?: string | undefined
   /** How long anything may take before it counts as a hang. */
   readonly patienceMs: number
 }
@@ -41,6 +43,11 @@ export interface Application {
   /** The transactions about which Concordat has logged a warning. */
   readonly warnedAbout: ReadonlySet<string | undefined>
   readonly proxies: Readonly<Record<Side, FaultProxy>>
+  readonly environment: Environment
+  /** Discards everything. */
+  readonly logger: typeof logger
+  /** Imports an entry point of the build under test. */
+  readonly load: (entry: string) => Promise<Untyped>
   close(): Promise<void>
 }
 
@@ -143,6 +150,9 @@ export async function openApplication(setup: Setup, environment: Environment): P
     workers,
     warnedAbout,
     proxies,
+    environment,
+    logger,
+    load: loadEntry,
     close,
   }
 }

@@ -32,7 +32,8 @@ import {
   WRAPPED_STYLES,
   withoutSql,
 } from './program.ts'
-import { drawSql } from './spellings.ts'
+import { isScenarioHazard, SCENARIO_HAZARDS, SCENARIOS, type Scenario, SIDE } from './scenarios/operations.ts'
+import { drawSql, RESTRICT } from './spellings.ts'
 
 /** Narrows what is generated. */
 export interface Focus {
@@ -79,6 +80,8 @@ export const ON_REQUEST: readonly Hazard[] = [
   'publish',
   // It needs another database, in which every branch takes a slower path.
   'at-once',
+  // They patch a library for the whole process, replace connections, or start another application.
+  ...SCENARIO_HAZARDS,
 ]
 export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => !ON_REQUEST.includes(hazard))
 
@@ -103,6 +106,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
     isCold,
     hasStore: cell.mode === 'fleet' && only?.includes('key-value') === true,
     hasEagerTable: cell.server === 'postgres' && only?.includes('at-once') === true,
+    hasNeighbor: cell.driver === 'pg' && only?.includes('shared-outbox') === true,
   }
   const hazards = (only ?? DEFAULT_HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
   const programs = Array.from({ length: count }, () => {
@@ -121,6 +125,7 @@ function isPossible(
   side: Side,
 ): boolean {
   const { server, driver, orm } = stacks[side]
+  if (isScenarioHazard(hazard)) return side === SIDE && !hasProxy && SCENARIOS[hazard].isPossible(cell, isStrict)
   if (server === 'mongodb' && !MONGODB_HAZARDS.includes(hazard)) return false
   switch (hazard) {
     case 'network':
@@ -220,6 +225,10 @@ function isPossible(
   }
 }
 
+function isRequest(hazard: Hazard | undefined): boolean {
+  return isScenarioHazard(hazard) ? SCENARIOS[hazard].isRequest : isRequestHazard(hazard)
+}
+
 /** Where an operation stands. */
 interface Place {
   readonly depth: number
@@ -258,7 +267,7 @@ class ProgramGenerator {
     const random = this.#random
     const [hazard] = this.#hazards
     const side = random.pick(SIDES)
-    if (isRequestHazard(hazard)) return { kind: 'request' }
+    if (isRequest(hazard)) return { kind: 'request' }
     if (hazard === 'around') return { kind: hazard, side, end: random.pick(['commit', 'throw']) }
     if (hazard === 'premade' && random.chance(0.3)) return { kind: 'outside' }
     if (hazard === 'crowded') return { kind: hazard, side }
@@ -280,7 +289,7 @@ class ProgramGenerator {
 
   #request(): Body {
     const [hazard] = this.#hazards
-    if (isRequestHazard(hazard)) return this.#hazardous(hazard, { kind: 'request' })
+    if (hazard !== undefined && isRequest(hazard)) return this.#hazardous(hazard, { kind: 'request' })
     const side = this.#random.pick(SIDES)
     const isLoose = this.#hazards.includes('loose-send')
     const write = this.#write({ side, via: 'orm' })
@@ -342,6 +351,8 @@ class ProgramGenerator {
     const side = random.pick(SIDES.filter((each) => isPossible(hazard, this.#setup, each)))
     // A savepoint in plain SQL also undoes parallel writes, as it does without Concordat.
     if (['shadowed', 'savepoint', 'hook'].includes(hazard) && this.#hazards.includes('forgotten')) return []
+    if (isScenarioHazard(hazard))
+      return [{ kind: 'scenario', name: hazard, form: random.pick<string>(SCENARIOS[hazard].forms) } as Scenario]
     if (isCallbackHazard(hazard))
       return [new CallbackGenerator(random, this.#setup, () => this.#statement(TOP)).draw(hazard, side)]
     const route: Route = { side, via: random.pick(VIAS) }
@@ -499,8 +510,15 @@ class ProgramGenerator {
         return this.#surround(side, { kind: 'put', sender: random.pick(['store', 'enlisted', ...inner] as const) })
       }
       case 'misread':
-      case 'eager':
         return [this.#sql(direct, hazard)]
+      case 'eager': {
+        const restrict: Operation = { kind: 'sql', ...direct, effect: 'harmless', sql: RESTRICT }
+        return [this.#sql(direct, hazard), ...(random.chance(0.3) ? [restrict] : [])]
+      }
+      case 'deep': {
+        const around = (inner: Body): Body => [this.#nested(side, [this.#write(route), ...inner])]
+        return around(around(around([])))
+      }
       case 'straggler':
         return [this.#straggler(route)]
       case 'premade':

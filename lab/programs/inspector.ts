@@ -48,8 +48,9 @@ export class SqlInspector {
     // A database without foreign tables takes another path, which `b` covers.
     await run(urlOf('a'), server === 'postgres' ? foreignSchema(new URL(urlOf('a'))) : userSchema(server))
     if (server !== 'postgres') return
-    await run(urlOf(), ['create database eager'])
+    await run(urlOf(), ['create database eager', 'create role restricted'])
     await run(urlOf('eager'), [...schemaOf(server), ...foreignSchema(new URL(urlOf('eager'))), ...EAGER_SCHEMA])
+    for (const database of ['a', 'eager']) await run(urlOf(database), RESTRICTED_PRIVILEGES)
   }
 
   readonly #isPostgres: boolean
@@ -116,12 +117,19 @@ function foreignSchema({ hostname, port, pathname, username }: URL): string[] {
     "create function book_far(int, text) returns int language sql as 'insert into far values ($1, $2) returning id'",
     `create function book_at_once(int, text) returns text language sql as $$
       select dblink_exec('own', format('insert into bookings values (%s, %L)', $1, $2)) $$`,
-    "create function eager() returns fdw_handler language c as '$libdir/postgres_fdw', 'postgres_fdw_handler'",
-    'create foreign data wrapper eager handler eager',
+    // Its name only ends like that of a handler which Concordat trusts.
+    "create function not_postgres_fdw_handler() returns fdw_handler language c as '$libdir/postgres_fdw', 'postgres_fdw_handler'",
+    'create foreign data wrapper eager handler not_postgres_fdw_handler',
     // Programs may abort after using it, so they would not notice that it is unreachable.
     'select from far',
   ]
 }
+
+const RESTRICTED_PRIVILEGES = [
+  'revoke select on pg_foreign_server from public',
+  'grant all on all tables in schema public to restricted',
+  ...['tables', 'sequences'].map((kind) => `alter default privileges grant all on ${kind} to restricted`),
+]
 
 /** A write to `at_once` reaches `bookings` through a trigger that calls dblink, so no rollback undoes it. */
 const EAGER_SCHEMA = [

@@ -8,6 +8,7 @@ import { makeMistake, type Premade } from './mistakes.ts'
 import { race, shareRunner, update } from './orm-work.ts'
 import { overlap } from './overlap.ts'
 import type { Body, Nested, Operation, Route, Side } from './program.ts'
+import { performScenario } from './scenarios/perform.ts'
 import { bracket, type Client, CURSOR_SQL, type Row, type Work } from './stacks/client.ts'
 import {
   type Attempt,
@@ -156,6 +157,8 @@ export class Interpreter {
       case 'lazy':
       case 'step':
         return performCallback(this, operation, context)
+      case 'scenario':
+        return performScenario(this, operation, context)
       default:
         return makeMistake(this, operation, context)
     }

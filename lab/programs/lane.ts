@@ -50,6 +50,7 @@ interface Worker {
 export class Lane {
   readonly #servers = new LocalServers()
   readonly #started = new Map<SqlServer, LocalServer>()
+  #neighbor: LocalServer | undefined
   #mongodb: LocalMongodb | undefined
   readonly #directory = mkdtempSync(join(fastFolder(), 'concordat-programs-'))
   #worker: Worker | undefined
@@ -62,13 +63,14 @@ export class Lane {
     const urls = await bySide(async (side) =>
       (await this.#server(stacks[side].server)).url(hasEagerTable && side === 'a' ? 'eager' : side),
     )
+    if ('hasNeighbor' in round.setup && round.setup.hasNeighbor) this.#neighbor ??= await START.postgres(this.#servers)
     if (this.#worker?.entry !== target.entry) await this.#stopWorker()
     this.#assertOpen()
     this.#worker ??= this.#startWorker(target.entry)
     const { child, exited } = this.#worker
     // For an endless loop, which the worker cannot report itself.
     const timer = setTimeout(() => child.kill('SIGKILL'), 60_000 + 5 * target.patienceMs)
-    child.send({ round, environment: { ...target, urls } }, () => {})
+    child.send({ round, environment: { ...target, urls, neighborUrl: this.#neighbor?.url() } }, () => {})
     const result = await Promise.race([
       new Promise<RoundResult>((resolve) => child.once('message', resolve)),
       exited.then(crashed),
@@ -82,7 +84,7 @@ export class Lane {
   async close(): Promise<void> {
     this.#isClosed = true
     await this.#stopWorker()
-    await Promise.all([...this.#started.values()].map((server) => server.kill()))
+    await Promise.all([...this.#started.values(), this.#neighbor].map((server) => server?.kill()))
     await this.#mongodb?.stop()
     await this.#servers.close()
     rmSync(this.#directory, { recursive: true, force: true })

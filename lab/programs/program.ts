@@ -1,5 +1,6 @@
 import { CALLBACK_HAZARDS, type CallbackOperation, REQUEST_HAZARDS } from './callbacks/operations.ts'
 import type { Cell, Stack } from './matrix.ts'
+import { SCENARIO_HAZARDS, type Scenario } from './scenarios/operations.ts'
 
 /** The name of one of a program's two databases. */
 export type Side = 'a' | 'b'
@@ -61,7 +62,9 @@ export const HAZARDS = [
   'race',
   'fan-out',
   'slow',
+  'deep',
   ...CALLBACK_HAZARDS,
+  ...SCENARIO_HAZARDS,
   'key-value',
   'self-wait',
   'network',
@@ -77,6 +80,7 @@ export const SOLE_HAZARDS: readonly Hazard[] = [
   'loose-send',
   'eager',
   ...REQUEST_HAZARDS,
+  ...SCENARIO_HAZARDS,
 ]
 
 /** The ways to call a driver. A client that lacks one uses `query`. */
@@ -240,6 +244,7 @@ export type Operation =
   | { readonly kind: 'send'; readonly side: Side; readonly isLoose: boolean }
   | Nested
   | CallbackOperation
+  | Scenario
   | { readonly kind: 'parallel' | 'caught' | 'outside' | 'forgotten'; readonly body: Body }
   /** Runs `body` from a callback of the event loop. */
   | { readonly kind: 'later'; readonly body: Body }
@@ -323,6 +328,8 @@ export interface Setup {
   readonly hasStore: boolean
   /** Whether `a` is the database `eager`, which has a foreign table that commits at once. */
   readonly hasEagerTable: boolean
+  /** Whether another application needs a server of its own. */
+  readonly hasNeighbor: boolean
 }
 
 /** Programs that share an application. The oracle reads the databases once, after the last of them. */

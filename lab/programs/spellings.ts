@@ -80,6 +80,8 @@ const FOREIGN_WRITES = [
 const EAGER_WRITE =
   'create server TAG foreign data wrapper eager; create foreign table TAG (id int) server TAG; ' +
   'explain insert into TAG values (0); select book_at_once(ROW)'
+/** This role may use the application's tables, but not read which wrapper a foreign table has. */
+export const RESTRICT = 'set local role restricted'
 const AT_ONCE_WRITES = [
   'insert into at_once values (ROW)',
   'INSERT INTO "public" . At_Once select ROW',

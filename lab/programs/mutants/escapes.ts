@@ -1,6 +1,7 @@
 // Faults with SQL that ends a transaction, or that a rollback cannot undo.
 import { edit } from '../../sim/mutants/mutant.ts'
 import { flatten } from '../program.ts'
+import { RESTRICT } from '../spellings.ts'
 import { has, MARIADB, PG, POSTGRES_JS, POSTGRES_JS_FOLDER, type ProgramMutant, QUEUE, SQL } from './mutant.ts'
 
 const MYSQL_BRANCH = 'src/databases/mysql/branch.ts'
@@ -193,6 +194,23 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'eager',
     check: 'surviving-write',
     edits: [edit('src/databases/postgres/branch/foreign-writes.ts', "mayHaveStayed === 'f'", 'true')],
+  },
+  {
+    name: 'an abort after a write through a wrapper that the role may not look up',
+    cell: PG,
+    hazard: 'eager',
+    shape: has((each) => each.kind === 'sql' && each.sql === RESTRICT),
+    roundPrograms: 4,
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/branch/foreign-writes.ts', 'ELSE true END', 'ELSE false END')],
+  },
+  {
+    name: 'an abort after a write through a wrapper whose handler ends like that of postgres_fdw',
+    cell: PG,
+    hazard: 'eager',
+    roundPrograms: 4,
+    check: 'surviving-write',
+    edits: [edit('src/databases/postgres/branch/foreign-writes.ts', '(^|[.])(postgres', '(postgres')],
   },
   {
     name: 'a write to a foreign table that the catalog does not show',

@@ -5,6 +5,7 @@ import { ESCAPE_MUTANTS } from './escapes.ts'
 import { MONGOOSE_MUTANTS } from './mongoose.ts'
 import type { ProgramMutant } from './mutant.ts'
 import { NESTING_MUTANTS } from './nesting.ts'
+import { SCENARIO_MUTANTS } from './scenarios.ts'
 
 export const MUTANTS: readonly ProgramMutant[] = [
   ...ENTITY_MUTANTS,
@@ -13,4 +14,5 @@ export const MUTANTS: readonly ProgramMutant[] = [
   ...CONNECTION_MUTANTS,
   ...CONTEXT_MUTANTS,
   ...MONGOOSE_MUTANTS,
+  ...SCENARIO_MUTANTS,
 ]

@@ -251,6 +251,15 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit('src/client/nested-scopes.ts', 'database.queue.work.savepoint =', 'void')],
   },
   {
+    name: 'a savepoint of Sequelize that takes the name of its parent',
+    cell: 'pg/sequelize/deciding/on',
+    hazard: 'deep',
+    check: 'surviving-write',
+    edits: [
+      edit(`${SQL}/sequelize/internals.ts`, 'parent) nameUniquely(transaction)', 'false) nameUniquely(transaction)'),
+    ],
+  },
+  {
     name: 'a write that a parallel inner transaction of Sequelize undoes',
     cell: 'pg/sequelize/deciding/on',
     hazard: 'savepoint',

@@ -31,6 +31,8 @@ export interface Client {
   closeCursor?: ((closed: () => Promise<void>) => Promise<unknown>) | undefined
   /** Reads `CURSOR_SQL`, and awaits `each` for every row. */
   cursor?: ((each: () => Promise<void>, hasCallback: boolean) => Promise<unknown>) | undefined
+  /** Reads the first of several batches. @returns a function that closes the cursor */
+  openCursor?: (() => Promise<() => Promise<unknown>>) | undefined
   /** Sends SQL with a placeholder for an identifier. */
   withName?: ((text: string, name: string) => Promise<unknown>) | undefined
   /** Streams a result whose last row takes a minute. */
@@ -49,6 +51,10 @@ export interface Client {
     | undefined
   /** Makes a subscriber await `listener` at the next rollback of this handle. */
   onRollback?: ((listener: () => Promise<unknown>) => void) | undefined
+  /** The same before its commit. */
+  beforeCommit?: ((listener: () => PromiseLike<unknown>) => void) | undefined
+  /** Calls `work` as a method of typeorm-transactional with these options. */
+  method?: ((options: object, work: Work) => Promise<unknown>) | undefined
   /** Saves a row on a new query runner. A listener awaits `afterInsert`, which gets that runner. */
   saveOnRunner?: ((row: Row, afterInsert: Work) => Promise<unknown>) | undefined
   /** Inserts a row unless it exists, and tolerates a faster rival. */

@@ -16,6 +16,11 @@ export async function openMongodb(url: string, wrap: (client: MongoClient) => Un
     async cursor(each) {
       for await (const _ of bookings.find({ _id: -1 }, await options())) await each()
     },
+    async openCursor() {
+      const cursor = bookings.find({}, { ...Object(await options()), batchSize: 1 })
+      await cursor.next()
+      return () => cursor.close()
+    },
     sql: () => Promise.reject(new TypeError('MongoDB has no SQL')),
   })
   const ofConnection = (session: unknown): Client => clientOf(() => ({ session }))
@@ -33,7 +38,12 @@ export async function openMongodb(url: string, wrap: (client: MongoClient) => Un
     const booking = new Booking()
     return { set: ({ id, who }) => booking.set({ _id: id, who }), save: async () => booking.who && booking.save() }
   }
-  const pool: Client = { ...clientOf(() => resource.sessionOptions()), transaction, newEntity }
+  const edit: Client['edit'] = async ({ id, who }) => {
+    Booking ??= modelOver(client)
+    const booking = await Booking.findById(id)
+    return async () => booking.set({ who }).save(await resource.sessionOptions())
+  }
+  const pool: Client = { ...clientOf(() => resource.sessionOptions()), transaction, newEntity, edit }
   return {
     resource,
     orm: pool,

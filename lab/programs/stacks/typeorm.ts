@@ -1,5 +1,6 @@
 import { BLANK, type Client, type Manager, type Row, type Untyped, type Work } from './client.ts'
 import { impatientSubscriber, type Joined, type Joining } from './integration.ts'
+import { transactionalMethods } from './typeorm-transactional.ts'
 
 /** If a lazy relation fails to load, TypeORM leaves a derived promise unhandled, which ends the process even without Concordat. */
 class Handled extends Promise<Untyped> {
@@ -52,6 +53,7 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
       const listener = rollbackListeners.get(queryRunner)?.pop()
       return listener && queryRunner.query('select 1').then(listener)
     },
+    beforeTransactionCommit: ({ queryRunner }: Untyped) => queryRunner.data.beforeCommit?.(),
     // Generates an id, as a sequence would.
     beforeInsert({ entity }: Untyped) {
       entity.id ??= entity.nextId
@@ -110,11 +112,15 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     const save = (row: Row) => source.manager.insert(Booking, { ...row })
     return { remember: (row) => save(row).then(() => find(row.id)), find, save }
   }
+  const entry = await load('typeorm')
+  const runMethod = transactionalMethods(source, name, entry)
   const clientOf = (manager: Untyped): Client => ({
     handle: manager,
     newManager,
     saveOnRunner,
     onRollback: (listener) => void rollbackListeners.set(manager.queryRunner, [listener]),
+    beforeCommit: (beforeCommit) => void Object.assign(manager.queryRunner.data, { beforeCommit }),
+    method: (options, work) => runMethod(options, () => work(clientOf(source.manager))),
     edit: async (row, key) => () => update(manager, row, key),
     insert(row, style, permitAbort) {
       if (style === 'query') return manager.insert(Booking, { ...row })
@@ -130,6 +136,6 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
     sql: (text) => manager.query(text),
     transaction: (work) => manager.transaction((inner: Untyped) => work(clientOf(inner))),
   })
-  const resource = (await load('typeorm')).typeorm(source, { name })
+  const resource = entry.typeorm(source, { name })
   return { resource, orm: clientOf(source.manager), original, close: () => source.destroy() }
 }

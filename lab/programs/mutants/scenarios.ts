@@ -1,0 +1,135 @@
+// Faults that only a scenario reaches.
+import { edit } from '../../sim/mutants/mutant.ts'
+import type { FormOf, ScenarioHazard } from '../scenarios/operations.ts'
+import { has, MONGODB, PG, type ProgramMutant, QUEUE, RAW_POOL, SQL, TYPEORM } from './mutant.ts'
+
+const TRANSACTIONAL = 'src/integrations/typeorm/transactional.ts'
+const WATCH = `${SQL}/ambient/connection-watch.ts`
+const MESSAGES = 'src/workflows/messages'
+const PG_TYPEORM = 'pg/typeorm/deciding/on'
+
+function scenario<Name extends ScenarioHazard>(cell: string, hazard: Name, form: FormOf<Name>, roundPrograms = 1) {
+  return { cell, hazard, roundPrograms, shape: has((each) => each.kind === 'scenario' && each.form === form) }
+}
+
+export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
+  {
+    name: 'a commit after the failure of a method of typeorm-transactional was caught',
+    ...scenario(PG_TYPEORM, 'transactional', 'caught', 4),
+    check: 'surviving-write',
+    edits: [edit(TRANSACTIONAL, 'tx.abortWith?.(toError(thrown))', '')],
+  },
+  {
+    name: 'an abort after a method of typeorm-transactional has failed in a nested method',
+    ...scenario(PG_TYPEORM, 'transactional', 'caught-in-nested', 4),
+    check: 'needless-abort',
+    edits: [edit(TRANSACTIONAL, 'if (tx.scope !== undefined) return', 'if (false) return')],
+  },
+  {
+    name: 'a REQUIRES_NEW method of typeorm-transactional that is only a savepoint',
+    ...scenario(PG_TYPEORM, 'transactional', 'REQUIRES_NEW', 12),
+    check: 'lost-write',
+    edits: [edit(TRANSACTIONAL, 'isJoined = true\n', 'isJoined = true\n  return\n')],
+  },
+  {
+    name: 'a method of typeorm-transactional that cannot lock',
+    ...scenario(PG_TYPEORM, 'transactional', 'lock', 4),
+    check: 'needless-abort',
+    edits: [
+      edit(TRANSACTIONAL, '?.runner.manager', '?.runner.connection.createEntityManager()'),
+      edit(TYPEORM, '  permitLocks(source)\n', ''),
+    ],
+  },
+  {
+    name: 'a subscriber that misses the commit of a method of typeorm-transactional',
+    ...scenario(PG_TYPEORM, 'transactional', 'subscriber', 4),
+    check: 'lost-write',
+    edits: [edit('src/integrations/typeorm/internals.ts', "await end('Commit')", '')],
+  },
+  {
+    name: 'a method of typeorm-transactional whose isolation level is ignored',
+    ...scenario(PG_TYPEORM, 'transactional', 'serializable', 4),
+    check: 'ignored-failure',
+    edits: [edit(TRANSACTIONAL, 'levels.indexOf(asked) <= levels.indexOf(level)', 'true')],
+  },
+  {
+    name: 'a message of another log that is published without waitFor under strict',
+    ...scenario('pg/no-orm/embedded/on', 'shared-outbox', 'waitFor'),
+    check: 'lost-write',
+    edits: [edit(`${MESSAGES}/publishing/other-branches.ts`, 'if (concordat.isStrict)', 'if (false)')],
+  },
+  {
+    name: 'a missing waitFor that a deciding database does not notice',
+    ...scenario(PG, 'shared-outbox', 'waitFor'),
+    check: 'lost-write',
+    edits: [
+      edit('src/client/concordat.ts', '(await this.#deciding?.deciders.isForeign(txid)) !== false', '!this.#deciding'),
+    ],
+  },
+  {
+    name: 'an outbox without a name under strict',
+    ...scenario(PG, 'shared-outbox', 'name'),
+    check: 'lost-write',
+    edits: [edit(`${MESSAGES}/outbox-options.ts`, 'isStrict && name === undefined', 'false')],
+  },
+  {
+    name: 'a minified error class of a saga under strict',
+    ...scenario(PG, 'minified', 'thrown'),
+    check: 'lost-write',
+    edits: [edit('src/workflows/saga/replay/class-names.ts', 'if (this.#isStrict)', 'if (false)')],
+  },
+  {
+    name: "a setting of the pool's listener that the rollback of abandoned work undoes",
+    ...scenario(PG, 'custom-pool', 'acquire', 4),
+    check: 'lost-write',
+    edits: [edit('src/databases/postgres/pg/driver.ts', 'isAbandoned && replaced < REPLACED_MAX', 'false')],
+  },
+  {
+    name: "a refusal of a pool's listener whose event a transaction causes",
+    ...scenario(PG, 'custom-pool', 'release'),
+    check: 'needless-abort',
+    edits: [edit(RAW_POOL, "'emit' in pool", 'false')],
+  },
+  {
+    name: "a subclass's asynchronous query() that waits for itself",
+    ...scenario(PG, 'custom-pool', 'subclass'),
+    check: 'hang',
+    edits: [
+      edit(WATCH, 'isSubclass = driver', 'isSubclass = false && driver'),
+      edit(WATCH, 'if (!isOverridden)', 'if (true)'),
+    ],
+  },
+  {
+    name: 'an abort after a rollback that undoes only a read with coalesce()',
+    ...scenario(PG, 'lenient', 'guest', 4),
+    isStrict: false,
+    check: 'needless-abort',
+    edits: [edit(`${SQL}/text/sql-text.ts`, '|coalesce|', '|')],
+  },
+  {
+    name: "an abort after a rollback to a savepoint that follows the enlisted client's write",
+    ...scenario(PG, 'lenient', 'guest', 4),
+    isStrict: false,
+    check: 'needless-abort',
+    edits: [edit(QUEUE, ' && !nested.afterGuest.has(name)', '')],
+  },
+  {
+    name: 'a refusal of a transaction that has begun in outside()',
+    ...scenario(PG, 'lenient', 'audit', 4),
+    isStrict: false,
+    check: 'needless-abort',
+    edits: [edit(RAW_POOL, 'surroundingTxid() ?? tracker.usedIn', 'tracker.usedIn')],
+  },
+  {
+    name: 'a cursor of MongoDB that cannot be closed after its transaction',
+    ...scenario(MONGODB, 'outliving', 'cursor'),
+    check: 'needless-abort',
+    edits: [edit('src/databases/mongodb/guarded-session.ts', 'target.hasEnded === true', 'false')],
+  },
+  {
+    name: 'a retry that skips the save of an untracked document of Mongoose',
+    ...scenario('mongodb/no-orm/off', 'outliving', 'document'),
+    check: 'lost-write',
+    edits: [edit('src/databases/mongodb/mongoose-internals.ts', 'stale.has(document)', 'false')],
+  },
+]
