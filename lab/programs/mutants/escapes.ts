@@ -199,7 +199,10 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     name: 'an abort after a write through a wrapper that the role may not look up',
     cell: PG,
     hazard: 'eager',
-    shape: has((each) => each.kind === 'sql' && each.sql === RESTRICT),
+    // Only a transaction with one branch keeps the role until the check.
+    shape: ({ body }) =>
+      body.some((each) => each.kind === 'sql' && each.sql === RESTRICT) &&
+      !flatten(body).some((each) => 'side' in each && each.side === 'b'),
     roundPrograms: 4,
     check: 'surviving-write',
     edits: [edit('src/databases/postgres/branch/foreign-writes.ts', 'ELSE true END', 'ELSE false END')],
