@@ -311,6 +311,40 @@ const MUTANTS: readonly ServiceMutant[] = [
     ],
   },
   {
+    name: "a ticket that is forwarded from Hono's request of Node.js, under strict",
+    cell: HONO,
+    hazard: 'incoming',
+    shape: (program) => !throws(program) && hasCall(({ via }) => via === 'forward-unawaited')(program),
+    roundPrograms: 3,
+    check: 'lost-write',
+    edits: [
+      edit(`${JOINING}/spend-ticket.ts`, 'spendInNode(incoming, spent)', 'void 0'),
+      // Concordat does not see every HTTP client.
+      edit(JOINED, 'if (!this.isStrict) return\n', 'return\n'),
+    ],
+  },
+  {
+    name: 'a copy of the ticket that is sent after the response, under strict',
+    cell: NODE,
+    hazard: 'late-copy',
+    shape: relaysToCommit,
+    roundPrograms: 3,
+    check: 'lost-write',
+    edits: [edit(JOINED, "else this.giveUp('its handler forwarded the ticket after the response')", '')],
+  },
+  {
+    name: "a pool's listener that runs in the context of a failed call",
+    cell: NODE,
+    hazard: 'pool-listener',
+    roundPrograms: 3,
+    check: 'lost-write',
+    edits: [
+      edit(JOINED, 'detached(() => this.#rollBack())', 'this.#rollBack()'),
+      // The pool itself now detaches its listeners too.
+      edit('src/databases/sql/ambient/raw-pool.ts', 'ambientTransaction() ? detached(emit) : emit()', 'emit()'),
+    ],
+  },
+  {
     name: 'an iterator from joins.run whose writes commit by themselves',
     cell: RUN,
     hazard: 'lazy',
@@ -322,6 +356,7 @@ const MUTANTS: readonly ServiceMutant[] = [
     name: 'a retry after tx.fetch() has reached a service without the middleware',
     cell: NODE,
     hazard: 'unjoined',
+    roundPrograms: 3,
     shape: hasCall(({ variant, via }) => variant !== undefined && via === 'fetch'),
     check: 'ignored-failure',
     edits: [edit(OUTGOING, 'unreported, status >= FAILED_STATUS,', 'unreported, true,')],
@@ -330,6 +365,7 @@ const MUTANTS: readonly ServiceMutant[] = [
     name: 'a retry after tx.joined() has found no report in a success',
     cell: NODE,
     hazard: 'unjoined',
+    roundPrograms: 3,
     shape: hasCall(({ variant, via }) => variant !== undefined && via === 'headers'),
     check: 'ignored-failure',
     edits: [edit(OUTGOING, 'status === undefined || status >= FAILED_STATUS,', 'true,')],
@@ -338,6 +374,7 @@ const MUTANTS: readonly ServiceMutant[] = [
     name: 'a retry after tx.call() has succeeded without a report',
     cell: RUN,
     hazard: 'unjoined',
+    roundPrograms: 3,
     check: 'ignored-failure',
     edits: [
       edit(OUTGOING, 'this.#failed(call, what, false,', 'this.#failed(call, what, true,'),

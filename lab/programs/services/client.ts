@@ -57,6 +57,7 @@ export const CLIENTS: Readonly<Record<Call['via'], (tx: Transaction, outgoing: O
 
   forward,
   'forward-unawaited': forward,
+  'forward-late': forward,
   'forward-raw': (_, outgoing) =>
     post(outgoing, ['host', new URL(outgoing.url).host, 'content-length', '0', TICKET, outgoing.ownTicket]),
 }

@@ -13,7 +13,7 @@ import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { type Database, openDatabase } from '../stacks/database.ts'
 import { SERVICE_CLOCK } from './deadline.ts'
-import { type Handler, LISTENERS } from './frameworks.ts'
+import { type Handler, LISTENERS, METADATA, TICKET } from './frameworks.ts'
 import { type OwnService, serviceNameOf, startOwnService } from './participants.ts'
 import { callsIn, enlistsIn, LEVELS, type ServiceRound } from './program.ts'
 
@@ -106,6 +106,7 @@ async function serve(services: readonly Joining[], frameworks: ReadonlySet<Frame
   const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     const { handler, listener } = routeAt(request.url)
     if (handler.variant === 'access-log') request.once('end', handler.write)
+    if (handler.variant === 'late-copy') handler.keepCopy(request.headers[TICKET] ?? request.headers[METADATA.ticket])
     if (handler.variant === 'overridden') overrideStatus(response)
     if (handler.variant === 'unjoined') void handler.write().then(() => response.end())
     else if (handler.deadline !== undefined) handler.deadline.during(() => listener(request, response))

@@ -21,6 +21,8 @@ export interface Handler {
   readonly deadline: Deadline | undefined
   /** Runs the body of the call. @param ticket the request's header, as the handler sees it */
   run(ticket: unknown): Promise<Answer>
+  /** Takes the ticket as it was before the middleware. */
+  keepCopy(ticket: unknown): void
   /** Makes one more write. Never rejects. */
   write(): Promise<void>
   /** Lets the client send the end of the request, whose events then have the context of the socket. */
@@ -30,6 +32,11 @@ export interface Handler {
 export const TICKET = 'concordat-tx'
 /** `joins.run` does not read headers. These stand for the metadata of another transport. */
 export const METADATA = { ticket: 'x-ticket', report: 'x-report' } as const
+
+/** What @hono/node-server passes as `c.env`. */
+interface NodeBindings {
+  readonly incoming: IncomingMessage
+}
 
 type HandlerAt = (url: string | undefined) => Handler
 
@@ -69,8 +76,11 @@ export const LISTENERS: Readonly<Record<Framework, (joins: Joining, at: HandlerA
   },
 
   async hono(joins, at) {
-    const app = new (await import('hono')).Hono().use(joins.hono()).onError((_, context) => context.text('failed', 500))
-    return overNode(app.post('*', ({ req }) => responseTo(at(req.url), req.raw)).fetch)
+    const { Hono } = await import('hono')
+    const app = new Hono<{ Bindings: NodeBindings }>()
+      .use(joins.hono())
+      .onError((_, context) => context.text('failed', 500))
+    return overNode(app.post('*', ({ req, env }) => responseTo(at(req.url), req.raw, env.incoming)).fetch)
   },
 
   fetch: async (joins, at) => overNode(joins.fetch((request) => responseTo(at(request.url), request))),
@@ -107,8 +117,10 @@ async function respond(handler: Handler, request: IncomingMessage, response: Ser
   else response.end('done')
 }
 
-async function responseTo(handler: Handler, request: Request): Promise<Response> {
-  const answer = await handler.run(request.headers.get(TICKET))
+async function responseTo(handler: Handler, request: Request, incoming?: IncomingMessage): Promise<Response> {
+  const answer = await handler.run(
+    handler.variant === 'incoming' ? incoming?.headers[TICKET] : request.headers.get(TICKET),
+  )
   if (handler.variant === 'unreadable') return Object.defineProperty(new Response(), 'statusText', { get: refuse })
   const pull = (controller: ReadableStreamDefaultController): Promise<void> =>
     handler.write().then(() => controller.close())
@@ -125,14 +137,15 @@ async function* chunks(handler?: Handler): AsyncGenerator<string> {
   yield 'ne'
 }
 
-function overNode(handle: (request: Request) => Response | Promise<Response>): RequestListener {
-  return async ({ url, headers }, response) => {
+function overNode(handle: (request: Request, env: NodeBindings) => Response | Promise<Response>): RequestListener {
+  return async (incoming, response) => {
+    const { url, headers } = incoming
     const hangUp = new AbortController()
     const init = { method: 'POST', headers: headers as HeaderValues, signal: hangUp.signal }
     const request = new Request(`http://${headers.host}${url}`, init)
     // The signal of a request follows its source only while the request is reachable.
     response.on('close', () => response.writableFinished || request.signal.aborted || hangUp.abort())
-    const answer = await (async () => handle(request))().catch(() => new Response(null, { status: 500 }))
+    const answer = await (async () => handle(request, { incoming }))().catch(() => new Response(null, { status: 500 }))
     const body = await answer.text()
     response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(body)
   }

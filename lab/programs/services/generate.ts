@@ -55,7 +55,7 @@ export function generateServiceRound(
 
 function isPossible(hazard: ServiceHazard, { cell, isStrict }: ServiceSetup): boolean {
   if (hazard === 'trigger' || hazard === 'expired-escape') return cell.server !== 'postgres'
-  if (hazard === 'early-hook' && !isStrict) return false
+  if ((hazard === 'early-hook' || hazard === 'late-copy') && !isStrict) return false
   return !isVariant(hazard) || (VARIANTS[hazard] as readonly Framework[]).includes(cell.framework)
 }
 
@@ -114,12 +114,16 @@ class ServiceGenerator {
     if (hazard === 'handlers') return this.#enlist()
     if (hazard === 'unjoined') return { ...call([]), variant: hazard, isOptional: false }
     if (hazard === 'expired-escape') return this.#expiredEscape()
-    if (hazard === 'forwarded') {
+    if (hazard === 'late-copy') {
+      // The service can prevent the commit only through a branch of its own.
+      return { ...call([this.#write(), ...this.#work(), this.#forward('forward-late')]), variant: hazard }
+    }
+    if (hazard === 'forwarded' || hazard === 'incoming') {
       // Without `strict`, P10 does not cover a request that is not awaited.
       const via = random.pick(['forward', 'forward-raw', this.#isStrict ? 'forward-unawaited' : 'forward'] as const)
-      const forward: Call = { ...this.#call([this.#write()], random.pick(['node', 'fetch'])), via, isOptional: true }
+      const forward = this.#forward(via)
       const variant = this.#cell.framework === 'run' ? undefined : random.pick(['relayed', undefined] as const)
-      return { ...call(this.#insert(this.#work(), forward)), variant }
+      return { ...call(this.#insert(this.#work(), forward)), variant: hazard === 'incoming' ? hazard : variant }
     }
     const body = this.#body(level + 1)
     if (hazard === undefined || hazard === 'repeated') return call(body)
@@ -130,6 +134,10 @@ class ServiceGenerator {
     // The rollback of a failed call reveals an escape in another way.
     if (hazard === 'trigger' && random.chance(0.3)) body.push({ kind: 'throw', isTransient: random.chance(0.5) })
     return call(body)
+  }
+
+  #forward(via: Call['via']): Call {
+    return { ...this.#call([this.#write()], this.#random.pick(['node', 'fetch'])), via, isOptional: true }
   }
 
   #enlist(): Enlist {

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import { setImmediate } from 'node:timers/promises'
 import type { Transaction } from '../../../src/exports/concordat.ts'
 import type { Side } from '../program.ts'
@@ -8,6 +9,7 @@ import { Deadline } from './deadline.ts'
 import type { Deployment } from './deployment.ts'
 import type { Answer, Handler } from './frameworks.ts'
 import { nameDatabasesIn } from './participants.ts'
+import { onRelease } from './pool-listener.ts'
 import { type Call, callsIn, enlistsIn, type ServiceProgram, type Step, type Steps, VARIANTS } from './program.ts'
 import { Scope } from './scope.ts'
 
@@ -24,6 +26,7 @@ const MAY_FAIL: readonly Call['variant'][] = [
   'forgotten',
   'lazy',
   'unreadable',
+  'pool-listener',
 ]
 
 let lastId = 0
@@ -160,6 +163,13 @@ export class ServiceInterpreter {
       parent.mustFail = 'a success without a report'
       parent.mustNotRetry = 'a call that has committed by itself'
     }
+    if (call.via === 'forward-late') {
+      // Even an optional call has succeeded by then, so its rollback aborts the transaction.
+      scope.attempt.mayAbort = true
+      scope.reply.state = 'done'
+      parent.afterResponse = AsyncResource.bind(() => this.#send(call, scope, parent, tx).catch(() => {}))
+      return
+    }
     if (call.via === 'forward-unawaited') {
       // The application takes the call for a success.
       scope.reply.state = 'done'
@@ -199,6 +209,7 @@ export class ServiceInterpreter {
         variant === 'access-log' || variant === 'unjoined'
           ? this.#unobservedWrite(undefined)
           : this.#write(scope, 'b').catch(() => {}),
+      keepCopy: (ticket) => scope.keepTicket(ticket),
       finishUpload,
     }
     const failing: Handler = { ...handler, run: async () => ({ status: 503, headers: {} }) }
@@ -213,14 +224,15 @@ export class ServiceInterpreter {
       losesEscapes: call.losesEscapes === true,
       ownTicket: parent.ticket!,
     })
+    await scope.afterResponse?.()
     deadline?.pass()
     if (variant === 'swept') await deadline?.swept
     return answer
   }
 
   async #handle({ body, variant, framework }: Call, scope: Scope, ticket: unknown): Promise<Answer> {
-    scope.ticket = typeof ticket === 'string' ? ticket : undefined
-    const isConflict = variant === 'conflict' || variant === 'returned-conflict'
+    scope.keepTicket(ticket)
+    const isConflict = variant === 'conflict' || variant === 'returned-conflict' || variant === 'pool-listener'
     const isUnavailable = variant === 'unavailable' && scope.isFirstAttempt
     if (isUnavailable) scope.permitFailure(true)
     if (MAY_FAIL.includes(variant)) scope.permitFailure()
@@ -228,6 +240,8 @@ export class ServiceInterpreter {
     if (body.length > 1 && body.some((step) => step.kind === 'call' && step.via.startsWith('forward')))
       scope.permitFailure()
     await this.#steps(body, scope, this.#deployment.currentTransaction()!)
+    if (variant === 'pool-listener')
+      await onRelease(this.#deployment.databases.b, () => this.#unobservedWrite(undefined))
     // A handler with Node's response ends its call at once, and a later statement is simply too late.
     const endsAtOnce = (VARIANTS.listener as readonly string[]).includes(framework)
     if (variant === 'forgotten') void this.#unobservedWrite(scope, endsAtOnce ? 0 : ORM_PROMISES)

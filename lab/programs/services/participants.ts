@@ -59,7 +59,7 @@ export async function startOwnService(side: Side, { setup, url, load, options }:
   const own = await participant<Untyped>({
     ...options,
     name,
-    journal: (isPostgres ? postgresJournal : mysqlJournal)(pool, { create: true }),
+    journal: isPostgres ? postgresJournal(pool, { create: true }) : mysqlJournal(pool, { create: true }),
     prepare: run('prepare'),
     commit: run('commit'),
     abort: run('abort'),

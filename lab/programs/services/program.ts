@@ -44,6 +44,12 @@ export const VARIANTS = {
   expired: ALL,
   /** The same, and the caller waits until the service has removed the call from its memory. */
   swept: ALL,
+  /** The handler forwards the ticket from `c.env.incoming`. */
+  incoming: ['hono'],
+  /** The handler forwards an unmarked copy of the ticket after its response, and before the commit. Only under `strict`. */
+  'late-copy': ALL,
+  /** The status 409. The pool's listener writes when the call's connection is released, which must commit by itself. */
+  'pool-listener': ALL,
 } as const satisfies Record<string, readonly Framework[]>
 export type Variant = keyof typeof VARIANTS
 
@@ -87,7 +93,7 @@ export interface Call {
   readonly replica: 0 | 1
   readonly framework: Framework
   /** `tx.fetch`, `tx.headers` with `tx.joined`, or `tx.call`. The others pass on the handler's own ticket. */
-  readonly via: 'fetch' | 'headers' | 'call' | 'forward' | 'forward-raw' | 'forward-unawaited'
+  readonly via: 'fetch' | 'headers' | 'call' | 'forward' | 'forward-raw' | 'forward-unawaited' | 'forward-late'
   readonly isOptional: boolean
   /** Whether the caller continues after an error status, although the call is not optional. */
   readonly isUnchecked: boolean

@@ -16,6 +16,8 @@ export class Scope {
   mustNotRetry: string | undefined
   /** The header of the handler's request. */
   ticket: string | undefined
+  /** What its handler does after the response. The code that made the call waits for it. */
+  afterResponse: (() => Promise<unknown>) | undefined
   /** The headers of the last response that it received. */
   received: Readonly<Record<string, string>> = {}
   /** The scope that fails if this one does. An optional call has none. */
@@ -39,6 +41,11 @@ export class Scope {
 
   child(isOptional: boolean): Scope {
     return new Scope(this.attempt, this.isFirstAttempt, this, isOptional)
+  }
+
+  /** Keeps the first copy of the ticket. */
+  keepTicket(ticket: unknown): void {
+    if (typeof ticket === 'string') this.ticket ??= ticket
   }
 
   /** After a transient failure, the transaction must still commit in its second attempt. */
