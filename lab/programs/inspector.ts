@@ -4,6 +4,7 @@ import { BLANK, type Untyped } from './stacks/client.ts'
 
 const COLUMNS = '(id int primary key, who varchar(40))'
 const OUTBOX = 'concordat_programs_outbox'
+const INSERT_EXISTING = "insert into bookings values (-1, 'existing')"
 const NON_TRANSACTIONAL = ['myisam_rows', 'aria_rows', 'archive.hidden_rows']
 
 /** Applications connect to MySQL and MariaDB as this user. */
@@ -91,9 +92,11 @@ export class SqlInspector {
   }
 
   async deleteRows(): Promise<void> {
-    const others = this.#isPostgres ? [] : [...NON_TRANSACTIONAL, 'myisam_source', 'aria_source']
-    for (const table of ['bookings where id > 0', 'guests', OUTBOX, ...others])
-      await this.#query(`delete from ${table}`)
+    // Each round uses the same ids. An insert over a deleted row that InnoDB has not purged takes a shared lock, which can become a gap
+    // lock after a rollback to a savepoint. A write in `outside()` would then wait for its own program.
+    if (!this.#isPostgres) for (const statement of ['truncate bookings', INSERT_EXISTING]) await this.#query(statement)
+    const others = this.#isPostgres ? ['bookings where id > 0'] : [...NON_TRANSACTIONAL, 'myisam_source', 'aria_source']
+    for (const table of ['guests', OUTBOX, ...others]) await this.#query(`delete from ${table}`)
   }
 
   close(): Promise<void> {
@@ -179,7 +182,7 @@ function userSchema(server: SqlServer): string[] {
 function schemaOf(server: SqlServer): string[] {
   const common = [
     `create table bookings ${COLUMNS}`,
-    "insert into bookings values (-1, 'existing')",
+    INSERT_EXISTING,
     `create table guests ${COLUMNS}`,
     'create table one as select 1 as n',
   ]
