@@ -15,7 +15,7 @@ test('the printed seed and strictness generate the same round again', () => {
 test('every default hazard is generated somewhere in the matrix', () => {
   const programs = ['no-orm', 'sequelize', 'mikro-orm', 'typeorm', 'prisma']
     .flatMap((orm) => cellsMatching(orm))
-    .flatMap((each) => generateRound(each, 1, 50).programs)
+    .flatMap((each) => generateRound(each, 1, 150).programs)
   expect(new Set(programs.flatMap(({ hazards }) => hazards))).toEqual(new Set(DEFAULT_HAZARDS))
 })
 
