@@ -52,6 +52,22 @@ for (const hazard of ['lookup', 'saga', 'key-value', 'at-once'] as const) {
   )
 }
 
+// A sample of the whole matrix has no scenarios.
+for (const [hazard, filter, count] of [
+  ['transactional', 'pg/typeorm', 20],
+  ['lenient', 'pg/no-orm', 6],
+  ['custom-pool', 'pg/no-orm', 8],
+  ['shared-outbox', 'pg/no-orm', 3],
+  ['minified', 'pg/no-orm', 1],
+  ['outliving', 'mongodb/no-orm', 6],
+] as const) {
+  const cells = cellsMatching(filter)
+  const cell = cells[SEED % cells.length]!
+  test(`P10 holds for the scenario ${hazard}`, { tags: slowOn(cell.server) }, () =>
+    expectP10(lane, [cell], amount(count, 10 * count), { only: [hazard], isStrict: hazard !== 'lenient' }),
+  )
+}
+
 for (const mutant of [...MUTANTS, ...SERVICE_MUTANTS]) {
   test(`the generator finds ${mutant.name}`, { tags: slowOn(allCellsMatching(mutant.cell)[0]!.server) }, async () => {
     expect(await hunt(mutant, lane, SEED)).toContain(mutant.check)
