@@ -1,4 +1,4 @@
-import { BRANCHES_MAX, type BranchId, ConcordatError, type Gid, toError } from '../base/index.ts'
+import { BRANCHES_MAX, type BranchId, ConcordatError, toError } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import {
   type AnyResource,
@@ -12,7 +12,7 @@ import {
   type RawUse,
   type Savepoint,
 } from '../databases/sql/index.ts'
-import type { DeadlockVictim, ReportedBranch } from '../protocol/index.ts'
+import type { DeadlockVictim, ReportedBranch, ReportedEscape } from '../protocol/index.ts'
 import { type Branch, databasesIn, hasSession, joinedBranch } from './branches/branch.ts'
 import { DatabaseBranch } from './branches/database-branch.ts'
 import { type EnlistedBranch, isBranchOf, openBranch, type Participant } from './branches/open-branch.ts'
@@ -127,9 +127,9 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   }
 
   /** P10: a service's vote has reported an escape. */
-  noteVotedEscape(gid: Gid, resource: string): void {
+  addServiceEscape(reported: ReportedEscape): void {
     this.#calls ??= new OutgoingCalls(this, this.#numbers)
-    this.#calls.escapes.addVoted(gid, resource)
+    this.#calls.escapes.addActual(reported)
   }
 
   afterCommit(hook: Hook): void {

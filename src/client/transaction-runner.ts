@@ -115,6 +115,7 @@ export class TransactionRunner {
         }
         const pauseMs = backoffMs(attempt, random())
         if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
+        if (tx.calls?.forbidsRetry === true) throw failure
         if (ambient.repeatObjection !== undefined)
           throw new UnsafeCallError(ambient.repeatObjection, { cause: failure })
         if (serializable !== undefined) {

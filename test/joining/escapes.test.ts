@@ -300,6 +300,16 @@ eachProduct((product) => {
       )
     })
 
+    test('and names no other database of the call, whichever votes first', async () => {
+      joins = await service({ timeoutMaxMs: 2_000 })
+      await expectEscape(
+        transaction(async (tx) => {
+          await run(() => places.stock.query("insert into entries values ('service')").then(escaping))(tx)
+          await until('the call is rolled back', () => joins.openCount === 0)
+        }),
+      )
+    })
+
     test('so outcome() does not answer aborted, also after a lost commit request', async () => {
       const lost = vi.spyOn(RemoteCoordinators.prototype, 'commit').mockRejectedValue(new Error('no answer'))
       onTestFinished(() => lost.mockRestore())

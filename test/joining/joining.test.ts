@@ -161,6 +161,17 @@ describe('a called service that fails', () => {
     expect(calls).toBe(1)
   })
 
+  test('P10: nor is it retried if the callback then throws a retryable error', async () => {
+    let calls = 0
+    const url = await serve((_, response) => response.end(String(++calls)))
+    const work = concordat.transaction({ attempts: 2 }, async (tx) => {
+      await post(tx, url, 'plain')
+      throw Object.assign(new Error('try again'), { retryable: true })
+    })
+    await expect(work).rejects.toThrow('try again')
+    expect(calls).toBe(1)
+  })
+
   test('an optional call that fails leaves nothing, and the rest commits', async () => {
     const refusing = await noting(() => 404)
     await concordat.transaction(async (tx) => {

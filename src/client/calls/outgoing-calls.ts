@@ -92,6 +92,7 @@ export class OutgoingCalls {
   /** The values of the tickets that were sent and the reports that were read. */
   readonly #exchanged = new Set<string>()
   #count = 0
+  #forbidsRetry = false
   /** The call that aborted the transaction. */
   #abortedBy: number | undefined
 
@@ -106,6 +107,11 @@ export class OutgoingCalls {
    */
   get mayBeJoined(): boolean {
     return this.#count > 0
+  }
+
+  /** Invariant 4, whatever the callback throws afterwards. */
+  get forbidsRetry(): boolean {
+    return this.#forbidsRetry
   }
 
   /** The branch numbers of calls that have not answered yet. */
@@ -163,7 +169,7 @@ export class OutgoingCalls {
       throw error
     }
     const what = own === undefined ? 'brought no report; pass the report of joins.run() to report()' : 'failed'
-    if (own === undefined) this.#failed(call, what, false, undefined)
+    if (own === undefined) this.#unreported(call, what, false)
     else if (this.#take(own, undefined)) return value
     throw this.#aborted(`call ${call} ${what}`, own !== undefined, undefined)
   }
@@ -196,7 +202,7 @@ export class OutgoingCalls {
     const unreported = `was answered with status ${status} and without a report`
     const hasJoined = isReported
       ? this.#take(report, status)
-      : this.#failed(call, unreported, status >= FAILED_STATUS, undefined)
+      : this.#unreported(call, unreported, status >= FAILED_STATUS)
     // Only the response tells the application that an optional call has failed. Released programs may call a service that does not join.
     const isMisleading = !hasJoined && options.optional === true && status < FAILED_STATUS
     if (!isMisleading || !(isReported || this.#tx.isStrict)) return answer
@@ -214,7 +220,10 @@ export class OutgoingCalls {
         status === undefined || status >= FAILED_STATUS,
         undefined,
       )
-      if ([...this.#open.values()].some(({ optional }) => !optional)) this.#tx.abortWith(error)
+      if ([...this.#open.values()].some(({ optional }) => !optional)) {
+        this.#forbidsRetry ||= !error.retryable
+        this.#tx.abortWith(error)
+      }
       throw error
     }
     // If the transaction has already failed, this error would hide the cause.
@@ -316,6 +325,11 @@ export class OutgoingCalls {
     return true
   }
 
+  #unreported(call: number, what: string, retryable: boolean): false {
+    this.#forbidsRetry ||= !retryable && this.#open.get(call)?.optional === false
+    return this.#failed(call, what, retryable, undefined)
+  }
+
   /** Aborts the transaction, unless the call is optional. The call's branch numbers stay taken: a service may still hold such branches. */
   #failed(call: number, what: string, retryable: boolean, cause: unknown): false {
     const open = this.#open.get(call)
@@ -329,7 +343,8 @@ export class OutgoingCalls {
     return false
   }
 
-  #aborted(what: string, retryable: boolean, cause: unknown): TransactionAbortedError {
+  #aborted(what: string, isTransient: boolean, cause: unknown): TransactionAbortedError {
+    const retryable = isTransient && !this.#forbidsRetry
     return new TransactionAbortedError(what, { txid: this.#tx.txid, reason: 'callFailed', retryable, cause })
   }
 

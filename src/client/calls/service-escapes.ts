@@ -20,27 +20,25 @@ export class ServiceEscapes {
     return [...this.#onAbort.values()]
   }
 
-  /** @returns the error of an escape that is a fact already */
-  add(call: number, reported: ReportedEscape): BranchEscapedError | undefined {
-    if (!reported.isOnAbort || this.#isRolledBack) return this.#addActual(reported)
-    this.#onAbort.set(reported.gid, { ...reported, call })
-    return undefined
+  get isEmpty(): boolean {
+    return this.#actual.size + this.#onAbort.size === 0
   }
 
-  /** Takes an escape that a vote has reported. A call's response may have named it already, with more advice. */
-  addVoted(gid: Gid, resource: string): void {
-    const isKnown = [...this.actual, ...this.onAbort].some((each) => each.resource === resource)
-    if (!isKnown) this.#addActual({ gid, resource, isOnAbort: false })
+  /** @returns the error of an escape that is a fact already */
+  add(call: number, reported: ReportedEscape): BranchEscapedError | undefined {
+    if (!reported.isOnAbort || this.#isRolledBack) return this.addActual(reported)
+    this.#onAbort.set(reported.gid, { ...reported, call })
+    return undefined
   }
 
   /** Notes that this call, or every call, will not commit. @returns the first escape that follows from that */
   rollBack(call?: number): BranchEscapedError | undefined {
     this.#isRolledBack ||= call === undefined
     const affected = [...this.#onAbort.values()].filter((each) => call === undefined || each.call === call)
-    return affected.map((each) => this.#addActual(each))[0]
+    return affected.map((each) => this.addActual(each))[0]
   }
 
-  #addActual({ gid, resource, isOnAbort }: ReportedEscape): BranchEscapedError {
+  addActual({ gid, resource, isOnAbort }: ReportedEscape): BranchEscapedError {
     const error = new BranchEscapedError(gid, { resource, ...(isOnAbort && { advice: INCOMPLETE_ROLLBACK }) })
     this.#onAbort.delete(gid)
     this.#actual.set(gid, error)

@@ -3,21 +3,12 @@ import {
   type Clock,
   type ClusterId,
   hit,
-  makeGid,
   type TraceContext,
   type Txid,
   toError,
   waitAtMost,
 } from '../../base/index.ts'
-import {
-  type CoordinatorClient,
-  type Decision,
-  type Outcome,
-  type Refusal,
-  type Reply,
-  resourceOfJoined,
-  withEscapeMark,
-} from '../../protocol/index.ts'
+import type { CoordinatorClient, Decision, Outcome, Refusal, Reply } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
 import { DatabaseBranch } from '../branches/database-branch.ts'
@@ -31,6 +22,7 @@ import { notAwaited } from '../not-awaited.ts'
 import { contextOf, type Tracing } from '../tracing.ts'
 import type { TxidSource } from '../txid-source.ts'
 import { decidedAbort, refusedAbort, votedAbort } from './abort-errors.ts'
+import { noteVotedEscape } from './escapes.ts'
 import type { Finisher, TransactionBranches } from './finisher.ts'
 import type { GroupCommit } from './group-commit.ts'
 import type { IsolationWarning } from './isolation-warning.ts'
@@ -342,17 +334,8 @@ export class Committer {
    */
   async #explain(tx: ActiveTransaction, outcome: Outcome & { kind: 'aborted' }): Promise<Error> {
     const { txid, branches } = tx
-    // An outcome does not say which process of a joined service has voted.
-    const nameOf = (participant = ''): string => resourceOfJoined(participant) ?? participant
-    const escaped = branches.find(
-      ({ record }) =>
-        record.kind === 'service' && withEscapeMark(nameOf(record.participant)) === nameOf(outcome.participant),
-    )
-    if (escaped !== undefined) {
-      const { branch, participant } = escaped.record
-      tx.noteVotedEscape(makeGid(await tx.cluster(), txid, branch), nameOf(participant))
-      return decidedAbort(txid, { ...outcome, participant }, undefined)
-    }
+    const voter = await noteVotedEscape(tx, outcome.participant)
+    if (voter !== undefined) return decidedAbort(txid, { ...outcome, participant: voter }, undefined)
     const aborter = branches.find(({ record }) => record.participant === outcome.participant)
     const mayHaveVoted = outcome.reason === 'votedAbort' || outcome.reason === 'unreachable'
     const cause = mayHaveVoted && aborter instanceof StoreBranch ? await aborter.explain() : undefined

@@ -1,5 +1,6 @@
-import { type Logger, silentLogger, type Txid, warn } from '../../base/index.ts'
+import { type Logger, makeGid, silentLogger, type Txid, warn } from '../../base/index.ts'
 import { BranchEscapedError } from '../../databases/sql/index.ts'
+import { resourceOfJoined, withoutEscapeMark } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
 import type { Outcomes } from '../outcomes.ts'
@@ -40,6 +41,31 @@ export class Escapes {
 /** The known escapes in this process, and in the services that it called. */
 export function escapesOf({ branches, calls }: ActiveTransaction): readonly BranchEscapedError[] {
   return [...databasesIn(branches).flatMap(({ escaped }) => escaped ?? []), ...(calls?.escapes.actual ?? [])]
+}
+
+/**
+ * Notes the escape that a service's vote to abort has reported, if any.
+ *
+ * @param marked the participant that the outcome names
+ * @returns its name without the mark, or undefined without an escape
+ */
+export async function noteVotedEscape(tx: ActiveTransaction, marked = ''): Promise<string | undefined> {
+  const voter = withoutEscapeMark(marked)
+  if (voter === marked) return undefined
+  const isJoined = resourceOfJoined(voter) !== undefined
+  // Every branch of a joined call votes so. Only the call's response names the database, and without it any joined one may be affected.
+  if (isJoined && tx.calls?.escapes.isEmpty === false) return voter
+  const cluster = await tx.cluster()
+  for (const { branch, kind, participant } of tx.branches.map(({ record }) => record)) {
+    const database = resourceOfJoined(participant)
+    if (kind === 'service' && (isJoined ? database !== undefined : participant === voter))
+      tx.addServiceEscape({
+        gid: makeGid(cluster, tx.txid, branch),
+        resource: database ?? participant,
+        isOnAbort: false,
+      })
+  }
+  return voter
 }
 
 /**
