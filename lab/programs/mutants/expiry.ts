@@ -54,6 +54,20 @@ export const EXPIRY_MUTANTS: readonly ServiceMutant[] = [
   {
     name: "an escape in a joined service's vote that the caller does not recognize",
     ...afterUnreportedEscape('expired'),
-    edits: [edit('src/client/commit/committer.ts', 'resourceOfJoined(participant) ?? participant', 'participant')],
+    edits: [edit('src/client/commit/escapes.ts', 'resourceOfJoined(voter) !== undefined', 'false')],
+  },
+  {
+    name: "an escape in a joined service's vote that names another database of the call",
+    ...afterUnreportedEscape('expired'),
+    shape: ({ body }) =>
+      body.at(-1)?.kind !== 'throw' &&
+      callsIn(body).some(
+        (call) =>
+          call.variant === 'expired' &&
+          !call.losesEscapes &&
+          call.body.some((step) => 'side' in step && step.side === 'b'),
+      ),
+    check: 'needless-escape',
+    edits: [edit('src/client/commit/escapes.ts', 'tx.calls?.escapes.isEmpty === false', 'false')],
   },
 ]

@@ -359,7 +359,17 @@ const MUTANTS: readonly ServiceMutant[] = [
     roundPrograms: 3,
     shape: hasCall(({ variant, via }) => variant !== undefined && via === 'fetch'),
     check: 'ignored-failure',
-    edits: [edit(OUTGOING, 'unreported, status >= FAILED_STATUS,', 'unreported, true,')],
+    edits: [edit(OUTGOING, 'unreported, status >= FAILED_STATUS)', 'unreported, true)')],
+  },
+  {
+    name: 'a retry after a success without a report, when the callback then throws',
+    cell: NODE,
+    hazard: 'unjoined',
+    roundPrograms: 6,
+    shape: (program) =>
+      throws(program) && hasCall(({ variant, via }) => variant !== undefined && via === 'fetch')(program),
+    check: 'ignored-failure',
+    edits: [edit('src/client/transaction-runner.ts', 'tx.calls?.forbidsRetry === true', 'false')],
   },
   {
     name: 'a retry after tx.joined() has found no report in a success',
@@ -377,7 +387,7 @@ const MUTANTS: readonly ServiceMutant[] = [
     roundPrograms: 3,
     check: 'ignored-failure',
     edits: [
-      edit(OUTGOING, 'this.#failed(call, what, false,', 'this.#failed(call, what, true,'),
+      edit(OUTGOING, 'this.#unreported(call, what, false)', 'this.#unreported(call, what, true)'),
       edit(OUTGOING, ', own !== undefined, undefined)', ', true, undefined)'),
     ],
   },

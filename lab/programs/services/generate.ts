@@ -64,8 +64,6 @@ function isVariant(hazard: ServiceHazard): hazard is Variant {
 }
 
 function mayThrowAfter(body: Steps): boolean {
-  // The application's own `retryable` would decide.
-  if (callsIn(body).some(({ variant }) => variant === 'unjoined')) return false
   // Only a vote reports these escapes, so the caller must request the commit.
   return (
     !callsIn(body).some(({ losesEscapes }) => losesEscapes) &&
@@ -149,11 +147,9 @@ class ServiceGenerator {
     return { kind: 'enlist', side: escapes(fault) ? 'a' : this.#random.pick(SIDES), fault }
   }
 
-  /** The call uses only one database, because each of its branches would report the escape as its own. */
   #expiredEscape(): Call {
     const random = this.#random
-    const work = this.#work().filter((step) => !('side' in step) || step.side === 'a')
-    const call = this.#call(this.#insert(work, { kind: 'trigger' }), this.#cell.framework)
+    const call = this.#call(this.#insert(this.#work(), { kind: 'trigger' }), this.#cell.framework)
     const variant = random.pick(['expired', 'swept'] as const)
     return { ...call, variant, losesEscapes: call.via !== 'fetch' && random.chance(0.7) }
   }

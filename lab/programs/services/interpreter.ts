@@ -213,6 +213,8 @@ export class ServiceInterpreter {
       finishUpload,
     }
     const failing: Handler = { ...handler, run: async () => ({ status: 503, headers: {} }) }
+    // The error may then name every database of the joined services.
+    if (call.losesEscapes) scope.attempt.lateEscapes.set('b', 'trigger')
     const branches = 2 * callsIn([call]).length + enlistsIn([call]).length
     const answer = await CLIENTS[via](tx, {
       url: route(replica, handler),
