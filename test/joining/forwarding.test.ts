@@ -310,6 +310,20 @@ test('a service warns if a transaction commits without its successful call', asy
   expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
 })
 
+test('it warns at the deadline if the commit had one phase, of which the coordinators know nothing', async () => {
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warning.mockRestore())
+  const last = await joiningOf(shop.fleet, { resources: [shop.stock], timeoutMaxMs: 2_000 })
+  await shop.concordat.transaction(async (tx) => {
+    await note('caller')
+    await tx.call(async ({ ticket, report }) =>
+      report((await shop.joins.run(ticket, () => last.run(ticket, () => note('last')))).report),
+    )
+  })
+  await expectEntries('caller')
+  expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
+})
+
 test('the middleware accepts a request that has only headers', () => {
   const next = vi.fn()
   shop.joins.express()({ headers: {} } as never, {} as never, next)

@@ -65,7 +65,7 @@ const FORWARDED_TICKET =
   "A joined handler has forwarded the header concordat-tx, so another service's work could be missing from the commit. Call services that join with tx.fetch(), and remove the header for others."
 
 const LEFT_OUT =
-  'a transaction has ended without a call that had succeeded here, so the call is rolled back; its response was lost, or its ticket was sent more than once'
+  'a transaction may have committed without a call that had succeeded here and is now rolled back; check for a lost response, a dead caller, or a ticket that was sent more than once'
 
 const SHARED_TICKET =
   'a joined call has failed, because its handler forwarded the header concordat-tx and several services did work for it; call other services with tx.fetch()'
@@ -319,8 +319,11 @@ export class JoinedTransaction {
 
   /** Called at the deadline: rolls back branches that are not prepared. */
   expire(): void {
-    if (this.phase === 'working') this.seal(false)
-    else this.giveUp('its time is over')
+    if (this.phase === 'working') return this.seal(false)
+    // The coordinators never learn of a commit in one phase, so this may be the only sign of it.
+    if (this.phase === 'joined' && this.branches.some(({ phase }) => phase === 'open'))
+      warn(this.#parts.work.logger, { txid: this.txid }, LEFT_OUT)
+    this.giveUp('its time is over')
   }
 
   /** Rolls back branches that are not prepared, because no coordinator will send PREPARE any more. */
