@@ -129,13 +129,19 @@ export class Outcomes {
         const outcome = await this.#inquire(txid, options, true)
         return outcome === 'aborted' ? 'unknown' : outcome
       }
-      case 'onePhase': {
-        const evidence = await failure.evidence()
-        return evidence === 'none' ? 'unknown' : evidence
-      }
+      case 'onePhase':
+        return this.#askDatabase(txid, failure.evidence, options.timeoutMs)
       default:
         return this.#inquire(txid, options, failure !== undefined || !needsProofOfAbort(txid))
     }
+  }
+
+  async #askDatabase(txid: Txid, evidence: () => Promise<Evidence>, timeoutMs: number): Promise<TransactionOutcome> {
+    const found = await waitAtMost(this.#parts.clock, timeoutMs, evidence()).catch((cause: unknown) => {
+      throw saysRetryable(cause) ? unavailable(txid, timeoutMs, 'its database is unavailable', cause) : cause
+    })
+    if (found === undefined) throw unavailable(txid, timeoutMs, 'its database did not answer')
+    return found === 'none' ? 'unknown' : found
   }
 
   async #inquire(txid: Txid, options: CheckedOutcomeOptions, needsRecord: boolean): Promise<TransactionOutcome> {
@@ -183,13 +189,19 @@ function outcomeIn(reply: Reply, txid: Txid, timeoutMs: number): TransactionOutc
   if (reply.kind === 'outcome') return reply.outcome.kind === 'preparing' ? 'unknown' : reply.outcome.kind
   const cause = reply.cause ?? new RequestRefusedError(reply)
   if (!reply.retryable) throw cause
-  throw new CoordinatorUnavailableError(
-    `the outcome of ${txid} could not be determined within ${timeoutMs} ms (${reply.message}); ask again`,
-    { cause },
-  )
+  throw unavailable(txid, timeoutMs, reply.message, cause)
+}
+
+function unavailable(txid: Txid, timeoutMs: number, why: string, cause?: unknown): CoordinatorUnavailableError {
+  const message = `the outcome of ${txid} could not be determined within ${timeoutMs} ms (${why}); ask again`
+  return new CoordinatorUnavailableError(message, { cause })
 }
 
 function unknownIfRetryable(error: unknown): 'unknown' {
-  if ((error as { readonly retryable?: unknown } | undefined)?.retryable !== true) throw error
+  if (!saysRetryable(error)) throw error
   return 'unknown'
+}
+
+function saysRetryable(error: unknown): boolean {
+  return (error as { readonly retryable?: unknown } | undefined)?.retryable === true
 }
