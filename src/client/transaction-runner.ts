@@ -115,7 +115,6 @@ export class TransactionRunner {
         }
         const pauseMs = backoffMs(attempt, random())
         if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
-        if (tx.calls?.forbidsRetry === true) throw failure
         if (ambient.repeatObjection !== undefined)
           throw new UnsafeCallError(ambient.repeatObjection, { cause: failure })
         if (serializable !== undefined) {
@@ -226,7 +225,7 @@ export class TransactionRunner {
       }
       const failure = escapes.errorOf(tx, error)
       markRetryable(failure, tx.branches)
-      throw failure
+      throw tx.calls?.withoutUnsafeRetry(failure) ?? failure
     }
   }
 

@@ -300,6 +300,18 @@ eachProduct((product) => {
       )
     })
 
+    test('in its vote, also if another service has reported an escape of its own', async () => {
+      const other = await service()
+      joins = await service({ timeoutMaxMs: 2_000 })
+      const work = transaction(async (tx) => {
+        await run(escaping, other)(tx)
+        await tx.call(async ({ ticket, report }) => report((await joins.run(ticket, escaping)).report?.split(' ')[0]))
+        await until('the call is rolled back', () => joins.openCount === 0)
+      })
+      expect(await failure(work)).toMatchObject({ code: 'BRANCH_ESCAPED', resources: ['mail', 'mail'] })
+      await until('the other call has ended', () => other.openCount === 0)
+    })
+
     test('and names no other database of the call, whichever votes first', async () => {
       joins = await service({ timeoutMaxMs: 2_000 })
       await expectEscape(

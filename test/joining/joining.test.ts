@@ -168,7 +168,8 @@ describe('a called service that fails', () => {
       await post(tx, url, 'plain')
       throw Object.assign(new Error('try again'), { retryable: true })
     })
-    await expect(work).rejects.toThrow('try again')
+    // The application's own retry loop must not repeat it either.
+    await expect(work).rejects.toMatchObject({ code: 'TXN_ABORTED', retryable: false, cause: { message: 'try again' } })
     expect(calls).toBe(1)
   })
 

@@ -47,6 +47,11 @@ export const EXPIRY_MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(JOINED, 'this.hasEscaped ? ESCAPED_VOTE : ', '')],
   },
   {
+    name: 'a vote that does not wait for the rollback of an expired call',
+    ...afterUnreportedEscape('expired'),
+    edits: [edit(JOINED, '    await this.#revealing\n', '')],
+  },
+  {
     name: 'a service that forgets the escape of a call that it has removed',
     ...afterUnreportedEscape('swept'),
     edits: [edit(MANAGER, 'this.#calls.hasEscaped(txid) ? ESCAPED_VOTE : ', '')],
@@ -68,6 +73,6 @@ export const EXPIRY_MUTANTS: readonly ServiceMutant[] = [
           call.body.some((step) => 'side' in step && step.side === 'b'),
       ),
     check: 'needless-escape',
-    edits: [edit('src/client/commit/escapes.ts', 'tx.calls?.escapes.isEmpty === false', 'false')],
+    edits: [edit('src/client/commit/escapes.ts', 'tx.calls?.escapes.hasReported(participant) === true', 'false')],
   },
 ]

@@ -14,6 +14,7 @@ import {
 } from '../../protocol/index.ts'
 import { TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
 import { notAwaited } from '../not-awaited.ts'
+import { mayRunAgain } from '../retryable.ts'
 import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
 import { followSignal } from './follow-signal.ts'
@@ -109,11 +110,6 @@ export class OutgoingCalls {
     return this.#count > 0
   }
 
-  /** Invariant 4, whatever the callback throws afterwards. */
-  get forbidsRetry(): boolean {
-    return this.#forbidsRetry
-  }
-
   /** The branch numbers of calls that have not answered yet. */
   get awaited(): readonly BranchId[] {
     return [...this.#open.values()].flatMap(({ numbers }) => numbers)
@@ -122,6 +118,12 @@ export class OutgoingCalls {
   /** Whether a ticket or a report belongs to one of these calls. Those of a joined call's own caller can have the same numbers. */
   owns(header: string | undefined): boolean {
     return header !== undefined && this.#exchanged.has(header)
+  }
+
+  /** The error of the attempt: invariant 4 holds whatever the callback throws, also for the application's own retries. */
+  withoutUnsafeRetry(failure: unknown): unknown {
+    if (!this.#forbidsRetry || !mayRunAgain(failure)) return failure
+    return this.#aborted('a call succeeded without a report, and a retry could repeat its work', false, failure)
   }
 
   /** See `Transaction.headers`. */
@@ -289,7 +291,7 @@ export class OutgoingCalls {
     if (report?.txid !== this.#tx.txid) return undefined
     this.#exchanged.add(value!)
     for (const reported of parseEscapes(headerIn(headers, ESCAPES_HEADER) ?? '', report.txid))
-      this.#abortIfEscaped(report.call, this.escapes.add(report.call, reported))
+      this.#abortIfEscaped(report.call, this.escapes.add(report, reported))
     return report
   }
 

@@ -54,11 +54,12 @@ export async function noteVotedEscape(tx: ActiveTransaction, marked = ''): Promi
   if (voter === marked) return undefined
   const isJoined = resourceOfJoined(voter) !== undefined
   // Every branch of a joined call votes so. Only the call's response names the database, and without it any joined one may be affected.
-  if (isJoined && tx.calls?.escapes.isEmpty === false) return voter
+  const hasReported = (participant: string): boolean => tx.calls?.escapes.hasReported(participant) === true
+  if (isJoined && hasReported(voter)) return voter
   const cluster = await tx.cluster()
   for (const { branch, kind, participant } of tx.branches.map(({ record }) => record)) {
     const database = resourceOfJoined(participant)
-    if (kind === 'service' && (isJoined ? database !== undefined : participant === voter))
+    if (kind === 'service' && (isJoined ? database !== undefined && !hasReported(participant) : participant === voter))
       tx.addServiceEscape({
         gid: makeGid(cluster, tx.txid, branch),
         resource: database ?? participant,
