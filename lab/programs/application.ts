@@ -1,12 +1,12 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { freePorts } from '../../src/demo/local-databases/free-ports.ts'
 import type * as Core from '../../src/exports/concordat.ts'
 import type { KeyValueStore } from '../../src/exports/kv.ts'
 import type { Inbox, Outbox } from '../../src/exports/messages.ts'
 import { type Invoke, startNest } from './callbacks/nest.ts'
 import { Workers } from './callbacks/workers.ts'
+import { type LoneCoordinator, logger, startCoordinator } from './coordinator.ts'
 import { FaultProxy } from './fault-proxy.ts'
 import { MYSQL_USER } from './inspector.ts'
 import { type Setup, SIDES, type Side } from './program.ts'
@@ -51,14 +51,6 @@ export interface Application {
   close(): Promise<void>
 }
 
-interface Fleet {
-  readonly address: string
-  readonly cluster: string
-  readonly server: Untyped
-}
-
-const logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
-
 export async function bySide<T>(make: (side: Side) => T | Promise<T>): Promise<Record<Side, T>> {
   return { a: await make('a'), b: await make('b') }
 }
@@ -95,7 +87,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
   const warn = ({ txid }: { readonly txid?: string }): void => void warnedAbout.add(txid)
   // Builds that predate `strict` refuse the option.
   const options = { logger: { ...logger, warn }, timeoutMs: patienceMs, ...(setup.isStrict && { strict: true }) }
-  const fleet = cell.mode === 'fleet' ? await startFleet(setup, environment, dataDir) : undefined
+  const fleet = cell.mode === 'fleet' ? await startFleet(setup, environment) : undefined
   const concordat = await {
     deciding: () =>
       new Concordat({ ...options, decideIn: databases[setup.decideIn].resource, resources, create: true }),
@@ -131,7 +123,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
     await bySide((side) => outboxes[side]?.close())
     await concordat.close()
     await participant?.close()
-    await fleet?.server.stop()
+    await fleet?.stop()
     await bySide((side) => databases[side].close())
     await bySide((side) => proxies[side].close())
     rmSync(dataDir, { recursive: true })
@@ -157,25 +149,16 @@ export async function openApplication(setup: Setup, environment: Environment): P
   }
 }
 
-/** One coordinator, reached over TCP. To a client, a larger fleet differs only in failovers, which other tests cover. */
-async function startFleet(setup: Setup, environment: Environment, directory: string): Promise<Fleet> {
-  const { CoordinatorServer, loadConfig } = await load(environment, 'server')
-  const address = `127.0.0.1:${(await freePorts(1))[0]}`
-  const file = join(directory, 'concordat.yaml')
-  const config = {
-    cluster: `p${directory.slice(-6)}`,
-    node: 1,
-    data: join(directory, 'data'),
-    members: [{ id: 1, address }],
-    resources: SIDES.map((name) => ({ name, kind: kindOf(setup, name), url: environment.urls[name] })),
-    raft: { segmentBytes: 4 * 2 ** 20 },
-    resolver: { scanMs: 500 },
-  }
-  writeFileSync(file, JSON.stringify(config))
-  return { address, cluster: config.cluster, server: await CoordinatorServer.start(loadConfig(file), logger) }
+function startFleet(setup: Setup, environment: Environment): Promise<LoneCoordinator> {
+  const resources = SIDES.map((name) => ({ name, kind: kindOf(setup, name), url: environment.urls[name] }))
+  return startCoordinator((entry) => load(environment, entry), { resources, resolver: { scanMs: 500 } })
 }
 
-async function startStore(environment: Environment, { address, cluster }: Fleet, directory: string): Promise<Untyped> {
+async function startStore(
+  environment: Environment,
+  { address, cluster }: LoneCoordinator,
+  directory: string,
+): Promise<Untyped> {
   const { keyValueParticipant } = await load(environment, 'participant')
   return keyValueParticipant({ name: 'store', coordinators: address, cluster, data: join(directory, 'store') })
 }

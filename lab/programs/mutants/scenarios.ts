@@ -67,6 +67,12 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     ],
   },
   {
+    name: "a waitFor that is ignored once the log has forgotten the transaction's time",
+    ...scenario('pg/no-orm/fleet/on', 'shared-outbox', 'forgotten'),
+    check: 'lost-write',
+    edits: [edit('src/client/commit/uncommitted.ts', 'return preparedIn(listed, txid)', 'return []')],
+  },
+  {
     name: 'an outbox without a name under strict',
     ...scenario(PG, 'shared-outbox', 'name'),
     check: 'lost-write',

@@ -288,6 +288,16 @@ const MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(`${JOINING}/watch-forwarding.ts`, " ?? ticketInText(Reflect.get(request, '_header'))", '')],
   },
   {
+    name: 'a ticket that undici 5 forwards unnoticed',
+    cell: NODE,
+    hazard: 'forwarded',
+    isStrict: false,
+    shape: (program) => !throws(program) && hasCall(({ via }) => via === 'forward-undici-5')(program),
+    roundPrograms: 3,
+    check: 'lost-write',
+    edits: [edit(`${JOINING}/watch-forwarding.ts`, 'ticketInText(request.headers) ?? ', '')],
+  },
+  {
     name: 'a ticket that is forwarded without an await, under strict',
     cell: NODE,
     hazard: 'forwarded',
@@ -369,7 +379,7 @@ const MUTANTS: readonly ServiceMutant[] = [
     shape: (program) =>
       throws(program) && hasCall(({ variant, via }) => variant !== undefined && via === 'fetch')(program),
     check: 'ignored-failure',
-    edits: [edit('src/client/transaction-runner.ts', 'tx.calls?.forbidsRetry === true', 'false')],
+    edits: [edit(OUTGOING, '!this.#forbidsRetry || !mayRunAgain(failure)', 'true')],
   },
   {
     name: 'a retry after tx.joined() has found no report in a success',

@@ -1,9 +1,9 @@
-import { mkdtempSync, rmSync } from 'node:fs'
 import { Socket } from 'node:net'
-import { resolve } from 'node:path'
 import type { Concordat } from '../../../src/exports/concordat.ts'
 import type { Application } from '../application.ts'
+import { delayWrites } from '../delay-writes.ts'
 import type { Untyped } from '../stacks/client.ts'
+import type { OpenLog } from './logs.ts'
 import { SIDE } from './operations.ts'
 
 /** Another application with its own log. It uses the database `a`, and one on a server that the first application does not search. */
@@ -15,10 +15,8 @@ export interface Neighbor {
 }
 
 /** @param mayCommit until it resolves, no prepared branch commits in `elsewhere` */
-export async function openNeighbor(
-  { load, logger, environment }: Application,
-  mayCommit: Promise<void>,
-): Promise<Neighbor> {
+export async function openNeighbor(app: Application, mayCommit: Promise<void>, openLog: OpenLog): Promise<Neighbor> {
+  const { load, environment } = app
   const { Pool } = (await import('pg')).default
   const { postgres } = await load('postgres')
   const pools = [
@@ -27,31 +25,18 @@ export async function openNeighbor(
   ]
   const [shared, elsewhere] = [SIDE, 'elsewhere'].map((name, index) => postgres(pools[index], { name }))
   await elsewhere.query('create table if not exists orders (id uuid)')
-  const data = mkdtempSync(resolve('log-'))
-  const options = { data, resources: [shared, elsewhere], logger, strict: true }
-  const concordat: Concordat = await (await load('concordat')).Concordat.embedded(options)
+  const log = await openLog(app, [shared, elsewhere])
   const close = async (): Promise<void> => {
-    await concordat.close()
+    await log.close()
     await Promise.all(pools.map((pool) => pool.end()))
-    rmSync(data, { recursive: true })
   }
-  return { concordat, shared, elsewhere, close }
+  return { concordat: log.concordat, shared, elsewhere, close }
 }
 
 function holdingCommits(mayCommit: Promise<void>): Socket {
   const socket = new Socket()
   const { connect } = socket
-  // `connect()` resets `write`.
-  socket.connect = (...args: unknown[]) => {
-    Reflect.apply(connect, socket, args)
-    socket.write = (...written: unknown[]) => {
-      if (String(written[0]).includes('COMMIT PREPARED')) {
-        socket.cork()
-        void mayCommit.then(() => socket.uncork())
-      }
-      return Reflect.apply(Socket.prototype.write, socket, written)
-    }
-    return socket
-  }
+  socket.connect = (...args: unknown[]) =>
+    delayWrites(Reflect.apply(connect, socket, args), 'COMMIT PREPARED', () => mayCommit)
   return socket
 }

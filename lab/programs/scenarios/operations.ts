@@ -26,8 +26,8 @@ export const SCENARIOS = {
     forms: ['guest', 'audit'],
   },
   'custom-pool': { isRequest: true, isPossible: isPg, forms: ['acquire', 'release', 'subclass'] },
-  /** Another application shares the database of an outbox that lacks this option. Without `strict`, that only causes a warning. */
-  'shared-outbox': { isRequest: true, isPossible: isStrictPg, forms: ['waitFor', 'name'] },
+  /** Another application shares the database of an outbox. Without `strict`, a missing option only causes a warning. */
+  'shared-outbox': { isRequest: true, isPossible: isStrictPg, forms: ['waitFor', 'forgotten', 'name'] },
   minified: { isRequest: true, isPossible: isStrictPg, forms: ['thrown'] },
   /** An object of MongoDB outlives its attempt. */
   outliving: {

@@ -1,13 +1,14 @@
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type RequestListener, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
-import { freePorts } from '../../../src/demo/local-databases/free-ports.ts'
 import type * as Core from '../../../src/exports/concordat.ts'
 import type { Joining } from '../../../src/exports/joining.ts'
 import type { Environment } from '../application.ts'
+import { logger, startCoordinator } from '../coordinator.ts'
+import { delayWrites } from '../delay-writes.ts'
 import type { Framework } from '../matrix.ts'
 import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
@@ -33,8 +34,7 @@ export interface Deployment {
 
 /** Enough for all programs that run at once, which would otherwise deadlock. */
 const POOL_SIZE = 40
-
-const logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
+const SLOW_ROLLBACK_MS = 30
 
 export async function deploy({ setup, programs }: ServiceRound, environment: Environment): Promise<Deployment> {
   const { entry, urls, patienceMs } = environment
@@ -45,22 +45,13 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
     return openDatabase(setup.stacks[name], urls[name], POOL_SIZE, (pool) => wrap(pool, { name }), load, name)
   }
   const databases = { a: await open('a'), b: await open('b') }
+  if (programs.some(({ hazards }) => hazards.includes('expired-escape'))) slowDownRollbacks(databases.a)
 
-  const directory = mkdtempSync(resolve('log-'))
-  const [cluster, address] = [`s${directory.slice(-6)}`, `127.0.0.1:${(await freePorts(1))[0]}`]
   const ownSides = [...new Set(programs.flatMap(({ body }) => enlistsIn(body)).map(({ side }) => side))]
-  const config = {
-    cluster,
-    node: 1,
-    data: join(directory, 'data'),
-    members: [{ id: 1, address }],
+  const { address, cluster, stop } = await startCoordinator(load, {
     resources: SIDES.map((name) => ({ name, kind: kindOf(name), url: urls[name] })),
     participants: ownSides.map(serviceNameOf),
-    raft: { segmentBytes: 4 * 2 ** 20 },
-  }
-  writeFileSync(join(directory, 'concordat.yaml'), JSON.stringify(config))
-  const { CoordinatorServer, loadConfig } = await load('server')
-  const coordinator = await CoordinatorServer.start(loadConfig(join(directory, 'concordat.yaml')), logger)
+  })
 
   const { Concordat, currentTransaction }: typeof Core = await load('concordat')
   const { joining } = await load('joining')
@@ -87,9 +78,8 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
   const close = async (): Promise<void> => {
     server.close().closeAllConnections()
     await Promise.all([concordat, ...services, ...ownServices.values()].map((each) => each.close()))
-    await coordinator.stop()
+    await stop()
     await Promise.all(SIDES.map((side) => databases[side].close()))
-    rmSync(directory, { recursive: true })
   }
   return { isStrict: setup.isStrict, concordat, currentTransaction, databases, services, ownServices, route, close }
 }
@@ -118,6 +108,12 @@ async function serve(services: readonly Joining[], frameworks: ReadonlySet<Frame
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}/${routes.length - 1}`
   }
   return { route, server }
+}
+
+/** As in a large transaction, so that PREPARE can arrive during a rollback. Only for mysql2. */
+function slowDownRollbacks({ original }: Database): void {
+  const pool: Untyped = original.handle
+  pool.on('connection', ({ stream }: Untyped) => delayWrites(stream, 'XA ROLLBACK', () => sleep(SLOW_ROLLBACK_MS)))
 }
 
 function overrideStatus(response: ServerResponse): void {

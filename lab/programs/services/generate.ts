@@ -31,6 +31,7 @@ const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
 const CALLS_MAX = 4
 /** From the ninth call on, the caller reuses branch numbers. */
 const REPETITIONS = 11
+const AWAITED_FORWARDS = ['forward', 'forward-raw', 'forward-undici-5'] as const
 
 /** The same arguments give the same round, and a larger `count` only appends programs. */
 export function generateServiceRound(
@@ -118,7 +119,7 @@ class ServiceGenerator {
     }
     if (hazard === 'forwarded' || hazard === 'incoming') {
       // Without `strict`, P10 does not cover a request that is not awaited.
-      const via = random.pick(['forward', 'forward-raw', this.#isStrict ? 'forward-unawaited' : 'forward'] as const)
+      const via = random.pick([...AWAITED_FORWARDS, this.#isStrict ? 'forward-unawaited' : 'forward'] as const)
       const forward = this.#forward(via)
       const variant = this.#cell.framework === 'run' ? undefined : random.pick(['relayed', undefined] as const)
       return { ...call(this.#insert(this.#work(), forward)), variant: hazard === 'incoming' ? hazard : variant }
