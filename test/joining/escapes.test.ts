@@ -11,6 +11,7 @@ import { eachProduct } from '../../lab/support/databases/products.ts'
 import { silentLogger } from '../../src/base/index.ts'
 import { RemoteCoordinators } from '../../src/client/connection/remote-coordinators.ts'
 import { Concordat, currentTransaction, type Transaction } from '../../src/client/index.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
 import type { Joining, JoiningOptions } from '../../src/participant/joining/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -301,14 +302,15 @@ eachProduct((product) => {
     })
 
     test('in its vote, also if another service has reported an escape of its own', async () => {
-      const other = await service()
+      const post = mysql(places.mailPool!, { name: 'post' })
+      const other = await service({ resources: [post] })
       joins = await service({ timeoutMaxMs: 2_000 })
       const work = transaction(async (tx) => {
-        await run(escaping, other)(tx)
+        await run(() => post.query('insert into audited values (1)'), other)(tx)
         await tx.call(async ({ ticket, report }) => report((await joins.run(ticket, escaping)).report?.split(' ')[0]))
         await until('the call is rolled back', () => joins.openCount === 0)
       })
-      expect(await failure(work)).toMatchObject({ code: 'BRANCH_ESCAPED', resources: ['mail', 'mail'] })
+      expect(await failure(work)).toMatchObject({ code: 'BRANCH_ESCAPED', resources: ['mail', 'post'] })
       await until('the other call has ended', () => other.openCount === 0)
     })
 

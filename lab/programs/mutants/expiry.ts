@@ -73,6 +73,6 @@ export const EXPIRY_MUTANTS: readonly ServiceMutant[] = [
           call.body.some((step) => 'side' in step && step.side === 'b'),
       ),
     check: 'needless-escape',
-    edits: [edit('src/client/commit/escapes.ts', 'tx.calls?.escapes.hasReported(participant) === true', 'false')],
+    edits: [edit('src/client/commit/escapes.ts', ' && !tx.calls?.escapes.isCovered(database)', '')],
   },
 ]

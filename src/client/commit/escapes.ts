@@ -53,16 +53,19 @@ export async function noteVotedEscape(tx: ActiveTransaction, marked = ''): Promi
   const voter = withoutEscapeMark(marked)
   if (voter === marked) return undefined
   const isJoined = resourceOfJoined(voter) !== undefined
-  // Every branch of a joined call votes so. Only the call's response names the database, and without it any joined one may be affected.
-  const hasReported = (participant: string): boolean => tx.calls?.escapes.hasReported(participant) === true
-  if (isJoined && hasReported(voter)) return voter
+  // Every branch of a joined call votes so, and the outcome omits the voter's process. Only the call's response names the database,
+  // and without it any joined one may be affected.
+  const isSuspect = (participant: string): boolean => {
+    const database = resourceOfJoined(participant)
+    return isJoined ? database !== undefined && !tx.calls?.escapes.isCovered(database) : participant === voter
+  }
+  if (!isSuspect(voter)) return voter
   const cluster = await tx.cluster()
   for (const { branch, kind, participant } of tx.branches.map(({ record }) => record)) {
-    const database = resourceOfJoined(participant)
-    if (kind === 'service' && (isJoined ? database !== undefined && !hasReported(participant) : participant === voter))
+    if (kind === 'service' && isSuspect(participant))
       tx.addServiceEscape({
         gid: makeGid(cluster, tx.txid, branch),
-        resource: database ?? participant,
+        resource: resourceOfJoined(participant) ?? participant,
         isOnAbort: false,
       })
   }
