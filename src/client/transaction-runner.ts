@@ -113,6 +113,8 @@ export class TransactionRunner {
           if (hooks !== undefined) await this.#runHooks(hooks, ending, tx.txid)
           if (this.#isIdle()) for (const resolve of this.#whenIdle.splice(0)) resolve()
         }
+        // Only now, because a response may arrive while the hooks run.
+        failure = tx.calls?.withoutUnsafeRetry(failure) ?? failure
         const pauseMs = backoffMs(attempt, random())
         if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
         if (ambient.repeatObjection !== undefined)
@@ -225,7 +227,7 @@ export class TransactionRunner {
       }
       const failure = escapes.errorOf(tx, error)
       markRetryable(failure, tx.branches)
-      throw tx.calls?.withoutUnsafeRetry(failure) ?? failure
+      throw failure
     }
   }
 

@@ -173,6 +173,18 @@ describe('a called service that fails', () => {
     expect(calls).toBe(1)
   })
 
+  test('P10: nor is it retried if the response arrives after the attempt has failed', async () => {
+    let attempts = 0
+    const work = concordat.transaction({ attempts: 2 }, async (tx) => {
+      attempts += 1
+      await tx.headers()
+      tx.afterRollback(() => void expect(() => tx.joined({}, 200)).toThrow())
+      throw Object.assign(new Error('try again'), { retryable: true })
+    })
+    await expect(work).rejects.toMatchObject({ code: 'TXN_ABORTED', retryable: false })
+    expect(attempts).toBe(1)
+  })
+
   test('an optional call that fails leaves nothing, and the rest commits', async () => {
     const refusing = await noting(() => 404)
     await concordat.transaction(async (tx) => {
