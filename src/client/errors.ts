@@ -21,6 +21,8 @@ export type TransactionAbortReason =
   /** It still ran when `close()` stopped waiting. */
   | 'closed'
 
+export const UNREPORTED_WORK = 'a service without the middleware may have committed by itself'
+
 /** The properties of a `TransactionAbortedError`. */
 export interface TransactionAbortedDetails {
   readonly txid: Txid
@@ -30,6 +32,8 @@ export interface TransactionAbortedDetails {
   /** Whether the same transaction may succeed later. */
   readonly retryable: boolean
   readonly cause?: unknown
+  /** @internal A call has succeeded without a report. */
+  readonly hasUnreportedCall?: boolean
 }
 
 /** The transaction was rolled back everywhere. `reason`, `participant` and `cause` say why; `retryable`, whether to run it again. */
@@ -42,7 +46,8 @@ export class TransactionAbortedError extends ConcordatError {
 
   constructor(what: string, details: TransactionAbortedDetails) {
     const next = details.retryable ? 'it is safe to run it again' : 'running it again unchanged would not help'
-    super(`transaction ${details.txid} was aborted and left nothing behind: ${what}; ${next}`, causeOf(details.cause))
+    const left = details.hasUnreportedCall ? `, but ${UNREPORTED_WORK}` : ' and left nothing behind'
+    super(`transaction ${details.txid} was aborted${left}: ${what}; ${next}`, causeOf(details.cause))
     this.txid = details.txid
     this.reason = details.reason
     this.participant = details.participant

@@ -14,6 +14,7 @@ export {
   beforePrepare,
   commitLast,
   hasCommittedEverywhere,
+  hasUnreportedCall,
   isJoined,
 } from './commit/commit-order.ts'
 export { Concordat, type ConcordatSeams } from './concordat.ts'
@@ -49,6 +50,7 @@ export {
   TransactionAbortedError,
   type TransactionAbortReason,
   TransactionEndedError,
+  UNREPORTED_WORK,
   UnsupportedTransactionError,
 } from './errors.ts'
 export type { KeyOptions } from './keys/options.ts'

@@ -125,8 +125,9 @@ export class TransactionRunner {
           if (isOver()) throw failure
         }
         await pause(clock, pauseMs, signal)
-        // A repeated rollback may have found an escape meanwhile.
+        // Meanwhile a repeated rollback may have found an escape, or a response may have arrived.
         if (escapesOf(tx).length > 0) throw this.#parts.escapes.errorOf(tx, failure)
+        if (tx.calls?.hasUnreportedCall === true) throw tx.calls.withoutUnsafeRetry(failure)
         if (signal?.aborted === true || this.#isClosing) throw failure
         leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))
       }

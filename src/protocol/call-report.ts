@@ -68,9 +68,12 @@ export interface ReportedEscape {
 /** Precedes the gid of an escape with `isOnAbort`. */
 const ON_ABORT = 'onAbort.'
 
-/** `gid=resource` for each escape, as in a URL's query. */
-export function formatEscapes(escapes: readonly ReportedEscape[]): string {
-  const query = new URLSearchParams()
+/** Its value is the txid. It says that a call further down has succeeded without a report, so the transaction must not run again. */
+const UNREPORTED = 'unreported'
+
+/** `gid=resource` for each escape, as in a URL's query. @param unreportedIn see `UNREPORTED` */
+export function formatEscapes(escapes: readonly ReportedEscape[], unreportedIn?: Txid): string {
+  const query = new URLSearchParams(unreportedIn === undefined ? {} : { [UNREPORTED]: unreportedIn })
   for (const { gid, resource, isOnAbort } of escapes) query.append(isOnAbort ? ON_ABORT + gid : gid, resource)
   return String(query)
 }
@@ -82,4 +85,8 @@ export function parseEscapes(text: string, txid: Txid): readonly ReportedEscape[
     return { gid: (isOnAbort ? key.slice(ON_ABORT.length) : key) as Gid, resource, isOnAbort }
   })
   return all.filter(({ gid }) => parseGid(gid)?.txid === txid).slice(0, BRANCHES_MAX)
+}
+
+export function namesUnreportedCall(text: string, txid: Txid): boolean {
+  return new URLSearchParams(text).get(UNREPORTED) === txid
 }

@@ -14,6 +14,7 @@ export {
   FAILED_STATUS,
   formatCallReport,
   formatEscapes,
+  namesUnreportedCall,
   parseCallReport,
   parseEscapes,
   REPORT_HEADER,

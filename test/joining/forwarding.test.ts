@@ -10,6 +10,7 @@ import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { deferred } from '../../src/base/index.ts'
 import { currentTransaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
@@ -310,10 +311,10 @@ test('a service warns if a transaction commits without its successful call', asy
   expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
 })
 
-test('it warns at the deadline if the commit had one phase, of which the coordinators know nothing', async () => {
+test('it also warns if the commit had one phase', async () => {
   const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warning.mockRestore())
-  const last = await joiningOf(shop.fleet, { resources: [shop.stock], timeoutMaxMs: 2_000 })
+  const last = await joiningOf(shop.fleet, { resources: [shop.stock], timeoutMaxMs: NEVER_MS })
   await shop.concordat.transaction(async (tx) => {
     await note('caller')
     await tx.call(async ({ ticket, report }) =>
@@ -321,6 +322,19 @@ test('it warns at the deadline if the commit had one phase, of which the coordin
     )
   })
   await expectEntries('caller')
+  expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
+})
+
+test('it warns at the deadline if nothing has decided the transaction', async () => {
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warning.mockRestore())
+  const last = await joiningOf(shop.fleet, { resources: [shop.stock], timeoutMaxMs: 500 })
+  await shop.concordat.transaction(async (tx) => {
+    await tx.call(async ({ ticket, report }) =>
+      report((await shop.joins.run(ticket, () => last.run(ticket, () => note('last')))).report),
+    )
+    await outside(expectEntries)
+  })
   expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
 })
 

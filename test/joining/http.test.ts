@@ -154,8 +154,6 @@ describe.each(Object.entries(CLIENTS))('if the status and the report disagree, w
 
   test('an error status rolls an optional call back', async () => {
     expect(await order(await failingAfterwards(), true)).toBe(false)
-    // The caller has committed in one phase, so the service would wait for its deadline.
-    await shop.joins.close()
     await expectEntries('caller')
   })
 

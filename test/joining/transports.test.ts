@@ -212,6 +212,24 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
       expect(result).toMatchObject({ ok: false, error: { code: 'JOIN_BAD_HEADER' }, report: undefined })
     })
 
+    test.for([[], ['select 1'], ['select 1', 'select 2'], ["insert into entries values ('caller')"]])(
+      'a commit that needs no decision releases the locks of a failed optional call: %j',
+      async (statements) => {
+        const send: SendCall<void> = async ({ ticket }) => {
+          await shop.joins.run(ticket, () => note('service'))
+          throw new Error('the reply is lost')
+        }
+        const txid = await shop.concordat.transaction(async (tx) => {
+          for (const sql of statements) await (await tx.enlist(shop.places.stock)).query(sql)
+          await expect(tx.call(send, { optional: true })).rejects.toThrow('lost')
+          return tx.txid
+        })
+        await shop.places.quiet()
+        expect(await shop.places.entries()).not.toContain('service')
+        expect(await shop.concordat.outcome(txid)).toBe('committed')
+      },
+    )
+
     test('an optional call that throws does not commit, although its service has joined', async () => {
       await shop.concordat.transaction(async (tx) => {
         await note('caller')
@@ -221,8 +239,6 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
         }
         await expect(tx.call(send, { optional: true })).rejects.toThrow('malformed')
       })
-      // The caller has committed in one phase, so the service would wait for its deadline.
-      await shop.joins.close()
       await expectEntries('caller')
     })
   })

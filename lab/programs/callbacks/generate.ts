@@ -107,7 +107,10 @@ export class CallbackGenerator {
     const random = this.#random
     const method = random.pick(['step', 'call', 'tcc'] as const)
     const canEscape = method !== 'call' && this.#setup.stacks[side].driver === 'pg'
-    const mishap = random.pick(MISHAPS.filter((each) => each !== 'escape' || canEscape))
+    const canCall = method !== 'call' && this.#setup.cell.mode !== 'deciding'
+    const mishap = random.pick(
+      MISHAPS.filter((each) => (each === 'escape' ? canEscape : each !== 'unjoined' || canCall)),
+    )
     return { kind: 'step', side, method, end: random.pick(['return', 'refuse']), mishap, form: this.#refusedForm() }
   }
 

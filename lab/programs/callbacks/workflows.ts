@@ -41,9 +41,9 @@ export async function step(interpreter: Interpreter, operation: Step): Promise<v
   const { databases, workers, currentTransaction } = interpreter.app
   // A call has no transaction that would make two writes atomic.
   const sides = method === 'call' ? [side] : SIDES
-  // After an escape, the saga must neither retry nor compensate.
-  const plan = (isDue: boolean): Work =>
-    planWrites(interpreter, sides, isDue && mishap !== 'escape' ? DONE : FAILED, {})
+  // After an escape or a success without a report, the saga must neither retry nor compensate.
+  const mustStop = mishap === 'escape' || mishap === 'unjoined'
+  const plan = (isDue: boolean): Work => planWrites(interpreter, sides, isDue && !mustStop ? DONE : FAILED, {})
   const lazyIf = (when: Step['mishap'], work: Work) => (mishap === when ? lazyAtFirst(form, work) : work)
   const fail = async (): Promise<never> => {
     if (method !== 'call') await plan(false)()
@@ -53,7 +53,8 @@ export async function step(interpreter: Interpreter, operation: Step): Promise<v
     const { resource, ofConnection } = databases[side]
     return ofConnection(await currentTransaction()!.enlist(resource)).opaque!('commit')
   }
-  const first = { error: fail, escape: escapeTransaction }[mishap as string]
+  const unjoined = (): Promise<void> => currentTransaction()!.call(() => {})
+  const first = { error: fail, escape: escapeTransaction, unjoined }[mishap as string]
   const work = first === undefined ? lazyIf('lazy-work', plan(true)) : atFirst(first, plan(true))
   const compensate = lazyIf('lazy-follow-up', plan(end === 'refuse'))
   const confirm = lazyIf('lazy-follow-up', plan(end === 'return' && method === 'tcc'))
@@ -64,7 +65,7 @@ export async function step(interpreter: Interpreter, operation: Step): Promise<v
   }
   const lazyScript = (saga: Saga, refusal: Error): unknown => lazily(form, () => script(saga, refusal))
   const run = await workers.sagaRunner()
-  const expected = mishap === 'escape' ? 'SAGA_STUCK' : end === 'refuse' && 'SAGA_COMPENSATED'
+  const expected = mustStop ? 'SAGA_STUCK' : end === 'refuse' && 'SAGA_COMPENSATED'
   await run(mishap === 'lazy-saga' ? atFirst(lazyScript, script) : script).catch(
     (error) => error.code === expected || Promise.reject(error),
   )

@@ -344,6 +344,15 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit('src/workflows/saga/execution/step-runner.ts', 'escaped !== undefined', 'false')],
   },
   {
+    name: 'a retry of a saga step whose call has succeeded without a report',
+    cell: 'pg/no-orm/embedded/on',
+    hazard: 'step',
+    shape: has((each) => each.kind === 'step' && each.mishap === 'unjoined' && each.end === 'return'),
+    roundPrograms: 1,
+    check: 'surviving-write',
+    edits: [edit('src/workflows/saga/execution/step-runner.ts', 'hasUnreportedCall(last)', 'false')],
+  },
+  {
     name: "an escape that the callback's own error hides",
     cell: MARIADB,
     hazard: 'trigger',

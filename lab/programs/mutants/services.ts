@@ -12,6 +12,7 @@ const ADD_REPORT = `${JOINING}/add-report.ts`
 const CONTINUE_IN = `${JOINING}/continue-in.ts`
 const MIDDLEWARE = `${JOINING}/middleware.ts`
 const WITHHOLDS = "return this.phase === 'working' || this.#tx.branches.some("
+const UNCHECKED_PAUSE = edit('src/client/transaction-runner.ts', 'tx.calls?.hasUnreportedCall === true', 'false')
 
 const NODE = 'postgres/joined/node'
 const FASTIFY = 'postgres/joined/fastify'
@@ -379,7 +380,26 @@ const MUTANTS: readonly ServiceMutant[] = [
     shape: (program) =>
       throws(program) && hasCall(({ variant, via }) => variant !== undefined && via === 'fetch')(program),
     check: 'ignored-failure',
-    edits: [edit(OUTGOING, '!this.#forbidsRetry || !mayRunAgain(failure)', 'true')],
+    edits: [edit(OUTGOING, '!this.#hasUnreportedCall || !mayRunAgain(failure)', 'true'), UNCHECKED_PAUSE],
+  },
+  {
+    name: "a retry after a handler's call has succeeded without a report",
+    cell: NODE,
+    hazard: 'unjoined',
+    roundPrograms: 6,
+    shape: hasCall(({ isOptional, body }) => !isOptional && callsIn(body).some(({ variant }) => variant !== undefined)),
+    check: 'ignored-failure',
+    edits: [edit(JOINED, 'hasUnreportedCall ? this.txid : undefined', 'undefined')],
+  },
+  {
+    name: 'a service that keeps its locks after a commit in one phase',
+    cell: NODE,
+    hazard: 'overridden',
+    roundPrograms: 3,
+    shape: ({ body: [call, ...rest] }) =>
+      rest.length === 0 && call?.kind === 'call' && call.isOptional && call.variant !== undefined && writes(call.body),
+    check: 'left-in-transaction',
+    edits: [edit('src/client/commit/committer.ts', 'finisher.reportCommit(decider, all)', 'return')],
   },
   {
     name: 'a retry after tx.joined() has found no report in a success',
@@ -388,7 +408,7 @@ const MUTANTS: readonly ServiceMutant[] = [
     roundPrograms: 3,
     shape: hasCall(({ variant, via }) => variant !== undefined && via === 'headers'),
     check: 'ignored-failure',
-    edits: [edit(OUTGOING, 'status === undefined || status >= FAILED_STATUS,', 'true,')],
+    edits: [edit(OUTGOING, 'hasFailed = status === undefined || status >= FAILED_STATUS', 'hasFailed = true')],
   },
   {
     name: 'a retry after tx.call() has succeeded without a report',

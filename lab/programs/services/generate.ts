@@ -98,8 +98,7 @@ class ServiceGenerator {
 
   /** A body with the hazardous call, which may be a level further down. */
   #around(level: number): Step[] {
-    // A handler whose call has failed responds with 500, after which its own caller retries.
-    const isDeeper = level === 0 && this.#hazard !== 'unjoined' && this.#random.chance(0.35)
+    const isDeeper = level === 0 && this.#random.chance(0.35)
     const call = isDeeper ? this.#call(this.#around(1)) : this.#hazardous(level)
     const body = this.#body(level)
     if (!this.#mayBeParallel(0.25)) return this.#insert(body, call)

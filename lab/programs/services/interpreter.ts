@@ -51,9 +51,6 @@ export class ServiceInterpreter {
       const attempt = { mayAbort: false, mustAbort: undefined, lateEscapes: new Map() }
       const scope = new Scope(attempt, trace.attempts.push(attempt) === 1)
       this.scopes.push(scope)
-      // The coordinator does not learn of a commit in one phase, so work below a failed optional call would stay open until its deadline.
-      if (callsIn(body).some(({ isOptional }) => isOptional))
-        await Promise.all([this.#write(scope, 'a'), this.#write(scope, 'b')])
       await this.#steps(body, scope, tx)
     }
     trace.end = await this.#deployment.concordat.transaction({ attempts: 2 }, callback).then(

@@ -3,6 +3,7 @@ import {
   type CallTicket,
   ESCAPES_HEADER,
   FAILED_STATUS,
+  namesUnreportedCall,
   parseCallReport,
   parseEscapes,
   REPORT_HEADER,
@@ -21,6 +22,7 @@ export class ForwardedTicket {
   /** By the header's value, because a response may be noted both when it arrives and when it is sent on. */
   readonly #reports = new Map<string, CallReport>()
   readonly #escapes = new Map<string, ReportedEscape>()
+  #hasUnreportedCall = false
 
   constructor(ticket: CallTicket) {
     this.#ticket = ticket
@@ -30,11 +32,17 @@ export class ForwardedTicket {
     return [...this.#escapes.values()]
   }
 
+  get hasUnreportedCall(): boolean {
+    return this.#hasUnreportedCall
+  }
+
   note(headers: AnswerHeaders, status: number): void {
     const value = headerIn(headers, REPORT_HEADER) ?? ''
     const report = parseCallReport(value)
     if (report?.txid !== this.#ticket.txid || report.call !== this.#ticket.call) return
-    for (const escaped of parseEscapes(headerIn(headers, ESCAPES_HEADER) ?? '', report.txid))
+    const escapes = headerIn(headers, ESCAPES_HEADER) ?? ''
+    this.#hasUnreportedCall ||= namesUnreportedCall(escapes, report.txid)
+    for (const escaped of parseEscapes(escapes, report.txid))
       this.#escapes.set(`${escaped.gid} ${escaped.resource}`, escaped)
     // The handler sees an error status, and may go on without that service's work.
     if (status < FAILED_STATUS && (report.state === 'failed' || report.branches.length > 0))

@@ -217,7 +217,7 @@ export class JoinedTransaction {
     return this.headers(succeeded)
   }
 
-  /** As `answer`, for a framework that would respond to the error without a report. @throws `error`, unless work has escaped */
+  /** As `answer`, for a framework that would respond to the error without a report. @throws `error`, unless work may have committed */
   async answerThrown(error: unknown): Promise<ReadonlyMap<string, string>> {
     const headers = await this.answer(false)
     if (!headers.has(ESCAPES_HEADER)) throw error
@@ -249,8 +249,10 @@ export class JoinedTransaction {
     const report = this.#forwarded.merge(this.#report(succeeded))
     if (report === undefined) warn(this.#parts.work.logger, { txid: this.txid }, SHARED_TICKET)
     const headers = new Map([[REPORT_HEADER, formatCallReport(report ?? this.#report(false))]])
+    const hasUnreportedCall = this.#tx.calls?.hasUnreportedCall === true || this.#forwarded.hasUnreportedCall
     const escapes = [...this.#escapes(), ...this.#forwarded.escapes]
-    return escapes.length === 0 ? headers : headers.set(ESCAPES_HEADER, formatEscapes(escapes))
+    if (escapes.length === 0 && !hasUnreportedCall) return headers
+    return headers.set(ESCAPES_HEADER, formatEscapes(escapes, hasUnreportedCall ? this.txid : undefined))
   }
 
   /**
@@ -320,7 +322,7 @@ export class JoinedTransaction {
   /** Called at the deadline: rolls back branches that are not prepared. */
   expire(): void {
     if (this.phase === 'working') return this.seal(false)
-    // The coordinators never learn of a commit in one phase, so this may be the only sign of it.
+    // A caller may die after a commit in one phase, before the coordinators learn of it.
     if (this.phase === 'joined' && this.branches.some(({ phase }) => phase === 'open'))
       warn(this.#parts.work.logger, { txid: this.txid }, LEFT_OUT)
     this.giveUp('its time is over')

@@ -7,6 +7,7 @@ import {
   ESCAPES_HEADER,
   FAILED_STATUS,
   formatCallTicket,
+  namesUnreportedCall,
   parseCallReport,
   parseEscapes,
   REPORT_HEADER,
@@ -82,6 +83,7 @@ const enders = new WeakMap<ReadableStream, AbortController>()
  *    the report says, because the application may repeat the call.
  * 3. The coordinators send PREPARE only to branches that a report named, so no other branch can commit.
  * 4. A success without a report is not retryable: the handler has probably run outside the transaction, and a retry would repeat its work.
+ *    That also holds if a called service has received such a response.
  */
 export class OutgoingCalls {
   readonly escapes = new ServiceEscapes()
@@ -93,7 +95,7 @@ export class OutgoingCalls {
   /** The values of the tickets that were sent and the reports that were read. */
   readonly #exchanged = new Set<string>()
   #count = 0
-  #forbidsRetry = false
+  #hasUnreportedCall = false
   /** The call that aborted the transaction. */
   #abortedBy: number | undefined
 
@@ -110,6 +112,11 @@ export class OutgoingCalls {
     return this.#count > 0
   }
 
+  /** See invariant 4. */
+  get hasUnreportedCall(): boolean {
+    return this.#hasUnreportedCall
+  }
+
   /** The branch numbers of calls that have not answered yet. */
   get awaited(): readonly BranchId[] {
     return [...this.#open.values()].flatMap(({ numbers }) => numbers)
@@ -122,7 +129,7 @@ export class OutgoingCalls {
 
   /** The error of the attempt: invariant 4 holds whatever the callback throws, also for the application's own retries. */
   withoutUnsafeRetry(failure: unknown): unknown {
-    if (!this.#forbidsRetry || !mayRunAgain(failure)) return failure
+    if (!this.#hasUnreportedCall || !mayRunAgain(failure)) return failure
     return this.#aborted('a call succeeded without a report, and a retry could repeat its work', false, failure)
   }
 
@@ -217,15 +224,12 @@ export class OutgoingCalls {
   joined(headers: AnswerHeaders, status?: number): void {
     const report = this.#read(headers)
     if (report === undefined || !this.#open.has(report.call)) {
-      const error = this.#aborted(
-        `an answer has no ${REPORT_HEADER} header for an open call of this transaction`,
-        status === undefined || status >= FAILED_STATUS,
-        undefined,
-      )
-      if ([...this.#open.values()].some(({ optional }) => !optional)) {
-        this.#forbidsRetry ||= !error.retryable
-        this.#tx.abortWith(error)
-      }
+      const hasFailed = status === undefined || status >= FAILED_STATUS
+      const isRequired = [...this.#open.values()].some(({ optional }) => !optional)
+      this.#hasUnreportedCall ||= isRequired && !hasFailed
+      const what = `an answer has no ${REPORT_HEADER} header for an open call of this transaction`
+      const error = this.#aborted(what, hasFailed, undefined)
+      if (isRequired) this.#tx.abortWith(error)
       throw error
     }
     // If the transaction has already failed, this error would hide the cause.
@@ -290,7 +294,9 @@ export class OutgoingCalls {
     // A report of another transaction came from a cache or a faulty proxy.
     if (report?.txid !== this.#tx.txid) return undefined
     this.#exchanged.add(value!)
-    for (const reported of parseEscapes(headerIn(headers, ESCAPES_HEADER) ?? '', report.txid))
+    const escapes = headerIn(headers, ESCAPES_HEADER) ?? ''
+    this.#hasUnreportedCall ||= namesUnreportedCall(escapes, report.txid)
+    for (const reported of parseEscapes(escapes, report.txid))
       this.#abortIfEscaped(report.call, this.escapes.add(report, reported))
     return report
   }
@@ -328,7 +334,7 @@ export class OutgoingCalls {
   }
 
   #unreported(call: number, what: string, retryable: boolean): false {
-    this.#forbidsRetry ||= !retryable && this.#open.get(call)?.optional === false
+    this.#hasUnreportedCall ||= !retryable && this.#open.get(call)?.optional === false
     return this.#failed(call, what, retryable, undefined)
   }
 
@@ -346,8 +352,10 @@ export class OutgoingCalls {
   }
 
   #aborted(what: string, isTransient: boolean, cause: unknown): TransactionAbortedError {
-    const retryable = isTransient && !this.#forbidsRetry
-    return new TransactionAbortedError(what, { txid: this.#tx.txid, reason: 'callFailed', retryable, cause })
+    const { hasUnreportedCall } = this
+    const retryable = isTransient && !hasUnreportedCall
+    const { txid } = this.#tx
+    return new TransactionAbortedError(what, { txid, reason: 'callFailed', retryable, cause, hasUnreportedCall })
   }
 
   #tooMany(): TooManyBranchesError {

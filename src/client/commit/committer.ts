@@ -100,7 +100,10 @@ export class Committer {
   #commitNow(tx: ActiveTransaction): Promise<void> {
     checkWork(tx)
     const [only, second] = tx.branches
-    if (only === undefined) return Promise.resolve(tx.startDecision())
+    if (only === undefined) {
+      tx.startDecision()
+      return Promise.resolve(this.#reportCommit(tx))
+    }
     const { tracing, decider, isolationWarning } = this.#parts
     if (second === undefined && hasSession(only))
       return tracing.step('commit', tx.txid, only.record.participant, () => this.#commitOnePhase(tx, only))
@@ -134,7 +137,7 @@ export class Committer {
     tx.startDecision()
     const undecided = tx.branches.filter((branch) => !hasEnded(branch))
     // All branches only read, so there is nothing to decide. Some may still hold locks.
-    if (undecided.length === 0) return finisher.finish(tx, 'commit')
+    if (undecided.length === 0) return finisher.finish(tx, 'commit').then(() => this.#reportCommit(tx))
     const outcome = await tracing.step('decide', txid, undefined, (span) =>
       this.#requestDecision(tx, coordinators, undecided, waitMs, contextOf(span)),
     )
@@ -206,6 +209,13 @@ export class Committer {
     await tracing.step('rollback', tx.txid, undefined, () => finisher.rollBack(branches))
   }
 
+  /** Call it after a commit without a record. */
+  #reportCommit(tx: ActiveTransaction): void {
+    const { decider, finisher } = this.#parts
+    const all = tx.calls?.mayBeJoined === true ? this.#branchesOf(tx) : undefined
+    if (all !== undefined && 'commit' in decider) finisher.reportCommit(decider, all)
+  }
+
   /** Returns undefined while the cluster is unknown, because no branch can be open then. */
   #branchesOf({ txid, issuer, decider, branches, calls }: ActiveTransaction): TransactionBranches | undefined {
     const clusterId = decider?.cluster ?? this.#parts.clusterId()
@@ -230,7 +240,10 @@ export class Committer {
     tx.startDecision()
     hit('client.one-phase.before', txid)
     const end = await branch.commitOnePhase(waitMs, this.#parts.clock)
-    if (end.kind === 'committed') return hit('client.one-phase.answered', txid)
+    if (end.kind === 'committed') {
+      hit('client.one-phase.answered', txid)
+      return this.#reportCommit(tx)
+    }
     const { cause } = end
     if (end.kind === 'aborted') throw votedAbort(txid, participant, cause)
     this.#parts.unknownOutcomes.rememberOnePhase(txid, end.evidence)

@@ -1,5 +1,14 @@
-import { type Clock, type ClusterId, hit, type Logger, type Txid, waitAtMost, warn } from '../../base/index.ts'
-import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
+import {
+  type BranchId,
+  type Clock,
+  type ClusterId,
+  hit,
+  type Logger,
+  type Txid,
+  waitAtMost,
+  warn,
+} from '../../base/index.ts'
+import type { BranchRecord, CoordinatorClient, Decision } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
 import { type CommitStage, DatabaseBranch, type Finished } from '../branches/database-branch.ts'
@@ -32,6 +41,15 @@ export interface FinisherParts {
 type Attempt = 'done' | 'retry' | 'giveUp'
 
 const WRITING_STAGES: readonly CommitStage[] = ['rows', 'rowsAndLocks', 'messages']
+
+/** A commit record must name a branch. Nobody has to finish this one. */
+const ENDED_BRANCH: BranchRecord = {
+  branch: 0 as BranchId,
+  kind: 'local',
+  participant: 'caller',
+  vote: 'readOnly',
+  evidence: undefined,
+}
 
 /** After this many attempts (about 40 s) the client leaves a branch to the coordinators' resolver. */
 const ATTEMPTS_MAX = 12
@@ -125,6 +143,20 @@ export class Finisher {
       const reply = await deciding.recordAbort(cluster, txid, DEFAULTS.outcomeTimeoutMs)
       return reply.kind === 'refused' ? !reply.retryable : reply.outcome.kind !== 'preparing'
     })
+  }
+
+  /**
+   * Records a commit that needed no decision, for services that have joined but are not part of it. They ask the coordinators, and would
+   * otherwise keep their locks until the deadline, and then have the transaction presumed aborted.
+   */
+  reportCommit(coordinators: Pick<CoordinatorClient, 'commit'>, { clusterId, txid }: TransactionBranches): void {
+    const timeoutMs = DEFAULTS.outcomeTimeoutMs
+    const request = { clusterId, txid, timeoutMs, answerMs: timeoutMs, branches: [ENDED_BRANCH] }
+    const attempt = async (): Promise<boolean> => {
+      const reply = await coordinators.commit(request)
+      return reply.kind !== 'refused' || !reply.retryable
+    }
+    this.#background.repeat({ txid, work: 'commit' }, attempt, { attemptsMax: ATTEMPTS_MAX })
   }
 
   /** Leaves the branches in doubt to the coordinators' resolver. */

@@ -1,4 +1,5 @@
 import { ConcordatError, InvalidOptionsError } from '../../base/index.ts'
+import { UNREPORTED_WORK } from '../../client/index.ts'
 
 /**
  * A permanent failure: the seat is taken, the card was declined. Throw it in a step. The saga then compensates, unless
@@ -114,3 +115,10 @@ export class SagaDefinedError extends InvalidOptionsError {
  * module.
  */
 export class NotWritten extends Error {}
+
+/** A step's transaction has failed with `cause`, after a call had succeeded without a report. Internal to this module. */
+export class UnreportedCall extends Error {
+  constructor(cause: unknown) {
+    super(`a call has succeeded without a report, so ${UNREPORTED_WORK}`, { cause })
+  }
+}

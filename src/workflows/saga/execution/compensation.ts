@@ -1,7 +1,7 @@
 import { type Clock, toError } from '../../../base/index.ts'
 import { escapeIn } from '../../../databases/sql/index.ts'
 import { FINAL_GRACE_MS, holdsWithin } from '../code-changes/divergence-check.ts'
-import { NotWritten } from '../errors.ts'
+import { NotWritten, UnreportedCall } from '../errors.ts'
 import type { StepRow } from '../journal/saga-rows.ts'
 import { isDueAfterReturn, mustBeUndone } from '../replay/receipts.ts'
 import { truncated } from '../replay/stored-error.ts'
@@ -110,6 +110,7 @@ export class Compensator {
         if (thrown instanceof NotWritten) await saga.refresh()
         else await saga.resolveUnknown(thrown)
         if (saga.receipts.find(row.step)?.state === end) return undefined
+        if (thrown instanceof UnreportedCall) return (escapeIn(thrown) ?? thrown).message
         const reason = escapeIn(thrown)?.message ?? refusalMessageOf(thrown)
         if (reason !== undefined) return reason
         const counts = !(await saga.isOutage(thrown))

@@ -2,7 +2,7 @@ import { withCauses } from '../../../base/index.ts'
 import { CoordinatorUnavailableError, RequestRefusedError, TransactionAbortedError } from '../../../client/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
 import { isOutcomeUnknown } from '../../sql-tables/index.ts'
-import { NotWritten, Refused, SagaTablesError } from '../errors.ts'
+import { NotWritten, Refused, SagaTablesError, UnreportedCall } from '../errors.ts'
 import { type Note, rowOf, type StepNote, stepNote, stepNoteIn } from '../journal/notes.ts'
 import type { EventRow } from '../journal/saga-rows.ts'
 import {
@@ -263,7 +263,7 @@ export class OwnedSaga {
    * either waits for that commit or prevents it.
    */
   async resolveUnknown(thrown: unknown): Promise<void> {
-    if (!isOutcomeUnknown(thrown)) return
+    if (!isOutcomeUnknown(thrown instanceof UnreportedCall ? thrown.cause : thrown)) return
     const { journal, runner } = this.#parts
     await this.#access(() => journal.run((send) => journal.take(send, this.owned, runner)))
     await this.refresh()

@@ -1,9 +1,9 @@
 import { toError } from '../../../base/index.ts'
-import { awaitEager, type Transaction } from '../../../client/index.ts'
+import { awaitEager, hasUnreportedCall, type Transaction } from '../../../client/index.ts'
 import { escapeIn, outside } from '../../../databases/sql/index.ts'
 import { callApplication } from '../../sql-tables/index.ts'
 import { defaultTimeoutMs } from '../default-timeout.ts'
-import { NotWritten, Refused } from '../errors.ts'
+import { NotWritten, Refused, UnreportedCall } from '../errors.ts'
 import { KEYS_NOTE, type StepNote } from '../journal/notes.ts'
 import type { StepRow, StepState } from '../journal/saga-rows.ts'
 import { toReason, toStoredJson } from '../json-values.ts'
@@ -194,7 +194,9 @@ export class StepRunner {
           continue
         }
         const escaped = escapeIn(thrown)
-        if (escaped !== undefined) return this.#stopAfterEscape(step, escaped)
+        if (escaped !== undefined) return this.#stopAfterEscape(step, escaped, `BRANCH_ESCAPED: ${escaped.message}`)
+        if (thrown instanceof UnreportedCall)
+          return this.#stopAfterEscape(step, thrown, `TXN_ABORTED: ${thrown.message}`)
         const reason = refusalMessageOf(thrown)
         if (reason !== undefined) return refuse(reason, attempt === 1, thrown)
         const counts = !(Number.isFinite(limit) && (await attempts.isOutage?.(thrown)))
@@ -207,10 +209,10 @@ export class StepRunner {
   }
 
   /** P10: part of the step may be committed without a receipt. A retry would repeat that part, and no compensation would cover it. */
-  #stopAfterEscape(step: string, err: Error): Promise<never> {
+  #stopAfterEscape(step: string, err: Error, problem: string): Promise<never> {
     const { name, id } = this.#saga
     this.#parts.logger.error({ saga: name, id, err }, `step ${step} escaped its transaction and is not retried`)
-    return this.#saga.diverge(truncated(`step ${step} failed with BRANCH_ESCAPED: ${err.message}`), false)
+    return this.#saga.diverge(truncated(`step ${step} failed with ${problem}`), false)
   }
 
   /** Runs `work`, which returns the receipts that it has written. Resolves when every participant has committed. */
@@ -221,8 +223,10 @@ export class StepRunner {
   ): Promise<void> {
     const { concordat, journal, onPoint } = this.#parts
     const saga = this.#saga
+    let last: Transaction | undefined
     let distributed: Transaction | undefined
     const callback = async (tx: Transaction): Promise<readonly StepRow[]> => {
+      last = tx
       const receipts = await work(tx)
       await journal.noteCommit(tx, await journal.sendIn(tx), saga.owned, () => {
         distributed = tx
@@ -231,7 +235,9 @@ export class StepRunner {
       return receipts
     }
     // Detach from any transaction that the saga's caller has open.
-    const receipts = await outside(() => concordat.transaction({ timeoutMs }, callback))
+    const receipts = await outside(() => concordat.transaction({ timeoutMs }, callback)).catch((thrown: unknown) => {
+      throw hasUnreportedCall(last) ? new UnreportedCall(thrown) : thrown
+    })
     if (distributed !== undefined) await saga.commits.passOwn(distributed)
     await onPoint?.({ step: point, when: 'afterCommit' })
     for (const receipt of receipts) saga.receipts.record(receipt)

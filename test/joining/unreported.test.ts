@@ -1,0 +1,91 @@
+// @module-tag slow
+// A service without the middleware commits by itself, so nothing may repeat a call that it has answered with success.
+import { expect, onTestFinished, test } from 'vitest'
+import { silentLogger } from '../../src/base/index.ts'
+import { Concordat, type Transaction } from '../../src/client/index.ts'
+import { Refused, sagas } from '../../src/exports/saga.ts'
+import { serve } from './joining.support.ts'
+import { Shop } from './shop.support.ts'
+
+const shop = new Shop()
+
+const TRANSIENT = Object.assign(new Error('try again'), { retryable: true })
+
+async function plainService() {
+  const service = { calls: 0, call: (tx: Transaction) => tx.fetch(url) }
+  const url = await serve((_, response) => response.end(String(++service.calls)))
+  return service
+}
+
+/** A service that joins, and fails because it calls `call`. */
+const MIDDLES = {
+  async http(call: (tx: Transaction) => Promise<unknown>) {
+    const url = await serve(
+      shop.joins.node(async (request, response) => {
+        await call(shop.joins.transaction(request)!).catch(() => {})
+        response.writeHead(500).end()
+      }),
+    )
+    return (tx: Transaction, optional: boolean) => tx.fetch(url, {}, { optional })
+  },
+  async run(call: (tx: Transaction) => Promise<unknown>) {
+    return (tx: Transaction, optional: boolean) =>
+      tx.call(async ({ ticket, report }) => report((await shop.joins.run(ticket, (tx) => call(tx!))).report), {
+        optional,
+      })
+  },
+}
+
+test.for([
+  ['http', false],
+  ['http', true],
+  ['run', false],
+  ['run', true],
+] as const)(
+  'P10: the caller of a handler that made such a call does not retry (%s, optional: %s)',
+  async ([via, optional]) => {
+    const plain = await plainService()
+    const middle = await MIDDLES[via](plain.call)
+    const work = shop.concordat.transaction({ attempts: 3 }, async (tx) => {
+      await middle(tx, optional).catch(() => {})
+      throw TRANSIENT
+    })
+    await expect(work).rejects.toMatchObject({ code: 'TXN_ABORTED', retryable: false })
+    await expect(work).rejects.toThrow('may have committed by itself')
+    expect(plain.calls).toBe(1)
+  },
+)
+
+test('P10: a response during the pause prevents the retry', async () => {
+  let attempts = 0
+  const work = shop.concordat.transaction({ attempts: 2 }, async (tx) => {
+    attempts += 1
+    await tx.headers()
+    // The pause begins a few promises after the hooks, and ends with a timer.
+    const respond = async () => {
+      for (let count = 0; count < 100; count++) await undefined
+      expect(() => tx.joined({}, 200)).toThrow()
+    }
+    tx.afterRollback(() => void respond())
+    throw TRANSIENT
+  })
+  await expect(work).rejects.toMatchObject({ code: 'TXN_ABORTED', retryable: false })
+  expect(attempts).toBe(1)
+})
+
+test.for(['step', 'compensation'] as const)('P10: a saga is stuck after such a call in a %s', async (place) => {
+  const plain = await plainService()
+  const concordat = new Concordat({ coordinators: shop.fleet.addresses, strict: true })
+  const runner = sagas(concordat, { database: shop.stock, create: true, logger: { ...silentLogger } })
+  onTestFinished(() => runner.close().then(() => concordat.close()))
+  const call = (tx: Transaction) => plain.call(tx).then(() => {})
+  const order = runner.define(place, async (saga) => {
+    await saga.step('pay', place === 'step' ? call : () => {}, { compensate: (_, tx) => call(tx) })
+    throw new Refused('sold out')
+  })
+  await runner.start()
+  const running = order.run('1', null, { waitMs: 20_000 })
+  await expect(running).rejects.toMatchObject({ code: 'SAGA_STUCK' })
+  await expect(running).rejects.toThrow('may have committed by itself')
+  expect(plain.calls).toBe(1)
+})
