@@ -6,6 +6,7 @@ import { of } from 'rxjs'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
+import { httpParticipant } from '../../src/participant/http/index.ts'
 import type { Joining } from '../../src/participant/joining/index.ts'
 import { participant } from '../../src/participant/service/index.ts'
 import { mysqlJournal, postgresJournal } from '../../src/participant/sql-journal/index.ts'
@@ -125,18 +126,22 @@ describe('a service with its own handlers', () => {
     journal: unknown,
     prepare: (sql: Sql) => Promise<unknown>,
     work = async (_: Sql): Promise<unknown> => 0,
+    worker: 'voter' | 'other instance' = 'voter',
   ): Promise<void> {
     const name = nameOf(services++)
-    const payments = await participant({
+    const options = {
       name,
-      coordinators: fleet.addresses,
       cluster: fleet.cluster,
       journal,
       strict: true,
       prepare: async (_: unknown, sql: Sql = places.stockPool) => void (await prepare(sql)),
       commit: () => {},
       abort: () => {},
-    } as never)
+    }
+    const voter = await participant({ ...options, coordinators: fleet.addresses } as never)
+    onTestFinished(() => voter.close())
+    // The coordinator has no URL for it.
+    const payments = worker === 'voter' ? voter : await httpParticipant({ ...options, credentials: 'none' } as never)
     onTestFinished(() => payments.close())
     await until('the leader knows it', () => fleet.server.status().participants?.some((each) => each.name === name))
     await concordat.transaction(async (tx) => {
@@ -194,6 +199,10 @@ describe('a service with its own handlers', () => {
 
     test('in work() is reported to a caller that tries to commit', async () => {
       await expectEscape(transactionWith(journal(), async () => {}, commit))
+    })
+
+    test('in work() is also reported by the vote of another instance', async () => {
+      await expectEscape(transactionWith(journal(), async () => {}, commit, 'other instance'))
     })
   })
 

@@ -56,6 +56,21 @@ test.for([
   },
 )
 
+test.for<[string, (tx: Transaction) => Promise<unknown>]>([
+  ['fetch', async (tx) => tx.fetch(await serve((_, response) => response.end()), {}, { optional: true })],
+  ['call', (tx) => tx.call(() => {}, { optional: true })],
+  ['headers', (tx) => tx.headers({ optional: true }).then(() => tx.joined({}, 200))],
+])('P10: under strict, an optional call with %s also prevents the retry', async ([, call]) => {
+  let attempts = 0
+  const work = shop.concordat.transaction({ attempts: 2 }, async (tx) => {
+    attempts += 1
+    await call(tx).catch(() => {})
+    throw TRANSIENT
+  })
+  await expect(work).rejects.toMatchObject({ code: 'TXN_ABORTED', retryable: false })
+  expect(attempts).toBe(1)
+})
+
 test('P10: a response during the pause prevents the retry', async () => {
   let attempts = 0
   const work = shop.concordat.transaction({ attempts: 2 }, async (tx) => {

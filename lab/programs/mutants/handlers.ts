@@ -6,6 +6,7 @@ import type { ServiceMutant } from './mutant.ts'
 const CALLS = 'src/participant/service/handler-calls.ts'
 const MANAGER = 'src/participant/service/branch-manager.ts'
 const EVIDENCE = 'recorded.hasEscaped ? ESCAPED : cast?.evidence'
+const UNSTORED_ESCAPE = edit('src/participant/sql-journal/sql-journal.ts', 'if (hasEscaped) await', 'if (false) await')
 const TRUSTS_LAZY_RESULTS = edit(
   CALLS,
   'handlers[decision](key, sql), false)',
@@ -55,7 +56,13 @@ export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
     name: 'an escape in work that is reported as an abort',
     ...having('escaping-work'),
     check: 'surviving-write',
-    edits: [edit(MANAGER, 'if (escapeIn(thrown) !== undefined) open.evidence = ESCAPED', '')],
+    edits: [edit(MANAGER, 'if (escapeIn(thrown) !== undefined) open.evidence = ESCAPED', ''), UNSTORED_ESCAPE],
+  },
+  {
+    name: "an escape in work that another instance's vote reports as an abort",
+    ...having('escaping-work-elsewhere'),
+    check: 'surviving-write',
+    edits: [UNSTORED_ESCAPE],
   },
   {
     name: 'an Observable from the work of a service that counts as done, under strict',

@@ -383,6 +383,15 @@ const MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(OUTGOING, '!this.#hasUnreportedCall || !mayRunAgain(failure)', 'true'), UNCHECKED_PAUSE],
   },
   {
+    name: 'a retry although a call has succeeded without a report during the pause',
+    cell: NODE,
+    hazard: 'late-response',
+    roundPrograms: 2,
+    shape: ({ body }) => body.some(({ kind }) => kind === 'late-response'),
+    check: 'ignored-failure',
+    edits: [UNCHECKED_PAUSE],
+  },
+  {
     name: "a retry after a handler's call has succeeded without a report",
     cell: NODE,
     hazard: 'unjoined',

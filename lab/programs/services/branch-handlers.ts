@@ -39,6 +39,7 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
     case 'escaping-prepare':
       return { ...usual, prepare: (sql) => escapeIn(sql).finally(() => Promise.reject(new PlannedError(true))) }
     case 'escaping-work':
+    case 'escaping-work-elsewhere':
       return { ...usual, work: escapeIn }
     case 'lazy-work':
       scope.attempt.mayAbort = true

@@ -68,7 +68,7 @@ function mayThrowAfter(body: Steps): boolean {
   // Only a vote reports these escapes, so the caller must request the commit.
   return (
     !callsIn(body).some(({ losesEscapes }) => losesEscapes) &&
-    !enlistsIn(body).some(({ fault }) => fault === 'escaping-work')
+    !enlistsIn(body).some(({ fault }) => fault?.startsWith('escaping-work'))
   )
 }
 
@@ -111,6 +111,7 @@ class ServiceGenerator {
     const call = (body: Step[]): Call => this.#call(body, this.#cell.framework)
     if (hazard === 'handlers') return this.#enlist()
     if (hazard === 'unjoined') return { ...call([]), variant: hazard, isOptional: false }
+    if (hazard === 'late-response') return { kind: hazard }
     if (hazard === 'expired-escape') return this.#expiredEscape()
     if (hazard === 'late-copy') {
       // The service can prevent the commit only through a branch of its own.
@@ -174,7 +175,8 @@ class ServiceGenerator {
    * hides that a service without the middleware has committed.
    */
   #mayBeParallel(probability: number): boolean {
-    return this.#hazard !== 'trigger' && this.#hazard !== 'unjoined' && this.#random.chance(probability)
+    const isAlone = this.#hazard === 'trigger' || this.#hazard === 'unjoined' || this.#hazard === 'late-response'
+    return !isAlone && this.#random.chance(probability)
   }
 
   #work(): Step[] {

@@ -17,6 +17,8 @@ import { Scope } from './scope.ts'
 const RELAYED_HEADER = /^concordat-/
 /** An ORM may send a statement only after this many promises. */
 const ORM_PROMISES = 20
+/** From a rollback hook to the pause before the retry. */
+const PROMISES_UNTIL_PAUSE = 100
 
 const MAY_FAIL: readonly Call['variant'][] = [
   'conflict',
@@ -72,7 +74,8 @@ export class ServiceInterpreter {
       case 'enlist': {
         const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, step.side, state))
         const service = this.#deployment.ownServices.get(step.side)!
-        return service.call(tx, handlers).catch((error: unknown) => this.trace.errors.push(error))
+        const isElsewhere = step.fault === 'escaping-work-elsewhere'
+        return service.call(tx, handlers, isElsewhere).catch((error: unknown) => this.trace.errors.push(error))
       }
       case 'parallel': {
         scope.hasParallelSteps = true
@@ -96,6 +99,18 @@ export class ServiceInterpreter {
         return this.#write(scope, 'a', 'myisam_source')
       case 'hook':
         return tx[step.after](() => void this.hooks.push({ scope, after: step.after }))
+      case 'late-response': {
+        if (!scope.isCaller) return
+        await tx.headers()
+        scope.permitFailure()
+        scope.mustNotRetry = 'a call that has committed by itself'
+        const respond = async (): Promise<void> => {
+          for (let count = 0; count < PROMISES_UNTIL_PAUSE; count++) await undefined
+          tx.joined({}, 200)
+        }
+        tx.afterRollback(() => void respond().catch(() => {}))
+        throw new PlannedError(true)
+      }
       case 'unclear-hook': {
         scope.permitFailure()
         scope.mustFail = 'a hook that may belong to a savepoint'
@@ -157,6 +172,8 @@ export class ServiceInterpreter {
     }
     if (call.variant === 'unjoined') {
       scope.permitFailure()
+      // Even below an optional call, because a transient failure is then final.
+      scope.attempt.mayAbort = true
       parent.mustFail = 'a success without a report'
       parent.mustNotRetry = 'a call that has committed by itself'
     }

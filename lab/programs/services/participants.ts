@@ -1,4 +1,5 @@
 import type * as Core from '../../../src/exports/concordat.ts'
+import type * as Http from '../../../src/exports/http.ts'
 import type * as Own from '../../../src/exports/participant.ts'
 import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
@@ -14,8 +15,8 @@ export type BranchHandlers = Readonly<Record<'work' | 'prepare' | 'commit' | 'ab
 
 /** A service with its own handlers, whose journal is in one of the two databases. */
 export interface OwnService {
-  /** Enlists the service and calls it. */
-  call(tx: Core.Transaction, handlers: BranchHandlers): Promise<unknown>
+  /** Enlists the service and calls it. @param isElsewhere whether an instance that never votes does the work */
+  call(tx: Core.Transaction, handlers: BranchHandlers, isElsewhere: boolean): Promise<unknown>
   isIdle(): boolean
   close(): Promise<void>
 }
@@ -43,6 +44,7 @@ export function nameDatabasesIn(error: Untyped): unknown {
 export async function startOwnService(side: Side, { setup, url, load, options }: OwnServiceParts): Promise<OwnService> {
   const { outside, service }: typeof Core = await load('concordat')
   const { participant, postgresJournal, mysqlJournal }: typeof Own = await load('participant')
+  const { httpParticipant }: typeof Http = await load('http')
   const isPostgres = setup.stacks[side].server === 'postgres'
   const driver = isPostgres
     ? (await import('../stacks/pg.ts')).PG
@@ -56,20 +58,24 @@ export async function startOwnService(side: Side, { setup, url, load, options }:
     (handler: keyof BranchHandlers) =>
     ({ gid }: Own.BranchKey, sql: Sql): Untyped =>
       branches.get(gid)?.[handler](sql)
-  const own = await participant<Untyped>({
-    ...options,
+  const { coordinators, ...common } = options
+  const shared = {
+    ...common,
     name,
     journal: isPostgres ? postgresJournal(pool, { create: true }) : mysqlJournal(pool, { create: true }),
     prepare: run('prepare'),
     commit: run('commit'),
     abort: run('abort'),
-  })
+  }
+  const own = await participant<Untyped>({ ...shared, coordinators })
+  const other = await httpParticipant<Untyped>({ ...shared, credentials: 'none' })
   return {
-    async call(tx, handlers) {
+    async call(tx, handlers, isElsewhere) {
       const ticket = (await tx.enlist(service(name))).headers()[TICKET]!
-      return outside(() => own.work(ticket, ({ gid }, sql) => branches.set(gid, handlers).get(gid)!.work(sql)))
+      const instance = isElsewhere ? other : own
+      return outside(() => instance.work(ticket, ({ gid }, sql) => branches.set(gid, handlers).get(gid)!.work(sql)))
     },
     isIdle: () => own.open().length === 0,
-    close: () => own.close().then(() => pool.end()),
+    close: () => Promise.all([own.close(), other.close()]).then(() => pool.end()),
   }
 }

@@ -62,6 +62,8 @@ export const HANDLER_FAULTS = [
   /** A procedure commits the local transaction. Only in MySQL and MariaDB. */
   'escaping-prepare',
   'escaping-work',
+  /** The same in an instance that does not vote. */
+  'escaping-work-elsewhere',
   /** The handler returns a cold Observable: `work` only under `strict`, and the others only the first time. */
   'lazy-work',
   'lazy-commit',
@@ -81,6 +83,7 @@ const OTHER_HAZARDS = [
   'forwarded',
   'handlers',
   'expired-escape',
+  'late-response',
 ] as const
 export type ServiceHazard = Variant | (typeof OTHER_HAZARDS)[number]
 export const SERVICE_HAZARDS: readonly ServiceHazard[] = [...OTHER_HAZARDS, ...(Object.keys(VARIANTS) as Variant[])]
@@ -137,6 +140,8 @@ export type Step =
   | { readonly kind: 'hook'; readonly after: 'afterCommit' | 'afterRollback' }
   /** A hook that may belong to a savepoint that is rolled back. */
   | { readonly kind: 'unclear-hook' }
+  /** A transient error in the caller. Before the retry, an earlier call succeeds without a report. Does nothing in a handler. */
+  | { readonly kind: 'late-response' }
 export type Steps = readonly Step[]
 
 /** The callback of a transaction with two attempts. */

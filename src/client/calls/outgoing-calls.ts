@@ -83,7 +83,8 @@ const enders = new WeakMap<ReadableStream, AbortController>()
  *    the report says, because the application may repeat the call.
  * 3. The coordinators send PREPARE only to branches that a report named, so no other branch can commit.
  * 4. A success without a report is not retryable: the handler has probably run outside the transaction, and a retry would repeat its work.
- *    That also holds if a called service has received such a response.
+ *    That also holds if a called service has received such a response. An optional call counts only under `strict`, because released
+ *    programs may call a service that does not join.
  */
 export class OutgoingCalls {
   readonly escapes = new ServiceEscapes()
@@ -226,7 +227,7 @@ export class OutgoingCalls {
     if (report === undefined || !this.#open.has(report.call)) {
       const hasFailed = status === undefined || status >= FAILED_STATUS
       const isRequired = [...this.#open.values()].some(({ optional }) => !optional)
-      this.#hasUnreportedCall ||= isRequired && !hasFailed
+      this.#hasUnreportedCall ||= !hasFailed && (isRequired || (this.#tx.isStrict && this.#open.size > 0))
       const what = `an answer has no ${REPORT_HEADER} header for an open call of this transaction`
       const error = this.#aborted(what, hasFailed, undefined)
       if (isRequired) this.#tx.abortWith(error)
@@ -334,7 +335,7 @@ export class OutgoingCalls {
   }
 
   #unreported(call: number, what: string, retryable: boolean): false {
-    this.#hasUnreportedCall ||= !retryable && this.#open.get(call)?.optional === false
+    this.#hasUnreportedCall ||= !retryable && (this.#tx.isStrict || this.#open.get(call)?.optional === false)
     return this.#failed(call, what, retryable, undefined)
   }
 

@@ -22,7 +22,7 @@ export interface JournalEntry extends Pick<BranchKey, 'txid' | 'branch'> {
 export interface RecordedVote {
   readonly vote: Vote
   readonly end?: BranchEnd | undefined
-  /** Work of `ask` may have committed, although the vote is to abort. */
+  /** Work of the branch may have committed, although the vote is to abort. */
   readonly hasEscaped?: boolean
 }
 

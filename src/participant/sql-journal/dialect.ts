@@ -1,4 +1,4 @@
-import { GID_PREFIX, txidTimeMs } from '../../base/index.ts'
+import { GID_PREFIX, type Gid, txidTimeMs } from '../../base/index.ts'
 import { nowOf } from '../../databases/sql/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchState } from '../service/journal.ts'
@@ -95,6 +95,11 @@ export function mysqlDialect(table: string, names: TableNames = tableNames('mysq
   }
 }
 
+/** The id has the length of the gid, which may fill the column. */
+function escapeKeyOf(key: BranchKey): BranchKey {
+  return { ...key, gid: key.gid.replace(GID_PREFIX, 'esc_') as Gid }
+}
+
 /** Builds the statements for one service's rows. */
 export class JournalTable {
   readonly #dialect: Dialect
@@ -109,6 +114,16 @@ export class JournalTable {
   insert({ gid, txid }: BranchKey, state: BranchState, dueInMs: number): string {
     const { name: participant } = this.#owner
     return this.#dialect.insert({ gid, participant, state, txidMs: txidTimeMs(txid), dueInMs })
+  }
+
+  /** Inserts the row that marks an escape of the branch. It looks like an ended branch, so every release ignores it and later deletes it. */
+  insertEscape(key: BranchKey): string {
+    return this.insert(escapeKeyOf(key), 'aborted', 0)
+  }
+
+  /** Call it with the lock on the branch's row. */
+  selectEscape(key: BranchKey): string {
+    return this.lock(escapeKeyOf(key))
   }
 
   /** Selects the row's newest state and locks the row until this transaction has ended. */

@@ -7,7 +7,8 @@ export const JOURNAL_TABLE = 'concordat_journal'
 /**
  * The names of a journal's tables, quoted for their database.
  *
- * The journal has one row for each branch, and that of an open branch is never deleted. `txid_ms` is the time in the txid, and `due_ms` the time
+ * The journal has one row for each branch, and that of an open branch is never deleted. A branch that has escaped has a second row, whose
+ * `gid` begins with `esc_`. `txid_ms` is the time in the txid, and `due_ms` the time
  * until which a joined branch is left alone. `forgotten_ms` in the meta table is the watermark: a branch whose `txid_ms` is at or below it is never
  * admitted again. `due_ms` and `changed_ms` come from the database's clock.
  */

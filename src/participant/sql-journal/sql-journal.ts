@@ -86,7 +86,7 @@ export class SqlJournal<Sql> implements Journal<Sql> {
       })
     } catch (thrown) {
       // The call failed, or its result is unknown. Mark the branch in the row, so that every instance votes abort.
-      if (!(thrown instanceof BranchOverError)) await this.#refuseSoon(key)
+      if (!(thrown instanceof BranchOverError)) await this.#refuseSoon(key, escapeIn(thrown) !== undefined)
       // A wrong watermark may be the reason: correct it now, so that the next transaction is accepted.
       if (hasNoRow) await this.#pruner.correct().catch(() => {})
       throw thrown
@@ -102,7 +102,7 @@ export class SqlJournal<Sql> implements Journal<Sql> {
     try {
       const verdict = await this.#transact<RecordedVote | undefined | 'refuse'>(key, limitMs, async (transaction) => {
         const state = await this.#lockOrEnd(transaction, key)
-        if (state !== 'joined') return { kind: 'commit', value: verdictOf(state) }
+        if (state !== 'joined') return { kind: 'commit', value: await this.#recordedVote(transaction, key, state) }
         const vote = await ask(await transaction.client())
         if (!isWanted()) return { kind: 'rollBack', value: undefined }
         if (vote === 'abort') return { kind: 'rollBack', value: 'refuse' }
@@ -117,7 +117,7 @@ export class SqlJournal<Sql> implements Journal<Sql> {
         { gid: key.gid, err: toError(thrown) },
         'prepare failed and was rolled back, so the branch votes abort',
       )
-      const recorded = await this.#refuse(key, limitMs)
+      const recorded = await this.#refuse(key, limitMs, hasEscaped)
       return hasEscaped ? { ...recorded, hasEscaped } : recorded
     }
   }
@@ -159,18 +159,29 @@ export class SqlJournal<Sql> implements Journal<Sql> {
     return err !== undefined
   }
 
-  /** Stores a vote to abort, unless the branch has voted or ended. */
-  #refuse(key: BranchKey, limitMs: number): Promise<RecordedVote> {
+  /** Stores a vote to abort, unless the branch has voted or ended. P10: every instance then votes with the escape, if there is one. */
+  #refuse(key: BranchKey, limitMs: number, hasEscaped = false): Promise<RecordedVote> {
     return this.#transact(key, limitMs, async (transaction) => {
       const state = await this.#lockOrEnd(transaction, key)
-      if (state !== 'joined') return { kind: 'commit', value: verdictOf(state) }
+      if (hasEscaped) await transaction.run(this.#table.insertEscape(key))
+      if (state !== 'joined') return { kind: 'commit', value: await this.#recordedVote(transaction, key, state) }
       return { kind: 'commit', last: this.#table.update(key, 'refused'), value: verdictOf('refused') }
     })
   }
 
-  async #refuseSoon(key: BranchKey): Promise<void> {
+  async #recordedVote(
+    transaction: LocalTransaction<Sql>,
+    key: BranchKey,
+    state: Exclude<BranchState, 'joined'>,
+  ): Promise<RecordedVote> {
+    const verdict = verdictOf(state)
+    const hasEscaped = verdict.vote === 'abort' && (await transaction.run(this.#table.selectEscape(key))).length > 0
+    return hasEscaped ? { ...verdict, hasEscaped } : verdict
+  }
+
+  async #refuseSoon(key: BranchKey, hasEscaped: boolean): Promise<void> {
     try {
-      await this.#refuse(key, REFUSE_MS)
+      await this.#refuse(key, REFUSE_MS, hasEscaped)
     } catch (thrown) {
       const { logger } = this.#parts.owner
       logger.warn(
