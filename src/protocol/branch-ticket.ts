@@ -32,13 +32,22 @@ export interface BranchTicket {
   readonly participant: string
   /** The time left until the transaction's deadline when the call was made. */
   readonly timeoutMs: number
+  /**
+   * P1: the service must not vote in its response, because a joined call has enlisted it. The commit may leave that call out, and the
+   * coordinators later take a prepared branch of a finished commit for one of its own.
+   */
+  readonly forbidsEarlyVote?: boolean
 }
 
-/** `gid;participant;milliseconds`, in plain characters that are safe in headers, message properties and logs. */
+/**
+ * `gid;participant;milliseconds`, in plain characters that are safe in headers, message properties and logs. A leading zero in the
+ * milliseconds means `forbidsEarlyVote`, because earlier releases refuse a ticket with more fields.
+ */
 const TICKET = /^([A-Za-z0-9_-]{1,60});([A-Za-z0-9._-]{1,64});(\d{1,15})$/
 
-export function formatBranchTicket({ cluster, txid, branch, participant, timeoutMs }: BranchTicket): string {
-  return `${makeGid(cluster, txid, branch)};${participant};${Math.max(0, Math.ceil(timeoutMs))}`
+export function formatBranchTicket(ticket: BranchTicket): string {
+  const { cluster, txid, branch, participant, timeoutMs, forbidsEarlyVote } = ticket
+  return `${makeGid(cluster, txid, branch)};${participant};${forbidsEarlyVote ? '0' : ''}${Math.max(0, Math.ceil(timeoutMs))}`
 }
 
 /** @throws MalformedIdError unless `text` came from `formatBranchTicket` */
@@ -50,5 +59,10 @@ export function parseBranchTicket(text: string): BranchTicket {
       `${JSON.stringify(text.slice(0, 200))} is not a branch ticket; pass on the value of the ${BRANCH_HEADER} header unchanged`,
     )
   }
-  return { ...identity, participant, timeoutMs: Number(timeout) }
+  return {
+    ...identity,
+    participant,
+    timeoutMs: Number(timeout),
+    ...(/^0./.test(timeout) && { forbidsEarlyVote: true }),
+  }
 }

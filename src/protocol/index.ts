@@ -74,6 +74,7 @@ export {
   databaseOf,
   ESCAPED,
   ESCAPED_VOTE,
+  PLACEHOLDER_BRANCH,
   RETRYABLE,
   voteToAbort,
   withEscapeMark,

@@ -61,6 +61,15 @@ export interface BranchRecord {
   readonly evidence: string | undefined
 }
 
+/** A commit record must name a branch. This one stands for work that has already ended, and no database can have its name. */
+export const PLACEHOLDER_BRANCH: BranchRecord = {
+  branch: 0 as BranchId,
+  kind: 'local',
+  participant: '(caller)',
+  vote: 'readOnly',
+  evidence: undefined,
+}
+
 /** The configured name of the database that contains the branch; undefined when only its participant can reach it. */
 export function databaseOf({ kind, participant }: Pick<BranchRecord, 'kind' | 'participant'>): string | undefined {
   if (kind === 'local') return participant

@@ -136,7 +136,10 @@ export class LoneCoordinator implements Deciding {
     this.#directory = directory
   }
 
-  static async start(places: Places, { cluster = 'test', graceMs = 1_000 } = {}): Promise<LoneCoordinator> {
+  static async start(
+    places: Places,
+    { cluster = 'test', graceMs = 1_000, ...more }: Record<string, unknown> & { cluster?: string } = {},
+  ): Promise<LoneCoordinator> {
     const directory = mkdtempSync(join(tmpdir(), 'cdt-joining-'))
     const address = `127.0.0.1:${(await freePorts(1))[0]}`
     const members = [{ id: 1, address }]
@@ -148,6 +151,7 @@ export class LoneCoordinator implements Deciding {
       members,
       resources: places.configured,
       resolver: { graceMs },
+      ...more,
     })
     const server = await CoordinatorServer.start(config, silentLogger)
     await until('the coordinator serves', () => server.status().serving)

@@ -230,6 +230,18 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
       },
     )
 
+    test('so does a commit in one phase that the database refuses', async () => {
+      await shop.places.stockPool.query('create table if not exists once (id int unique deferrable initially deferred)')
+      const work = shop.concordat.transaction(async (tx) => {
+        await shop.stock.query('insert into once values (1), (1)')
+        const send: SendCall<void> = ({ ticket }) =>
+          shop.joins.run(ticket, () => note('service')).then(() => Promise.reject('lost'))
+        await expect(tx.call(send, { optional: true })).rejects.toBe('lost')
+      })
+      await expect(work).rejects.toMatchObject({ reason: 'votedAbort' })
+      await expectEntries()
+    })
+
     test('an optional call that throws does not commit, although its service has joined', async () => {
       await shop.concordat.transaction(async (tx) => {
         await note('caller')

@@ -59,6 +59,7 @@ test.for([
 test.for<[string, (tx: Transaction) => Promise<unknown>]>([
   ['fetch', async (tx) => tx.fetch(await serve((_, response) => response.end()), {}, { optional: true })],
   ['call', (tx) => tx.call(() => {}, { optional: true })],
+  ['headers and no status', (tx) => tx.headers({ optional: true }).then(() => tx.joined({}))],
   ['headers', (tx) => tx.headers({ optional: true }).then(() => tx.joined({}, 200))],
 ])('P10: under strict, an optional call with %s also prevents the retry', async ([, call]) => {
   let attempts = 0
@@ -103,4 +104,25 @@ test.for(['step', 'compensation'] as const)('P10: a saga is stuck after such a c
   await expect(running).rejects.toMatchObject({ code: 'SAGA_STUCK' })
   await expect(running).rejects.toThrow('may have committed by itself')
   expect(plain.calls).toBe(1)
+})
+
+test('P10: a saga is stuck if the response arrives between two attempts', async () => {
+  const concordat = new Concordat({ coordinators: shop.fleet.addresses, strict: true })
+  let respond = () => {}
+  // The saga logs a failed attempt before its pause.
+  const logger = { ...silentLogger, info: () => respond(), warn: () => respond() }
+  const runner = sagas(concordat, { database: shop.stock, create: true, logger })
+  onTestFinished(() => runner.close().then(() => concordat.close()))
+  let attempts = 0
+  const order = runner.define('late', (saga) =>
+    saga.step('pay', async (tx) => {
+      if (++attempts > 1) return
+      await tx.headers()
+      respond = () => expect(() => tx.joined({}, 200)).toThrow()
+      throw TRANSIENT
+    }),
+  )
+  await runner.start()
+  await expect(order.run('1', null, { waitMs: 20_000 })).rejects.toMatchObject({ code: 'SAGA_STUCK' })
+  expect(attempts).toBe(1)
 })

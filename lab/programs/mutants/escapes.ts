@@ -350,7 +350,9 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     shape: has((each) => each.kind === 'step' && each.mishap === 'unjoined' && each.end === 'return'),
     roundPrograms: 1,
     check: 'surviving-write',
-    edits: [edit('src/workflows/saga/execution/step-runner.ts', 'hasUnreportedCall(last)', 'false')],
+    edits: [
+      edit('src/workflows/saga/execution/step-runner.ts', 'hasUnreportedCall(this.#attempts.get(point))', 'false'),
+    ],
   },
   {
     name: "an escape that the callback's own error hides",

@@ -417,7 +417,13 @@ const MUTANTS: readonly ServiceMutant[] = [
     roundPrograms: 3,
     shape: hasCall(({ variant, via }) => variant !== undefined && via === 'headers'),
     check: 'ignored-failure',
-    edits: [edit(OUTGOING, 'hasFailed = status === undefined || status >= FAILED_STATUS', 'hasFailed = true')],
+    edits: [
+      edit(
+        OUTGOING,
+        'hasFailed = status === undefined ? !this.#tx.isStrict : status >= FAILED_STATUS',
+        'hasFailed = true',
+      ),
+    ],
   },
   {
     name: 'a retry after tx.call() has succeeded without a report',

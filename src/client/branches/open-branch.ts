@@ -27,6 +27,7 @@ interface EnlistingTransaction {
   readonly txid: Txid
   readonly cancellation: Cancellation
   readonly isOpen: boolean
+  readonly isJoined: boolean
   readonly abortCause: Error | undefined
   readonly remainingMs: number
   readonly hasDeciders: boolean

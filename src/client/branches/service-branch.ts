@@ -7,6 +7,7 @@ import { type AnswerHeaders, headerIn } from '../calls/answer-headers.ts'
 interface Surrounding {
   readonly txid: Txid
   readonly isOpen: boolean
+  readonly isJoined: boolean
   readonly remainingMs: number
 }
 
@@ -45,7 +46,8 @@ export class ServiceBranch {
    */
   ticket(): string {
     const { txid, branch, participant } = this
-    return formatBranchTicket({ cluster: this.#cluster, txid, branch, participant, timeoutMs: this.#tx.remainingMs })
+    const { remainingMs: timeoutMs, isJoined: forbidsEarlyVote } = this.#tx
+    return formatBranchTicket({ cluster: this.#cluster, txid, branch, participant, timeoutMs, forbidsEarlyVote })
   }
 
   /** Headers for the call: `concordat-tx` with the ticket. */

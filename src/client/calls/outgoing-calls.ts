@@ -225,7 +225,8 @@ export class OutgoingCalls {
   joined(headers: AnswerHeaders, status?: number): void {
     const report = this.#read(headers)
     if (report === undefined || !this.#open.has(report.call)) {
-      const hasFailed = status === undefined || status >= FAILED_STATUS
+      // Without a status it may be a success, but released programs retry then.
+      const hasFailed = status === undefined ? !this.#tx.isStrict : status >= FAILED_STATUS
       const isRequired = [...this.#open.values()].some(({ optional }) => !optional)
       this.#hasUnreportedCall ||= !hasFailed && (isRequired || (this.#tx.isStrict && this.#open.size > 0))
       const what = `an answer has no ${REPORT_HEADER} header for an open call of this transaction`

@@ -60,7 +60,7 @@ export interface CommitterParts {
  * With a deciding database, the commit of its branch takes the place of that record: see `#commitInDatabase`.
  *
  * A transaction with a single database or key-value store needs no record: it is committed when that participant has committed, and only
- * that participant knows.
+ * that participant knows. If it has called a service, the client records the outcome afterwards.
  */
 export class Committer {
   readonly #parts: CommitterParts
@@ -102,7 +102,7 @@ export class Committer {
     const [only, second] = tx.branches
     if (only === undefined) {
       tx.startDecision()
-      return Promise.resolve(this.#reportCommit(tx))
+      return Promise.resolve(this.#reportToServices(tx, 'commit'))
     }
     const { tracing, decider, isolationWarning } = this.#parts
     if (second === undefined && hasSession(only))
@@ -137,7 +137,7 @@ export class Committer {
     tx.startDecision()
     const undecided = tx.branches.filter((branch) => !hasEnded(branch))
     // All branches only read, so there is nothing to decide. Some may still hold locks.
-    if (undecided.length === 0) return finisher.finish(tx, 'commit').then(() => this.#reportCommit(tx))
+    if (undecided.length === 0) return finisher.finish(tx, 'commit').then(() => this.#reportToServices(tx, 'commit'))
     const outcome = await tracing.step('decide', txid, undefined, (span) =>
       this.#requestDecision(tx, coordinators, undecided, waitMs, contextOf(span)),
     )
@@ -209,11 +209,13 @@ export class Committer {
     await tracing.step('rollback', tx.txid, undefined, () => finisher.rollBack(branches))
   }
 
-  /** Call it after a commit without a record. */
-  #reportCommit(tx: ActiveTransaction): void {
+  /** Call it after a decision without a record. */
+  #reportToServices(tx: ActiveTransaction, decision: Decision): void {
     const { decider, finisher } = this.#parts
     const all = tx.calls?.mayBeJoined === true ? this.#branchesOf(tx) : undefined
-    if (all !== undefined && 'commit' in decider) finisher.reportCommit(decider, all)
+    if (all === undefined || !('commit' in decider)) return
+    if (decision === 'commit') finisher.reportCommit(decider, all)
+    else finisher.reportRefusal(all)
   }
 
   /** Returns undefined while the cluster is unknown, because no branch can be open then. */
@@ -242,10 +244,13 @@ export class Committer {
     const end = await branch.commitOnePhase(waitMs, this.#parts.clock)
     if (end.kind === 'committed') {
       hit('client.one-phase.answered', txid)
-      return this.#reportCommit(tx)
+      return this.#reportToServices(tx, 'commit')
     }
     const { cause } = end
-    if (end.kind === 'aborted') throw votedAbort(txid, participant, cause)
+    if (end.kind === 'aborted') {
+      this.#reportToServices(tx, 'abort')
+      throw votedAbort(txid, participant, cause)
+    }
     this.#parts.unknownOutcomes.rememberOnePhase(txid, end.evidence)
     const what = `"${participant}", its only ${kind === 'kv' ? 'participant' : 'database'}, did not answer to COMMIT (${toError(cause).message})`
     throw new OutcomeUnknownError(txid, what, { cause, participant })

@@ -1,14 +1,5 @@
-import {
-  type BranchId,
-  type Clock,
-  type ClusterId,
-  hit,
-  type Logger,
-  type Txid,
-  waitAtMost,
-  warn,
-} from '../../base/index.ts'
-import type { BranchRecord, CoordinatorClient, Decision } from '../../protocol/index.ts'
+import { type Clock, type ClusterId, hit, type Logger, type Txid, waitAtMost, warn } from '../../base/index.ts'
+import { type CoordinatorClient, type Decision, PLACEHOLDER_BRANCH } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
 import { type CommitStage, DatabaseBranch, type Finished } from '../branches/database-branch.ts'
@@ -41,15 +32,6 @@ export interface FinisherParts {
 type Attempt = 'done' | 'retry' | 'giveUp'
 
 const WRITING_STAGES: readonly CommitStage[] = ['rows', 'rowsAndLocks', 'messages']
-
-/** A commit record must name a branch. Nobody has to finish this one. */
-const ENDED_BRANCH: BranchRecord = {
-  branch: 0 as BranchId,
-  kind: 'local',
-  participant: 'caller',
-  vote: 'readOnly',
-  evidence: undefined,
-}
 
 /** After this many attempts (about 40 s) the client leaves a branch to the coordinators' resolver. */
 const ATTEMPTS_MAX = 12
@@ -151,12 +133,17 @@ export class Finisher {
    */
   reportCommit(coordinators: Pick<CoordinatorClient, 'commit'>, { clusterId, txid }: TransactionBranches): void {
     const timeoutMs = DEFAULTS.outcomeTimeoutMs
-    const request = { clusterId, txid, timeoutMs, answerMs: timeoutMs, branches: [ENDED_BRANCH] }
+    const request = { clusterId, txid, timeoutMs, answerMs: timeoutMs, branches: [PLACEHOLDER_BRANCH] }
     const attempt = async (): Promise<boolean> => {
       const reply = await coordinators.commit(request)
       return reply.kind !== 'refused' || !reply.retryable
     }
     this.#background.repeat({ txid, work: 'commit' }, attempt, { attemptsMax: ATTEMPTS_MAX })
+  }
+
+  /** The same after the only participant has refused to commit. */
+  reportRefusal(tx: TransactionBranches): void {
+    this.#reportAbort(tx, [])
   }
 
   /** Leaves the branches in doubt to the coordinators' resolver. */

@@ -1,4 +1,5 @@
 import { type Logger, warn } from '../../base/index.ts'
+import { PLACEHOLDER_BRANCH } from '../../protocol/index.ts'
 
 /** Maximum number of databases to warn about. */
 const NAMED_MAX = 100
@@ -18,6 +19,7 @@ export class UnconfiguredDatabases {
   /** @param configured the databases that the coordinators know */
   warnAbout(databases: Iterable<string>, configured: readonly string[]): void {
     for (const database of databases) {
+      if (database === PLACEHOLDER_BRANCH.participant) continue
       if (this.#named.has(database) || this.#named.size >= NAMED_MAX) continue
       this.#named.add(database)
       const known = configured.length === 0 ? 'none' : configured.join(', ')

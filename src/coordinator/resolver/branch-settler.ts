@@ -147,10 +147,11 @@ export class BranchSettler {
    * The ledger forgets the branches of a finished commit, but all of them had acknowledged. So a branch that is still
    * prepared is one of them: its database lost the commit that it had acknowledged.
    */
-  #isCovered({ txid, branch, gid, isPromised = true }: PreparedBranch): boolean {
+  #isCovered({ txid, branch, gid, isPromised = true, isEarly = false }: PreparedBranch): boolean {
     const { coordinator } = this.#parts
-    // A branch that never voted has not acknowledged anything either. It is covered only while the commit waits for it.
-    if (!isPromised) return coordinator.awaited(txid)?.some((record) => record.branch === branch) ?? true
+    // A branch that never voted has not acknowledged anything either, nor has one that is still listed since its early vote. They are
+    // covered only while the commit waits for them.
+    if (!isPromised || isEarly) return coordinator.awaited(txid)?.some((record) => record.branch === branch) ?? true
     const named = coordinator.transaction(txid)?.branches ?? []
     if (named.length === 0 || named.some((record) => record.branch === branch)) return true
     const { logger, remote } = this.#parts

@@ -40,6 +40,8 @@ export interface PreparedBranch {
   readonly ageMs: number | undefined
   /** False: it never voted commit. Only services list such branches. Default true. */
   readonly isPromised?: boolean
+  /** A service has voted without PREPARE, so the commit request may not have named the branch. */
+  readonly isEarly?: boolean
   /** Only with `isWholeServer`: the server's name of its database, if it can't be ended from the one that listed it. */
   readonly database?: string
 }

@@ -71,11 +71,11 @@ export class ServiceRequestHandler {
   }
 
   /** Votes before the coordinators ask, and returns the header that proves it. No headers without a vote to commit. */
-  async voteEarly({ txid, branch, timeoutMs }: BranchTicket): Promise<Record<string, string>> {
+  async voteEarly({ txid, branch, timeoutMs, forbidsEarlyVote }: BranchTicket): Promise<Record<string, string>> {
     const { manager, clusterId, credentials, name } = this.#parts
     const key = branchKey(clusterId, txid, branch)
     const open = manager.table.open(key.gid)
-    if (this.#isRefusing || open === undefined || manager.isShared) return {}
+    if (this.#isRefusing || open === undefined || manager.isShared || forbidsEarlyVote === true) return {}
     open.isEarly ||= !open.isAsked
     const isPromised = (await this.#vote(key, timeoutMs))?.vote === 'commit'
     return isPromised ? { [VOTE_HEADER]: formatVote(key.gid, voteProof(credentials, name, key.gid)) } : {}

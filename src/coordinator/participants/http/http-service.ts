@@ -48,6 +48,8 @@ export class HttpService {
   readonly #clusterId: ClusterId
   readonly #credentials: ServiceCredentials
   readonly #caller: HttpCaller
+  /** The gids of the last list that have been seen prepared before they were due. Only an early vote looks so. */
+  #early = new Set<string>()
 
   constructor(options: HttpServiceOptions) {
     this.name = options.name
@@ -87,7 +89,10 @@ export class HttpService {
 
   /** The branches that may be settled now. @throws Error without a valid list */
   async inDoubt(): Promise<readonly PreparedBranch[]> {
-    return (await this.list()).filter(({ dueInMs }) => dueInMs === 0).map((listed) => this.#identify(listed))
+    const all = await this.list()
+    const early = all.filter(({ gid, state, dueInMs }) => state === 'prepared' && (dueInMs > 0 || this.#early.has(gid)))
+    this.#early = new Set(early.map(({ gid }) => gid))
+    return all.filter(({ dueInMs }) => dueInMs === 0).map((listed) => this.#identify(listed))
   }
 
   /** All its open branches. @throws Error without a valid list */
@@ -125,7 +130,13 @@ export class HttpService {
     }
     // Without an age, because clocks differ: the resolver counts from the time when it first saw the branch.
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    return { ...identity, gid, ageMs: undefined, isPromised: listed.state === 'prepared' }
+    return {
+      ...identity,
+      gid,
+      ageMs: undefined,
+      isPromised: listed.state === 'prepared',
+      ...(this.#early.has(gid) && { isEarly: true }),
+    }
   }
 }
 

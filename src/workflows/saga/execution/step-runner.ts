@@ -43,6 +43,8 @@ interface Attempts {
 export class StepRunner {
   readonly #parts: SagaRunParts
   readonly #saga: OwnedSaga
+  /** The last attempt of each unfinished step or follow-up, because a response may still arrive after it has failed. */
+  readonly #attempts = new Map<string, Transaction>()
 
   constructor(parts: SagaRunParts, saga: OwnedSaga) {
     this.#parts = parts
@@ -223,10 +225,11 @@ export class StepRunner {
   ): Promise<void> {
     const { concordat, journal, onPoint } = this.#parts
     const saga = this.#saga
-    let last: Transaction | undefined
+    const mayHaveCommitted = (): boolean => hasUnreportedCall(this.#attempts.get(point))
+    if (mayHaveCommitted()) throw new UnreportedCall(undefined)
     let distributed: Transaction | undefined
     const callback = async (tx: Transaction): Promise<readonly StepRow[]> => {
-      last = tx
+      this.#attempts.set(point, tx)
       const receipts = await work(tx)
       await journal.noteCommit(tx, await journal.sendIn(tx), saga.owned, () => {
         distributed = tx
@@ -236,8 +239,9 @@ export class StepRunner {
     }
     // Detach from any transaction that the saga's caller has open.
     const receipts = await outside(() => concordat.transaction({ timeoutMs }, callback)).catch((thrown: unknown) => {
-      throw hasUnreportedCall(last) ? new UnreportedCall(thrown) : thrown
+      throw mayHaveCommitted() ? new UnreportedCall(thrown) : thrown
     })
+    this.#attempts.delete(point)
     if (distributed !== undefined) await saga.commits.passOwn(distributed)
     await onPoint?.({ step: point, when: 'afterCommit' })
     for (const receipt of receipts) saga.receipts.record(receipt)
