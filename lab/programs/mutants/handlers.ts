@@ -1,6 +1,6 @@
 // Faults of services with their own handlers.
 import { edit } from '../../sim/mutants/mutant.ts'
-import { enlistsIn, type HandlerFault } from '../services/program.ts'
+import { callsIn, enlistsIn, type HandlerFault } from '../services/program.ts'
 import type { ServiceMutant } from './mutant.ts'
 
 const CALLS = 'src/participant/service/handler-calls.ts'
@@ -57,6 +57,18 @@ export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
     ...having('escaping-work'),
     check: 'surviving-write',
     edits: [edit(MANAGER, 'if (escapeIn(thrown) !== undefined) open.evidence = ESCAPED', ''), UNSTORED_ESCAPE],
+  },
+  {
+    name: 'an early vote below a failed optional call that commits',
+    cell: 'postgres/joined/run',
+    hazard: 'early-vote',
+    shape: ({ body }) => body.at(-1)?.kind !== 'throw' && callsIn(body).some(({ variant }) => variant === 'conflict'),
+    roundPrograms: 2,
+    check: 'surviving-write',
+    edits: [
+      edit('src/participant/http/service-request-handler.ts', ' || forbidsEarlyVote === true', ''),
+      edit('src/coordinator/resolver/branch-settler.ts', '!isPromised || isEarly', '!isPromised'),
+    ],
   },
   {
     name: "an escape in work that another instance's vote reports as an abort",

@@ -25,6 +25,7 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
   }
   switch (fault) {
     case undefined:
+    case 'early-vote':
       return usual
     case 'transient-prepare':
       return scope.isFirstAttempt ? { ...usual, prepare: failTransiently } : usual

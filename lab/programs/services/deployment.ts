@@ -14,6 +14,7 @@ import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { type Database, openDatabase } from '../stacks/database.ts'
 import { SERVICE_CLOCK } from './deadline.ts'
+import { listenAsEarlyVoter } from './early-voter.ts'
 import { type Handler, LISTENERS, METADATA, TICKET } from './frameworks.ts'
 import { type OwnService, serviceNameOf, startOwnService } from './participants.ts'
 import { callsIn, enlistsIn, LEVELS, type ServiceRound } from './program.ts'
@@ -26,7 +27,7 @@ export interface Deployment {
   readonly databases: Readonly<Record<Side, Database>>
   readonly services: readonly Joining[]
   /** Only those that the round uses. */
-  readonly ownServices: ReadonlyMap<Side, OwnService>
+  readonly ownServices: ReadonlyMap<Side | 'early-vote', OwnService>
   /** @returns the URL at which a service runs `handler` */
   route(level: number, replica: number, framework: Framework, handler: Handler): string
   close(): Promise<void>
@@ -47,10 +48,14 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
   const databases = { a: await open('a'), b: await open('b') }
   if (programs.some(({ hazards }) => hazards.includes('expired-escape'))) slowDownRollbacks(databases.a)
 
-  const ownSides = [...new Set(programs.flatMap(({ body }) => enlistsIn(body)).map(({ side }) => side))]
+  const enlists = programs.flatMap(({ body }) => enlistsIn(body))
+  const ownSides = [...new Set(enlists.filter(({ fault }) => fault !== 'early-vote').map(({ side }) => side))]
+  const earlyVoter = enlists.some(({ fault }) => fault === 'early-vote') ? await listenAsEarlyVoter() : undefined
   const { address, cluster, stop } = await startCoordinator(load, {
     resources: SIDES.map((name) => ({ name, kind: kindOf(name), url: urls[name] })),
-    participants: ownSides.map(serviceNameOf),
+    participants: [...ownSides.map(serviceNameOf), ...(earlyVoter === undefined ? [] : [earlyVoter.configured])],
+    // Only the resolver ends a branch of this service that was left out.
+    ...(earlyVoter !== undefined && { resolver: { scanMs: 300 } }),
   })
 
   const { Concordat, currentTransaction }: typeof Core = await load('concordat')
@@ -66,12 +71,16 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
       ),
     ),
   )
-  const ownServices = new Map<Side, OwnService>()
+  const ownServices = new Map<Side | 'early-vote', OwnService>()
   for (const side of ownSides)
     ownServices.set(
       side,
       await startOwnService(side, { setup, url: urls[side], load, options: { ...options, cluster } }),
     )
+  if (earlyVoter !== undefined) {
+    const sql = { query: async (text: string) => databases.b.original.sql(text) }
+    ownServices.set('early-vote', await earlyVoter.start(sql, { load, options: { ...options, cluster } }))
+  }
   const used = programs.flatMap(({ body }) => callsIn(body)).map(({ framework }) => framework)
   const { route, server } = await serve(services, new Set(used))
 

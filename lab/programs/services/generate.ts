@@ -111,6 +111,10 @@ class ServiceGenerator {
     const call = (body: Step[]): Call => this.#call(body, this.#cell.framework)
     if (hazard === 'handlers') return this.#enlist()
     if (hazard === 'unjoined') return { ...call([]), variant: hazard, isOptional: false }
+    if (hazard === 'early-vote') {
+      const body = this.#insert(this.#work(), { kind: 'enlist', side: 'b', fault: hazard })
+      return { ...call(body), isOptional: true, variant: random.pick(['conflict', undefined] as const) }
+    }
     if (hazard === 'late-response') return { kind: hazard }
     if (hazard === 'expired-escape') return this.#expiredEscape()
     if (hazard === 'late-copy') {
@@ -144,7 +148,7 @@ class ServiceGenerator {
     const faults = HANDLER_FAULTS.filter((fault) =>
       escapes(fault) ? this.#cell.server !== 'postgres' : fault !== 'lazy-work' || this.#isStrict,
     )
-    const fault = this.#random.pick([undefined, ...faults])
+    const fault = this.#random.pick([undefined, ...faults.filter((each) => each !== 'early-vote')])
     return { kind: 'enlist', side: escapes(fault) ? 'a' : this.#random.pick(SIDES), fault }
   }
 

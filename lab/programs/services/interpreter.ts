@@ -73,7 +73,7 @@ export class ServiceInterpreter {
         return this.#call(step, scope, tx)
       case 'enlist': {
         const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, step.side, state))
-        const service = this.#deployment.ownServices.get(step.side)!
+        const service = this.#deployment.ownServices.get(step.fault === 'early-vote' ? step.fault : step.side)!
         const isElsewhere = step.fault === 'escaping-work-elsewhere'
         return service.call(tx, handlers, isElsewhere).catch((error: unknown) => this.trace.errors.push(error))
       }

@@ -70,6 +70,8 @@ export const HANDLER_FAULTS = [
   'lazy-abort',
   /** `commit` does its work and returns a hot Observable. */
   'hot-commit',
+  /** Another service, which has a URL and votes in its response. */
+  'early-vote',
 ] as const
 export type HandlerFault = (typeof HANDLER_FAULTS)[number]
 
@@ -84,6 +86,7 @@ const OTHER_HAZARDS = [
   'handlers',
   'expired-escape',
   'late-response',
+  'early-vote',
 ] as const
 export type ServiceHazard = Variant | (typeof OTHER_HAZARDS)[number]
 export const SERVICE_HAZARDS: readonly ServiceHazard[] = [...OTHER_HAZARDS, ...(Object.keys(VARIANTS) as Variant[])]
