@@ -1,10 +1,10 @@
 // @module-tag slow
 // A service without the middleware commits by itself, so nothing may repeat a call that it has answered with success.
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { silentLogger } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { Refused, sagas } from '../../src/exports/saga.ts'
-import { serve } from './joining.support.ts'
+import { joiningOf, serve } from './joining.support.ts'
 import { Shop } from './shop.support.ts'
 
 const shop = new Shop()
@@ -125,4 +125,41 @@ test('P10: a saga is stuck if the response arrives between two attempts', async 
   await runner.start()
   await expect(order.run('1', null, { waitMs: 20_000 })).rejects.toMatchObject({ code: 'SAGA_STUCK' })
   expect(attempts).toBe(1)
+})
+
+test('P10: a handler that has forwarded its ticket passes on what the other service reports', async () => {
+  const plain = await plainService()
+  const [gateway, last] = await Promise.all([shop.service(false), shop.service(false)])
+  const lastUrl = await serve(
+    last.node(async (request, response) => {
+      await plain.call(last.transaction(request)!)
+      response.writeHead(500).end()
+    }),
+  )
+  const url = await serve(
+    gateway.node(async (request, response) => {
+      const { status } = await fetch(lastUrl, { headers: { 'concordat-tx': String(request.headers['concordat-tx']) } })
+      response.writeHead(status).end()
+    }),
+  )
+  const work = shop.concordat.transaction({ attempts: 2 }, (tx) => tx.fetch(url))
+  await expect(work).rejects.toMatchObject({ code: 'TXN_ABORTED', retryable: false })
+  expect(plain.calls).toBe(1)
+})
+
+test('joins.fetch reports such a call although its handler throws, and warns of that error', async () => {
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warning.mockRestore())
+  const plain = await plainService()
+  const joins = await joiningOf(shop.fleet, { resources: [shop.stock] })
+  const handle = joins.fetch(async (request) => {
+    await plain.call(joins.transaction(request)!)
+    throw new Error('out of stock')
+  })
+  const work = shop.concordat.transaction({ attempts: 2 }, async (tx) => {
+    const { headers, status } = await handle(new Request('http://service.invalid/', { headers: await tx.headers() }))
+    tx.joined(headers, status)
+  })
+  await expect(work).rejects.toMatchObject({ code: 'TXN_ABORTED', retryable: false })
+  expect(warning).toHaveBeenCalledWith(expect.stringContaining('out of stock'), expect.anything())
 })
