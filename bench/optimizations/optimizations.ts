@@ -135,19 +135,6 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     edits: [edit('src/databases/sql/write-batch.ts', 'this.sessions < SESSIONS_MIN ||', 'true ||')],
   },
   {
-    id: 'coordinator-batching',
-    title: 'Batching coordinator writes',
-    scenario: FLEET,
-    edits: [
-      edit('src/client/connection/coordinator-connections.ts', 'gathersWrites: true', 'gathersWrites: false'),
-      edit(
-        'src/client/connection/ack-queue.ts',
-        'if (this.#release !== undefined || this.#connection === undefined) return\n    this.#release = this.#clock.hold?.() ?? (() => {})\n    this.#clock.after(GATHER_MS, () => this.flush())',
-        'if (this.#unsent.length === 1) this.flush()',
-      ),
-    ],
-  },
-  {
     id: 'wal-position',
     title: 'Caching the WAL position',
     scenario: POSTGRES_JS,

@@ -3,8 +3,6 @@ import type { ClientMessage, Connection } from '../../protocol/wire/index.ts'
 
 type Ack = Extract<ClientMessage, { kind: 'ack' }>
 
-/** How long to gather ACKs before they are sent together: each write costs CPU time on both sides, and no caller waits for an ACK. */
-const GATHER_MS = 25
 /** How long, at least, to keep a sent ACK for the next leader. */
 const KEEP_MS = 10_000
 /** Maximum ACKs in one generation. Older ones were surely replicated, or the resolver finds their branches. */
@@ -32,8 +30,6 @@ export class AckQueue {
   #older: Ack[] = []
   #unsent: Ack[] = []
   #rotatedMs: number
-  /** Lets the process end. Defined while ACKs are gathered. */
-  #release: (() => void) | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -45,12 +41,10 @@ export class AckQueue {
     return this.#unsent.length > 0
   }
 
-  /** Sends an ACK soon, together with those that are added meanwhile. */
+  /** Sends an ACK at once, unless earlier ones wait or the connection does not accept it. */
   add(txid: Txid, branches: readonly BranchId[]): void {
     if (this.#unsent.length < UNSENT_MAX) this.#unsent.push({ kind: 'ack', txid, branches })
-    if (this.#release !== undefined || this.#connection === undefined) return
-    this.#release = this.#clock.hold?.() ?? (() => {})
-    this.#clock.after(GATHER_MS, () => this.flush())
+    if (this.#unsent.length === 1) this.flush()
   }
 
   /** Switches to the connection of a new leader, and sends it the ACKs that the previous leader may have lost. */
@@ -67,8 +61,6 @@ export class AckQueue {
 
   /** Sends the waiting ACKs until the connection accepts no more. */
   flush(): void {
-    this.#release?.()
-    this.#release = undefined
     const waiting = this.#unsent
     this.#unsent = []
     for (const [index, ack] of waiting.entries()) {

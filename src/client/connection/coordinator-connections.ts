@@ -184,8 +184,6 @@ export class CoordinatorConnections {
       tls,
       clock,
       seed: Math.floor(random() * 2 ** 32),
-      // Transactions become ready one by one, each with the answer of its own database session.
-      gathersWrites: true,
       hello: () => this.#hello(),
       onUp: (connection) => this.#up(member, connection),
       onDown: (error) => this.#down(member, error),

@@ -19,8 +19,6 @@ export interface DialOptions {
    * a slow connect.
    */
   readonly hello: Hello | (() => Hello)
-  /** See `ConnectOptions`. */
-  readonly gathersWrites?: boolean
   readonly clock: Clock
   readonly limits?: Partial<ConnectionLimits>
   /** Cancels the attempt; the promise rejects with the signal's reason. Has no effect once the connection is open. */
@@ -45,14 +43,14 @@ export async function dial(options: DialOptions): Promise<Connection> {
 }
 
 async function connect(options: DialOptions, limits: ConnectionLimits): Promise<ByteStream> {
-  const { network, host, port, tls, gathersWrites, clock, signal } = options
+  const { network, host, port, tls, clock, signal } = options
   signal?.throwIfAborted()
   const giveUp = new AbortController()
   const timer = clock.after(limits.connectTimeoutMs, () => giveUp.abort(connectTimeout(options, limits)))
   const onAbort = () => giveUp.abort(signal?.reason)
   signal?.addEventListener('abort', onAbort, { once: true })
   try {
-    return await network.connect({ host, port, tls, gathersWrites, signal: giveUp.signal })
+    return await network.connect({ host, port, tls, signal: giveUp.signal })
   } finally {
     clock.cancel(timer)
     signal?.removeEventListener('abort', onAbort)

@@ -60,8 +60,6 @@ export interface ListenOptions extends Endpoint {
 }
 
 export interface ConnectOptions extends Endpoint {
-  /** Holds writes back until the end of the event loop's turn, so that the other side wakes once for all of them. */
-  readonly gathersWrites?: boolean | undefined
   /** Replaces the network's own TLS settings. */
   readonly tls?: TlsOptions | undefined
   /**

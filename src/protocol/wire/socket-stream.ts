@@ -1,6 +1,5 @@
 import type { X509Certificate } from 'node:crypto'
 import type net from 'node:net'
-import { setImmediate } from 'node:timers'
 import tls from 'node:tls'
 import type { ByteStream, StreamHandlers } from './network.ts'
 import { asTlsFailure } from './tls-failure.ts'
@@ -14,14 +13,12 @@ export class SocketStream implements ByteStream {
   readonly certificate: X509Certificate | undefined
   readonly isPrivate: boolean
   readonly #socket: net.Socket
-  readonly #gathersWrites: boolean
   #handlers = NO_HANDLERS
   #flowing = false
   #error: Error | undefined
   #closed = false
 
-  constructor(socket: net.Socket, gathersWrites = false) {
-    this.#gathersWrites = gathersWrites
+  constructor(socket: net.Socket) {
     this.#socket = socket
     this.remoteAddress = remoteOf(socket)
     const isTls = socket instanceof tls.TLSSocket
@@ -57,10 +54,6 @@ export class SocketStream implements ByteStream {
   }
 
   write(buffer: Buffer): boolean {
-    if (this.#gathersWrites && this.#socket.writableCorked === 0) {
-      this.#socket.cork()
-      setImmediate(() => this.#socket.uncork())
-    }
     return this.#socket.write(buffer)
   }
 

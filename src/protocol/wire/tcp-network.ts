@@ -145,7 +145,7 @@ function connectTcp(options: ConnectOptions): Promise<ByteStream> {
     socket.on('error', onError)
     socket.once(options.tls === undefined ? 'connect' : 'secureConnect', () => {
       cleanUp()
-      resolve(new SocketStream(socket, options.gathersWrites))
+      resolve(new SocketStream(socket))
     })
   })
 }

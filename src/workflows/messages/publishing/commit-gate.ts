@@ -12,10 +12,7 @@ export interface CommitGateParts {
   readonly onOpen: () => void
 }
 
-/**
- * How long a batch waits for its transactions before it is published without their messages. Acknowledgements are
- * batched for 25 ms.
- */
+/** How long a batch waits for its transactions before it is published without their messages. */
 const BATCH_WAIT_MS = 100
 const POLL_MS_MIN = 10
 const POLL_MS_MAX = 1_000
