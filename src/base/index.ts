@@ -81,7 +81,7 @@ export {
 } from './ids.ts'
 export { type IssuerId, issuerOf, issueTxid, needsProofOfAbort, SEQUENCE_COUNT } from './issuer.ts'
 export { JSON_DEPTH_MAX, parseJson } from './json.ts'
-export { consoleLogger, LOG_HOOKS, type Logger, silentLogger, warn } from './logger.ts'
+export { consoleLogger, LOG_HOOKS, type Logger, logError, silentLogger, warn } from './logger.ts'
 export * as option from './option.ts'
 export { Prng } from './prng.ts'
 export { RecentMap } from './recent-map.ts'

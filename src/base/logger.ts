@@ -27,3 +27,9 @@ export function warn(logger: Logger, details: object, message: string): void {
   if (logger === silentLogger) process.emitWarning(message, { type: 'ConcordatWarning' })
   else logger.warn(details, message)
 }
+
+/** As `warn`, at the level `error`. */
+export function logError(logger: Logger, details: object, message: string): void {
+  if (logger === silentLogger) warn(logger, details, message)
+  else logger.error(details, message)
+}

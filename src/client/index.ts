@@ -5,6 +5,7 @@ export { afterCommit, afterRollback, currentTransaction, pendingCommit, refuseAf
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { WriteWatch } from './branches/write-watch.ts'
 export type { AnswerHeaders } from './calls/answer-headers.ts'
+export { hasUnreportedCall } from './calls/has-unreported-call.ts'
 export { type JoinedHome, JoinedTransaction } from './calls/joined-transaction.ts'
 export { type JoinedResource, JoinedWork } from './calls/joined-work.ts'
 export type { CallOptions, SendCall, ServiceCall } from './calls/outgoing-calls.ts'
@@ -14,7 +15,6 @@ export {
   beforePrepare,
   commitLast,
   hasCommittedEverywhere,
-  hasUnreportedCall,
   isJoined,
 } from './commit/commit-order.ts'
 export { Concordat, type ConcordatSeams } from './concordat.ts'

@@ -1,4 +1,4 @@
-import { type BranchId, makeGid, silentLogger, type Timer, type Txid, toError, warn } from '../../base/index.ts'
+import { type BranchId, logError, makeGid, type Timer, type Txid, toError, warn } from '../../base/index.ts'
 import {
   type AnyResource,
   ambientTransaction,
@@ -221,10 +221,8 @@ export class JoinedTransaction {
   async answerThrown(error: unknown): Promise<ReadonlyMap<string, string>> {
     const headers = await this.answer(false)
     if (!headers.has(ESCAPES_HEADER)) throw error
-    const { logger } = this.#parts.work
     const err = toError(error)
-    if (logger === silentLogger) warn(logger, {}, `the handler of a joined call failed: ${err.message}`)
-    else logger.error({ txid: this.txid, err }, 'the handler of a joined call failed')
+    logError(this.#parts.work.logger, { txid: this.txid, err }, `the handler of a joined call failed: ${err.message}`)
     return headers
   }
 

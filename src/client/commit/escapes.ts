@@ -1,4 +1,4 @@
-import { type Logger, makeGid, silentLogger, type Txid, warn } from '../../base/index.ts'
+import { type Logger, logError, makeGid, type Txid } from '../../base/index.ts'
 import { BranchEscapedError } from '../../databases/sql/index.ts'
 import { resourceOfJoined, withoutEscapeMark } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
@@ -82,7 +82,5 @@ export function revealingRollbacks({ branches }: ActiveTransaction): readonly Pr
 
 /** Reports an escape that no caller may receive. Without a logger it becomes a process warning. */
 export function logEscape(logger: Logger, txid: Txid, err: BranchEscapedError): void {
-  const message = `${err.code}: ${err.message}`
-  if (logger === silentLogger) warn(logger, {}, message)
-  else logger.error({ txid, resource: err.resource, err }, message)
+  logError(logger, { txid, resource: err.resource, err }, `${err.code}: ${err.message}`)
 }
