@@ -1,9 +1,9 @@
 // @module-tag slow
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { MemoryDisk } from '../../lab/fakes/memory-disk.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { silentLogger, systemClock } from '../../src/base/index.ts'
-import { Concordat, service } from '../../src/client/index.ts'
+import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { httpParticipant } from '../../src/participant/http/index.ts'
 import { until } from '../support/waiting.support.ts'
 import { joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
@@ -79,3 +79,28 @@ test.for([
     expect(ends).toEqual(['abort'])
   },
 )
+
+test('a joined handler warns of a service that votes in its response although the ticket forbids it', async () => {
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warning.mockRestore())
+  const fleet = await LoneCoordinator.start(places)
+  onTestFinished(() => fleet.stop())
+  const joins = await joiningOf(fleet, { resources: [places.stock] })
+  const concordat = new Concordat({ coordinators: fleet.addresses })
+  onTestFinished(() => concordat.close())
+  const enlistVoter = async (tx: Transaction, name: string) => {
+    const branch = await tx.enlist(service(name))
+    branch.answered({ 'concordat-vote': `${branch.ticket().split(';')[0]};commit;${'0'.repeat(64)}` })
+  }
+
+  const work = concordat.transaction(async (tx) => {
+    await enlistVoter(tx, 'direct')
+    await tx.call(async ({ ticket, report }) =>
+      report((await joins.run(ticket, (own) => enlistVoter(own!, 'old'))).report),
+    )
+    throw new Error('enough')
+  })
+  await expect(work).rejects.toThrow('enough')
+  const messages = warning.mock.calls.map(([message]) => String(message)).filter((each) => each.includes('voted'))
+  expect(messages).toEqual([expect.stringContaining('"old"')])
+})

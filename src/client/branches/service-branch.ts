@@ -1,4 +1,5 @@
 import { type BranchId, type ClusterId, makeGid, type Txid } from '../../base/index.ts'
+import { warnOnce } from '../../databases/sql/index.ts'
 import type { BranchRecord } from '../../protocol/index.ts'
 import { BRANCH_HEADER, formatBranchTicket, proofOfVote, VOTE_HEADER } from '../../protocol/index.ts'
 import { type AnswerHeaders, headerIn } from '../calls/answer-headers.ts'
@@ -72,6 +73,10 @@ export class ServiceBranch {
   answered(headers: AnswerHeaders): void {
     const value = headerIn(headers, VOTE_HEADER)
     const proof = value && proofOfVote(value, makeGid(this.#cluster, this.txid, this.branch))
+    if (proof && this.#tx.isJoined)
+      warnOnce(
+        `The service "${this.participant}" has voted in its response, although the ticket of a joined handler forbids that. If an optional call fails, the service's work could commit without the rest of that call. Upgrade the service; see "Voting in the response" in the manual.`,
+      )
     // Only while the callback runs: afterwards the record may have been sent to the coordinators.
     if (proof && this.#tx.isOpen) this.record = { ...this.record, vote: 'commit', evidence: proof }
   }
