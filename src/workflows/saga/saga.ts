@@ -24,7 +24,8 @@ export interface StepOptions<T> extends StepLimits {
 export interface CallContext {
   /**
    * The same for each attempt, and valid in an HTTP header. Send it as the idempotency key. It has the form
-   * `name/id/step`; if that is not printable ASCII of at most 255 characters, it is shortened and ends in a hash.
+   * `name/id/step`; if that is not printable ASCII of at most 255 characters, it is shortened and ends in a hash. Under `strict`,
+   * so does a key whose saga or step has a slash in its name, because another call could have the same one.
    */
   readonly key: string
   /** Aborted when the attempt times out. */

@@ -18,9 +18,18 @@ export function isHeaderValue(text: string): boolean {
  * keeps it unique.
  */
 export function encodeKey(key: string): string {
-  if (isHeaderValue(key)) return key
+  return isHeaderValue(key) ? key : withHash(key, key)
+}
+
+/** As `encodeKey`. An id may contain slashes, so a plain key is unique only if the two names contain none. */
+export function uniqueKey(name: string, id: string, step: string): string {
+  const key = plainKey(name, id, step)
+  return `${name}${step}`.includes('/') ? withHash(key, JSON.stringify([name, id, step])) : encodeKey(key)
+}
+
+function withHash(key: string, hashed: string): string {
   const readable = key.replace(/[^!-~]/gu, '_').slice(0, READABLE_MAX)
-  return `${readable}~${createHash('sha256').update(key).digest('base64url')}`
+  return `${readable}~${createHash('sha256').update(hashed).digest('base64url')}`
 }
 
 /** Can't collide with the key of a call, because no step's name contains a # followed by a letter. */

@@ -11,7 +11,7 @@ import { confirmationOf } from '../replay/receipts.ts'
 import { storeRefusal, truncated } from '../replay/stored-error.ts'
 import type { SagaRunParts } from '../runner/runner-parts.ts'
 import type { CallContext, CompensationContext, StepLimits } from '../saga.ts'
-import { compensationKeyOf, encodeKey, isHeaderValue, plainKey } from './idempotency-keys.ts'
+import { compensationKeyOf, encodeKey, isHeaderValue, plainKey, uniqueKey } from './idempotency-keys.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { refusalMessageOf } from './refusal.ts'
 
@@ -263,9 +263,11 @@ export class StepRunner {
    */
   #keyNote(step: string): Partial<StepNote> | undefined {
     const { name, id, events } = this.#saga
-    const key = plainKey(name, id, step)
+    const plain = plainKey(name, id, step)
+    // Released programs may rely on the plain form of a key whose names contain slashes.
+    const key = this.#parts.concordat.isStrict ? uniqueKey(name, id, step) : encodeKey(plain)
     const isOlder = !isHeaderValue(plainKey(name, id, '')) && !events.has(KEYS_NOTE)
-    return isHeaderValue(key) || isOlder || this.#parts.hasOlderRunners() ? undefined : { key: encodeKey(key) }
+    return key === plain || isOlder || this.#parts.hasOlderRunners() ? undefined : { key }
   }
 
   async #callOnce<T>(

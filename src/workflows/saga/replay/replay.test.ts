@@ -2,6 +2,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../../lab/support/saga/application.ts'
 import { eachDriver } from '../../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../../base/index.ts'
+import { Concordat } from '../../../client/index.ts'
 import { sendIn } from '../../sql-tables/table-sessions.ts'
 import { Refused, type Saga, type SagaOptions, Sagas } from '../index.ts'
 
@@ -151,6 +152,23 @@ eachDriver()('sagas in ordinary application code over $driver', ({ open }) => {
     const mixed = beside.define('keys', (each) => each.call('pay', ({ key }) => key))
     await beside.start()
     expect(await mixed.run('Zoë 2', {})).toBe('keys/Zoë 2/pay')
+  })
+
+  test('under strict, a slash in a name does not give two calls the same key', async () => {
+    const { resource } = application.ledger
+    const concordat = new Concordat({ decideIn: resource, resources: [resource], create: true, strict: true })
+    const trips = new Sagas(concordat, { journal: resource, create: true, table: 'strict_saga', logger: quiet })
+    onTestFinished(() => trips.close().then(() => concordat.close()))
+    const define = (name: string) =>
+      trips.define(name, (saga, { step }: { step: string }) => saga.call(step, ({ key }) => key))
+    const [short, long] = [define('a'), define('a/b')]
+    await trips.start()
+    const keys = [
+      await short.run('b/c', { step: 'd' }),
+      await short.run('b', { step: 'c/d' }),
+      await long.run('c', { step: 'd' }),
+    ]
+    expect([keys[0], new Set(keys).size]).toEqual(['a/b/c/d', 3])
   })
 
   test('steps whose names the database would confuse run once each', async () => {
