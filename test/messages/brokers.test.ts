@@ -186,6 +186,14 @@ describeEach(brokerNames, (name) => ['slow', 'broker-clients', SERVER_OF[name]])
       await expect(publish([message({ topic: 'nowhere' })])).rejects.toThrow()
     })
 
+  if (name === 'nats')
+    test('a message keeps its headers, which cannot replace its id', async () => {
+      const publish = await connectors[name]!(load, broker.url, onTestFinished)
+      const sent = message({ headers: { tenant: 'Zoë', 'Nats-Msg-Id': 'other' } })
+      await publish([sent])
+      expect((await broker.consume()).at(-1)).toMatchObject({ id: sent.id, tenant: 'Zoë' })
+    })
+
   test('a message that the broker rejects is not overtaken by the next one with its key', async () => {
     const publish = await connectors[name]!(load, broker.url, onTestFinished)
     const [rejected, next, other] = [message(await broker.rejectable()), message({}), message({ key: 'bob' })]

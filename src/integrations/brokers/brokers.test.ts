@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import type { WaitingMessage } from '../../workflows/messages/index.ts'
 import { pgBossIn, toBullMq, toKafka, toNats, toRabbitMq } from './index.ts'
 import { requestsOf } from './key-order.ts'
@@ -28,4 +28,23 @@ test('a message shares a request with an earlier one of its key only if the brok
       }
     }),
   )
+})
+
+test.each([
+  ['toNats', toNats({ publish: async () => {}, jetstreamManager() {} })],
+  ['toBullMq', toBullMq({ addBulk: async () => {} })],
+])('%s warns once if it cannot send headers', async (name, publish) => {
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warning.mockRestore())
+  const send = (headers: Record<string, string>) =>
+    publish([{ id: '1', topic: 'x', key: undefined, body: '1', headers }])
+  await send({})
+  expect(warning).not.toHaveBeenCalled()
+  await Promise.all([send({ tenant: 'a' }), send({ tenant: 'b' })])
+  expect(warning.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining(name)])
+})
+
+test('toNats refuses an option headers that is not a function', () => {
+  const stream = { publish: async () => {}, jetstreamManager() {} }
+  expect(() => toNats(stream, { headers: { tenant: 'a' } as never })).toThrow(/headers/)
 })

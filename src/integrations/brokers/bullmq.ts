@@ -1,4 +1,5 @@
 import type { Publish } from '../../workflows/messages/index.ts'
+import { warnOfHeaders } from './dropped-headers.ts'
 import { requestsOf } from './key-order.ts'
 import { requireMethod } from './require-method.ts'
 
@@ -22,6 +23,7 @@ export interface BullMqQueue {
 export function toBullMq(queue: BullMqQueue): Publish {
   requireMethod(queue, 'addBulk', 'queue', 'a Queue of BullMQ')
   return async (messages) => {
+    warnOfHeaders(messages, 'toBullMq', 'A job has none, so put them into the value.')
     // `addBulk` is a pipeline: a Redis that is out of memory may reject one job and accept the next.
     for (const request of requestsOf(messages, () => false)) {
       await queue.addBulk(

@@ -12,6 +12,8 @@ import { RabbitMq } from './rabbitmq.support.ts'
 export interface Received {
   readonly id: string
   readonly body: { readonly customer: string; readonly number: number }
+  /** The header `tenant`, only with NATS. */
+  readonly tenant?: string
 }
 
 /** A real broker with the queue `sales`. */

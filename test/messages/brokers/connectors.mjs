@@ -9,9 +9,10 @@ export const connectors = {
     return publish
   },
   nats: async (load, url, onClose) => {
-    const connection = await load('@nats-io/transport-node').connect({ servers: url, maxReconnectAttempts: -1 })
+    const { connect, headers } = load('@nats-io/transport-node')
+    const connection = await connect({ servers: url, maxReconnectAttempts: -1 })
     onClose?.(() => connection.close())
-    return toNats(load('@nats-io/jetstream').jetstream(connection))
+    return toNats(load('@nats-io/jetstream').jetstream(connection), { headers })
   },
   bullmq: (load, url, onClose) => {
     const queue = new (load('bullmq').Queue)('sales', { connection: { url } })

@@ -73,7 +73,11 @@ export class Nats implements Broker {
       const received: Received[] = []
       for (let seq = state.first_seq; seq <= state.last_seq; seq++) {
         const message = await streams.getMessage('sales', { seq })
-        received.push({ id: message.header.get('Nats-Msg-Id'), body: message.json() })
+        received.push({
+          id: message.header.get('Nats-Msg-Id'),
+          body: message.json(),
+          tenant: message.header.get('tenant'),
+        })
       }
       return received
     })
