@@ -109,7 +109,9 @@ export class CallbackGenerator {
     const canEscape = method !== 'call' && this.#setup.stacks[side].driver === 'pg'
     const canCall = method !== 'call' && this.#setup.cell.mode !== 'deciding'
     const mishap = random.pick(
-      MISHAPS.filter((each) => (each === 'escape' ? canEscape : each !== 'unjoined' || canCall)),
+      MISHAPS.filter((each) =>
+        each === 'escape' ? canEscape : (each !== 'unjoined' && each !== 'late-response') || canCall,
+      ),
     )
     return { kind: 'step', side, method, end: random.pick(['return', 'refuse']), mishap, form: this.#refusedForm() }
   }

@@ -52,7 +52,16 @@ export interface Lazy {
   readonly form: LazyForm
 }
 
-export const MISHAPS = ['none', 'error', 'escape', 'unjoined', 'lazy-saga', 'lazy-work', 'lazy-follow-up'] as const
+export const MISHAPS = [
+  'none',
+  'error',
+  'escape',
+  'unjoined',
+  'late-response',
+  'lazy-saga',
+  'lazy-work',
+  'lazy-follow-up',
+] as const
 
 /** A saga with one step, after which it returns or compensates. The `mishap` happens only once, as if the code were then fixed. */
 export interface Step {

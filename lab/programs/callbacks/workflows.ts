@@ -4,6 +4,7 @@ import { untilEnd } from '../failed-work.ts'
 import type { Context, Interpreter } from '../interpreter.ts'
 import { SIDES, type Side } from '../program.ts'
 import { PlannedError, permitAbort, type Reply, replied } from '../trace.ts'
+import { failBeforeResponse } from './late-response.ts'
 import { lazily, refusesLazyResult } from './lazy-results.ts'
 import type { Lazy, LazyForm, Step } from './operations.ts'
 
@@ -42,7 +43,7 @@ export async function step(interpreter: Interpreter, operation: Step): Promise<v
   // A call has no transaction that would make two writes atomic.
   const sides = method === 'call' ? [side] : SIDES
   // After an escape or a success without a report, the saga must neither retry nor compensate.
-  const mustStop = mishap === 'escape' || mishap === 'unjoined'
+  const mustStop = mishap === 'escape' || mishap === 'unjoined' || mishap === 'late-response'
   const plan = (isDue: boolean): Work => planWrites(interpreter, sides, isDue && !mustStop ? DONE : FAILED, {})
   const lazyIf = (when: Step['mishap'], work: Work) => (mishap === when ? lazyAtFirst(form, work) : work)
   const fail = async (): Promise<never> => {
@@ -54,7 +55,8 @@ export async function step(interpreter: Interpreter, operation: Step): Promise<v
     return ofConnection(await currentTransaction()!.enlist(resource)).opaque!('commit')
   }
   const unjoined = (): Promise<void> => currentTransaction()!.call(() => {})
-  const first = { error: fail, escape: escapeTransaction, unjoined }[mishap as string]
+  const late = (): Promise<never> => failBeforeResponse(currentTransaction()!, new PlannedError())
+  const first = { error: fail, escape: escapeTransaction, unjoined, 'late-response': late }[mishap as string]
   const work = first === undefined ? lazyIf('lazy-work', plan(true)) : atFirst(first, plan(true))
   const compensate = lazyIf('lazy-follow-up', plan(end === 'refuse'))
   const confirm = lazyIf('lazy-follow-up', plan(end === 'return' && method === 'tcc'))

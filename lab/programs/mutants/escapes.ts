@@ -355,6 +355,21 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     ],
   },
   {
+    name: 'a retry of a saga step whose call has succeeded without a report during the pause',
+    cell: 'pg/no-orm/embedded/on',
+    hazard: 'step',
+    shape: has((each) => each.kind === 'step' && each.mishap === 'late-response' && each.end === 'return'),
+    roundPrograms: 1,
+    check: 'surviving-write',
+    edits: [
+      edit(
+        'src/workflows/saga/execution/step-runner.ts',
+        'if (mayHaveCommitted()) throw new UnreportedCall(undefined)',
+        '',
+      ),
+    ],
+  },
+  {
     name: "an escape that the callback's own error hides",
     cell: MARIADB,
     hazard: 'trigger',

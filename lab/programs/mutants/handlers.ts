@@ -59,6 +59,14 @@ export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(MANAGER, 'if (escapeIn(thrown) !== undefined) open.evidence = ESCAPED', ''), UNSTORED_ESCAPE],
   },
   {
+    name: "an escape in a service's vote that an escape in another service hides",
+    cell: 'mariadb/joined/run',
+    hazard: 'second-escape',
+    roundPrograms: 2,
+    check: 'surviving-write',
+    edits: [edit('src/client/commit/escapes.ts', '!isSuspect(voter)', 'tx.calls?.escapes.onAbort.length')],
+  },
+  {
     name: 'an early vote below a failed optional call that commits',
     cell: 'postgres/joined/run',
     hazard: 'early-vote',

@@ -1,7 +1,7 @@
 import type { Edit } from '../../sim/mutants/mutant.ts'
 import type { Check } from '../oracle.ts'
 import type { Hazard, Operation, Program } from '../program.ts'
-import type { ServiceHazard, ServiceProgram } from '../services/program.ts'
+import { type Call, callsIn, type ServiceHazard, type ServiceProgram } from '../services/program.ts'
 
 /** A fault that the product has had, and that generated programs must find. */
 export interface ProgramMutant<Focus = Hazard, Shaped = Program> {
@@ -42,3 +42,10 @@ export const has =
   (matches: (operation: Operation) => boolean) =>
   ({ body }: Program): boolean =>
     body.some(matches)
+
+export const throws = ({ body }: ServiceProgram): boolean => body.at(-1)?.kind === 'throw'
+
+export const hasCall =
+  (matches: (call: Call) => boolean) =>
+  ({ body }: ServiceProgram): boolean =>
+    callsIn(body).some(matches)

@@ -1,9 +1,10 @@
 // Faults with services that join.
 import { edit } from '../../sim/mutants/mutant.ts'
-import { type Call, callsIn, type ServiceProgram, type Steps, stepsIn } from '../services/program.ts'
+import { callsIn, type ServiceProgram, type Steps, stepsIn } from '../services/program.ts'
 import { EXPIRY_MUTANTS } from './expiry.ts'
 import { HANDLER_MUTANTS } from './handlers.ts'
-import type { ServiceMutant } from './mutant.ts'
+import { hasCall, type ServiceMutant, throws } from './mutant.ts'
+import { UNREPORTED_MUTANTS } from './unreported.ts'
 
 const JOINED = 'src/client/calls/joined-transaction.ts'
 const OUTGOING = 'src/client/calls/outgoing-calls.ts'
@@ -12,7 +13,6 @@ const ADD_REPORT = `${JOINING}/add-report.ts`
 const CONTINUE_IN = `${JOINING}/continue-in.ts`
 const MIDDLEWARE = `${JOINING}/middleware.ts`
 const WITHHOLDS = "return this.phase === 'working' || this.#tx.branches.some("
-const UNCHECKED_PAUSE = edit('src/client/transaction-runner.ts', 'tx.calls?.hasUnreportedCall === true', 'false')
 
 const NODE = 'postgres/joined/node'
 const FASTIFY = 'postgres/joined/fastify'
@@ -21,11 +21,6 @@ const FETCH = 'postgres/joined/fetch'
 const RUN = 'postgres/joined/run'
 
 const writes = (body: Steps): boolean => stepsIn(body).some(({ kind }) => kind === 'write')
-const throws = ({ body }: ServiceProgram): boolean => body.at(-1)?.kind === 'throw'
-const hasCall =
-  (matches: (call: Call) => boolean) =>
-  ({ body }: ServiceProgram): boolean =>
-    callsIn(body).some(matches)
 /** The call with the hazard writes, and then the caller throws. */
 const abortsAfterWrite = (program: ServiceProgram): boolean =>
   throws(program) && hasCall(({ variant, body }) => variant !== undefined && writes(body))(program)
@@ -364,43 +359,6 @@ const MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(`${JOINING}/run-call.ts`, " && typeof next !== 'function') return value", ') return value')],
   },
   {
-    name: 'a retry after tx.fetch() has reached a service without the middleware',
-    cell: NODE,
-    hazard: 'unjoined',
-    roundPrograms: 3,
-    shape: hasCall(({ variant, via }) => variant !== undefined && via === 'fetch'),
-    check: 'ignored-failure',
-    edits: [edit(OUTGOING, 'unreported, status >= FAILED_STATUS)', 'unreported, true)')],
-  },
-  {
-    name: 'a retry after a success without a report, when the callback then throws',
-    cell: NODE,
-    hazard: 'unjoined',
-    roundPrograms: 6,
-    shape: (program) =>
-      throws(program) && hasCall(({ variant, via }) => variant !== undefined && via === 'fetch')(program),
-    check: 'ignored-failure',
-    edits: [edit(OUTGOING, '!this.#hasUnreportedCall || !mayRunAgain(failure)', 'true'), UNCHECKED_PAUSE],
-  },
-  {
-    name: 'a retry although a call has succeeded without a report during the pause',
-    cell: NODE,
-    hazard: 'late-response',
-    roundPrograms: 2,
-    shape: ({ body }) => body.some(({ kind }) => kind === 'late-response'),
-    check: 'ignored-failure',
-    edits: [UNCHECKED_PAUSE],
-  },
-  {
-    name: "a retry after a handler's call has succeeded without a report",
-    cell: NODE,
-    hazard: 'unjoined',
-    roundPrograms: 6,
-    shape: hasCall(({ isOptional, body }) => !isOptional && callsIn(body).some(({ variant }) => variant !== undefined)),
-    check: 'ignored-failure',
-    edits: [edit(JOINED, 'hasUnreportedCall ? this.txid : undefined', 'undefined')],
-  },
-  {
     name: 'a service that keeps its locks after a commit in one phase',
     cell: NODE,
     hazard: 'overridden',
@@ -411,34 +369,23 @@ const MUTANTS: readonly ServiceMutant[] = [
     edits: [edit('src/client/commit/committer.ts', 'finisher.reportCommit(decider, all)', 'return')],
   },
   {
-    name: 'a retry after tx.joined() has found no report in a success',
+    name: 'a service that keeps its locks after the only database has refused to commit',
     cell: NODE,
-    hazard: 'unjoined',
+    hazard: 'overridden',
     roundPrograms: 3,
-    shape: hasCall(({ variant, via }) => variant !== undefined && via === 'headers'),
-    check: 'ignored-failure',
-    edits: [
-      edit(
-        OUTGOING,
-        'hasFailed = status === undefined ? !this.#tx.isStrict : status >= FAILED_STATUS',
-        'hasFailed = true',
-      ),
-    ],
-  },
-  {
-    name: 'a retry after tx.call() has succeeded without a report',
-    cell: RUN,
-    hazard: 'unjoined',
-    roundPrograms: 3,
-    check: 'ignored-failure',
-    edits: [
-      edit(OUTGOING, 'this.#unreported(call, what, false)', 'this.#unreported(call, what, true)'),
-      edit(OUTGOING, ', own !== undefined, undefined)', ', true, undefined)'),
-    ],
+    shape: ({ body: [call, ...rest] }) =>
+      rest.length === 1 &&
+      rest[0]?.kind === 'unprepared' &&
+      call?.kind === 'call' &&
+      call.isOptional &&
+      call.variant !== undefined &&
+      writes(call.body),
+    check: 'left-in-transaction',
+    edits: [edit('src/client/commit/committer.ts', 'finisher.reportRefusal(all)', 'return')],
   },
 ]
 
 /** Their programs are slower than the others. */
-export const SERVICE_MUTANTS = [...MUTANTS, ...HANDLER_MUTANTS, ...EXPIRY_MUTANTS].map(
+export const SERVICE_MUTANTS = [...MUTANTS, ...HANDLER_MUTANTS, ...EXPIRY_MUTANTS, ...UNREPORTED_MUTANTS].map(
   (mutant): ServiceMutant => ({ roundPrograms: 9, ...mutant }),
 )

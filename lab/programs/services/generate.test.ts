@@ -13,7 +13,9 @@ test('the printed seed and strictness generate the same round again', () => {
 })
 
 test('every hazard is generated in some cell', () => {
-  const programs = SERVICE_CELLS.flatMap((each) => generateServiceRound(each, 1, 100, { isStrict: true }).programs)
+  const programs = [true, false].flatMap((isStrict) =>
+    SERVICE_CELLS.flatMap((each) => generateServiceRound(each, 1, 100, { isStrict }).programs),
+  )
   expect(new Set(programs.flatMap(({ hazards }) => hazards))).toEqual(new Set(SERVICE_HAZARDS))
 })
 

@@ -32,6 +32,14 @@ const CALLS_MAX = 4
 /** From the ninth call on, the caller reuses branch numbers. */
 const REPETITIONS = 11
 const AWAITED_FORWARDS = ['forward', 'forward-raw', 'forward-undici-5'] as const
+/** See `#mayBeParallel`. */
+const NEVER_PARALLEL: readonly (ServiceHazard | undefined)[] = [
+  'trigger',
+  'second-escape',
+  'unjoined',
+  'forwarded-unjoined',
+  'late-response',
+]
 
 /** The same arguments give the same round, and a larger `count` only appends programs. */
 export function generateServiceRound(
@@ -55,7 +63,8 @@ export function generateServiceRound(
 }
 
 function isPossible(hazard: ServiceHazard, { cell, isStrict }: ServiceSetup): boolean {
-  if (hazard === 'trigger' || hazard === 'expired-escape') return cell.server !== 'postgres'
+  if (hazard === 'trigger' || hazard.endsWith('-escape')) return cell.server !== 'postgres'
+  if (hazard === 'forwarded-unjoined') return !isStrict && cell.framework !== 'run'
   if ((hazard === 'early-hook' || hazard === 'late-copy') && !isStrict) return false
   return !isVariant(hazard) || (VARIANTS[hazard] as readonly Framework[]).includes(cell.framework)
 }
@@ -91,6 +100,8 @@ class ServiceGenerator {
     const random = this.#random
     const hazard = this.#hazard
     const body = hazard === 'repeated' ? this.#repetitions() : this.#around(0)
+    // The caller's only branch may then refuse to commit, while a service that was left out waits.
+    if (hazard === 'overridden' && random.chance(0.3)) body.push({ kind: 'unprepared' })
     if (random.chance(hazard === undefined ? 0.2 : 0.4) && mayThrowAfter(body))
       body.push({ kind: 'throw', isTransient: random.chance(0.6) })
     return { hazards: hazard === undefined ? [] : [hazard], body }
@@ -98,7 +109,8 @@ class ServiceGenerator {
 
   /** A body with the hazardous call, which may be a level further down. */
   #around(level: number): Step[] {
-    const isDeeper = level === 0 && this.#random.chance(0.35)
+    // A forwarded ticket takes a level of its own.
+    const isDeeper = level === 0 && this.#hazard !== 'forwarded-unjoined' && this.#random.chance(0.35)
     const call = isDeeper ? this.#call(this.#around(1)) : this.#hazardous(level)
     const body = this.#body(level)
     if (!this.#mayBeParallel(0.25)) return this.#insert(body, call)
@@ -110,7 +122,10 @@ class ServiceGenerator {
     const hazard = this.#hazard
     const call = (body: Step[]): Call => this.#call(body, this.#cell.framework)
     if (hazard === 'handlers') return this.#enlist()
-    if (hazard === 'unjoined') return { ...call([]), variant: hazard, isOptional: false }
+    if (hazard === 'unjoined') return this.#unjoined()
+    if (hazard === 'forwarded-unjoined') return call([this.#forward(random.pick(AWAITED_FORWARDS), this.#unjoined())])
+    if (hazard === 'second-escape')
+      return call([{ kind: 'trigger' }, { kind: 'enlist', side: 'a', fault: 'escaping-work' }])
     if (hazard === 'early-vote') {
       const body = this.#insert(this.#work(), { kind: 'enlist', side: 'b', fault: hazard })
       return { ...call(body), isOptional: true, variant: random.pick(['conflict', undefined] as const) }
@@ -139,8 +154,16 @@ class ServiceGenerator {
     return call(body)
   }
 
-  #forward(via: Call['via']): Call {
-    return { ...this.#call([this.#write()], this.#random.pick(['node', 'fetch'])), via, isOptional: true }
+  /** Without `strict`, P10 covers neither an optional call to such a service nor a response whose status Concordat does not get. */
+  #unjoined(): Call {
+    const call: Call = { ...this.#call([], this.#cell.framework), variant: 'unjoined', isOptional: false }
+    if (!this.#isStrict) return call
+    const omitsStatus = call.via === 'headers' && this.#random.chance(0.5)
+    return { ...call, isOptional: this.#random.chance(0.4), omitsStatus }
+  }
+
+  #forward(via: Call['via'], step = this.#write()): Call {
+    return { ...this.#call([step], this.#random.pick(['node', 'fetch'])), via, isOptional: true }
   }
 
   #enlist(): Enlist {
@@ -179,8 +202,7 @@ class ServiceGenerator {
    * hides that a service without the middleware has committed.
    */
   #mayBeParallel(probability: number): boolean {
-    const isAlone = this.#hazard === 'trigger' || this.#hazard === 'unjoined' || this.#hazard === 'late-response'
-    return !isAlone && this.#random.chance(probability)
+    return !NEVER_PARALLEL.includes(this.#hazard) && this.#random.chance(probability)
   }
 
   #work(): Step[] {

@@ -1,6 +1,7 @@
 import { AsyncResource } from 'node:async_hooks'
 import { setImmediate } from 'node:timers/promises'
 import type { Transaction } from '../../../src/exports/concordat.ts'
+import { failBeforeResponse } from '../callbacks/late-response.ts'
 import type { Side } from '../program.ts'
 import { PlannedError, type Reply, replied, type Trace } from '../trace.ts'
 import { handlersOf } from './branch-handlers.ts'
@@ -8,7 +9,7 @@ import { CLIENTS, StatusError } from './client.ts'
 import { Deadline } from './deadline.ts'
 import type { Deployment } from './deployment.ts'
 import type { Answer, Handler } from './frameworks.ts'
-import { nameDatabasesIn } from './participants.ts'
+import { nameDatabasesIn, serviceNameOf } from './participants.ts'
 import { onRelease } from './pool-listener.ts'
 import { type Call, callsIn, enlistsIn, type ServiceProgram, type Step, type Steps, VARIANTS } from './program.ts'
 import { Scope } from './scope.ts'
@@ -17,8 +18,6 @@ import { Scope } from './scope.ts'
 const RELAYED_HEADER = /^concordat-/
 /** An ORM may send a statement only after this many promises. */
 const ORM_PROMISES = 20
-/** From a rollback hook to the pause before the retry. */
-const PROMISES_UNTIL_PAUSE = 100
 
 const MAY_FAIL: readonly Call['variant'][] = [
   'conflict',
@@ -75,6 +74,7 @@ export class ServiceInterpreter {
         const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, step.side, state))
         const service = this.#deployment.ownServices.get(step.fault === 'early-vote' ? step.fault : step.side)!
         const isElsewhere = step.fault === 'escaping-work-elsewhere'
+        if (step.fault === 'escaping-work') scope.mustBeNamed = serviceNameOf(step.side)
         return service.call(tx, handlers, isElsewhere).catch((error: unknown) => this.trace.errors.push(error))
       }
       case 'parallel': {
@@ -99,18 +99,11 @@ export class ServiceInterpreter {
         return this.#write(scope, 'a', 'myisam_source')
       case 'hook':
         return tx[step.after](() => void this.hooks.push({ scope, after: step.after }))
-      case 'late-response': {
+      case 'late-response':
         if (!scope.isCaller) return
-        await tx.headers()
         scope.permitFailure()
         scope.mustNotRetry = 'a call that has committed by itself'
-        const respond = async (): Promise<void> => {
-          for (let count = 0; count < PROMISES_UNTIL_PAUSE; count++) await undefined
-          tx.joined({}, 200)
-        }
-        tx.afterRollback(() => void respond().catch(() => {}))
-        throw new PlannedError(true)
-      }
+        return failBeforeResponse(tx, new PlannedError(true))
       case 'unclear-hook': {
         scope.permitFailure()
         scope.mustFail = 'a hook that may belong to a savepoint'
@@ -174,7 +167,7 @@ export class ServiceInterpreter {
       scope.permitFailure()
       // Even below an optional call, because a transient failure is then final.
       scope.attempt.mayAbort = true
-      parent.mustFail = 'a success without a report'
+      if (!call.isOptional) parent.mustFail = 'a success without a report'
       parent.mustNotRetry = 'a call that has committed by itself'
     }
     if (call.via === 'forward-late') {
@@ -236,7 +229,7 @@ export class ServiceInterpreter {
       uploadEnd: variant === 'listener' || (variant === 'late-listener' && via !== 'fetch') ? uploadEnd : undefined,
       // The default suffices only for the caller's small calls.
       options: { optional: call.isOptional, ...(!(parent.isCaller && branches <= 4) && { branches }) },
-      passesStatus: variant !== 'returned-conflict',
+      passesStatus: variant !== 'returned-conflict' && call.omitsStatus !== true,
       losesEscapes: call.losesEscapes === true,
       ownTicket: parent.ticket!,
     })

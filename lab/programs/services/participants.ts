@@ -34,11 +34,12 @@ export function serviceNameOf(side: Side): string {
   return `own-${side}`
 }
 
-/** The oracle knows only databases, so this replaces the name of a service in BRANCH_ESCAPED with that of its database. */
+/** The oracle knows only databases, so this replaces the name of a service in BRANCH_ESCAPED with that of its database. `named` keeps it. */
 export function nameDatabasesIn(error: Untyped): unknown {
   if (error?.code !== 'BRANCH_ESCAPED') return error
   const sideOf = (name: string): string => SIDES.find((side) => serviceNameOf(side) === name) ?? name
-  return Object.assign(error, { resource: sideOf(error.resource), resources: error.resources?.map(sideOf) })
+  const named = [error.resource, ...(error.resources ?? [])]
+  return Object.assign(error, { named, resource: sideOf(error.resource), resources: error.resources?.map(sideOf) })
 }
 
 export async function startOwnService(side: Side, { setup, url, load, options }: OwnServiceParts): Promise<OwnService> {

@@ -85,6 +85,8 @@ const OTHER_HAZARDS = [
   'forwarded',
   'handlers',
   'expired-escape',
+  'second-escape',
+  'forwarded-unjoined',
   'late-response',
   'early-vote',
 ] as const
@@ -114,6 +116,8 @@ export interface Call {
   readonly variant?: Variant | undefined
   /** Whether the response loses the part of the report that names escapes. Not with `tx.fetch`. */
   readonly losesEscapes?: boolean
+  /** Whether `tx.joined` gets only the headers. */
+  readonly omitsStatus?: boolean
   /** The handler. */
   readonly body: Steps
 }

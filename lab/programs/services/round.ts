@@ -104,6 +104,9 @@ function judgeProgram({ trace, scopes, hooks }: ServiceInterpreter, evidence: Ev
     ({ attempt, mustNotRetry }) => mustNotRetry !== undefined && attempt !== trace.attempts.at(-1),
   )
   if (final !== undefined) return { check: 'ignored-failure', what: `it was retried after ${final.mustNotRetry}` }
+  const named: string[] | undefined = trace.end.kind === 'threw' ? (trace.end.error as Untyped)?.named : undefined
+  const omitted = scopes.find(({ mustBeNamed }) => mustBeNamed !== undefined && named?.includes(mustBeNamed) === false)
+  if (omitted !== undefined) return { check: 'surviving-write', what: `the error omits ${omitted.mustBeNamed}` }
   const committed = scopes.filter(({ attempt }) => trace.end.kind === 'returned' && attempt === trace.attempts.at(-1))
   const reason = committed.find(({ isKept, mustFail }) => isKept && mustFail !== undefined)?.mustFail
   if (reason !== undefined) return { check: 'ignored-failure', what: `it committed after ${reason}` }

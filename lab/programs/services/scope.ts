@@ -14,6 +14,8 @@ export class Scope {
   mustFail: string | undefined
   /** Why its attempt must be the last. */
   mustNotRetry: string | undefined
+  /** A service whose vote reports an escape, so BRANCH_ESCAPED must name it. */
+  mustBeNamed: string | undefined
   /** The header of the handler's request. */
   ticket: string | undefined
   /** What its handler does after the response. The code that made the call waits for it. */
