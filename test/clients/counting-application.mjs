@@ -38,7 +38,7 @@ async function lowestCounts(concordat, ...databases) {
   // The clock is frozen, because on a slow machine every transfer would send probes, and the commit row separately.
   const nowMs = performance.now()
   performance.now = () => nowMs
-  // Timers are delayed too. One that gathers the ACKs of many transfers would otherwise fire, and be created again, in each.
+  // Timers are delayed too. A periodic one would otherwise fire, and be created again, in each.
   const { setTimeout } = globalThis
   globalThis.setTimeout = (task, delayMs = 0, ...args) => setTimeout(task, Math.max(delayMs, DELAY_MS_MIN), ...args)
   const all = []
