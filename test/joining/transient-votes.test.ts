@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import mysql2 from 'mysql2/promise'
 import { of } from 'rxjs'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
@@ -203,6 +204,24 @@ describe('a service with its own handlers', () => {
 
     test('in work() is also reported by the vote of another instance', async () => {
       await expectEscape(transactionWith(journal(), async () => {}, commit, 'other instance'))
+    })
+
+    test.for(['work', 'prepare'])('in %s is reported although the pool is then full for seconds', async (where) => {
+      const pool = mysql2.createPool({ uri: places.mailUrl!, connectionLimit: 1 })
+      onTestFinished(() => pool.end())
+      let calls = 0
+      const escapeOnce = async (sql: Sql): Promise<void> => {
+        if (calls++ > 0) return
+        pool.query('do sleep(3)').catch(() => {})
+        await commit(sql)
+      }
+      const full = mysqlJournal(pool, { create: true, timeoutMs: 2_000 })
+      const nothing = async (): Promise<void> => {}
+      await expectEscape(
+        where === 'work'
+          ? transactionWith(full, nothing, escapeOnce, 'other instance')
+          : transactionWith(full, escapeOnce),
+      )
     })
   })
 

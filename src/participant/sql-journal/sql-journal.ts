@@ -1,4 +1,4 @@
-import { type Gid, makeGid, parseGid, type Timer, toError, txidTimeMs, warn } from '../../base/index.ts'
+import { type Gid, makeGid, parseGid, sleep, type Timer, toError, txidTimeMs, warn } from '../../base/index.ts'
 import type { LocalDatabase, LocalEnd, LocalTransaction } from '../../databases/local/index.ts'
 import { escapeIn } from '../../databases/sql/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
@@ -28,8 +28,10 @@ export interface SqlJournalParts<Sql> {
   readonly keepMs: number
 }
 
-/** How long a caller with failed work waits until the branch is marked abort-only. */
+/** How long a caller with failed work waits until the branch is marked abort-only, unless the work has escaped. */
 const REFUSE_MS = 2_000
+/** The pause between attempts to store an escape. */
+const RETRY_MS = 100
 
 /**
  * A journal in the service's own database, shared by all its instances. Each branch is a row. Every step changes the
@@ -86,7 +88,7 @@ export class SqlJournal<Sql> implements Journal<Sql> {
       })
     } catch (thrown) {
       // The call failed, or its result is unknown. Mark the branch in the row, so that every instance votes abort.
-      if (!(thrown instanceof BranchOverError)) await this.#refuseSoon(key, escapeIn(thrown) !== undefined)
+      if (!(thrown instanceof BranchOverError)) await this.#refuseFailedWork(key, thrown, timeouts)
       // A wrong watermark may be the reason: correct it now, so that the next transaction is accepted.
       if (hasNoRow) await this.#pruner.correct().catch(() => {})
       throw thrown
@@ -117,8 +119,7 @@ export class SqlJournal<Sql> implements Journal<Sql> {
         { gid: key.gid, err: toError(thrown) },
         'prepare failed and was rolled back, so the branch votes abort',
       )
-      const recorded = await this.#refuse(key, limitMs, hasEscaped)
-      return hasEscaped ? { ...recorded, hasEscaped } : recorded
+      return hasEscaped ? { ...(await this.#storeEscape(key, limitMs)), hasEscaped } : this.#refuse(key, limitMs)
     }
   }
 
@@ -179,9 +180,26 @@ export class SqlJournal<Sql> implements Journal<Sql> {
     return hasEscaped ? { ...verdict, hasEscaped } : verdict
   }
 
-  async #refuseSoon(key: BranchKey, hasEscaped: boolean): Promise<void> {
+  /** P10: an escape may have committed the row as `joined`, so without the mark an instance could vote commit. Tries for `limitMs`. */
+  async #storeEscape(key: BranchKey, limitMs: number): Promise<RecordedVote> {
+    const {
+      database,
+      owner: { clock },
+    } = this.#parts
+    const dueMs = clock.monotonicMs() + limitMs
+    for (let leftMs = limitMs; ; leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))) {
+      try {
+        return await this.#refuse(key, leftMs, true)
+      } catch (thrown) {
+        if (!database.isTransient(thrown) || clock.monotonicMs() + RETRY_MS >= dueMs) throw thrown
+      }
+      await sleep(clock, RETRY_MS)
+    }
+  }
+
+  async #refuseFailedWork(key: BranchKey, failure: unknown, { dueInMs }: BranchTimeouts): Promise<void> {
     try {
-      await this.#refuse(key, REFUSE_MS, hasEscaped)
+      await (escapeIn(failure) === undefined ? this.#refuse(key, REFUSE_MS) : this.#storeEscape(key, dueInMs))
     } catch (thrown) {
       const { logger } = this.#parts.owner
       logger.warn(
