@@ -338,6 +338,32 @@ test('it warns at the deadline if nothing has decided the transaction', async ()
   expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())
 })
 
+describe('tx.call() with one ticket for two services', () => {
+  async function callBoth(first: () => Promise<unknown>): Promise<void> {
+    const other = await joiningOf(shop.fleet, { resources: [shop.stock] })
+    await shop.concordat.transaction((tx) =>
+      tx.call(async ({ ticket, report }) => {
+        report((await shop.joins.run(ticket, first)).report)
+        report((await other.run(ticket, () => note('second'))).report)
+      }),
+    )
+  }
+
+  test('P10: fails if both have succeeded, because only one could commit', async () => {
+    await expect(callBoth(() => note('first'))).rejects.toMatchObject({
+      code: 'TXN_ABORTED',
+      retryable: false,
+      message: expect.stringContaining('one tx.call() for each'),
+    })
+    await expectEntries()
+  })
+
+  test('commits the second if the first has failed', async () => {
+    await callBoth(() => note('first').then(() => Promise.reject(new Error('unavailable'))))
+    await expectEntries('second')
+  })
+})
+
 test('the middleware accepts a request that has only headers', () => {
   const next = vi.fn()
   shop.joins.express()({ headers: {} } as never, {} as never, next)

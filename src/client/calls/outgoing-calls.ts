@@ -39,7 +39,7 @@ export interface ServiceCall {
   readonly ticket: string
   /** Fires when the transaction can no longer commit. Cancel the request then. */
   readonly signal: AbortSignal
-  /** Takes the report that came with the response, also with a failure. */
+  /** Takes the report that came with the response, also with a failure. Another report after a success fails the call. */
   readonly report: (report: Carried) => void
 }
 
@@ -164,19 +164,27 @@ export class OutgoingCalls {
     if (typeof send !== 'function') throw new InvalidOptionsError('send', 'a function that sends the request', send)
     const { call, headers } = await this.#begin(options)
     const { signal } = this.#enderOf(call, undefined)
-    let own: CallReport | undefined
+    const reports: CallReport[] = []
     const report = (carried: Carried): void => {
       const read = this.#read(unpackReport(carried))
-      if (read?.call === call) own = read
+      if (read?.call === call) reports.push(read)
     }
     let value: T
     try {
       value = await send({ ticket: headers[BRANCH_HEADER]!, signal, report })
     } catch (error) {
+      const own = reports.at(-1)
       // The application sees a failure and may repeat the call, so its work must not commit even if the service has joined.
       if (own === undefined) this.#failed(call, 'got no answer', true, error)
       else this.#take({ ...own, state: 'failed' }, undefined)
       throw error
+    }
+    const own = reports.pop()
+    // P10: only one of the services could commit. Their reports may be equal, so a repeated report counts too.
+    if (reports.some(({ state }) => state === 'joined')) {
+      const what = 'got another report after a success; a ticket is for one request, so use one tx.call() for each'
+      this.#failed(call, what, false, undefined)
+      throw this.#aborted(`call ${call} ${what}`, false, undefined)
     }
     const what = own === undefined ? 'brought no report; pass the report of joins.run() to report()' : 'failed'
     if (own === undefined) this.#unreported(call, what, false)
@@ -323,12 +331,7 @@ export class OutgoingCalls {
     if (isJoined || !open.optional) this.#tx.accept(report.branches)
     if (!isJoined) {
       const isRetryable = status === undefined || status >= 500
-      return this.#failed(
-        report.call,
-        `failed${status === undefined ? '' : ` with status ${status}`}`,
-        isRetryable,
-        undefined,
-      )
+      return this.#failed(report.call, failureOf(status), isRetryable, undefined)
     }
     this.#open.delete(report.call)
     this.#numbers.giveBack(open.numbers.filter((number) => !used.has(number)))
@@ -367,6 +370,13 @@ export class OutgoingCalls {
     this.#tx.abortWith(error)
     return error
   }
+}
+
+function failureOf(status: number | undefined): string {
+  if (status === undefined) return 'failed'
+  return status < FAILED_STATUS
+    ? `was rolled back by its service despite the status ${status}`
+    : `failed with status ${status}`
 }
 
 function rolledBackDespite(call: number, status: number): string {
