@@ -85,6 +85,15 @@ export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
     edits: [UNSTORED_ESCAPE],
   },
   {
+    name: 'an escape in work that is not stored because the pool is full',
+    ...having('escaping-work-crowded'),
+    roundPrograms: 1,
+    check: 'lost-write',
+    edits: [
+      edit('src/participant/sql-journal/sql-journal.ts', '#storeEscape(key, dueInMs)', '#storeEscape(key, REFUSE_MS)'),
+    ],
+  },
+  {
     name: 'an Observable from the work of a service that counts as done, under strict',
     ...having('lazy-work'),
     check: 'lost-write',

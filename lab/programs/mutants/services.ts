@@ -48,6 +48,14 @@ const MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(JOINED, WITHHOLDS, "return this.phase !== 'joined' || this.#tx.branches.some(")],
   },
   {
+    name: 'a tx.call() that keeps only the last of two successful reports',
+    cell: RUN,
+    hazard: 'fanned-out',
+    roundPrograms: 3,
+    check: 'lost-write',
+    edits: [edit('src/client/calls/outgoing-calls.ts', "reports.some(({ state }) => state === 'joined')", 'false')],
+  },
+  {
     name: 'a service that takes an equal ticket for a repetition',
     cell: RUN,
     hazard: 'repeated',

@@ -41,6 +41,7 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
       return { ...usual, prepare: (sql) => escapeIn(sql).finally(() => Promise.reject(new PlannedError(true))) }
     case 'escaping-work':
     case 'escaping-work-elsewhere':
+    case 'escaping-work-crowded':
       return { ...usual, work: escapeIn }
     case 'lazy-work':
       scope.attempt.mayAbort = true

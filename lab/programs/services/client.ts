@@ -11,6 +11,8 @@ export interface Outgoing {
   readonly url: string
   /** Where a balancer sends the request first. */
   readonly failingUrl: string | undefined
+  /** Where the callback of `tx.call` sends the same ticket first. */
+  readonly firstUrl: string | undefined
   /** If defined, the end of the request is sent only when this resolves, or after the response. */
   readonly uploadEnd: Promise<void> | undefined
   readonly options: CallOptions
@@ -48,7 +50,9 @@ export const CLIENTS: Readonly<Record<Call['via'], (tx: Transaction, outgoing: O
 
   call: (tx, outgoing) =>
     tx.call(async ({ ticket, report }) => {
-      const answer = await post(outgoing, { [METADATA.ticket]: ticket })
+      const send = (url: string): Promise<Answer> => post({ ...outgoing, url }, { [METADATA.ticket]: ticket })
+      if (outgoing.firstUrl !== undefined) report((await send(outgoing.firstUrl)).headers[METADATA.report])
+      const answer = await send(outgoing.url)
       const packed = answer.headers[METADATA.report]
       report(outgoing.losesEscapes ? packed?.split(' ')[0] : packed)
       if (answer.status !== 200) throw new StatusError(answer.status)

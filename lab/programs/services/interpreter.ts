@@ -28,6 +28,7 @@ const MAY_FAIL: readonly Call['variant'][] = [
   'lazy',
   'unreadable',
   'pool-listener',
+  'fanned-out',
 ]
 
 let lastId = 0
@@ -73,9 +74,8 @@ export class ServiceInterpreter {
       case 'enlist': {
         const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, step.side, state))
         const service = this.#deployment.ownServices.get(step.fault === 'early-vote' ? step.fault : step.side)!
-        const isElsewhere = step.fault === 'escaping-work-elsewhere'
         if (step.fault === 'escaping-work') scope.mustBeNamed = serviceNameOf(step.side)
-        return service.call(tx, handlers, isElsewhere).catch((error: unknown) => this.trace.errors.push(error))
+        return service.call(tx, handlers, step.fault).catch((error: unknown) => this.trace.errors.push(error))
       }
       case 'parallel': {
         scope.hasParallelSteps = true
@@ -220,12 +220,17 @@ export class ServiceInterpreter {
       finishUpload,
     }
     const failing: Handler = { ...handler, run: async () => ({ status: 503, headers: {} }) }
+    const writing: Handler = {
+      ...handler,
+      run: () => this.#write(scope, 'b').then(() => ({ status: 200, headers: {} })),
+    }
     // The error may then name every database of the joined services.
     if (call.losesEscapes) scope.attempt.lateEscapes.set('b', 'trigger')
     const branches = 2 * callsIn([call]).length + enlistsIn([call]).length
     const answer = await CLIENTS[via](tx, {
       url: route(replica, handler),
       failingUrl: variant === 'balanced' ? route(1 - replica, failing) : undefined,
+      firstUrl: variant === 'fanned-out' ? route(1 - replica, writing) : undefined,
       uploadEnd: variant === 'listener' || (variant === 'late-listener' && via !== 'fetch') ? uploadEnd : undefined,
       // The default suffices only for the caller's small calls.
       options: { optional: call.isOptional, ...(!(parent.isCaller && branches <= 4) && { branches }) },
@@ -246,8 +251,10 @@ export class ServiceInterpreter {
     if (isUnavailable) scope.permitFailure(true)
     if (MAY_FAIL.includes(variant)) scope.permitFailure()
     // Only one of the services that share a ticket may do work.
-    if (body.length > 1 && body.some((step) => step.kind === 'call' && step.via.startsWith('forward')))
-      scope.permitFailure()
+    const forward = body.find((step) => step.kind === 'call' && step.via.startsWith('forward'))
+    if (forward !== undefined && body.length > 1) scope.permitFailure()
+    // The other service may fail with a successful status, which fails this call too.
+    if (forward !== undefined && callsIn([forward]).some((each) => each.variant === 'unjoined')) scope.permitFailure()
     await this.#steps(body, scope, this.#deployment.currentTransaction()!)
     if (variant === 'pool-listener')
       await onRelease(this.#deployment.databases.b, () => this.#unobservedWrite(undefined))

@@ -4,7 +4,7 @@ import type * as Own from '../../../src/exports/participant.ts'
 import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { TICKET } from './frameworks.ts'
-import type { ServiceSetup } from './program.ts'
+import type { HandlerFault, ServiceSetup } from './program.ts'
 
 export interface Sql {
   query(text: string): Promise<unknown>
@@ -15,8 +15,8 @@ export type BranchHandlers = Readonly<Record<'work' | 'prepare' | 'commit' | 'ab
 
 /** A service with its own handlers, whose journal is in one of the two databases. */
 export interface OwnService {
-  /** Enlists the service and calls it. @param isElsewhere whether an instance that never votes does the work */
-  call(tx: Core.Transaction, handlers: BranchHandlers, isElsewhere: boolean): Promise<unknown>
+  /** Enlists the service and calls it. `fault` determines the instance that does the work. */
+  call(tx: Core.Transaction, handlers: BranchHandlers, fault: HandlerFault | undefined): Promise<unknown>
   isIdle(): boolean
   close(): Promise<void>
 }
@@ -29,6 +29,8 @@ export interface OwnServiceParts {
 }
 
 const POOL_SIZE = 10
+/** Longer than a journal tries to record ordinary failed work. */
+const CROWDED_SECONDS = 2.2
 
 export function serviceNameOf(side: Side): string {
   return `own-${side}`
@@ -60,23 +62,34 @@ export async function startOwnService(side: Side, { setup, url, load, options }:
     ({ gid }: Own.BranchKey, sql: Sql): Untyped =>
       branches.get(gid)?.[handler](sql)
   const { coordinators, ...common } = options
+  const journalIn = (its: Untyped): Untyped =>
+    isPostgres ? postgresJournal(its, { create: true }) : mysqlJournal(its, { create: true })
   const shared = {
     ...common,
     name,
-    journal: isPostgres ? postgresJournal(pool, { create: true }) : mysqlJournal(pool, { create: true }),
+    journal: journalIn(pool),
     prepare: run('prepare'),
     commit: run('commit'),
     abort: run('abort'),
   }
   const own = await participant<Untyped>({ ...shared, coordinators })
   const other = await httpParticipant<Untyped>({ ...shared, credentials: 'none' })
+  const small: Untyped = driver.createPool(url, 1)
+  const crowded = await httpParticipant<Untyped>({ ...shared, journal: journalIn(small), credentials: 'none' })
   return {
-    async call(tx, handlers, isElsewhere) {
+    async call(tx, handlers, fault) {
       const ticket = (await tx.enlist(service(name))).headers()[TICKET]!
-      const instance = isElsewhere ? other : own
-      return outside(() => instance.work(ticket, ({ gid }, sql) => branches.set(gid, handlers).get(gid)!.work(sql)))
+      const instance = fault === 'escaping-work-crowded' ? crowded : fault === 'escaping-work-elsewhere' ? other : own
+      const work = ({ gid }: Own.BranchKey, sql: Sql): unknown => {
+        if (instance === crowded) small.query(`do sleep(${CROWDED_SECONDS})`).catch(() => {})
+        return branches.set(gid, handlers).get(gid)!.work(sql)
+      }
+      return outside(() => instance.work(ticket, work))
     },
     isIdle: () => own.open().length === 0,
-    close: () => Promise.all([own.close(), other.close()]).then(() => pool.end()),
+    async close() {
+      await Promise.all([own, other, crowded].map((each) => each.close()))
+      await Promise.all([pool.end(), small.end()])
+    },
   }
 }

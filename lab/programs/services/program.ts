@@ -18,6 +18,8 @@ export const VARIANTS = {
   overridden: WITH_MIDDLEWARE,
   /** A balancer first sends the request to the other replica, which responds with 503. */
   balanced: ALL,
+  /** The callback of `tx.call` first sends the ticket to the other replica, which writes and succeeds. */
+  'fanned-out': ['run'],
   /** The response has the headers of the last response that the handler received. */
   relayed: WITH_MIDDLEWARE,
   /** The route continues from a listener of the request, as it does behind a body parser such as multer. */
@@ -64,6 +66,8 @@ export const HANDLER_FAULTS = [
   'escaping-work',
   /** The same in an instance that does not vote. */
   'escaping-work-elsewhere',
+  /** The same, and that instance's pool is then full for over two seconds. */
+  'escaping-work-crowded',
   /** The handler returns a cold Observable: `work` only under `strict`, and the others only the first time. */
   'lazy-work',
   'lazy-commit',
