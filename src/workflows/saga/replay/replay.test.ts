@@ -171,6 +171,11 @@ eachDriver()('sagas in ordinary application code over $driver', ({ open }) => {
     expect([keys[0], new Set(keys).size]).toEqual(['a/b/c/d', 3])
   })
 
+  test('without strict, a slash in a name leaves the key as earlier releases sent it', async () => {
+    const saga = await deploy('a/b', (each) => each.call('d/e', ({ key }) => key))
+    expect(await saga.run('c', {})).toBe('a/b/c/d/e')
+  })
+
   test('steps whose names the database would confuse run once each', async () => {
     const runs: string[] = []
     const names = ['hat', 'hat ', 'hat \uD83C']
