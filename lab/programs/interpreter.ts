@@ -48,7 +48,14 @@ const WRITES_MAX = 10_000
 
 /** Runs the operations of one program, and records what they are told. */
 export class Interpreter {
-  readonly trace: Trace = { writes: [], attempts: [], errors: [], end: { kind: 'pending' }, isFinished: false }
+  readonly trace: Trace = {
+    writes: [],
+    attempts: [],
+    errors: [],
+    unmet: [],
+    end: { kind: 'pending' },
+    isFinished: false,
+  }
   /** Identifies the program in its rows, and so for the proxy. */
   readonly tag: string
   readonly app: Application
@@ -88,6 +95,11 @@ export class Interpreter {
     const scopes = [...methods, ...(nested?.[side]?.scopes ?? [])]
     this.trace.writes.push({ id, side, reply, attempt, scopes, isTriggered })
     return { id, who: this.tag }
+  }
+
+  /** For what no row can show. */
+  expect(isMet: boolean, check: Trace['unmet'][number]['check'], what: string): void {
+    if (!isMet) this.trace.unmet.push({ check, what })
   }
 
   #perform(operation: Operation, context: Context): unknown {

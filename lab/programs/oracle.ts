@@ -11,6 +11,10 @@ export type Check =
   | 'needless-abort'
   /** BRANCH_ESCAPED for something that could have been refused, or for the wrong database. */
   | 'needless-escape'
+  /** A result or an error that contradicts what has happened, such as `aborted` from `outcome()` after a commit. */
+  | 'wrong-answer'
+  /** Something unsafe that Concordat permits, and of which it must warn. */
+  | 'missing-warning'
   | 'left-prepared'
   | 'left-in-transaction'
   | 'leaked-connection'
@@ -49,7 +53,8 @@ export function judge(program: Program, trace: Trace, evidence: Evidence): Viola
   const found =
     checkErrors(trace) ??
     checkWrites(outcomeOf(program, trace), trace, evidence) ??
-    checkOutcome(program, trace, evidence)
+    checkOutcome(program, trace, evidence) ??
+    trace.unmet[0]
   const told = end.kind === 'threw' ? `threw ${describeError(end.error)}` : end.kind
   return found && { check: found.check, what: `${found.what}; the call: ${told}` }
 }

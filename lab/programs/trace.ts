@@ -34,6 +34,8 @@ export interface Trace {
   readonly attempts: Attempt[]
   /** Every error that an operation threw, caught or not. */
   readonly errors: unknown[]
+  /** The expectations of a scenario that were not met. */
+  readonly unmet: { readonly check: 'wrong-answer' | 'missing-warning'; readonly what: string }[]
   /** How `transaction()` ended, or the body of a request. */
   end: { readonly kind: 'pending' | 'returned' } | { readonly kind: 'threw'; readonly error: unknown }
   /** Whether all of its calls have ended, including those that it did not await. */

@@ -1,6 +1,7 @@
 import type { Edit } from '../../sim/mutants/mutant.ts'
 import type { Check } from '../oracle.ts'
 import type { Hazard, Operation, Program } from '../program.ts'
+import type { FormOf, ScenarioHazard } from '../scenarios/operations.ts'
 import { type Call, callsIn, type ServiceHazard, type ServiceProgram } from '../services/program.ts'
 
 /** A fault that the product has had, and that generated programs must find. */
@@ -42,6 +43,15 @@ export const has =
   (matches: (operation: Operation) => boolean) =>
   ({ body }: Program): boolean =>
     body.some(matches)
+
+export function scenario<Name extends ScenarioHazard>(
+  cell: string,
+  hazard: Name,
+  form: FormOf<Name>,
+  roundPrograms = 1,
+) {
+  return { cell, hazard, roundPrograms, shape: has((each) => each.kind === 'scenario' && each.form === form) }
+}
 
 export const throws = ({ body }: ServiceProgram): boolean => body.at(-1)?.kind === 'throw'
 

@@ -1,16 +1,11 @@
 // Faults that only a scenario reaches.
 import { edit } from '../../sim/mutants/mutant.ts'
-import type { FormOf, ScenarioHazard } from '../scenarios/operations.ts'
-import { has, MONGODB, PG, type ProgramMutant, QUEUE, RAW_POOL, SQL, TYPEORM } from './mutant.ts'
+import { MONGODB, PG, type ProgramMutant, QUEUE, RAW_POOL, SQL, scenario, TYPEORM } from './mutant.ts'
 
 const TRANSACTIONAL = 'src/integrations/typeorm/transactional.ts'
 const WATCH = `${SQL}/ambient/connection-watch.ts`
 const MESSAGES = 'src/workflows/messages'
 const PG_TYPEORM = 'pg/typeorm/deciding/on'
-
-function scenario<Name extends ScenarioHazard>(cell: string, hazard: Name, form: FormOf<Name>, roundPrograms = 1) {
-  return { cell, hazard, roundPrograms, shape: has((each) => each.kind === 'scenario' && each.form === form) }
-}
 
 export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
   {

@@ -1,16 +1,10 @@
 // A scenario is a fixed sequence of calls that needs one library or changes the application's configuration. Its program runs alone.
-import type { Stack } from '../matrix.ts'
 import type { Hazard, Side } from '../program.ts'
-
-interface Rule {
-  /** Whether it begins its own transactions. Otherwise it runs among the ordinary operations of one. */
-  readonly isRequest: boolean
-  readonly isPossible: (stack: Stack, isStrict: boolean) => boolean
-  readonly forms: readonly string[]
-}
-
-const isPg = ({ driver, orm }: Stack): boolean => driver === 'pg' && orm === 'no-orm'
-const isStrictPg = (stack: Stack, isStrict: boolean): boolean => isStrict && isPg(stack)
+import { ANSWER_SCENARIOS } from './answers/rules.ts'
+import { LIBRARY_SCENARIOS } from './libraries/rules.ts'
+import { isPg, isStrictPg, type Rule } from './rule.ts'
+import { STREAM_SCENARIOS } from './streams/rules.ts'
+import { WORKFLOW_SCENARIOS } from './workflows/rules.ts'
 
 export const SCENARIOS = {
   /** A method of typeorm-transactional. */
@@ -35,6 +29,10 @@ export const SCENARIOS = {
     isPossible: ({ server, orm }) => server === 'mongodb' && orm === 'no-orm',
     forms: ['cursor', 'document'],
   },
+  ...ANSWER_SCENARIOS,
+  ...LIBRARY_SCENARIOS,
+  ...STREAM_SCENARIOS,
+  ...WORKFLOW_SCENARIOS,
 } as const satisfies Record<string, Rule>
 
 export type ScenarioHazard = keyof typeof SCENARIOS

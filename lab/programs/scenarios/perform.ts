@@ -1,11 +1,23 @@
 import type { Context, Interpreter } from '../interpreter.ts'
+import { ANSWER_PERFORMERS } from './answers/perform.ts'
 import { CUSTOM_POOL } from './custom-pool.ts'
 import { LENIENT } from './lenient.ts'
+import { LIBRARY_PERFORMERS } from './libraries/perform.ts'
 import { minified } from './minified.ts'
 import type { Scenario } from './operations.ts'
 import { OUTLIVING } from './outliving.ts'
+import type { Perform } from './performers.ts'
 import { SHARED_OUTBOX } from './shared-outbox.ts'
+import { STREAM_PERFORMERS } from './streams/perform.ts'
 import { transactional } from './transactional.ts'
+import { WORKFLOW_PERFORMERS } from './workflows/perform.ts'
+
+const PERFORMERS: Record<string, Record<string, Perform>> = {
+  ...ANSWER_PERFORMERS,
+  ...LIBRARY_PERFORMERS,
+  ...STREAM_PERFORMERS,
+  ...WORKFLOW_PERFORMERS,
+}
 
 export function performScenario(interpreter: Interpreter, scenario: Scenario, context: Context): Promise<unknown> {
   switch (scenario.name) {
@@ -21,5 +33,7 @@ export function performScenario(interpreter: Interpreter, scenario: Scenario, co
       return minified(interpreter)
     case 'outliving':
       return OUTLIVING[scenario.form](interpreter)
+    default:
+      return PERFORMERS[(scenario as Scenario).name]![(scenario as Scenario).form]!(interpreter, context)
   }
 }

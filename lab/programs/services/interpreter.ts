@@ -35,7 +35,14 @@ let lastId = 0
 
 /** Runs one program, in the caller and in the services, and records what each part of it was told. */
 export class ServiceInterpreter {
-  readonly trace: Trace = { writes: [], attempts: [], errors: [], end: { kind: 'pending' }, isFinished: false }
+  readonly trace: Trace = {
+    writes: [],
+    attempts: [],
+    errors: [],
+    unmet: [],
+    end: { kind: 'pending' },
+    isFinished: false,
+  }
   readonly scopes: Scope[] = []
   /** The hooks that have run. */
   readonly hooks: { readonly scope: Scope; readonly after: string }[] = []
