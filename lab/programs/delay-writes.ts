@@ -1,11 +1,11 @@
 import { Socket } from 'node:net'
 
 /** Holds back each write that contains `text`, and those behind it, until `delay` resolves. `connect()` undoes this. */
-export function delayWrites(socket: Socket, text: string, delay: () => Promise<unknown>): Socket {
+export function delayWrites(socket: Socket, text: string, delay: (written: string) => Promise<unknown>): Socket {
   socket.write = (...written: unknown[]) => {
     if (String(written[0]).includes(text)) {
       socket.cork()
-      void delay().then(() => socket.uncork())
+      void delay(String(written[0])).then(() => socket.uncork())
     }
     return Reflect.apply(Socket.prototype.write, socket, written)
   }

@@ -10,6 +10,8 @@ const STALL_MS = 1_000
 const SURVEY = 'server_version_num'
 /** Long enough for those sessions to connect. */
 const SURVEY_DELAY_MS = 200
+/** An ErrorResponse with `lc_messages` in German. Only the field V, which `pg` ignores, is not translated. */
+const PANIC = errorResponse('SPANIK\0VPANIC\0C58030\0Mkonnte Datei nicht fsyncen\0\0')
 
 /** A TCP proxy between a driver and its server. A message is whatever one read from the driver's socket returns. */
 export class FaultProxy {
@@ -67,7 +69,8 @@ export class FaultProxy {
       else server.write(message)
     })
     server.on('data', (reply: Buffer) => {
-      if (due === 'drop-reply') return drop()
+      if (due === 'panic-reply') driver.write(PANIC)
+      if (due === 'drop-reply' || due === 'panic-reply') return drop()
       if (due === 'delay-reply' || due === 'stall-reply') {
         driver.cork()
         setTimeout(() => driver.uncork(), due === 'delay-reply' ? DELAY_MS : STALL_MS)
@@ -104,4 +107,10 @@ export class FaultProxy {
     else this.#counting.delete(driver)
     return fault.after > 0 ? undefined : fault.kind
   }
+}
+
+function errorResponse(fields: string): Buffer {
+  const message = Buffer.from(`E....${fields}`)
+  message.writeInt32BE(message.length - 1, 1)
+  return message
 }

@@ -2,6 +2,7 @@ import type { Transaction } from '../../src/exports/concordat.ts'
 import type { Application } from './application.ts'
 import type { Handle, Interpreter } from './interpreter.ts'
 import { makeInAdvance } from './mistakes.ts'
+import { outcomeOf } from './oracle.ts'
 import { type Body, type Frame, flatten, type Program, type Setup, type Side } from './program.ts'
 import type { Connection } from './stacks/client.ts'
 import { type Attempt, isRefusal, PlannedError, replied } from './trace.ts'
@@ -17,6 +18,7 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
     )
     await interpreter.drain()
   }
+  const txids = new Map<Attempt, string>()
   const transact = (earlier?: Handle): Promise<void> => {
     const premade = makeInAdvance(interpreter, body)
     return finish(
@@ -27,6 +29,7 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
           lateEscapes: new Map(),
         }
         trace.attempts.push(attempt)
+        txids.set(attempt, tx.txid)
         // An abort ends `transaction()` while the callback still runs.
         const work = interpreter.run(body, { tx, attempt, earlier, premade })
         return interpreter.track(
@@ -41,6 +44,11 @@ export async function runProgram(app: Application, interpreter: Interpreter, pro
   else if (frame.kind === 'around') await around(app, frame, transact)
   else if (frame.kind === 'abandoned') await afterAbandoning(app, interpreter, frame, transact)
   else await transact()
+  if (program.hazards.includes('inquiry') || ['unknown', 'escaped'].includes(outcomeOf(program, trace))) {
+    // The proxy may drop this connection too.
+    const unlessDropped = (error: unknown) => (app.setup.hasProxy ? 'unknown' : Promise.reject(error))
+    for (const [attempt, txid] of txids) attempt.answer = await app.concordat.outcome(txid).catch(unlessDropped)
+  }
   trace.isFinished = true
 }
 

@@ -60,6 +60,7 @@ const MONGODB_HAZARDS: readonly Hazard[] = [
   'inner',
   'entity',
   'update',
+  'inquiry',
 ]
 
 /** These hazards are generated only if `Focus.only` names them. */
@@ -283,8 +284,10 @@ class ProgramGenerator {
   #fault(): Fault | undefined {
     if (this.#hazards.includes('idle')) return { kind: 'drop-idle', side: this.#random.pick(SIDES), after: 0 }
     if (!this.#hazards.includes('network')) return undefined
-    const kind = this.#random.pick(['drop-request', 'drop-reply', 'delay-reply'] as const)
-    return { kind, side: this.#random.pick(SIDES), after: this.#random.below(7) }
+    const side = this.#random.pick(SIDES)
+    const panic = this.#setup.stacks[side].server === 'postgres' ? (['panic-reply'] as const) : []
+    const kind = this.#random.pick(['drop-request', 'drop-reply', 'delay-reply', ...panic] as const)
+    return { kind, side, after: this.#random.below(7) }
   }
 
   #request(): Body {

@@ -1,5 +1,5 @@
 import type { Program, Side } from './program.ts'
-import { causesOf, describeError, isRefusal, PlannedError, type Trace, type Write } from './trace.ts'
+import { type Attempt, causesOf, describeError, isRefusal, PlannedError, type Trace, type Write } from './trace.ts'
 
 export type Check =
   /** P10: a write is missing although it was reported as committed, or exists although it was not. */
@@ -54,6 +54,7 @@ export function judge(program: Program, trace: Trace, evidence: Evidence): Viola
     checkErrors(trace) ??
     checkWrites(outcomeOf(program, trace), trace, evidence) ??
     checkOutcome(program, trace, evidence) ??
+    checkAnswers(outcomeOf(program, trace), trace, evidence) ??
     trace.unmet[0]
   const told = end.kind === 'threw' ? `threw ${describeError(end.error)}` : end.kind
   return found && { check: found.check, what: `${found.what}; the call: ${told}` }
@@ -82,13 +83,13 @@ function checkWrites(outcome: Outcome, trace: Trace, { ids, hadDrops }: Evidence
   const escaped = outcome === 'escaped' ? escapedSides(trace) : []
 
   /** Undefined if both are correct. */
-  const mustExist = ({ side, reply, scopes, attempt, isTriggered }: Write): boolean | undefined => {
-    const isKept = [reply, ...scopes].every(({ state }) => state === 'done')
-    if (attempt === undefined) return !isKept && hadDrops ? undefined : isKept
+  const mustExist = (write: Write): boolean | undefined => {
+    const { side, attempt, isTriggered } = write
+    if (attempt === undefined) return !isKept(write) && hadDrops ? undefined : isKept(write)
     // So an escape in an attempt that was retried is a violation.
     if (attempt !== last) return false
     if (escaped.includes(side) && (isTriggered || attempt.lateEscapes.get(side) !== 'trigger')) return undefined
-    return isCommitted && isKept
+    return isCommitted && isKept(write)
   }
   const index = trace.writes.findIndex((write) => mustExist(write) === !exists(write))
   const wrong = trace.writes[index]
@@ -119,6 +120,23 @@ function checkOutcome(program: Program, trace: Trace, { hadDrops }: Evidence): V
     (last?.mayAbort === true && outcome !== 'unknown') ||
     (isRefusal(end.error) ? program.hazards.includes('loose-send') : hadDrops)
   return isExpected ? undefined : { check: 'needless-abort', what: 'the program should have succeeded' }
+}
+
+/** `unknown` is never wrong. `aborted` promises that nothing has stayed, and `committed` that the rows which were reported as written have. */
+function checkAnswers(outcome: Outcome, { attempts, writes }: Trace, { ids }: Evidence): Violation | undefined {
+  const isWrong = (attempt: Attempt): boolean => {
+    const own = writes.filter((write) => write.attempt === attempt)
+    const told = attempt === attempts.at(-1) ? outcome : 'aborted'
+    if (attempt.answer === 'aborted') return told === 'committed' || own.some(({ side, id }) => ids[side].has(id))
+    if (attempt.answer !== 'committed') return attempt.answer === 'forgotten'
+    return !['committed', 'unknown'].includes(told) || own.some((each) => isKept(each) && !ids[each.side].has(each.id))
+  }
+  const wrong = attempts.find(isWrong)
+  return wrong && { check: 'wrong-answer', what: `outcome() says ${wrong.answer}` }
+}
+
+function isKept({ reply, scopes }: Write): boolean {
+  return [reply, ...scopes].every(({ state }) => state === 'done')
 }
 
 function escapedSides({ end }: Trace): readonly Side[] {

@@ -63,6 +63,7 @@ export const HAZARDS = [
   'fan-out',
   'slow',
   'deep',
+  'inquiry',
   ...CALLBACK_HAZARDS,
   ...SCENARIO_HAZARDS,
   'key-value',
@@ -298,10 +299,11 @@ export type Frame =
 
 /**
  * What the proxy does to the connection that carries the program's first write to `side`, `after` messages later. `drop-idle`
- * instead drops the connections that wait for no reply while the round's first branch surveys the server.
+ * instead drops the connections that wait for no reply while the round's first branch surveys the server. `panic-reply` replaces the
+ * reply with the last words of a PostgreSQL server.
  */
 export interface Fault {
-  readonly kind: 'drop-request' | 'drop-reply' | 'drop-idle' | 'delay-reply' | 'stall-reply'
+  readonly kind: 'drop-request' | 'drop-reply' | 'panic-reply' | 'drop-idle' | 'delay-reply' | 'stall-reply'
   readonly side: Side
   readonly after: number
 }

@@ -1,3 +1,4 @@
+import type { TransactionOutcome } from '../../src/exports/concordat.ts'
 import type { Side } from './program.ts'
 
 /** What the program was told about a statement, or about a transaction of its ORM or driver. */
@@ -13,6 +14,8 @@ export interface Attempt {
   mustAbort: string | undefined
   /** The databases in which it did something that Concordat can notice only afterwards. */
   readonly lateEscapes: Map<Side, 'opaque' | 'trigger'>
+  /** What `outcome()` said about it afterwards, if the program asked. */
+  answer?: TransactionOutcome
 }
 
 /** The insert of one row or message, whose id is unique in the round. */

@@ -9,12 +9,14 @@ import {
   STACKS,
   type Stack,
 } from '../../lab/programs/matrix.ts'
-import { hunt } from '../../lab/programs/mutants/hunt.ts'
+import { hunt, roundFor } from '../../lab/programs/mutants/hunt.ts'
+import type { AnyMutant } from '../../lab/programs/mutants/mutant.ts'
 import { MUTANTS } from '../../lab/programs/mutants/mutants.ts'
 import { SERVICE_MUTANTS } from '../../lab/programs/mutants/services.ts'
+import { isScenarioHazard } from '../../lab/programs/scenarios/operations.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { testEach } from '../../lab/support/base/tags.ts'
-import { expectP10 } from './programs.support.ts'
+import { expectP10, expectPassing } from './programs.support.ts'
 
 let lane: Lane
 beforeAll(() => {
@@ -68,8 +70,27 @@ for (const [hazard, filter, count] of [
   )
 }
 
+function tagsOf(mutants: readonly AnyMutant[]): string[] {
+  return [...slowOn(allCellsMatching(mutants[0]!.cell)[0]!.server), ...mutants.flatMap(({ needs = [] }) => needs)]
+}
+
+// A scenario that fails without the mutant would seem to find it.
+const controls = new Map<string, AnyMutant[]>()
+for (const mutant of MUTANTS.filter(({ hazard }) => isScenarioHazard(hazard))) {
+  const key = `${mutant.hazard} in ${mutant.cell}${mutant.isStrict === false ? ' without strict' : ''}`
+  controls.set(key, [...(controls.get(key) ?? []), mutant])
+}
+for (const [key, mutants] of controls) {
+  test(`the programs that find the mutants of ${key} pass without them`, { tags: tagsOf(mutants) }, () =>
+    expectPassing(
+      lane,
+      mutants.map((mutant) => roundFor(mutant, SEED)),
+    ),
+  )
+}
+
 for (const mutant of [...MUTANTS, ...SERVICE_MUTANTS]) {
-  test(`the generator finds ${mutant.name}`, { tags: slowOn(allCellsMatching(mutant.cell)[0]!.server) }, async () => {
+  test(`the generator finds ${mutant.name}`, { tags: tagsOf([mutant]) }, async () => {
     expect(await hunt(mutant, lane, SEED)).toContain(mutant.check)
   })
 }

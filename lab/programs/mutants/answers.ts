@@ -1,3 +1,115 @@
-import type { ProgramMutant } from './mutant.ts'
+// An unclear answer that counts as a definite one, and what a session keeps or loses at the end of its branch.
+import { edit } from '../../sim/mutants/mutant.ts'
+import { MARIADB, PG, type ProgramMutant, SQL, scenario } from './mutant.ts'
 
-export const ANSWER_MUTANTS: readonly ProgramMutant[] = []
+const POSTGRES = 'src/databases/postgres'
+const STATEMENTS = `${POSTGRES}/branch/branch-statements.ts`
+const OUTCOMES = 'src/client/outcomes.ts'
+const LOCKS = 'src/databases/mysql/branch-locks.ts'
+const MYSQL = 'mysql/mysql2-promise/no-orm/deciding/on'
+
+export const ANSWER_MUTANTS: readonly ProgramMutant[] = [
+  {
+    name: 'a translated PANIC that counts as a refusal',
+    cell: PG,
+    hazard: 'network',
+    shape: ({ fault }) => fault?.kind === 'panic-reply',
+    check: 'surviving-write',
+    edits: [
+      edit(
+        `${POSTGRES}/errors.ts`,
+        "(error as { severity?: unknown }).severity === 'ERROR'",
+        "!['FATAL', 'PANIC'].includes((error as { severity: string }).severity)",
+      ),
+    ],
+  },
+  {
+    name: 'an unparsed boolean that counts as an abort row',
+    ...scenario(PG, 'unclear', 'native'),
+    needs: ['pg-native'],
+    check: 'lost-write',
+    edits: [
+      edit(`${POSTGRES}/pg/driver.ts`, 'client.native === undefined ? rows : rows.map(own)', 'rows'),
+      edit(`${SQL}/decisions/sql-decision-tables.ts`, 'this.#flagOf(committed)', 'Number(committed) === 1'),
+    ],
+  },
+  {
+    name: 'a missing record that counts as an abort',
+    cell: PG,
+    hazard: 'inquiry',
+    check: 'wrong-answer',
+    edits: [edit(OUTCOMES, 'failure !== undefined || !needsProofOfAbort(txid)', 'true')],
+  },
+  {
+    name: 'an outcome() that calls an escaped transaction aborted',
+    cell: MARIADB,
+    hazard: 'trigger',
+    check: 'wrong-answer',
+    edits: [edit(OUTCOMES, "case 'escaped':\n        return 'unknown'", "case 'escaped':\n        return 'aborted'")],
+  },
+  {
+    name: 'a span that calls an escaped transaction aborted',
+    ...scenario(PG, 'unclear', 'traced'),
+    check: 'wrong-answer',
+    edits: [edit('src/client/tracing.ts', ' || error instanceof BranchEscapedError', '')],
+  },
+  {
+    name: 'an outcome() that does not bound its search in the only database',
+    ...scenario(MARIADB, 'unreachable', 'commit'),
+    check: 'wrong-answer',
+    edits: [
+      edit(
+        OUTCOMES,
+        'this.#askDatabase(txid, failure.evidence, options.timeoutMs)',
+        "failure.evidence().then((found) => (found === 'none' ? 'unknown' : found))",
+      ),
+    ],
+  },
+  {
+    name: 'a commit that returns before the retry of COMMIT PREPARED',
+    ...scenario(PG, 'unclear', 'cut'),
+    check: 'wrong-answer',
+    edits: [edit('src/client/commit/finisher.ts', 'isCommit && retries.length > 0 && Promise.all(retries)', 'false')],
+  },
+  {
+    name: "a commit that a pool's listener turns into a failure",
+    ...scenario(PG, 'unclear', 'listener'),
+    check: 'surviving-write',
+    edits: [edit(`${SQL}/branch-connection.ts`, "// A pool calls the application's listeners here.", 'throw error //')],
+  },
+  {
+    name: 'an abort under a role that may not call set_config',
+    ...scenario(PG, 'session', 'revoked'),
+    check: 'needless-abort',
+    edits: [
+      edit(STATEMENTS, 'if (this.maySetConfig) return [{ text: `${BEFORE', 'return [{ text: `${BEFORE'),
+      edit(STATEMENTS, 'if (this.maySetConfig) return [{ text: `${probe', 'return [{ text: `${probe'),
+    ],
+  },
+  {
+    name: 'a privilege for set_config that is read only at the start',
+    ...scenario(PG, 'session', 'revoked-later'),
+    check: 'needless-abort',
+    edits: [edit(STATEMENTS, 'this.maySetConfig = false', 'void 0')],
+  },
+  {
+    name: 'a temporary table that a second one with ON COMMIT DROP hides',
+    ...scenario(PG, 'session', 'temporary'),
+    check: 'lost-write',
+    edits: [
+      edit(`${SQL}/text/statement-effects.ts`, String.raw`(?:(?!\btemp(?:orary)?\s)[\s\S])*`, String.raw`[\s\S]*`),
+    ],
+  },
+  {
+    name: 'a lock that MySQL releases after an UPDATE that changes no row',
+    ...scenario(MYSQL, 'guard', 'update'),
+    check: 'wrong-answer',
+    edits: [edit(LOCKS, 'if (this.#server.isMariadb) return !this.#hasWrite', 'return !this.#hasWrite')],
+  },
+  {
+    name: 'a lock that MySQL releases in a branch that begins with INSERT IGNORE',
+    ...scenario(MYSQL, 'guard', 'ignore'),
+    check: 'wrong-answer',
+    edits: [edit(LOCKS, 'this.isMariadb || this.#hidesUndoLog', 'true')],
+  },
+]

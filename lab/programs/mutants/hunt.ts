@@ -43,15 +43,9 @@ export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise
   const entry = mkdtempSync(join(ROOT, '.tmp/mutant-'))
   try {
     await bundle(mutant, entry)
-    const cell = allCellsMatching(mutant.cell)[0]!
-    const focus = { only: [mutant.hazard], isStrict: mutant.isStrict ?? true }
-    const size = mutant.roundPrograms ?? ROUND_PROGRAMS
     const failed = new Set<Check>()
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
-      const round = generateAnyRound(cell, seed + index, mutant.shape ? CANDIDATES * size : size, focus)
-      // The mutant's cell determines the family of both the round and the shape.
-      const programs = round.programs.filter((program) => mutant.shape?.(program as never) ?? true).slice(0, size)
-      const { violations, outcomes } = await lane.run({ ...round, programs } as AnyRound, {
+      const { violations, outcomes } = await lane.run(roundFor(mutant, seed + index), {
         entry,
         patienceMs: PATIENCE_MS,
       })
@@ -63,6 +57,18 @@ export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise
   } finally {
     rmSync(entry, { recursive: true, force: true })
   }
+}
+
+/** Generates the programs with which a hunt searches for a mutant. */
+export function roundFor(
+  { cell, hazard, shape, isStrict = true, roundPrograms = ROUND_PROGRAMS }: AnyMutant,
+  seed: number,
+): AnyRound {
+  const count = shape ? CANDIDATES * roundPrograms : roundPrograms
+  const round = generateAnyRound(allCellsMatching(cell)[0]!, seed, count, { only: [hazard], isStrict })
+  // The mutant's cell determines the family of both the round and the shape.
+  const programs = round.programs.filter((program) => shape?.(program as never) ?? true).slice(0, roundPrograms)
+  return { ...round, programs } as AnyRound
 }
 
 /** The sources that a mutant changes, by their paths. @throws Error if the code has changed under an edit */

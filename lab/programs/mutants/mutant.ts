@@ -16,6 +16,8 @@ export interface ProgramMutant<Focus = Hazard, Shaped = Program> {
   readonly roundPrograms?: number
   /** Default: true. */
   readonly isStrict?: boolean
+  /** The tags of its test, besides that of the cell's server. */
+  readonly needs?: readonly string[]
   /** The check that must fail. */
   readonly check: Check
   readonly edits: readonly Edit[]

@@ -1,4 +1,11 @@
 import type { Performers } from '../performers.ts'
 import type { ANSWER_SCENARIOS } from './rules.ts'
+import { GUARD, SESSION } from './sessions.ts'
+import { UNCLEAR, unreachable } from './unclear.ts'
 
-export const ANSWER_PERFORMERS: Performers<typeof ANSWER_SCENARIOS> = {}
+export const ANSWER_PERFORMERS: Performers<typeof ANSWER_SCENARIOS> = {
+  unclear: UNCLEAR,
+  unreachable: { commit: unreachable },
+  session: SESSION,
+  guard: GUARD,
+}

@@ -1,3 +1,19 @@
-import type { Rule } from '../rule.ts'
+import { isPg, type Rule } from '../rule.ts'
 
-export const ANSWER_SCENARIOS = {} as const satisfies Record<string, Rule>
+export const ANSWER_SCENARIOS = {
+  /** A commit does not go smoothly. */
+  unclear: { isRequest: true, isPossible: isPg, forms: ['cut', 'native', 'listener', 'traced'] },
+  unreachable: {
+    isRequest: true,
+    isPossible: ({ server, orm }) => (server === 'mariadb' || server === 'mysql') && orm === 'no-orm',
+    forms: ['commit'],
+  },
+  /** A branch's session has few privileges, or temporary tables. */
+  session: { isRequest: true, isPossible: isPg, forms: ['revoked', 'revoked-later', 'temporary'] },
+  /** A branch locks a row, and its write changes nothing. */
+  guard: {
+    isRequest: true,
+    isPossible: ({ server, orm }) => server === 'mysql' && orm === 'no-orm',
+    forms: ['update', 'ignore', 'upsert'],
+  },
+} as const satisfies Record<string, Rule>
