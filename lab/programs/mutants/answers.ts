@@ -1,6 +1,6 @@
 // An unclear answer that counts as a definite one, and what a session keeps or loses at the end of its branch.
 import { edit } from '../../sim/mutants/mutant.ts'
-import { MARIADB, PG, type ProgramMutant, SQL, scenario } from './mutant.ts'
+import { MARIADB, PG, POSTGRES_JS, POSTGRES_JS_FOLDER, type ProgramMutant, SQL, scenario } from './mutant.ts'
 
 const POSTGRES = 'src/databases/postgres'
 const STATEMENTS = `${POSTGRES}/branch/branch-statements.ts`
@@ -76,6 +76,20 @@ export const ANSWER_MUTANTS: readonly ProgramMutant[] = [
     ...scenario(PG, 'unclear', 'listener'),
     check: 'surviving-write',
     edits: [edit(`${SQL}/branch-connection.ts`, "// A pool calls the application's listeners here.", 'throw error //')],
+  },
+  {
+    name: 'a connection that postgres.js 3 gives to a rejected reserve()',
+    ...scenario(POSTGRES_JS, 'fatal', 'terminated'),
+    check: 'leaked-connection',
+    edits: [edit(`${POSTGRES_JS_FOLDER}/internals.ts`, 'request.reserve = (given) => given.end()', '')],
+  },
+  {
+    name: 'a stale error of postgres.js 3 that is recognized only by its code',
+    ...scenario(POSTGRES_JS, 'fatal', 'other'),
+    check: 'needless-abort',
+    edits: [
+      edit(`${POSTGRES_JS_FOLDER}/internals.ts`, "'query' in (error as object)", "sqlStateOf(error) === '57P01'"),
+    ],
   },
   {
     name: 'an abort under a role that may not call set_config',

@@ -8,6 +8,12 @@ export const ANSWER_SCENARIOS = {
     isPossible: ({ server, orm }) => (server === 'mariadb' || server === 'mysql') && orm === 'no-orm',
     forms: ['commit'],
   },
+  /** The server ends every session of a pool during a query. */
+  fatal: {
+    isRequest: true,
+    isPossible: ({ driver, orm }) => driver === 'postgres3' && orm === 'no-orm',
+    forms: ['terminated', 'other'],
+  },
   /** A branch's session has few privileges, or temporary tables. */
   session: { isRequest: true, isPossible: isPg, forms: ['revoked', 'revoked-later', 'temporary'] },
   /** A branch locks a row, and its write changes nothing. */

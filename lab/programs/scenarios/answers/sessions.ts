@@ -1,8 +1,9 @@
-// The privileges, the temporary tables and the locks of a branch's session.
+// The privileges, the temporary tables, the locks and the loss of a branch's session.
 import { deferred } from '../../../../src/base/index.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import { SIDES } from '../../program.ts'
 import type { Untyped } from '../../stacks/client.ts'
+import { replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { book, type Replica, withReplica } from './replica.ts'
 
@@ -71,6 +72,29 @@ function guard(...statements: readonly string[]): (interpreter: Interpreter) => 
       interpreter.expect(taken.errno === LOCKED, 'wrong-answer', 'a rival took the lock before the commit')
     })
   }
+}
+
+/** The next transaction is not affected, and the oracle finds the pool whole. */
+function afterFatal(sql: string): (interpreter: Interpreter) => Promise<void> {
+  return async (interpreter) => {
+    const { app } = interpreter
+    const { pool } = app.databases[SIDE]
+    const onEach = (text: string): Promise<unknown> =>
+      Promise.allSettled(Array.from({ length: app.setup.poolSize }, () => pool.sql(text)))
+    await onEach(sql)
+    await replied((reply) =>
+      app.concordat.transaction({ attempts: 1 }, () => pool.insert(interpreter.newRow(SIDE, reply, {}), 'query')),
+    ).catch(async (error) => {
+      // Otherwise the other stale errors would reach the oracle.
+      await onEach('select')
+      throw error
+    })
+  }
+}
+
+export const FATAL = {
+  terminated: afterFatal('select pg_terminate_backend(pg_backend_pid())'),
+  other: afterFatal('set exit_on_error = on; select 1 / 0'),
 }
 
 export const SESSION = { revoked, 'revoked-later': revokedLater, temporary }

@@ -5,7 +5,7 @@ import { DriverMissingError } from '../../sql/index.ts'
 import type { CancelTarget } from '../cancel-request.ts'
 import { isTermination, TERMINATION } from '../errors.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
-import { internalsOf } from './internals.ts'
+import { internalsOf, type Reconnecting, reclaimFromRejected } from './internals.ts'
 import { isVersion3, type JsFunction, type JsQueryShape, type JsSqlShape } from './shapes.ts'
 
 /** The connection of a reserved session, which only private members reveal. It is known once a query was sent. */
@@ -53,13 +53,12 @@ function targetOf({ options }: JsSqlShape, query: object | undefined, peer: Peer
 }
 
 /** A pool keeps these objects for its whole life, and gives them new sockets. */
-interface Connection3 {
+interface Connection3 extends Reconnecting {
   onclose: ((error: Error) => void) | null
   /** The pool's list that it is in. */
   readonly queue: unknown
   execute(query: object): unknown
   terminate(): void
-  end(): unknown
 }
 
 interface Socket3 {
@@ -88,6 +87,7 @@ function version3Connection(session: JsFunction, pool: JsSqlShape, lost: (error:
   const onexecute = (found: Connection3): boolean => {
     connection = Object.assign(found, { onclose })
     if (watched !== undefined) return true
+    reclaimFromRejected(found)
     // Also if the last search has failed, as it does in a connection that was lost before its first query.
     if (sockets.get(found)?.socket?.destroyed !== false) sockets.set(found, watchSocket(found, session))
     watched = sockets.get(found)

@@ -15,7 +15,7 @@
  */
 import type { Readable } from 'node:stream'
 import { DriverMissingError, type Method, mayUseInternals, type UsedSession } from '../../sql/index.ts'
-import { isRefusal } from '../errors.ts'
+import { isRefusal, sqlStateOf } from '../errors.ts'
 import type { JsFunction, JsQueryShape, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
 import { versionOfSql } from './version.ts'
 
@@ -80,9 +80,50 @@ function patch(prototype: Query): void {
     if (!this.tagged && 'origin' in this && ARRAY_TYPES.test(this.strings[0] ?? '')) {
       const { reject } = this
       this.reject = (error) => (isRefusal(error) ? reject(error) : this.resolve([]))
+      Object.assign(this.options, { onexecute: reclaimFromRejected })
     }
     return handle.call(this)
   }
+}
+
+/** The request of version 3 for a connection. A query has no `reserve`. */
+interface Reservation {
+  reserve?: (connection: Reconnecting) => void
+  reject(error: Error): void
+}
+
+export interface Reconnecting {
+  connect(request: Reservation): void
+  /** Closes it after its pending queries. */
+  end(): unknown
+}
+
+/**
+ * Version 3 keeps a rejected `reserve()` in its queue, and gives it the next free connection, which nobody then releases. That happens
+ * whenever a server has ended a session during a query (see `isStaleError`). Closing the connection returns it to the pool.
+ */
+export function reclaimFromRejected(connection: Reconnecting): true {
+  if (patched.has(connection)) return true
+  patched.add(connection)
+  const { connect } = connection
+  connection.connect = (request) => {
+    const { reserve, reject } = request
+    if (reserve !== undefined)
+      request.reject = (error) => {
+        request.reserve = (given) => given.end()
+        reject(error)
+      }
+    connect(request)
+  }
+  return true
+}
+
+/**
+ * Version 3 keeps the error with which a server ended a session during a query, and rejects the next `reserve()` of that connection with
+ * it. A refusal of a new session belongs to no query.
+ */
+export function isStaleError(error: unknown): boolean {
+  return sqlStateOf(error) !== undefined && 'query' in (error as object)
 }
 
 /** Calls `listener` with each query of `sql`, one microtask before the driver sends it. */

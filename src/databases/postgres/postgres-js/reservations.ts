@@ -1,12 +1,5 @@
-import { sqlStateOf } from '../errors.ts'
-import { onConnectionClosed } from './internals.ts'
+import { isStaleError, onConnectionClosed } from './internals.ts'
 import { isVersion3, type JsReservedShape, type JsSqlShape } from './shapes.ts'
-
-/**
- * SQLSTATEs with which a server ends existing sessions: on command, in a crash, or on a timeout. It refuses new
- * sessions with other codes.
- */
-const ENDED_SESSION = new Set(['57P01', '57P02', '57P05', '25P03', '25P04'])
 
 interface Waiter {
   readonly resolve: (session: JsReservedShape) => void
@@ -22,8 +15,7 @@ interface Waiter {
  * resolves. So a waiter is not tied to one `reserve()`. Another call is made whenever a connection closes, the oldest
  * waiter gets the next session, and a surplus session is released.
  *
- * Version 3 also keeps the error with which a server ended a session, and rejects one later `reserve()` with it. And after `end()`,
- * `reserve()` opens a connection that nothing closes, so the process would never exit.
+ * After `end()`, its `reserve()` opens a connection that nothing closes, so the process would never exit.
  */
 export class JsReservations {
   static readonly #made = new WeakMap<JsSqlShape, JsReservations>()
@@ -77,15 +69,15 @@ export class JsReservations {
       if (waiter === undefined) this.release(session)
       else waiter.resolve(session)
     } catch (error) {
-      if (this.#isStaleError(error)) this.#askAgain()
+      if (this.#maySkip(error)) this.#askAgain()
       else this.#next()?.reject(error as Error)
     }
   }
 
   /** Each connection of the pool may have kept one such error. Any further ones come from the current server. */
-  #isStaleError(error: unknown): boolean {
+  #maySkip(error: unknown): boolean {
     const [oldest] = this.#waiters
-    return oldest !== undefined && ENDED_SESSION.has(sqlStateOf(error) ?? '') && oldest.spared++ < this.#sql.options.max
+    return oldest !== undefined && isStaleError(error) && oldest.spared++ < this.#sql.options.max
   }
 
   #askAgain(): void {
