@@ -20,6 +20,8 @@ export type Work = (client: Client) => Promise<void>
 export interface Client {
   /** The library's own object. */
   readonly handle: Untyped
+  /** The instance of Sequelize, the connection of Mongoose, or the `MongoClient`. Their `handle` is only a transaction or a session. */
+  readonly root?: Untyped
   /** @param permitAbort called if the write is made in a way that Concordat may refuse */
   insert(row: Row, style: Style, permitAbort?: () => void): PromiseLike<unknown>
   sql(text: string): PromiseLike<unknown>

@@ -12,6 +12,7 @@ export async function openMongodb(url: string, wrap: (client: MongoClient) => Un
   const resource = wrap(client)
   const clientOf = (options: () => unknown): Client => ({
     handle: undefined,
+    root: client,
     insert: async ({ id, who }) => bookings.insertOne({ _id: id, who }, await options()),
     async cursor(each) {
       for await (const _ of bookings.find({ _id: -1 }, await options())) await each()

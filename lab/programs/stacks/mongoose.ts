@@ -28,6 +28,7 @@ export async function openMongoose(url: string, name: string, entry: Untyped): P
   }
   const clientOf = (options: Options): Client => ({
     handle: options.session,
+    root: connection,
     newEntity,
     async insert(row, style) {
       // An upsert of the existing row would not fail.

@@ -57,6 +57,7 @@ export async function sequelize(instance: Untyped): Promise<Client> {
   }
   const clientOf = (transaction?: Untyped): Client => ({
     handle: transaction,
+    root: instance,
     newEntity,
     findOrCreate: (row) => Booking.findCreateFind({ where: { id: row.id }, defaults: row, transaction }),
     newCart: () => Cart.build({ rows: [], due: new Date(0) }),
