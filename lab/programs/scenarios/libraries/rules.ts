@@ -1,3 +1,64 @@
-import type { Rule } from '../rule.ts'
+import type { OrmName, Stack } from '../../matrix.ts'
+import { isPg, type Rule } from '../rule.ts'
 
-export const LIBRARY_SCENARIOS = {} as const satisfies Record<string, Rule>
+const uses =
+  (name: OrmName) =>
+  ({ orm }: Stack): boolean =>
+    orm === name
+const hasSql = ({ server }: Stack): boolean => server !== 'mongodb'
+
+export const LIBRARY_SCENARIOS = {
+  /** A driver lacks the private member that a protection needs. */
+  'untested-pg': { isRequest: true, isPossible: isPg, forms: ['queue', 'parser'] },
+  'untested-mysql2': {
+    isRequest: true,
+    isPossible: ({ driver, orm }, isStrict) => isStrict && driver.startsWith('mysql2') && orm === 'no-orm',
+    forms: ['parser'],
+  },
+  /** A second instance of an ORM becomes a participant. Most of these are of an untested release. */
+  'typeorm-setup': { isRequest: true, isPossible: uses('typeorm'), forms: ['runner', 'transactional', 'shutdown'] },
+  'sequelize-setup': { isRequest: true, isPossible: uses('sequelize'), forms: ['instance', 'transaction'] },
+  'mikro-orm-setup': {
+    isRequest: true,
+    isPossible: uses('mikro-orm'),
+    forms: ['version', 'entity', 'context', 'knex'],
+  },
+  'mongoose-setup': { isRequest: true, isPossible: uses('mongoose'), forms: ['document', 'opening'] },
+  /** A client without `protectPrisma()` shares an adapter or a pool with a protected one. */
+  'prisma-setup': { isRequest: true, isPossible: uses('prisma'), forms: ['adapter', 'pool'] },
+  /** Released programs use Prisma without `protectPrisma()`. */
+  'lenient-prisma': {
+    isRequest: true,
+    isPossible: ({ driver, orm }, isStrict) => !isStrict && driver === 'pg' && orm === 'prisma',
+    forms: ['maxWait'],
+  },
+  'prisma-work': { isRequest: false, isPossible: uses('prisma'), forms: ['maxWait'] },
+  'typeorm-work': { isRequest: false, isPossible: uses('typeorm'), forms: ['finder', 'saves'] },
+  'sequelize-work': { isRequest: false, isPossible: uses('sequelize'), forms: ['findOrCreate', 'nested'] },
+  'kysely-work': { isRequest: false, isPossible: uses('kysely'), forms: ['onCreateConnection'] },
+  'mongoose-work': { isRequest: true, isPossible: uses('mongoose'), forms: ['unmarked'] },
+  'mongodb-work': {
+    isRequest: true,
+    isPossible: ({ server, orm }) => server === 'mongodb' && orm === 'no-orm',
+    forms: ['parallel', 'waiting', 'aborted'],
+  },
+  /** A nested method of NestJS meets the application's own transactions and savepoints. */
+  'nested-method': {
+    isRequest: false,
+    isPossible: hasSql,
+    forms: ['beside', 'hook-inside', 'hook-around', 'lost-savepoint'],
+  },
+  'lenient-method': {
+    isRequest: false,
+    isPossible: (stack, isStrict) => !isStrict && hasSql(stack),
+    forms: ['caught'],
+  },
+  /** Each program takes five seconds. */
+  'lenient-polling': {
+    isRequest: false,
+    isPossible: (stack, isStrict) => !isStrict && isPg(stack),
+    forms: ['deadlock'],
+  },
+  /** A method of NestJS that should begin a transaction, but cannot do its work in one. */
+  'misused-method': { isRequest: true, isPossible: isPg, forms: ['observable', 'uninjected'] },
+} as const satisfies Record<string, Rule>

@@ -1,0 +1,67 @@
+import { deferred } from '../../../../src/base/index.ts'
+import type { Interpreter } from '../../interpreter.ts'
+import { BLANK, type Untyped } from '../../stacks/client.ts'
+import { type Reply, replied } from '../../trace.ts'
+import { SIDE } from '../operations.ts'
+import { fail, ignorePlanned, transact } from './calls.ts'
+
+const FIRST_OPERATIONS = 8
+
+/** The first operations of a transaction run in parallel. Without the driver's internals, that may abort it. */
+async function parallel(interpreter: Interpreter): Promise<void> {
+  const { concordat, setup } = interpreter.app
+  await replied((reply) =>
+    concordat.transaction({ attempts: 1 }, () => Promise.all(insertInParallel(interpreter, reply))),
+  ).catch((error) => setup.cell.internals === 'off' || Promise.reject(error))
+}
+
+/** The transaction fails while its other operations wait for the first one. The client must serve the next transaction. */
+async function waiting(interpreter: Interpreter): Promise<void> {
+  const { concordat, databases, setup } = interpreter.app
+  // Then no operation waits.
+  if (setup.cell.internals === 'off') return
+  const { pool } = databases[SIDE]
+  const sent = deferred<void>()
+  const onCommand = ({ command }: Untyped): void => void (command.insert === 'bookings' && sent.resolve())
+  let operations: Promise<unknown> | undefined
+  pool.root.on('commandStarted', onCommand)
+  await concordat
+    .transaction({ attempts: 1 }, () => {
+      operations = Promise.allSettled(insertInParallel(interpreter, { state: 'failed' }))
+      return sent.promise.then(fail)
+    })
+    .catch(ignorePlanned)
+    .finally(() => pool.root.off('commandStarted', onCommand))
+  await operations
+  await transact(interpreter, (row) => pool.insert(row, 'query'))
+}
+
+function insertInParallel(interpreter: Interpreter, reply: Reply): Promise<void>[] {
+  const { pool } = interpreter.app.databases[SIDE]
+  const insert = async (): Promise<void> => void (await pool.insert(interpreter.newRow(SIDE, reply, {}), 'query'))
+  return Array.from({ length: FIRST_OPERATIONS }, () => interpreter.track(insert()))
+}
+
+/** The last attempt saves a change of a Mongoose document, and fails. A later save must not store that change. */
+async function aborted(interpreter: Interpreter): Promise<void> {
+  const { concordat, databases } = interpreter.app
+  const { pool, resource } = databases[SIDE]
+  const { id, who } = interpreter.newRow(SIDE, { state: 'failed' }, {})
+  await pool.insert({ id, who: BLANK }, 'query')
+  const mongoose: Untyped = (await import('mongoose')).default
+  const schema = new mongoose.Schema({ _id: Number, who: String }, { autoCreate: false, autoIndex: false })
+  const booking = await mongoose
+    .createConnection()
+    .setClient(pool.root)
+    .model('Booking', schema, 'bookings')
+    .findById(id)
+  await concordat
+    .transaction({ attempts: 1 }, async () => {
+      await booking.set({ who }).save(await resource.sessionOptions())
+      fail()
+    })
+    .catch(ignorePlanned)
+  await booking.save()
+}
+
+export const MONGODB_WORK = { parallel, waiting, aborted }

@@ -1,0 +1,90 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { deferred } from '../../../../src/base/index.ts'
+import { borrowAll } from '../../frames.ts'
+import type { Context, Interpreter } from '../../interpreter.ts'
+import type { Untyped } from '../../stacks/client.ts'
+import { describeError, replied } from '../../trace.ts'
+import { SIDE } from '../operations.ts'
+import { transact } from './calls.ts'
+import { expectWarning } from './warnings.ts'
+
+const MODEL = 'model Booking {\n id Int @id\n who String\n @@map("bookings")\n}'
+const PATIENT = { maxWait: 600_000, timeout: 600_000 }
+const IMPATIENT = { ...PATIENT, maxWait: 1 }
+/** Longer than the `maxWait` of `IMPATIENT`. */
+const HOLD_MS = 20
+
+/** A transaction of Prisma waits for the branch's session, which another one holds for longer than its `maxWait`. */
+async function maxWait(interpreter: Interpreter, context: Context): Promise<void> {
+  const prisma = interpreter.app.databases[SIDE].orm.handle
+  const held = deferred<void>()
+  const holder = prisma.$transaction(async () => {
+    held.resolve()
+    await sleep(HOLD_MS)
+  })
+  await Promise.race([held.promise, holder])
+  const waiter = replied((reply) => {
+    const data = interpreter.newRow(SIDE, reply, context)
+    return prisma.$transaction((trx: Untyped) => trx.booking.create({ data }), IMPATIENT)
+  })
+  await Promise.all([interpreter.track(holder), interpreter.track(waiter)])
+}
+
+/** Without protection, `maxWait` runs out while the pool is busy. The retry finds a connection. */
+async function retriedMaxWait(interpreter: Interpreter): Promise<void> {
+  const { app } = interpreter
+  const { Client, newAdapter } = await loadPrisma(interpreter)
+  const prisma = new Client({ adapter: newAdapter() })
+  await prisma.$connect()
+  const busy = await borrowAll(app, SIDE)
+  const release = (): void => busy.splice(0).forEach((connection) => void connection.release())
+  const book = (data: object): Promise<unknown> =>
+    prisma
+      .$transaction((trx: Untyped) => trx.booking.create({ data }), busy.length > 0 ? IMPATIENT : PATIENT)
+      .finally(release)
+  await transact(interpreter, book, 2)
+    .finally(release)
+    .finally(() => prisma.$disconnect())
+}
+
+/** Concordat must refuse the second client. With PostgreSQL and without `strict`, it only warns. */
+async function besideProtected(interpreter: Interpreter, shared: 'adapter' | 'pool'): Promise<void> {
+  const { concordat, load, setup } = interpreter.app
+  const { Client, newAdapter } = await loadPrisma(interpreter)
+  const adapter = newAdapter()
+  const first = (await load('prisma')).protectPrisma(new Client({ adapter }))
+  const second = new Client({ adapter: shared === 'adapter' ? adapter : newAdapter() })
+  try {
+    await transact(interpreter, (data) => first.booking.create({ data }))
+    if (setup.cell.server === 'postgres' && !setup.isStrict) {
+      await transact(interpreter, (data) => second.booking.create({ data }))
+      return await expectWarning(interpreter, /protectPrisma/)
+    }
+    const data = interpreter.newRow(SIDE, { state: 'failed' }, {})
+    await concordat
+      .transaction({ attempts: 1 }, () => second.booking.create({ data }))
+      .catch((error) => /protect/.test(describeError(error)) || Promise.reject(error))
+  } finally {
+    await Promise.all([first.$disconnect(), second.$disconnect()])
+  }
+}
+
+/** All adapters of one result use the same pool. */
+async function loadPrisma({ app }: Interpreter): Promise<{ Client: Untyped; newAdapter(): unknown }> {
+  const { prismaClass } = await import('../../../support/prisma-client.ts')
+  const { resource } = app.databases[SIDE]
+  if (app.setup.cell.server === 'postgres') {
+    const { PrismaPg } = await import('@prisma/adapter-pg')
+    return { Client: prismaClass('postgresql', MODEL), newAdapter: () => new PrismaPg(resource.pool) }
+  }
+  const { PrismaMariaDb } = await import('@prisma/adapter-mariadb')
+  const pool = (await app.load('prisma')).mariadbPool(resource)
+  return { Client: prismaClass('mysql', MODEL), newAdapter: () => new PrismaMariaDb(pool) }
+}
+
+export const PRISMA_SETUP = {
+  adapter: (interpreter: Interpreter) => besideProtected(interpreter, 'adapter'),
+  pool: (interpreter: Interpreter) => besideProtected(interpreter, 'pool'),
+}
+export const LENIENT_PRISMA = { maxWait: retriedMaxWait }
+export const PRISMA_WORK = { maxWait }
