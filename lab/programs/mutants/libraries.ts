@@ -218,7 +218,7 @@ const DOCUMENTS: readonly ProgramMutant[] = [
   },
   {
     name: 'a later save of an untracked document of Mongoose that stores an aborted change',
-    ...scenario('mongodb/no-orm/off', 'mongodb-work', 'aborted'),
+    ...scenario('mongodb/no-orm/off', 'mongoose-client', 'aborted'),
     check: 'surviving-write',
     edits: [
       edit(

@@ -64,4 +64,5 @@ async function aborted(interpreter: Interpreter): Promise<void> {
   await booking.save()
 }
 
-export const MONGODB_WORK = { parallel, waiting, aborted }
+export const MONGODB_WORK = { parallel, waiting }
+export const MONGOOSE_CLIENT = { aborted }

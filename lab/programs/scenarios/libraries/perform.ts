@@ -3,7 +3,7 @@ import { UNTESTED_MYSQL2, UNTESTED_PG } from './drivers.ts'
 import { KYSELY_WORK } from './kysely.ts'
 import { LENIENT_METHOD, MISUSED_METHOD, NESTED_METHOD } from './methods.ts'
 import { MIKRO_ORM_SETUP } from './mikro-orm.ts'
-import { MONGODB_WORK } from './mongodb.ts'
+import { MONGODB_WORK, MONGOOSE_CLIENT } from './mongodb.ts'
 import { MONGOOSE_SETUP, MONGOOSE_WORK } from './mongoose.ts'
 import { LENIENT_POLLING } from './polling.ts'
 import { LENIENT_PRISMA, PRISMA_SETUP, PRISMA_WORK } from './prisma.ts'
@@ -26,6 +26,7 @@ export const LIBRARY_PERFORMERS: Performers<typeof LIBRARY_SCENARIOS> = {
   'kysely-work': KYSELY_WORK,
   'mongoose-work': MONGOOSE_WORK,
   'mongodb-work': MONGODB_WORK,
+  'mongoose-client': MONGOOSE_CLIENT,
   'nested-method': NESTED_METHOD,
   'lenient-method': LENIENT_METHOD,
   'lenient-polling': LENIENT_POLLING,

@@ -6,6 +6,7 @@ const uses =
   ({ orm }: Stack): boolean =>
     orm === name
 const hasSql = ({ server }: Stack): boolean => server !== 'mongodb'
+const isMongodb = ({ server, orm }: Stack): boolean => server === 'mongodb' && orm === 'no-orm'
 
 export const LIBRARY_SCENARIOS = {
   /** A driver lacks the private member that a protection needs. */
@@ -37,11 +38,9 @@ export const LIBRARY_SCENARIOS = {
   'sequelize-work': { isRequest: false, isPossible: uses('sequelize'), forms: ['findOrCreate', 'nested'] },
   'kysely-work': { isRequest: false, isPossible: uses('kysely'), forms: ['onCreateConnection'] },
   'mongoose-work': { isRequest: true, isPossible: uses('mongoose'), forms: ['unmarked'] },
-  'mongodb-work': {
-    isRequest: true,
-    isPossible: ({ server, orm }) => server === 'mongodb' && orm === 'no-orm',
-    forms: ['parallel', 'waiting', 'aborted'],
-  },
+  'mongodb-work': { isRequest: true, isPossible: isMongodb, forms: ['parallel', 'waiting'] },
+  /** Only the client is a participant. Mongoose must use the same copy of the driver. */
+  'mongoose-client': { isRequest: true, isPossible: isMongodb, forms: ['aborted'] },
   /** A nested method of NestJS meets the application's own transactions and savepoints. */
   'nested-method': {
     isRequest: false,
