@@ -291,3 +291,13 @@ const METHODS: readonly ProgramMutant[] = [
 ]
 
 export const LIBRARY_MUTANTS: readonly ProgramMutant[] = [...UNTESTED, ...SQL_ORMS, ...DOCUMENTS, ...METHODS]
+
+/** Only the drivers 6.0 to 6.3 send commands from a callback of their pool. */
+export const MONGODB_6_MUTANT: ProgramMutant = {
+  name: "a refusal of a waiting operation that is thrown in the pool of MongoDB's driver",
+  ...scenario(MONGODB, 'mongodb-work', 'waiting'),
+  // These drivers are too old for `strict`.
+  isStrict: false,
+  check: 'crash',
+  edits: [edit('src/databases/mongodb/internals.ts', 'session: withoutThrowing(session)', 'session')],
+}
