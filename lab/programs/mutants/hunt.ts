@@ -17,6 +17,7 @@ const ENTRIES = [
   'mongodb',
   'mongoose',
   'messages',
+  'brokers',
   'saga',
   'prisma',
   'typeorm',
@@ -47,7 +48,7 @@ export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
       const { violations, outcomes } = await lane.run(roundFor(mutant, seed + index), {
         entry,
-        patienceMs: PATIENCE_MS,
+        patienceMs: mutant.patienceMs ?? PATIENCE_MS,
       })
       // A mutant that cannot even start proves nothing.
       for (const { check, program } of outcomes.length > 0 ? violations : [])

@@ -14,6 +14,8 @@ export interface ProgramMutant<Focus = Hazard, Shaped = Program> {
   readonly shape?: (program: Shaped) => boolean
   /** For expensive programs: how many run in one round. */
   readonly roundPrograms?: number
+  /** For a program that waits for the product's own timers, and would otherwise count as a hang without the mutant, too. */
+  readonly patienceMs?: number
   /** Default: true. */
   readonly isStrict?: boolean
   /** The tags of its test, besides that of the cell's server. */
