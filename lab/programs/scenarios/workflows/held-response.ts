@@ -1,0 +1,29 @@
+import { Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Untyped } from '../../stacks/client.ts'
+
+/** A slow network: it holds back the response to the first request that `matches`, on any connection of a pool of `pg`. */
+export class HeldResponse {
+  readonly #matches: (request: string) => boolean
+  #socket: Socket | undefined
+
+  constructor(matches: (request: string) => boolean) {
+    this.#matches = matches
+  }
+
+  readonly watch = (pool: Untyped): void => {
+    pool.on('connect', ({ connection }: Untyped) => {
+      const socket: Socket = connection.stream
+      socket.write = (...written: unknown[]) => {
+        if (this.#socket === undefined && this.#matches(String(written[0]))) this.#socket = socket.pause()
+        return Reflect.apply(Socket.prototype.write, socket, written)
+      }
+    })
+  }
+
+  /** Runs `work` after the server has responded, and before the client receives the response. */
+  async meanwhile(work: () => Promise<unknown>): Promise<void> {
+    while (this.#socket?.destroyed !== true && !this.#socket?.readableLength) await sleep(5)
+    await work().finally(() => this.#socket!.resume())
+  }
+}

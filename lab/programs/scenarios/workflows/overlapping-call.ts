@@ -1,0 +1,89 @@
+// A call of an outbox or an inbox is stored whole or not at all, whatever a concurrent savepoint does.
+import { deferred } from '../../../../src/base/index.ts'
+import type { Message } from '../../../../src/exports/messages.ts'
+import type { Context, Interpreter } from '../../interpreter.ts'
+import type { Client } from '../../stacks/client.ts'
+import { PlannedError, permitAbort, type Reply, replied } from '../../trace.ts'
+import { SIDE } from '../operations.ts'
+import { newName } from './parts.ts'
+
+/** More than one INSERT stores. */
+const BATCH = 30
+/** Enough round trips for a concurrent call to send its statements. */
+const ROUND_TRIPS = 8
+
+function newMessage(interpreter: Interpreter, reply: Reply, context: Context): Message {
+  const { id, who } = interpreter.newRow(SIDE, reply, context)
+  return { topic: String(id), value: who }
+}
+
+async function failSlowly(client: Client, roundTrips: number): Promise<never> {
+  for (let count = 0; count < roundTrips; count++) await client.sql('select 1')
+  throw new PlannedError()
+}
+
+function ignorePlanned(error: unknown): void {
+  if (!(error instanceof PlannedError)) throw error
+}
+
+/** `sendAll` begins while a nested transaction is open, which then rolls back. The caller ignores a failure of the call. */
+async function batch(interpreter: Interpreter, context: Context): Promise<void> {
+  const { databases, outboxes, setup } = interpreter.app
+  if (!setup.isStrict) permitAbort(context)
+  const opened = deferred<void>()
+  const send = (reply: Reply): Promise<unknown> =>
+    outboxes[SIDE]!.sendAll(Array.from({ length: BATCH }, () => newMessage(interpreter, reply, context)))
+  const sent = interpreter.track(opened.promise.then(() => replied(send)).catch(() => {}))
+  const work = (client: Client): Promise<never> => {
+    opened.resolve()
+    return failSlowly(client, 1)
+  }
+  await Promise.resolve(databases[SIDE].pool.transaction!(work)).catch(ignorePlanned).finally(opened.resolve)
+  await sent
+}
+
+/** `send` overlaps the failing work of `once` on the same handle: in a transaction of the ORM alone, and then in a nested one. */
+async function besideOnce(interpreter: Interpreter, context: Context): Promise<void> {
+  const { databases, inboxes, outboxes, outside } = interpreter.app
+  const transact = (owner: Context): Promise<void> =>
+    replied((reply) =>
+      databases[SIDE].orm.transaction!(async (client) => {
+        const options = { transaction: client.handle }
+        const working = deferred<void>()
+        const work = (): Promise<never> => {
+          working.resolve()
+          return failSlowly(client, ROUND_TRIPS)
+        }
+        const once = inboxes[SIDE]!.once(newName(), work, options).catch(ignorePlanned).finally(working.resolve)
+        await working.promise
+        const sent = outboxes[SIDE]!.send(newMessage(interpreter, reply, owner), options)
+        await Promise.all([once, sent]).finally(() => Promise.allSettled([once, sent]))
+      }),
+    )
+  await outside(() => transact({}))
+  await transact(context)
+}
+
+/** The nested transaction commits before the work of `once` fails, so no rollback to its savepoint is possible. */
+async function outlastingOnce(interpreter: Interpreter, context: Context): Promise<void> {
+  const { databases, inboxes } = interpreter.app
+  permitAbort(context)
+  const [written, committed] = [deferred<void>(), deferred<void>()]
+  let once: Promise<unknown> | undefined
+  const start = (client: Client): Promise<void> => {
+    const work = async (): Promise<never> => {
+      await client.insert(interpreter.newRow(SIDE, { state: 'failed' }, context), 'query')
+      written.resolve()
+      await committed.promise
+      throw new PlannedError()
+    }
+    once = inboxes[SIDE]!.once(newName(), work, { transaction: client.handle }).catch(() => written.resolve())
+    return written.promise
+  }
+  await Promise.resolve(databases[SIDE].orm.transaction!(start)).finally(() => {
+    committed.resolve()
+    return once
+  })
+}
+
+export const OVERLAPPING_CALL = { batch, 'beside-once': besideOnce, 'outlasting-once': outlastingOnce }
