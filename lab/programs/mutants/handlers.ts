@@ -1,12 +1,13 @@
 // Faults of services with their own handlers.
 import { edit } from '../../sim/mutants/mutant.ts'
 import { callsIn, enlistsIn, type HandlerFault } from '../services/program.ts'
-import type { ServiceMutant } from './mutant.ts'
+import { type ServiceMutant, throws } from './mutant.ts'
 
 const CALLS = 'src/participant/service/handler-calls.ts'
 const MANAGER = 'src/participant/service/branch-manager.ts'
+const JOURNAL = 'src/participant/sql-journal/sql-journal.ts'
 const EVIDENCE = 'recorded.hasEscaped ? ESCAPED : cast?.evidence'
-const UNSTORED_ESCAPE = edit('src/participant/sql-journal/sql-journal.ts', 'if (hasEscaped) await', 'if (false) await')
+const UNSTORED_ESCAPE = edit(JOURNAL, 'if (hasEscaped) await', 'if (false) await')
 const TRUSTS_LAZY_RESULTS = edit(
   CALLS,
   'handlers[decision](key, sql), false)',
@@ -53,6 +54,29 @@ export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(CALLS, EVIDENCE, 'recorded.hasEscaped ? undefined : cast?.evidence')],
   },
   {
+    name: 'an escape in the handler prepare without a warning',
+    ...having('escaping-prepare'),
+    check: 'missing-warning',
+    edits: [
+      edit(JOURNAL, 'hasEscaped = this.#warnIfEscaped(key, thrown)', 'hasEscaped = escapeIn(thrown) !== undefined'),
+    ],
+  },
+  {
+    name: 'an escape in the handler commit without a warning',
+    ...having('escaping-commit'),
+    check: 'missing-warning',
+    edits: [edit(JOURNAL, 'this.#warnIfEscaped(key, thrown)\n      throw', 'throw')],
+  },
+  {
+    name: 'a vote that the ticket has forbidden without a warning',
+    cell: 'postgres/joined/run',
+    hazard: 'forbidden-vote',
+    shape: (program) => !throws(program) && enlistsIn(program.body).length > 0,
+    roundPrograms: 1,
+    check: 'missing-warning',
+    edits: [edit('src/client/branches/service-branch.ts', 'if (proof && this.#tx.isJoined)', 'if (false)')],
+  },
+  {
     name: 'an escape in work that is reported as an abort',
     ...having('escaping-work'),
     check: 'surviving-write',
@@ -89,9 +113,7 @@ export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
     ...having('escaping-work-crowded'),
     roundPrograms: 1,
     check: 'lost-write',
-    edits: [
-      edit('src/participant/sql-journal/sql-journal.ts', '#storeEscape(key, dueInMs)', '#storeEscape(key, REFUSE_MS)'),
-    ],
+    edits: [edit(JOURNAL, '#storeEscape(key, dueInMs)', '#storeEscape(key, REFUSE_MS)')],
   },
   {
     name: 'an Observable from the work of a service that counts as done, under strict',

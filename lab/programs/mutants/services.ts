@@ -391,6 +391,54 @@ const MUTANTS: readonly ServiceMutant[] = [
     check: 'left-in-transaction',
     edits: [edit('src/client/commit/committer.ts', 'finisher.reportRefusal(all)', 'return')],
   },
+  {
+    name: 'a commit without a successful call, of which its service does not warn',
+    cell: NODE,
+    hazard: 'duplicated',
+    roundPrograms: 2,
+    shape: relaysToCommit,
+    check: 'missing-warning',
+    edits: [edit(JOINED, "(decision === 'commit' || isForgotten))", 'false)')],
+  },
+  {
+    name: 'a successful call that is rolled back at its deadline without a warning',
+    cell: NODE,
+    hazard: 'duplicated-expired',
+    roundPrograms: 2,
+    shape: relaysToCommit,
+    check: 'missing-warning',
+    edits: [edit(JOINED, "this.phase === 'joined' && this.branches.some(({ phase }) => phase === 'open')", 'false')],
+  },
+  {
+    name: 'a ticket that is forwarded without a warning, under strict',
+    cell: NODE,
+    hazard: 'forwarded',
+    roundPrograms: 2,
+    shape: hasCall(({ via }) => via === 'forward'),
+    check: 'missing-warning',
+    edits: [
+      edit(
+        JOINED,
+        'warnOnce(FORWARDED_TICKET)',
+        "if (!this.isStrict || this.phase !== 'working') warnOnce(FORWARDED_TICKET)",
+      ),
+    ],
+  },
+  {
+    name: 'a request without rawHeaders that fails',
+    cell: 'postgres/joined/express',
+    hazard: 'hand-made',
+    roundPrograms: 2,
+    shape: relaysToCommit,
+    check: 'needless-abort',
+    edits: [
+      edit(
+        MIDDLEWARE,
+        'admission.admit(request, headerOf(request.headers, BRANCH_HEADER),',
+        "admission.admit(request, 'rawHeaders' in request ? headerOf(request.headers, BRANCH_HEADER) : request.headers.get(BRANCH_HEADER),",
+      ),
+    ],
+  },
 ]
 
 /** Their programs are slower than the others. */

@@ -23,9 +23,13 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
     await insert(sql, newWrite('failed'))
     await sql.query('call commits()')
   }
+  /** No caller receives the error of these handlers. */
+  const escapeUnseen = (escaping: Promise<unknown>): Promise<unknown> =>
+    escaping.finally(() => scope.mustWarnOf.push('BRANCH_ESCAPED'))
   switch (fault) {
     case undefined:
     case 'early-vote':
+    case 'forbidden-vote':
       return usual
     case 'transient-prepare':
       return scope.isFirstAttempt ? { ...usual, prepare: failTransiently } : usual
@@ -37,8 +41,13 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
       }
       return { ...usual, prepare: (sql) => failTransiently(sql).catch(refuse) }
     }
-    case 'escaping-prepare':
-      return { ...usual, prepare: (sql) => escapeIn(sql).finally(() => Promise.reject(new PlannedError(true))) }
+    case 'escaping-prepare': {
+      const prepare: Handler = (sql) =>
+        escapeUnseen(escapeIn(sql)).finally(() => Promise.reject(new PlannedError(true)))
+      return { ...usual, prepare }
+    }
+    case 'escaping-commit':
+      return { ...usual, commit: firstThen((sql) => escapeUnseen(sql.query('call commits()')), book) }
     case 'escaping-work':
     case 'escaping-work-elsewhere':
     case 'escaping-work-crowded':

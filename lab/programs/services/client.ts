@@ -9,8 +9,8 @@ import type { Call } from './program.ts'
 
 export interface Outgoing {
   readonly url: string
-  /** Where a balancer sends the request first. */
-  readonly failingUrl: string | undefined
+  /** Where a balancer or a proxy sends the request first. It discards that response. */
+  readonly discardedUrl: string | undefined
   /** Where the callback of `tx.call` sends the same ticket first. */
   readonly firstUrl: string | undefined
   /** If defined, the end of the request is sent only when this resolves, or after the response. */
@@ -91,8 +91,8 @@ async function read(response: Response): Promise<Answer> {
 }
 
 async function post(outgoing: Outgoing, given: HeaderValues | string[]): Promise<Answer> {
-  const { url, failingUrl, uploadEnd } = outgoing
-  if (failingUrl !== undefined) await post({ ...outgoing, url: failingUrl, failingUrl: undefined }, given)
+  const { url, discardedUrl, uploadEnd } = outgoing
+  if (discardedUrl !== undefined) await post({ ...outgoing, url: discardedUrl, discardedUrl: undefined }, given)
   const headers = Array.isArray(given) ? given : { ...given, ...CONTENT_TYPE }
   const sent = request(url, { method: 'POST', headers })
   if (uploadEnd === undefined) sent.end()

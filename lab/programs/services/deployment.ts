@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { createServer, type RequestListener, type ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -17,7 +17,7 @@ import { SERVICE_CLOCK } from './deadline.ts'
 import { listenAsEarlyVoter } from './early-voter.ts'
 import { type Handler, LISTENERS, METADATA, TICKET } from './frameworks.ts'
 import { type OwnService, serviceNameOf, startOwnService } from './participants.ts'
-import { callsIn, enlistsIn, LEVELS, type ServiceRound } from './program.ts'
+import { callsIn, enlistsIn, LEVELS, type ServiceRound, votesEarly } from './program.ts'
 
 /** A coordinator, a caller, and two replicas of a service for each level. They share a process and its pools, but no async context. */
 export interface Deployment {
@@ -28,6 +28,8 @@ export interface Deployment {
   readonly services: readonly Joining[]
   /** Only those that the round uses. */
   readonly ownServices: ReadonlyMap<Side | 'early-vote', OwnService>
+  /** What they have logged at the level `warn`, each after its txid or gid. */
+  readonly warnings: readonly string[]
   /** @returns the URL at which a service runs `handler` */
   route(level: number, replica: number, framework: Framework, handler: Handler): string
   close(): Promise<void>
@@ -49,8 +51,8 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
   if (programs.some(({ hazards }) => hazards.includes('expired-escape'))) slowDownRollbacks(databases.a)
 
   const enlists = programs.flatMap(({ body }) => enlistsIn(body))
-  const ownSides = [...new Set(enlists.filter(({ fault }) => fault !== 'early-vote').map(({ side }) => side))]
-  const earlyVoter = enlists.some(({ fault }) => fault === 'early-vote') ? await listenAsEarlyVoter() : undefined
+  const ownSides = [...new Set(enlists.filter(({ fault }) => !votesEarly(fault)).map(({ side }) => side))]
+  const earlyVoter = enlists.some(({ fault }) => votesEarly(fault)) ? await listenAsEarlyVoter() : undefined
   const { address, cluster, stop } = await startCoordinator(load, {
     resources: SIDES.map((name) => ({ name, kind: kindOf(name), url: urls[name] })),
     participants: [...ownSides.map(serviceNameOf), ...(earlyVoter === undefined ? [] : [earlyVoter.configured])],
@@ -60,7 +62,9 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
 
   const { Concordat, currentTransaction }: typeof Core = await load('concordat')
   const { joining } = await load('joining')
-  const options = { coordinators: address, logger, strict: setup.isStrict }
+  const warnings: string[] = []
+  const warn = ({ txid, gid }: Untyped, message: string): void => void warnings.push(`${txid ?? gid}: ${message}`)
+  const options = { coordinators: address, logger: { ...logger, warn }, strict: setup.isStrict }
   const concordat = new Concordat({ ...options, timeoutMs: patienceMs })
   const resources = SIDES.map((side) => databases[side].resource)
   const services: Joining[] = await Promise.all(
@@ -90,7 +94,17 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
     await stop()
     await Promise.all(SIDES.map((side) => databases[side].close()))
   }
-  return { isStrict: setup.isStrict, concordat, currentTransaction, databases, services, ownServices, route, close }
+  return {
+    isStrict: setup.isStrict,
+    concordat,
+    currentTransaction,
+    databases,
+    services,
+    ownServices,
+    warnings,
+    route,
+    close,
+  }
 }
 
 /** One HTTP server for all services. It is also the layer outside their middleware. */
@@ -106,6 +120,7 @@ async function serve(services: readonly Joining[], frameworks: ReadonlySet<Frame
     const { handler, listener } = routeAt(request.url)
     if (handler.variant === 'access-log') request.once('end', handler.write)
     if (handler.variant === 'late-copy') handler.keepCopy(request.headers[TICKET] ?? request.headers[METADATA.ticket])
+    if (handler.variant === 'hand-made') dropRawHeaders(request)
     if (handler.variant === 'overridden') overrideStatus(response)
     if (handler.variant === 'unjoined') void handler.write().then(() => response.end())
     else if (handler.deadline !== undefined) handler.deadline.during(() => listener(request, response))
@@ -123,6 +138,12 @@ async function serve(services: readonly Joining[], frameworks: ReadonlySet<Frame
 function slowDownRollbacks({ original }: Database): void {
   const pool: Untyped = original.handle
   pool.on('connection', ({ stream }: Untyped) => delayWrites(stream, 'XA ROLLBACK', () => sleep(SLOW_ROLLBACK_MS)))
+}
+
+function dropRawHeaders(request: IncomingMessage): void {
+  // Node.js derives `headers` from them at the first access.
+  void request.headers
+  Reflect.deleteProperty(request, 'rawHeaders')
 }
 
 function overrideStatus(response: ServerResponse): void {

@@ -37,11 +37,14 @@ export async function listenAsEarlyVoter(): Promise<EarlyVoter> {
     )
     server.removeAllListeners('request').on('request', own.node())
     return {
-      async call(tx, handlers) {
+      async call(tx, handlers, fault) {
         const branch = await tx.enlist(service(NAME))
-        const ticket = branch.ticket()
+        // An earlier release ignores the mark, which is a leading zero in the milliseconds.
+        const ticket = fault === 'forbidden-vote' ? branch.ticket().replace(/;0(\d+)$/, ';$1') : branch.ticket()
         await outside(() => own.work(ticket, ({ gid }) => branches.set(gid, handlers).get(gid)!.work(sql)))
-        branch.answered(await outside(() => own.vote(ticket)))
+        const headers = await outside(() => own.vote(ticket))
+        branch.answered(headers)
+        return Object.keys(headers).length > 0
       },
       isIdle() {
         // All programs have ended, so the branches that were left out may as well be due.

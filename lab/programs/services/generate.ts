@@ -19,6 +19,7 @@ import {
   type Steps,
   VARIANTS,
   type Variant,
+  votesEarly,
 } from './program.ts'
 
 export interface ServiceFocus {
@@ -32,6 +33,8 @@ const CALLS_MAX = 4
 /** From the ninth call on, the caller reuses branch numbers. */
 const REPETITIONS = 11
 const AWAITED_FORWARDS = ['forward', 'forward-raw', 'forward-undici-5'] as const
+/** A balancer or a proxy sends it twice. */
+const NEED_TICKET: readonly (ServiceHazard | undefined)[] = ['balanced', 'duplicated', 'duplicated-expired']
 /** See `#mayBeParallel`. */
 const NEVER_PARALLEL: readonly (ServiceHazard | undefined)[] = [
   'trigger',
@@ -130,6 +133,8 @@ class ServiceGenerator {
       const body = this.#insert(this.#work(), { kind: 'enlist', side: 'b', fault: hazard })
       return { ...call(body), isOptional: true, variant: random.pick(['conflict', undefined] as const) }
     }
+    if (hazard === 'forbidden-vote')
+      return call(this.#insert(this.#work(), { kind: 'enlist', side: 'b', fault: hazard }))
     if (hazard === 'late-response') return { kind: hazard }
     if (hazard === 'expired-escape') return this.#expiredEscape()
     if (hazard === 'late-copy') {
@@ -145,6 +150,8 @@ class ServiceGenerator {
     }
     const body = this.#body(level + 1)
     if (hazard === undefined || hazard === 'repeated') return call(body)
+    // Otherwise the caller would reuse the first call's branch number, and that replica would refuse a later call as a repetition.
+    if (hazard === 'duplicated' || hazard === 'duplicated-expired') body.unshift(this.#write())
     if (hazard === 'relayed') body.push(this.#call(this.#work()))
     if (isVariant(hazard)) return { ...call(body), variant: hazard }
     if (hazard === 'throw') return call([...body, { kind: 'throw', isTransient: random.chance(0.5) }])
@@ -171,7 +178,7 @@ class ServiceGenerator {
     const faults = HANDLER_FAULTS.filter((fault) =>
       escapes(fault) ? this.#cell.server !== 'postgres' : fault !== 'lazy-work' || this.#isStrict,
     )
-    const fault = this.#random.pick([undefined, ...faults.filter((each) => each !== 'early-vote')])
+    const fault = this.#random.pick([undefined, ...faults.filter((each) => !votesEarly(each))])
     return { kind: 'enlist', side: escapes(fault) ? 'a' : this.#random.pick(SIDES), fault }
   }
 
@@ -222,8 +229,8 @@ class ServiceGenerator {
       kind: 'call',
       replica: random.pick([0, 1]),
       framework,
-      // A balancer needs the ticket.
-      via: framework === 'run' ? 'call' : random.chance(0.5) && this.#hazard !== 'balanced' ? 'fetch' : 'headers',
+      via:
+        framework === 'run' ? 'call' : random.chance(0.5) && !NEED_TICKET.includes(this.#hazard) ? 'fetch' : 'headers',
       isOptional: random.chance(0.25),
       isUnchecked: random.chance(0.3),
       body,

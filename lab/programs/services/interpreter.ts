@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import type { Transaction } from '../../../src/exports/concordat.ts'
 import { failBeforeResponse } from '../callbacks/late-response.ts'
 import type { Side } from '../program.ts'
-import { PlannedError, type Reply, replied, type Trace } from '../trace.ts'
+import { type Attempt, PlannedError, type Reply, replied, type Trace } from '../trace.ts'
 import { handlersOf } from './branch-handlers.ts'
 import { CLIENTS, StatusError } from './client.ts'
 import { Deadline } from './deadline.ts'
@@ -11,7 +11,17 @@ import type { Deployment } from './deployment.ts'
 import type { Answer, Handler } from './frameworks.ts'
 import { nameDatabasesIn, serviceNameOf } from './participants.ts'
 import { onRelease } from './pool-listener.ts'
-import { type Call, callsIn, enlistsIn, type ServiceProgram, type Step, type Steps, VARIANTS } from './program.ts'
+import {
+  type Call,
+  callsIn,
+  type Enlist,
+  enlistsIn,
+  type ServiceProgram,
+  type Step,
+  type Steps,
+  VARIANTS,
+  votesEarly,
+} from './program.ts'
 import { Scope } from './scope.ts'
 
 /** The other headers describe the body or the connection. */
@@ -46,9 +56,15 @@ export class ServiceInterpreter {
   readonly scopes: Scope[] = []
   /** The hooks that have run. */
   readonly hooks: { readonly scope: Scope; readonly after: string }[] = []
+  /** The txid of each attempt. */
+  readonly txids = new Map<Attempt, string>()
+  /** Parts of the warnings that the process must have emitted. */
+  readonly processWarnings: string[] = []
   /** How many writes and unawaited requests have not ended. They may outlive their call. */
   running = 0
   readonly #deployment: Deployment
+  /** They pass when the transaction has committed. */
+  readonly #deadlines: Deadline[] = []
 
   constructor(deployment: Deployment) {
     this.#deployment = deployment
@@ -60,12 +76,14 @@ export class ServiceInterpreter {
       const attempt = { mayAbort: false, mustAbort: undefined, lateEscapes: new Map() }
       const scope = new Scope(attempt, trace.attempts.push(attempt) === 1)
       this.scopes.push(scope)
+      this.txids.set(attempt, tx.txid)
       await this.#steps(body, scope, tx)
     }
     trace.end = await this.#deployment.concordat.transaction({ attempts: 2 }, callback).then(
       () => ({ kind: 'returned' }),
       (error: unknown) => ({ kind: 'threw', error: nameDatabasesIn(error) }),
     )
+    if (trace.end.kind === 'returned') for (const deadline of this.#deadlines) deadline.pass()
     trace.isFinished = true
   }
 
@@ -78,12 +96,8 @@ export class ServiceInterpreter {
     switch (step.kind) {
       case 'call':
         return this.#call(step, scope, tx)
-      case 'enlist': {
-        const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, step.side, state))
-        const service = this.#deployment.ownServices.get(step.fault === 'early-vote' ? step.fault : step.side)!
-        if (step.fault === 'escaping-work') scope.mustBeNamed = serviceNameOf(step.side)
-        return service.call(tx, handlers, step.fault).catch((error: unknown) => this.trace.errors.push(error))
-      }
+      case 'enlist':
+        return this.#enlist(step, scope, tx)
       case 'parallel': {
         scope.hasParallelSteps = true
         const running = step.body.map((each) => this.#step(each, scope, tx))
@@ -121,6 +135,15 @@ export class ServiceInterpreter {
         return client.sql('rollback to savepoint unclear')
       }
     }
+  }
+
+  async #enlist(step: Enlist, scope: Scope, tx: Transaction): Promise<void> {
+    const { side, fault } = step
+    const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, side, state))
+    const service = this.#deployment.ownServices.get(votesEarly(fault) ? 'early-vote' : side)!
+    if (fault === 'escaping-work') scope.mustBeNamed = serviceNameOf(side)
+    const hasVoted = await service.call(tx, handlers, fault).catch((error: unknown) => this.trace.errors.push(error))
+    if (fault === 'forbidden-vote' && hasVoted === true && !scope.isCaller) this.processWarnings.push('has voted')
   }
 
   #write(scope: Scope, side: Side, table = 'bookings'): Promise<void> {
@@ -192,6 +215,9 @@ export class ServiceInterpreter {
     const answer = await this.#send(call, scope, parent, tx).catch((error: unknown) => ({ error }))
     const isDone = 'status' in answer && answer.status < 400
     scope.reply.state = isDone ? 'done' : 'failed'
+    // A handler that has ended no longer watches its requests.
+    if (call.via === 'forward' && 'status' in answer && this.#deployment.currentTransaction() !== undefined)
+      this.processWarnings.push('has forwarded the header')
     if ('status' in answer) parent.received = answer.headers
     else this.trace.errors.push(answer.error)
     // Without a report, `tx.joined` cannot tell an optional call from another that is open.
@@ -231,12 +257,14 @@ export class ServiceInterpreter {
       ...handler,
       run: () => this.#write(scope, 'b').then(() => ({ status: 200, headers: {} })),
     }
+    const first =
+      variant === 'balanced' ? failing : variant?.startsWith('duplicated') && this.#lostCall(handler, parent)
     // The error may then name every database of the joined services.
     if (call.losesEscapes) scope.attempt.lateEscapes.set('b', 'trigger')
     const branches = 2 * callsIn([call]).length + enlistsIn([call]).length
     const answer = await CLIENTS[via](tx, {
       url: route(replica, handler),
-      failingUrl: variant === 'balanced' ? route(1 - replica, failing) : undefined,
+      discardedUrl: first ? route(1 - replica, first) : undefined,
       firstUrl: variant === 'fanned-out' ? route(1 - replica, writing) : undefined,
       uploadEnd: variant === 'listener' || (variant === 'late-listener' && via !== 'fetch') ? uploadEnd : undefined,
       // The default suffices only for the caller's small calls.
@@ -249,6 +277,19 @@ export class ServiceInterpreter {
     deadline?.pass()
     if (variant === 'swept') await deadline?.swept
     return answer
+  }
+
+  /** A handler that writes and succeeds, but whose response the caller never receives. */
+  #lostCall(handler: Handler, parent: Scope): Handler {
+    const deadline = handler.variant === 'duplicated-expired' ? new Deadline() : undefined
+    if (deadline !== undefined) this.#deadlines.push(deadline)
+    const run = async (): Promise<Answer> => {
+      deadline?.noteHandler()
+      await this.#insert(this.#newWrite(parent, 'b', 'failed'), 'b', 'bookings')
+      parent.hasLostCall = true
+      return { status: 200, headers: {} }
+    }
+    return { ...handler, deadline, run }
   }
 
   async #handle({ body, variant, framework }: Call, scope: Scope, ticket: unknown): Promise<Answer> {

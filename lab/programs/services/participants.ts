@@ -15,7 +15,7 @@ export type BranchHandlers = Readonly<Record<'work' | 'prepare' | 'commit' | 'ab
 
 /** A service with its own handlers, whose journal is in one of the two databases. */
 export interface OwnService {
-  /** Enlists the service and calls it. `fault` determines the instance that does the work. */
+  /** Enlists the service and calls it. `fault` determines the instance that does the work. @returns true if it has voted in its response */
   call(tx: Core.Transaction, handlers: BranchHandlers, fault: HandlerFault | undefined): Promise<unknown>
   isIdle(): boolean
   close(): Promise<void>

@@ -18,6 +18,12 @@ export const VARIANTS = {
   overridden: WITH_MIDDLEWARE,
   /** A balancer first sends the request to the other replica, which responds with 503. */
   balanced: ALL,
+  /** A proxy first sends the request to the other replica, which writes and succeeds, and drops that response. */
+  duplicated: ALL,
+  /** The same, and the deadline of the first call passes right after the commit. */
+  'duplicated-expired': ALL,
+  /** An outer layer passes on a request without `rawHeaders`, as a test or a serverless adapter does. */
+  'hand-made': WITH_REQUEST,
   /** The callback of `tx.call` first sends the ticket to the other replica, which writes and succeeds. */
   'fanned-out': ['run'],
   /** The response has the headers of the last response that the handler received. */
@@ -68,6 +74,8 @@ export const HANDLER_FAULTS = [
   'escaping-work-elsewhere',
   /** The same, and that instance's pool is then full for over two seconds. */
   'escaping-work-crowded',
+  /** The same in `commit`, before its work and only the first time. */
+  'escaping-commit',
   /** The handler returns a cold Observable: `work` only under `strict`, and the others only the first time. */
   'lazy-work',
   'lazy-commit',
@@ -76,6 +84,8 @@ export const HANDLER_FAULTS = [
   'hot-commit',
   /** Another service, which has a URL and votes in its response. */
   'early-vote',
+  /** The same in an earlier release, which votes although the ticket of a joined handler forbids it. */
+  'forbidden-vote',
 ] as const
 export type HandlerFault = (typeof HANDLER_FAULTS)[number]
 
@@ -93,6 +103,7 @@ const OTHER_HAZARDS = [
   'forwarded-unjoined',
   'late-response',
   'early-vote',
+  'forbidden-vote',
 ] as const
 export type ServiceHazard = Variant | (typeof OTHER_HAZARDS)[number]
 export const SERVICE_HAZARDS: readonly ServiceHazard[] = [...OTHER_HAZARDS, ...(Object.keys(VARIANTS) as Variant[])]
@@ -181,6 +192,10 @@ export function stepsIn(body: Steps): Step[] {
 
 export function callsIn(body: Steps): Call[] {
   return stepsIn(body).filter((step) => step.kind === 'call')
+}
+
+export function votesEarly(fault: HandlerFault | undefined): boolean {
+  return fault === 'early-vote' || fault === 'forbidden-vote'
 }
 
 export function enlistsIn(body: Steps): Enlist[] {

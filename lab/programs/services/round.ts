@@ -5,12 +5,14 @@ import type { SqlServer } from '../matrix.ts'
 import { type Evidence, judge, outcomeOf, type Violation } from '../oracle.ts'
 import { type Program, SIDES, type Side } from '../program.ts'
 import type { RoundResult } from '../round.ts'
+import { hasWarnedOf } from '../scenarios/workflows/process-warnings.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { type Deployment, deploy } from './deployment.ts'
 import { ServiceInterpreter } from './interpreter.ts'
 import type { ServiceRound } from './program.ts'
 
 const CONCURRENCY = 3
+const LOST_CALL = 'without a call that had succeeded'
 /** To the oracle, a program with services is one transaction, whose calls are like nested transactions. */
 const TRANSACTION: Program = { frame: { kind: 'transaction' }, attempts: 2, fault: undefined, hazards: [], body: [] }
 
@@ -75,6 +77,11 @@ export async function runServiceRound(round: ServiceRound, environment: Environm
     if (await eventually(patienceMs, nothingPrepared)) violations.push(...(await judgeAll()))
     else violations.push({ check: 'left-prepared', what: 'a branch is still prepared' })
   }
+  for (const [program, each] of violations.length === 0 ? started.entries() : []) {
+    const missing = await missingWarning(each, deployment)
+    if (missing !== undefined)
+      violations.push({ check: 'missing-warning', what: `no warning says "${missing}"`, program })
+  }
   for (const inspector of inspectors) await inspector.close()
   const isClosed = await endsWithin(patienceMs, deployment.close())
   if (!isClosed) violations.push({ check: 'leaked-connection', what: 'a pool or a service does not close' })
@@ -118,6 +125,20 @@ function judgeProgram({ trace, scopes, hooks }: ServiceInterpreter, evidence: Ev
   if (wrong === undefined || outcomeOf(TRANSACTION, trace) === 'unknown') return undefined
   const check = wrong.after === 'afterCommit' ? 'surviving-write' : 'lost-write'
   return { check, what: `a hook of ${wrong.after}() ran after the opposite outcome` }
+}
+
+/** Call it when all branches have ended. */
+async function missingWarning(interpreter: ServiceInterpreter, { warnings }: Deployment): Promise<string | undefined> {
+  const { trace, scopes, txids, processWarnings } = interpreter
+  for (const text of processWarnings) if (!(await hasWarnedOf(text))) return text
+  const committed = trace.end.kind === 'returned' ? trace.attempts.at(-1) : undefined
+  return scopes
+    .flatMap(({ attempt, mustWarnOf, hasLostCall }) => {
+      const logged = warnings.filter((line) => line.includes(txids.get(attempt)!))
+      const due = hasLostCall && attempt === committed ? [...mustWarnOf, LOST_CALL] : mustWarnOf
+      return due.filter((text) => !logged.some((line) => line.includes(text)))
+    })
+    .at(0)
 }
 
 function writesOf(started: readonly ServiceInterpreter[]): number {

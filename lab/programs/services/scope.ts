@@ -16,6 +16,10 @@ export class Scope {
   mustNotRetry: string | undefined
   /** A service whose vote reports an escape, so BRANCH_ESCAPED must name it. */
   mustBeNamed: string | undefined
+  /** Parts of the warnings that a service must log about its transaction. */
+  readonly mustWarnOf: string[] = []
+  /** Whether a service has done work for it, and its response was dropped. */
+  hasLostCall = false
   /** The header of the handler's request. */
   ticket: string | undefined
   /** What its handler does after the response. The code that made the call waits for it. */
