@@ -5,6 +5,7 @@ import type { Untyped } from '../../stacks/client.ts'
 /** A slow network: it holds back the response to the first request that `matches`, on any connection of a pool of `pg`. */
 export class HeldResponse {
   readonly #matches: (request: string) => boolean
+  #pool: Untyped
   #socket: Socket | undefined
 
   constructor(matches: (request: string) => boolean) {
@@ -12,7 +13,7 @@ export class HeldResponse {
   }
 
   readonly watch = (pool: Untyped): void => {
-    pool.on('connect', ({ connection }: Untyped) => {
+    this.#pool = pool.on('connect', ({ connection }: Untyped) => {
       const socket: Socket = connection.stream
       socket.write = (...written: unknown[]) => {
         if (this.#socket === undefined && this.#matches(String(written[0]))) this.#socket = socket.pause()
@@ -23,7 +24,10 @@ export class HeldResponse {
 
   /** Runs `work` after the server has responded, and before the client receives the response. */
   async meanwhile(work: () => Promise<unknown>): Promise<void> {
-    while (this.#socket?.destroyed !== true && !this.#socket?.readableLength) await sleep(5)
+    while (this.#socket?.destroyed !== true && !this.#socket?.readableLength) {
+      if (this.#pool.ending) return
+      await sleep(5)
+    }
     await work().finally(() => this.#socket!.resume())
   }
 }

@@ -1,4 +1,5 @@
-import type { Saga, Sagas, StepLimits } from '../../../../src/exports/saga.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Saga, Sagas } from '../../../../src/exports/saga.ts'
 import { planWrites } from '../../callbacks/workflows.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import { causesOf, PlannedError } from '../../trace.ts'
@@ -12,7 +13,7 @@ function ignoring(code: string): (error: { readonly code?: string }) => unknown 
 
 /** The saga must compensate, which writes a row. A repetition of the step succeeds, so that the program ends in any case. */
 async function omitColumn(interpreter: Interpreter, table: string): Promise<void> {
-  const { workers, databases } = interpreter.app
+  const { workers, databases, environment } = interpreter.app
   const compensate = planWrites(interpreter, [SIDE], { state: 'done' }, {})
   let hasFailed = false
   const insert = async (): Promise<void> => {
@@ -23,7 +24,7 @@ async function omitColumn(interpreter: Interpreter, table: string): Promise<void
   const run = await workers.sagaRunner()
   await run(async (saga) => {
     await saga.step('seat', () => {}, { compensate })
-    await saga.step('guest', insert)
+    await saga.step('guest', insert, { timeoutMs: environment.patienceMs })
   }).catch(ignoring('SAGA_COMPENSATED'))
 }
 
@@ -46,8 +47,12 @@ function reordered(interpreter: Interpreter): Promise<void> {
   })
 }
 
-/** The second step fails in its only attempt, so the compensation of the first must write its row. */
-function compensateWithin(interpreter: Interpreter, keepMs: number, limits: StepLimits): Promise<void> {
+/** The second step fails for good, so the compensation of the first must write its row. */
+function compensateWithin(
+  interpreter: Interpreter,
+  keepMs: number,
+  fail: (saga: Saga) => Promise<unknown>,
+): Promise<void> {
   const { app } = interpreter
   const timeoutMs = keepMs - 1
   const compensate = planWrites(interpreter, [SIDE], { state: 'done' }, {})
@@ -57,22 +62,34 @@ function compensateWithin(interpreter: Interpreter, keepMs: number, limits: Step
     isHopeless ||= 'err' in fields && causesOf(fields.err).some(({ code }) => code === 'INVALID_OPTIONS')
   }
   const run = async (sagas: Sagas): Promise<void> => {
-    const refusal: Error = new (await app.load('saga')).Refused('sold out')
-    let attempts = 0
-    const pay = (): unknown =>
-      limits.attempts === undefined ? Promise.reject(refusal) : ++attempts > 2 || Promise.reject(new PlannedError())
-    const trip = sagas.define(newName(), async (saga: Saga) => {
-      await saga.step('seat', () => {}, { timeoutMs, compensate })
-      await saga.step('pay', pay, { timeoutMs, ...limits })
-    })
+    const name = newName()
+    const trip = sagas.define(name, (saga: Saga) =>
+      saga.step('seat', () => {}, { timeoutMs, compensate }).then(() => fail(saga)),
+    )
+    const hasEnded = async (): Promise<boolean> =>
+      (await sagas.list()).some((each) => each.name === name && (each.state === 'done' || each.state === 'compensated'))
     await sagas.start()
-    for (let isPending = true; isPending && !isHopeless; ) {
-      const ended = trip.run('1', null, { waitMs: 50 }).catch(ignoring('SAGA_COMPENSATED'))
-      isPending = (await ended.then(() => false, ignoring('SAGA_PENDING'))) === true
-    }
+    await app.outside(() => trip.begin('1', null))
+    while (!isHopeless && !(await hasEnded())) await sleep(10)
   }
   const options = { decideIn: [app.databases[SIDE].resource], table: 'short_decision', keepMs, timeoutMs }
   return withConcordat(app, options, (concordat) => withSagas(app, { concordat, logger: { ...app.logger, warn } }, run))
+}
+
+/** A compensation has no timeout of its own, and the default is 30 seconds. */
+async function refuse(interpreter: Interpreter): Promise<void> {
+  const { Refused } = await interpreter.app.load('saga')
+  await compensateWithin(interpreter, 30_000, () => Promise.reject(new Refused('sold out')))
+}
+
+/** A failure counts as an attempt only if the journal answers a probe, whose timeout is five seconds. A late retry would succeed. */
+function exhaustAttempts(interpreter: Interpreter): Promise<void> {
+  const keepMs = 5_000
+  let failuresLeft = 3
+  const pay = (): void => {
+    if (failuresLeft-- > 0) throw new PlannedError()
+  }
+  return compensateWithin(interpreter, keepMs, (saga) => saga.step('pay', pay, { timeoutMs: keepMs - 1, attempts: 1 }))
 }
 
 /** Nothing fails, so the saga's step must run once. */
@@ -82,7 +99,8 @@ function slowInsert(interpreter: Interpreter, isBegunTwice: boolean): Promise<vo
   const response = new HeldResponse((request) => request.includes(id))
   const run = async (sagas: Sagas): Promise<void> => {
     const steps: string[] = []
-    const trip = sagas.define(newName(), (saga: Saga) => saga.step('seat', () => steps.push(saga.id)))
+    const limits = { timeoutMs: app.environment.patienceMs }
+    const trip = sagas.define(newName(), (saga: Saga) => saga.step('seat', () => steps.push(saga.id), limits))
     await sagas.start()
     const begunByPoll = async (other: string): Promise<void> => {
       await app.outside(() => trip.begin(other, null))
@@ -107,10 +125,7 @@ export const OMITTED_COLUMN = {
   view: omitColumnOfView,
 }
 export const REPEATED_EVENT = { reordered }
-export const SHORT_KEEP = {
-  compensation: (interpreter: Interpreter) => compensateWithin(interpreter, 30_000, {}),
-  attempts: (interpreter: Interpreter) => compensateWithin(interpreter, 5_000, { attempts: 1 }),
-}
+export const SHORT_KEEP = { compensation: refuse, attempts: exhaustAttempts }
 export const SLOW_INSERT = {
   once: (interpreter: Interpreter) => slowInsert(interpreter, false),
   twice: (interpreter: Interpreter) => slowInsert(interpreter, true),
