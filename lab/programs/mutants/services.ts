@@ -425,6 +425,25 @@ const MUTANTS: readonly ServiceMutant[] = [
     ],
   },
   {
+    name: "a joined handler's message that waits for its own nested transaction, under strict",
+    cell: NODE,
+    hazard: 'nested-send',
+    roundPrograms: 1,
+    // Nothing retries an optional call, so the refusal after five seconds comes only once.
+    shape: (program) =>
+      !throws(program) &&
+      hasCall(({ isOptional, body }) => isOptional && body.some(({ kind }) => kind === 'nested-send'))(program),
+    patienceMs: 10_000,
+    check: 'needless-abort',
+    edits: [
+      edit(
+        'src/workflows/sql-tables/application-tables.ts',
+        'isJoined(tx) ? caller : this.sendIn(tx)',
+        'this.sendIn(tx)',
+      ),
+    ],
+  },
+  {
     name: 'a request without rawHeaders that fails',
     cell: 'postgres/joined/express',
     hazard: 'hand-made',

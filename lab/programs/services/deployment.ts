@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import type * as Core from '../../../src/exports/concordat.ts'
 import type { Joining } from '../../../src/exports/joining.ts'
+import type { Outbox } from '../../../src/exports/messages.ts'
 import type { Environment } from '../application.ts'
 import { logger, startCoordinator } from '../coordinator.ts'
 import { delayWrites } from '../delay-writes.ts'
@@ -28,7 +29,9 @@ export interface Deployment {
   readonly services: readonly Joining[]
   /** Only those that the round uses. */
   readonly ownServices: ReadonlyMap<Side | 'early-vote', OwnService>
-  /** What they have logged at the level `warn`, each after its txid or gid. */
+  /** In `b`, if the round uses it. */
+  readonly outbox: Outbox | undefined
+  /** What the caller and the services have logged at the level `warn`, each after its txid or gid. */
   readonly warnings: readonly string[]
   /** @returns the URL at which a service runs `handler` */
   route(level: number, replica: number, framework: Framework, handler: Handler): string
@@ -85,11 +88,22 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
     const sql = { query: async (text: string) => databases.b.original.sql(text) }
     ownServices.set('early-vote', await earlyVoter.start(sql, { load, options: { ...options, cluster } }))
   }
+  const outbox: Outbox | undefined = programs.some(({ hazards }) => hazards.includes('nested-send'))
+    ? (await load('messages')).outbox(concordat, {
+        database: databases.b.resource,
+        name: 'services',
+        create: true,
+        logger,
+      })
+    : undefined
+  // This creates its tables.
+  await outbox?.list()
   const used = programs.flatMap(({ body }) => callsIn(body)).map(({ framework }) => framework)
   const { route, server } = await serve(services, new Set(used))
 
   const close = async (): Promise<void> => {
     server.close().closeAllConnections()
+    await outbox?.close()
     await Promise.all([concordat, ...services, ...ownServices.values()].map((each) => each.close()))
     await stop()
     await Promise.all(SIDES.map((side) => databases[side].close()))
@@ -101,6 +115,7 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
     databases,
     services,
     ownServices,
+    outbox,
     warnings,
     route,
     close,

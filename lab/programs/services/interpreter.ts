@@ -3,6 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import type { Transaction } from '../../../src/exports/concordat.ts'
 import { failBeforeResponse } from '../callbacks/late-response.ts'
 import type { Side } from '../program.ts'
+import type { Client } from '../stacks/client.ts'
 import { type Attempt, PlannedError, type Reply, replied, type Trace } from '../trace.ts'
 import { handlersOf } from './branch-handlers.ts'
 import { CLIENTS, StatusError } from './client.ts'
@@ -118,6 +119,8 @@ export class ServiceInterpreter {
       case 'trigger':
         scope.attempt.lateEscapes.set('a', 'trigger')
         return this.#write(scope, 'a', 'myisam_source')
+      case 'nested-send':
+        return this.#sendInNested(scope)
       case 'hook':
         return tx[step.after](() => void this.hooks.push({ scope, after: step.after }))
       case 'late-response':
@@ -139,7 +142,7 @@ export class ServiceInterpreter {
 
   async #enlist(step: Enlist, scope: Scope, tx: Transaction): Promise<void> {
     const { side, fault } = step
-    const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, side, state))
+    const handlers = handlersOf(step, scope, (state) => this.#newWrite(scope, side, { state }))
     const service = this.#deployment.ownServices.get(votesEarly(fault) ? 'early-vote' : side)!
     if (fault === 'escaping-work') scope.mustBeNamed = serviceNameOf(side)
     const hasVoted = await service.call(tx, handlers, fault).catch((error: unknown) => this.trace.errors.push(error))
@@ -154,21 +157,31 @@ export class ServiceInterpreter {
     })
   }
 
+  #sendInNested(scope: Scope): Promise<void> {
+    const { databases, outbox } = this.#deployment
+    return replied((reply) => {
+      const message = { topic: String(this.#newWrite(scope, 'b', reply)), value: null }
+      const send = async ({ handle }: Client): Promise<void> =>
+        void (await outbox!.send(message, { transaction: handle }))
+      return this.#outliving(databases.b.pool.transaction!(send))
+    })
+  }
+
   /** Nothing awaits this write, so it must be committed with `scope`, or by itself without one. */
   async #unobservedWrite(scope: Scope | undefined, promisesBefore = 0): Promise<void> {
-    const id = this.#newWrite(scope, 'b', 'done')
+    const id = this.#newWrite(scope, 'b', { state: 'done' })
     for (let count = 0; count < promisesBefore; count++) await undefined
     await this.#insert(id, 'b', 'bookings').catch(() => {})
   }
 
-  #newWrite(scope: Scope | undefined, side: Side, state: Reply['state']): number {
+  #newWrite(scope: Scope | undefined, side: Side, reply: Reply): number {
     const scopes = scope?.calls.map((call) => call.reply) ?? []
     this.trace.writes.push({
       id: ++lastId,
       side,
       attempt: scope?.attempt,
       isTriggered: false,
-      reply: { state },
+      reply,
       scopes,
     })
     return lastId
@@ -285,7 +298,7 @@ export class ServiceInterpreter {
     if (deadline !== undefined) this.#deadlines.push(deadline)
     const run = async (): Promise<Answer> => {
       deadline?.noteHandler()
-      await this.#insert(this.#newWrite(parent, 'b', 'failed'), 'b', 'bookings')
+      await this.#insert(this.#newWrite(parent, 'b', { state: 'failed' }), 'b', 'bookings')
       parent.hasLostCall = true
       return { status: 200, headers: {} }
     }

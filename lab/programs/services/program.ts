@@ -95,6 +95,7 @@ const OTHER_HAZARDS = [
   'unprepared',
   'trigger',
   'unclear-hook',
+  'nested-send',
   'repeated',
   'forwarded',
   'handlers',
@@ -162,6 +163,8 @@ export type Step =
   | { readonly kind: 'hook'; readonly after: 'afterCommit' | 'afterRollback' }
   /** A hook that may belong to a savepoint that is rolled back. */
   | { readonly kind: 'unclear-hook' }
+  /** A message that is sent with the handle of a nested transaction. */
+  | { readonly kind: 'nested-send' }
   /** A transient error in the caller. Before the retry, an earlier call succeeds without a report. Does nothing in a handler. */
   | { readonly kind: 'late-response' }
 export type Steps = readonly Step[]

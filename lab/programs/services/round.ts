@@ -22,6 +22,8 @@ const UNPREPARED = `
   create or replace function fail() returns trigger language plpgsql as $$ begin raise serialization_failure; end $$;
   create constraint trigger fail after insert on unprepared initially deferred for each row execute function fail()`
 
+const OUTBOX = 'concordat_services_outbox'
+
 const DIALECTS = {
   postgres: { tables: ['bookings'], open: "select from pg_stat_activity where state like 'idle in transaction%'" },
   mysql: { tables: ['bookings', 'myisam_rows', 'myisam_source'], open: 'select 1 from information_schema.innodb_trx' },
@@ -42,10 +44,12 @@ export async function runServiceRound(round: ServiceRound, environment: Environm
   await query('b', UNPREPARED)
   for (const side of SIDES)
     for (const table of dialectOf(side).tables) await query(side, `delete from ${table} where id > 0`)
+  if (deployment.outbox !== undefined) await query('b', `delete from ${OUTBOX}`)
 
   const started = await runAll(round, deployment, patienceMs)
   const idsIn = async (side: Side): Promise<Set<number>> => {
     const selects = dialectOf(side).tables.map((table) => `select id from ${table}`)
+    if (side === 'b' && deployment.outbox !== undefined) selects.push(`select topic::int from ${OUTBOX}`)
     return new Set((await query(side, selects.join(' union '))).map(({ id }) => id))
   }
   // A write that began after the tables were read cannot be judged.
