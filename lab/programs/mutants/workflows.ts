@@ -2,7 +2,7 @@
 import { edit } from '../../sim/mutants/mutant.ts'
 import type { Program } from '../program.ts'
 import type { FormOf } from '../scenarios/operations.ts'
-import { AMBIENT, MARIADB, PG, type ProgramMutant, scenario } from './mutant.ts'
+import { AMBIENT, MARIADB, PG, type ProgramMutant, QUEUE, scenario } from './mutant.ts'
 
 const SAGA = 'src/workflows/saga'
 const DEFINITION = `${SAGA}/saga-definition.ts`
@@ -98,6 +98,16 @@ export const WORKFLOW_MUTANTS: readonly ProgramMutant[] = [
         'Promise.reject(new TransactionEndedError(tx.txid))',
       ),
       edit(JOINER, 'import { isJoined,', 'import { isJoined, TransactionEndedError,'),
+    ],
+  },
+  {
+    name: 'a sendAll() that is stored in part after it has waited too long for a nested transaction',
+    ...ending(commits, scenario(PG, 'blocked-call', 'batch')),
+    isStrict: false,
+    check: 'surviving-write',
+    edits: [
+      edit(QUEUE, 'NESTED_WAIT_MS = 5_000', 'NESTED_WAIT_MS = 50'),
+      edit(JOINER, 'if (error instanceof NestedTransactionOpenError) throw refuseInNested(call, ambient)', ''),
     ],
   },
   {

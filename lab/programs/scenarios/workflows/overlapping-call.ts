@@ -7,14 +7,23 @@ import { PlannedError, permitAbort, type Reply, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { newName } from './parts.ts'
 
-/** More than one INSERT stores. */
-const BATCH = 30
+/** This many messages need four statements. */
+const BATCH = 100
 /** Enough round trips for a concurrent call to send its statements. */
 const ROUND_TRIPS = 8
 
 function newMessage(interpreter: Interpreter, reply: Reply, context: Context): Message {
   const { id, who } = interpreter.newRow(SIDE, reply, context)
   return { topic: String(id), value: who }
+}
+
+/** The caller ignores a failure, so then none of the messages may be committed. */
+function trySendAll(interpreter: Interpreter, context: Context): Promise<void> {
+  const send = (reply: Reply): Promise<unknown> =>
+    interpreter.app.outboxes[SIDE]!.sendAll(
+      Array.from({ length: BATCH }, () => newMessage(interpreter, reply, context)),
+    )
+  return replied(send).catch(() => {})
 }
 
 async function failSlowly(client: Client, roundTrips: number): Promise<never> {
@@ -26,20 +35,28 @@ function ignorePlanned(error: unknown): void {
   if (!(error instanceof PlannedError)) throw error
 }
 
-/** `sendAll` begins while a nested transaction is open, which then rolls back. The caller ignores a failure of the call. */
+/** `sendAll` begins while a nested transaction is open, which then rolls back. */
 async function batch(interpreter: Interpreter, context: Context): Promise<void> {
-  const { databases, outboxes, setup } = interpreter.app
+  const { databases, setup } = interpreter.app
   if (!setup.isStrict) permitAbort(context)
   const opened = deferred<void>()
-  const send = (reply: Reply): Promise<unknown> =>
-    outboxes[SIDE]!.sendAll(Array.from({ length: BATCH }, () => newMessage(interpreter, reply, context)))
-  const sent = interpreter.track(opened.promise.then(() => replied(send)).catch(() => {}))
+  const sent = interpreter.track(opened.promise.then(() => trySendAll(interpreter, context)))
   const work = (client: Client): Promise<never> => {
     opened.resolve()
     return failSlowly(client, 1)
   }
   await Promise.resolve(databases[SIDE].pool.transaction!(work)).catch(ignorePlanned).finally(opened.resolve)
   await sent
+}
+
+/** A nested transaction opens between two statements of `sendAll`, and stays open until that call has given up. */
+async function blocked(interpreter: Interpreter, context: Context): Promise<void> {
+  const { pool } = interpreter.app.databases[SIDE]
+  permitAbort(context)
+  await pool.sql('select 1')
+  const sent = interpreter.track(trySendAll(interpreter, context))
+  await pool.sql('select 1')
+  await pool.transaction!(() => sent)
 }
 
 /** `send` overlaps the failing work of `once` on the same handle: in a transaction of the ORM alone, and then in a nested one. */
@@ -87,3 +104,4 @@ async function outlastingOnce(interpreter: Interpreter, context: Context): Promi
 }
 
 export const OVERLAPPING_CALL = { batch, 'beside-once': besideOnce, 'outlasting-once': outlastingOnce }
+export const BLOCKED_CALL = { batch: blocked }

@@ -19,6 +19,8 @@ export const WORKFLOW_SCENARIOS = {
   },
   /** A call of an outbox or an inbox overlaps a savepoint. */
   'overlapping-call': { isRequest: false, isPossible: isSql, forms: ['batch', 'beside-once', 'outlasting-once'] },
+  /** Such a call waits for a nested transaction until it fails, after about ten seconds. */
+  'blocked-call': { isRequest: false, isPossible: isSql, forms: ['batch'] },
   /** A step's insert omits a NOT NULL column. */
   'omitted-column': { isRequest: true, isPossible: isSql, forms: ['table', 'view'] },
   'repeated-event': { isRequest: false, isPossible: isSql, forms: ['reordered'] },
