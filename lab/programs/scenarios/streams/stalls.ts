@@ -1,0 +1,93 @@
+// The reader or the writer of a stream awaits a statement, which waits for the end of that stream.
+import { pipeline } from 'node:stream/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Row } from '../../stacks/client.ts'
+import type { Perform } from '../performers.ts'
+import { failing, type InBranch, inBranch } from './branch.ts'
+import { COPY_TO, lineOf, load, openCopy, openCursor, openQueryStream, SERIES } from './streams.ts'
+
+/** Long enough for the server to fill the socket's buffer. */
+const BUSY_MS = 100
+
+const stalling = (work: InBranch): Perform => failing('a stalled stream', work)
+
+async function* lineAfter(work: () => Promise<unknown>, row: Row): AsyncGenerator<Buffer> {
+  await work()
+  yield lineOf(row)
+}
+
+export const PG_STALLS = {
+  cursor: stalling(async ({ client, write }) => {
+    const cursor = await openCursor(client)
+    while ((await cursor.read(100)).length > 0) await write()
+  }),
+  'unread-cursor': stalling(({ client, write }) => openCursor(client).then(write)),
+  'query-stream': stalling(async ({ client, write }) => {
+    for await (const _ of await openQueryStream(client)) await write()
+  }),
+  'copy-to': stalling(async ({ client, write }) => {
+    for await (const _ of await openCopy(client, 'to')) await write()
+  }),
+  'copy-from': stalling(({ client, write, insert }) =>
+    insert(async (newRow) => pipeline(lineAfter(write, newRow()), await openCopy(client, 'from'))),
+  ),
+}
+
+export const MYSQL2_STALLS = {
+  stream: stalling(async ({ client, write }) => {
+    for await (const _ of client.query(SERIES).stream()) await write()
+  }),
+  load: stalling(({ client, write, insert }) => insert((newRow) => load(client, lineAfter(write, newRow())))),
+  pause: stalling(
+    ({ client, write }) =>
+      new Promise((resolve, reject) => {
+        const onRow = (): void => {
+          client.pause()
+          write().then(() => client.resume(), reject)
+        }
+        client.query(SERIES).once('result', onRow).on('error', reject).on('end', resolve)
+      }),
+  ),
+  'idle-pause': stalling(async ({ client, write }) => {
+    client.pause()
+    await write()
+    client.resume()
+  }),
+}
+
+export const POSTGRES4_STALLS = {
+  loop: stalling(async ({ client, write }) => {
+    for await (const _ of await client.unsafe(COPY_TO).readable()) await write()
+  }),
+  /** The process is busy when the COPY begins, so its first packet fills the stream's buffer. */
+  'full-buffer': stalling(async ({ client, write }) => {
+    const busy = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_MS), 0)
+    await client
+      .unsafe(COPY_TO)
+      .readable()
+      .finally(() => clearInterval(busy))
+    await write()
+  }),
+}
+
+/** A process gets the warning only once. */
+let hasWarned = false
+
+function noteWarning({ name, message }: Error): void {
+  hasWarned ||= name === 'ConcordatWarning' && message.includes('cursor')
+}
+
+export const STALL_WARNINGS = {
+  /** The reader continues after the warning, or shortly before the timeout. */
+  cursor: inBranch(async ({ client, write }, interpreter) => {
+    const cursor = await openCursor(client)
+    const readLate = async (): Promise<void> => {
+      const endMs = performance.now() + 0.8 * interpreter.app.environment.patienceMs
+      while (!hasWarned && performance.now() < endMs) await sleep(50)
+      interpreter.expect(hasWarned, 'missing-warning', 'a statement has waited for a cursor that was not read')
+      await cursor.read(1_000)
+    }
+    process.on('warning', noteWarning)
+    await Promise.all([write(), readLate()]).finally(() => process.off('warning', noteWarning))
+  }),
+}
