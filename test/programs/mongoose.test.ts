@@ -1,24 +1,19 @@
 // These also run with the oldest supported Mongoose, whose driver and internals differ.
-import { afterAll, beforeAll, expect, test } from 'vitest'
-import { Lane } from '../../lab/programs/lane.ts'
+import { test } from 'vitest'
 import { cellsMatching } from '../../lab/programs/matrix.ts'
-import { hunt } from '../../lab/programs/mutants/hunt.ts'
+import { MONGODB_6_MUTANT } from '../../lab/programs/mutants/libraries.ts'
 import { MONGOOSE_8_MUTANT } from '../../lab/programs/mutants/mongoose.ts'
-import { amount, SEED } from '../../lab/support/base/extent.ts'
-import { expectP10 } from './programs.support.ts'
+import { amount } from '../../lab/support/base/extent.ts'
+import { testControls, testHunts } from './mutants.support.ts'
+import { expectP10, useLane } from './programs.support.ts'
 
-let lane: Lane
-beforeAll(() => {
-  lane = new Lane()
-})
-afterAll(() => lane.close())
+const lane = useLane()
 
 test('P10 holds for Mongoose, with and without internals', { tags: ['slow', 'mongodb'] }, () =>
-  expectP10(lane, cellsMatching('mongoose'), amount(60, 600)),
+  expectP10(lane(), cellsMatching('mongoose'), amount(60, 600)),
 )
 
 if (process.env.CONCORDAT_TESTS === 'oldest') {
-  test(`the generator finds ${MONGOOSE_8_MUTANT.name}`, async () => {
-    expect(await hunt(MONGOOSE_8_MUTANT, lane, SEED)).toContain(MONGOOSE_8_MUTANT.check)
-  })
+  testControls(lane, [MONGODB_6_MUTANT])
+  testHunts(lane, [MONGOOSE_8_MUTANT, MONGODB_6_MUTANT])
 }

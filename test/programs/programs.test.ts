@@ -1,30 +1,11 @@
-import { afterAll, beforeAll, expect, test } from 'vitest'
-import { Lane } from '../../lab/programs/lane.ts'
-import {
-  allCellsMatching,
-  type Cell,
-  cellsMatching,
-  cellsOf,
-  SERVICE_CELLS,
-  STACKS,
-  type Stack,
-} from '../../lab/programs/matrix.ts'
-import { hunt, roundFor } from '../../lab/programs/mutants/hunt.ts'
-import type { AnyMutant } from '../../lab/programs/mutants/mutant.ts'
+import { test } from 'vitest'
+import { type Cell, cellsMatching, cellsOf, SERVICE_CELLS, STACKS, type Stack } from '../../lab/programs/matrix.ts'
 import { MUTANTS } from '../../lab/programs/mutants/mutants.ts'
-import { SERVICE_MUTANTS } from '../../lab/programs/mutants/services.ts'
-import { isScenarioHazard } from '../../lab/programs/scenarios/operations.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { testEach } from '../../lab/support/base/tags.ts'
-import { expectP10, expectPassing } from './programs.support.ts'
+import { expectP10, slowOn, useLane } from './programs.support.ts'
 
-let lane: Lane
-beforeAll(() => {
-  lane = new Lane()
-})
-afterAll(() => lane.close())
-
-const slowOn = (server: string): string[] => (server === 'postgres' ? ['slow'] : ['slow', server])
+const lane = useLane()
 
 /** One cell of each stack. Six successive seeds cover the matrix. */
 function sample(stacks: readonly Stack[]): Cell[] {
@@ -32,17 +13,17 @@ function sample(stacks: readonly Stack[]): Cell[] {
 }
 
 test('P10: a generated program commits all of its writes or none', () =>
-  expectP10(lane, sample(STACKS.filter(({ server, orm }) => server === 'postgres' && orm === 'no-orm')), 70))
+  expectP10(lane(), sample(STACKS.filter(({ server, orm }) => server === 'postgres' && orm === 'no-orm')), 70))
 
 testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for every driver and ORM on %s', (server) =>
-  expectP10(lane, sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
+  expectP10(lane(), sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
 )
 
 // Twelve successive seeds cover the cells. Each cell also has calls with all other frameworks.
 for (const server of ['postgres', SEED % 12 < 6 ? 'mariadb' : 'mysql']) {
   const cells = SERVICE_CELLS.filter((cell) => cell.server === server)
   test(`P10 holds for services that join on ${server}`, { tags: slowOn(server) }, () =>
-    expectP10(lane, [cells[SEED % cells.length]!], amount(80, 2_000)),
+    expectP10(lane(), [cells[SEED % cells.length]!], amount(80, 2_000)),
   )
 }
 
@@ -50,7 +31,7 @@ for (const server of ['postgres', SEED % 12 < 6 ? 'mariadb' : 'mysql']) {
 for (const hazard of ['lookup', 'saga', 'key-value', 'at-once'] as const) {
   const cell = cellsMatching(MUTANTS.find((mutant) => mutant.hazard === hazard)!.cell)[0]!
   test(`P10 holds for the hazard ${hazard}`, { tags: slowOn(cell.server) }, () =>
-    expectP10(lane, [cell], amount(10, 100), { only: [hazard], isStrict: true }),
+    expectP10(lane(), [cell], amount(10, 100), { only: [hazard], isStrict: true }),
   )
 }
 
@@ -66,31 +47,6 @@ for (const [hazard, filter, count] of [
   const cells = cellsMatching(filter)
   const cell = cells[SEED % cells.length]!
   test(`P10 holds for the scenario ${hazard}`, { tags: slowOn(cell.server) }, () =>
-    expectP10(lane, [cell], amount(count, 10 * count), { only: [hazard], isStrict: hazard !== 'lenient' }),
+    expectP10(lane(), [cell], amount(count, 10 * count), { only: [hazard], isStrict: hazard !== 'lenient' }),
   )
-}
-
-function tagsOf(mutants: readonly AnyMutant[]): string[] {
-  return [...slowOn(allCellsMatching(mutants[0]!.cell)[0]!.server), ...mutants.flatMap(({ needs = [] }) => needs)]
-}
-
-// A scenario that fails without the mutant would seem to find it.
-const controls = new Map<string, AnyMutant[]>()
-for (const mutant of MUTANTS.filter(({ hazard }) => isScenarioHazard(hazard))) {
-  const key = `${mutant.hazard} in ${mutant.cell}${mutant.isStrict === false ? ' without strict' : ''}`
-  controls.set(key, [...(controls.get(key) ?? []), mutant])
-}
-for (const [key, mutants] of controls) {
-  test(`the programs that find the mutants of ${key} pass without them`, { tags: tagsOf(mutants) }, () =>
-    expectPassing(
-      lane,
-      mutants.map((mutant) => roundFor(mutant, SEED)),
-    ),
-  )
-}
-
-for (const mutant of [...MUTANTS, ...SERVICE_MUTANTS]) {
-  test(`the generator finds ${mutant.name}`, { tags: tagsOf([mutant]) }, async () => {
-    expect(await hunt(mutant, lane, SEED)).toContain(mutant.check)
-  })
 }

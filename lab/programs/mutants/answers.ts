@@ -107,6 +107,13 @@ export const ANSWER_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(STATEMENTS, 'this.maySetConfig = false', 'void 0')],
   },
   {
+    name: 'a revoked privilege that silently ends the check for foreign writes',
+    ...scenario(PG, 'foreign-check', 'revoked'),
+    isStrict: false,
+    check: 'missing-warning',
+    edits: [edit(`${POSTGRES}/postgres.ts`, '?.seesForeignWrites === this.#sawForeignWrites', ' !== undefined')],
+  },
+  {
     name: 'a temporary table that a second one with ON COMMIT DROP hides',
     ...scenario(PG, 'session', 'temporary'),
     check: 'lost-write',

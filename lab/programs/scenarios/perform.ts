@@ -4,15 +4,20 @@ import { CUSTOM_POOL } from './custom-pool.ts'
 import { LENIENT } from './lenient.ts'
 import { LIBRARY_PERFORMERS } from './libraries/perform.ts'
 import { minified } from './minified.ts'
-import type { Scenario } from './operations.ts'
+import type { SCENARIOS, Scenario } from './operations.ts'
 import { OUTLIVING } from './outliving.ts'
-import type { Perform } from './performers.ts'
+import type { Perform, Performers } from './performers.ts'
 import { SHARED_OUTBOX } from './shared-outbox.ts'
 import { STREAM_PERFORMERS } from './streams/perform.ts'
 import { transactional } from './transactional.ts'
 import { WORKFLOW_PERFORMERS } from './workflows/perform.ts'
 
-const PERFORMERS: Record<string, Record<string, Perform>> = {
+const PERFORMERS: Performers<Omit<typeof SCENARIOS, 'transactional'>> = {
+  lenient: LENIENT,
+  'custom-pool': CUSTOM_POOL,
+  'shared-outbox': SHARED_OUTBOX,
+  minified: { thrown: minified },
+  outliving: OUTLIVING,
   ...ANSWER_PERFORMERS,
   ...LIBRARY_PERFORMERS,
   ...STREAM_PERFORMERS,
@@ -20,20 +25,7 @@ const PERFORMERS: Record<string, Record<string, Perform>> = {
 }
 
 export function performScenario(interpreter: Interpreter, scenario: Scenario, context: Context): Promise<unknown> {
-  switch (scenario.name) {
-    case 'transactional':
-      return transactional(interpreter, scenario.form, context)
-    case 'lenient':
-      return LENIENT[scenario.form](interpreter, context)
-    case 'custom-pool':
-      return CUSTOM_POOL[scenario.form](interpreter)
-    case 'shared-outbox':
-      return SHARED_OUTBOX[scenario.form](interpreter)
-    case 'minified':
-      return minified(interpreter)
-    case 'outliving':
-      return OUTLIVING[scenario.form](interpreter)
-    default:
-      return PERFORMERS[(scenario as Scenario).name]![(scenario as Scenario).form]!(interpreter, context)
-  }
+  if (scenario.name === 'transactional') return transactional(interpreter, scenario.form, context)
+  const forms: Readonly<Record<string, Perform>> = PERFORMERS[scenario.name]
+  return forms[scenario.form]!(interpreter, context)
 }

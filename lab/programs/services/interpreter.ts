@@ -60,7 +60,7 @@ export class ServiceInterpreter {
   /** The txid of each attempt. */
   readonly txids = new Map<Attempt, string>()
   /** Parts of the warnings that the process must have emitted. */
-  readonly processWarnings: string[] = []
+  readonly processWarnings: RegExp[] = []
   /** How many writes and unawaited requests have not ended. They may outlive their call. */
   running = 0
   readonly #deployment: Deployment
@@ -146,7 +146,7 @@ export class ServiceInterpreter {
     const service = this.#deployment.ownServices.get(votesEarly(fault) ? 'early-vote' : side)!
     if (fault === 'escaping-work') scope.mustBeNamed = serviceNameOf(side)
     const hasVoted = await service.call(tx, handlers, fault).catch((error: unknown) => this.trace.errors.push(error))
-    if (fault === 'forbidden-vote' && hasVoted === true && !scope.isCaller) this.processWarnings.push('has voted')
+    if (fault === 'forbidden-vote' && hasVoted === true && !scope.isCaller) this.processWarnings.push(/has voted/)
   }
 
   #write(scope: Scope, side: Side, table = 'bookings'): Promise<void> {
@@ -230,7 +230,7 @@ export class ServiceInterpreter {
     scope.reply.state = isDone ? 'done' : 'failed'
     // A handler that has ended no longer watches its requests.
     if (call.via === 'forward' && 'status' in answer && this.#deployment.currentTransaction() !== undefined)
-      this.processWarnings.push('has forwarded the header')
+      this.processWarnings.push(/has forwarded the header/)
     if ('status' in answer) parent.received = answer.headers
     else this.trace.errors.push(answer.error)
     // Without a report, `tx.joined` cannot tell an optional call from another that is open.

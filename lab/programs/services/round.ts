@@ -3,9 +3,9 @@ import type { Environment } from '../application.ts'
 import { SqlInspector } from '../inspector.ts'
 import type { SqlServer } from '../matrix.ts'
 import { type Evidence, judge, outcomeOf, type Violation } from '../oracle.ts'
+import { countWarnings } from '../process-warnings.ts'
 import { type Program, SIDES, type Side } from '../program.ts'
 import type { RoundResult } from '../round.ts'
-import { hasWarnedOf } from '../scenarios/workflows/process-warnings.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { type Deployment, deploy } from './deployment.ts'
 import { ServiceInterpreter } from './interpreter.ts'
@@ -134,7 +134,7 @@ function judgeProgram({ trace, scopes, hooks }: ServiceInterpreter, evidence: Ev
 /** Call it when all branches have ended. */
 async function missingWarning(interpreter: ServiceInterpreter, { warnings }: Deployment): Promise<string | undefined> {
   const { trace, scopes, txids, processWarnings } = interpreter
-  for (const text of processWarnings) if (!(await hasWarnedOf(text))) return text
+  for (const pattern of processWarnings) if ((await countWarnings(pattern)) === 0) return pattern.source
   const committed = trace.end.kind === 'returned' ? trace.attempts.at(-1) : undefined
   return scopes
     .flatMap(({ attempt, mustWarnOf, hasLostCall }) => {

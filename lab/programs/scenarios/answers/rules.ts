@@ -16,6 +16,8 @@ export const ANSWER_SCENARIOS = {
   },
   /** A branch's session has few privileges, or temporary tables. */
   session: { isRequest: true, isPossible: isPg, forms: ['revoked', 'revoked-later', 'temporary'] },
+  /** Concordat loses a privilege that it needs to notice writes to foreign tables. `strict` would refuse to go on. */
+  'foreign-check': { isRequest: true, isPossible: (stack, isStrict) => !isStrict && isPg(stack), forms: ['revoked'] },
   /** A branch locks a row, and its write changes nothing. */
   guard: {
     isRequest: true,

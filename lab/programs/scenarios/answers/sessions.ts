@@ -1,6 +1,7 @@
 // The privileges, the temporary tables, the locks and the loss of a branch's session.
 import { deferred } from '../../../../src/base/index.ts'
 import type { Interpreter } from '../../interpreter.ts'
+import { expectWarning } from '../../process-warnings.ts'
 import { SIDES } from '../../program.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { replied } from '../../trace.ts'
@@ -30,14 +31,19 @@ function revoked(interpreter: Interpreter): Promise<void> {
 }
 
 /** Only the first transaction after the change may abort. */
-function revokedLater(interpreter: Interpreter): Promise<void> {
+function revokedLater(interpreter: Interpreter, name: string): Promise<void> {
   return withReplica(interpreter.app, {}, async (replica) => {
     await bookAsRestricted(interpreter, replica)
-    await revoking(interpreter, 'set_config', async () => {
+    await revoking(interpreter, name, async () => {
       await bookAsRestricted(interpreter, replica).catch(() => {})
       await bookAsRestricted(interpreter, replica)
     })
   })
+}
+
+export async function revokedForeignCheck(interpreter: Interpreter): Promise<void> {
+  await revokedLater(interpreter, 'query_to_xml')
+  await expectWarning(interpreter, /foreign tables.*GRANT/)
 }
 
 /** A temporary table that stayed in the session would swallow the next user's row. */
@@ -97,7 +103,11 @@ export const FATAL = {
   other: afterFatal('set exit_on_error = on; select 1 / 0'),
 }
 
-export const SESSION = { revoked, 'revoked-later': revokedLater, temporary }
+export const SESSION = {
+  revoked,
+  'revoked-later': (interpreter: Interpreter) => revokedLater(interpreter, 'set_config'),
+  temporary,
+}
 
 export const GUARD = {
   update: guard(LOCK, 'update bookings set who = who where id = -1'),

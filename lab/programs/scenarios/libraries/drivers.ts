@@ -1,10 +1,10 @@
 // Drivers that still work, but without a private member that a protection needs. Concordat must warn.
 import { borrowAll } from '../../frames.ts'
 import type { Interpreter } from '../../interpreter.ts'
+import { expectWarning } from '../../process-warnings.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { SIDE } from '../operations.ts'
 import { transact } from './calls.ts'
-import { expectWarning } from './warnings.ts'
 
 /** The queue of `pg` is no longer an array. */
 async function queue(interpreter: Interpreter): Promise<void> {

@@ -3,10 +3,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { deferred } from '../../../../src/base/index.ts'
 import { planWrites } from '../../callbacks/workflows.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
+import { expectWarning } from '../../process-warnings.ts'
 import { describeError, isRefusal, permitAbort } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { fail, ignorePlanned, write } from './calls.ts'
-import { expectWarning } from './warnings.ts'
 
 /** The ORM begins a transaction beside a nested method, and still works in it when the method returns. */
 async function beside(interpreter: Interpreter, context: Context): Promise<void> {

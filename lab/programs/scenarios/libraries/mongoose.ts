@@ -1,10 +1,10 @@
 import type { Interpreter } from '../../interpreter.ts'
+import { expectWarning } from '../../process-warnings.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { isRefusal } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { fail, ignorePlanned } from './calls.ts'
 import { expectUnsupported, lacking } from './releases.ts'
-import { expectWarning } from './warnings.ts'
 
 /** Documents lack a member that holds their state. */
 async function document(interpreter: Interpreter): Promise<void> {

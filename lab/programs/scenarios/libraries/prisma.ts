@@ -2,11 +2,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { deferred } from '../../../../src/base/index.ts'
 import { borrowAll } from '../../frames.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
+import { expectWarning } from '../../process-warnings.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { describeError, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { transact } from './calls.ts'
-import { expectWarning } from './warnings.ts'
 
 const MODEL = 'model Booking {\n id Int @id\n who String\n @@map("bookings")\n}'
 const PATIENT = { maxWait: 600_000, timeout: 600_000 }

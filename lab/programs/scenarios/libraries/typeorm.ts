@@ -1,11 +1,11 @@
 import { deferred } from '../../../../src/base/index.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
+import { countWarnings } from '../../process-warnings.ts'
 import { fromCallback, type Untyped } from '../../stacks/client.ts'
 import { replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { fail, ignorePlanned, write } from './calls.ts'
 import { expectUnsupported, hide, withPackage } from './releases.ts'
-import { countWarnings } from './warnings.ts'
 
 /** Twice the number of listeners above which Node.js suspects a leak. */
 const SAVES = 20

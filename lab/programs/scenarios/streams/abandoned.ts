@@ -3,9 +3,9 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import type { Untyped } from '../../stacks/client.ts'
 import { PlannedError } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
+import { withConcordat } from '../parts.ts'
 import type { Perform } from '../performers.ts'
 import { inBranch } from './branch.ts'
-import { withConcordat } from './second-concordat.ts'
 import { LOCK_ONE } from './streams.ts'
 
 /** Less than the 60 s after which MongoDB ends any transaction. */
@@ -60,7 +60,9 @@ function abandonOperation(maxPoolSize: number): Perform {
       throw new PlannedError()
     }
     try {
-      await withConcordat(app, database, (concordat) => concordat.transaction(work).finally(() => interpreter.drain()))
+      await withConcordat(app, { decideIn: database }, (concordat) =>
+        concordat.transaction(work).finally(() => interpreter.drain()),
+      )
     } finally {
       await Promise.all([client.close(), observer.close()])
     }

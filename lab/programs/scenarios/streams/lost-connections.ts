@@ -5,8 +5,8 @@ import type { Interpreter } from '../../interpreter.ts'
 import type { Row, Untyped } from '../../stacks/client.ts'
 import { causesOf, PlannedError, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
+import { withConcordat } from '../parts.ts'
 import type { Perform } from '../performers.ts'
-import { withConcordat } from './second-concordat.ts'
 
 interface Setting {
   readonly concordat: Concordat
@@ -37,7 +37,7 @@ function withPool(
     const database = (await app.load('postgres')).postgres(original, { name: SIDE })
     const sql = database.pool
     try {
-      await withConcordat(app, database, (concordat) => {
+      await withConcordat(app, { decideIn: database }, (concordat) => {
         const book = ({ id, who }: Row): Promise<unknown> =>
           concordat.transaction({ attempts: 1 }, async () => sql`insert into bookings values (${id}, ${who})`)
         return work({ concordat, original, sql, book, proxy, nextClose }, interpreter)

@@ -1,6 +1,7 @@
 // The reader or the writer of a stream awaits a statement, which waits for the end of that stream.
 import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { countWarnings, expectWarning } from '../../process-warnings.ts'
 import type { Row } from '../../stacks/client.ts'
 import type { Perform } from '../performers.ts'
 import { failing, type InBranch, inBranch } from './branch.ts'
@@ -70,12 +71,7 @@ export const POSTGRES4_STALLS = {
   }),
 }
 
-/** A process gets the warning only once. */
-let hasWarned = false
-
-function noteWarning({ name, message }: Error): void {
-  hasWarned ||= name === 'ConcordatWarning' && message.includes('cursor')
-}
+const STALLED = /^ConcordatWarning.*cursor/
 
 export const STALL_WARNINGS = {
   /** The reader continues after the warning, or shortly before the timeout. */
@@ -83,11 +79,10 @@ export const STALL_WARNINGS = {
     const cursor = await openCursor(client)
     const readLate = async (): Promise<void> => {
       const endMs = performance.now() + 0.8 * interpreter.app.environment.patienceMs
-      while (!hasWarned && performance.now() < endMs) await sleep(50)
-      interpreter.expect(hasWarned, 'missing-warning', 'a statement has waited for a cursor that was not read')
+      while ((await countWarnings(STALLED)) === 0 && performance.now() < endMs) await sleep(50)
+      await expectWarning(interpreter, STALLED)
       await cursor.read(1_000)
     }
-    process.on('warning', noteWarning)
-    await Promise.all([write(), readLate()]).finally(() => process.off('warning', noteWarning))
+    await Promise.all([write(), readLate()])
   }),
 }

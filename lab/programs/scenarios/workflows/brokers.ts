@@ -2,9 +2,9 @@
 import type * as Brokers from '../../../../src/exports/brokers.ts'
 import type { OutboxOptions } from '../../../../src/exports/messages.ts'
 import type { Interpreter } from '../../interpreter.ts'
+import { expectWarning } from '../../process-warnings.ts'
+import { newName, withOutbox } from '../parts.ts'
 import { consumerOf, publishAll, type Receive } from './consumer.ts'
-import { newName, withOutbox } from './parts.ts'
-import { hasWarnedOf } from './process-warnings.ts'
 
 type Adapt = (brokers: typeof Brokers, receive: Receive) => NonNullable<OutboxOptions['publish']>
 
@@ -30,14 +30,14 @@ function nats(interpreter: Interpreter): Promise<void> {
 
 async function natsWithoutHeaders(interpreter: Interpreter): Promise<void> {
   await publishOne(interpreter, ({ toNats }, publish) => toNats({ publish, jetstreamManager() {} }))
-  interpreter.expect(await hasWarnedOf('toNats'), 'missing-warning', 'toNats() has dropped a header')
+  await expectWarning(interpreter, /toNats/)
 }
 
 async function bullmq(interpreter: Interpreter): Promise<void> {
   await publishOne(interpreter, ({ toBullMq }, receive) =>
     toBullMq({ addBulk: (jobs) => Promise.all(jobs.map(({ name }) => receive(name))) }),
   )
-  interpreter.expect(await hasWarnedOf('toBullMq'), 'missing-warning', 'toBullMq() has dropped a header')
+  await expectWarning(interpreter, /toBullMq/)
 }
 
 export const BROKER = { nats, 'nats-without-headers': natsWithoutHeaders, bullmq }

@@ -6,7 +6,7 @@ import { untilEnd } from '../../failed-work.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
 import { PlannedError } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
-import { newName, UNTIL_END, withConcordat, withSagas } from './parts.ts'
+import { newName, UNTIL_END, withConcordat, withSagas } from '../parts.ts'
 
 /** After the commit, leftover code begins another transaction. Its hook writes, which the context of the first one would refuse. */
 async function nextTransaction(interpreter: Interpreter, { attempt }: Context): Promise<void> {

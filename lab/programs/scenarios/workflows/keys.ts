@@ -2,11 +2,11 @@
 import type { Saga } from '../../../../src/exports/saga.ts'
 import { planWrites } from '../../callbacks/workflows.ts'
 import type { Interpreter } from '../../interpreter.ts'
+import { expectWarning } from '../../process-warnings.ts'
 import { SIDES } from '../../program.ts'
 import { isRefusal } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
-import { newName, UNTIL_END, withConcordat, withSagas } from './parts.ts'
-import { hasWarnedOf } from './process-warnings.ts'
+import { newName, UNTIL_END, withConcordat, withSagas } from '../parts.ts'
 
 const SCHEMA = 'shop'
 
@@ -46,7 +46,7 @@ async function moved(interpreter: Interpreter): Promise<void> {
     await call(a.resource, {}, planWrites(interpreter, [SIDE], { state: 'done' }, {}))
     if (!app.setup.isStrict) {
       await call(b.resource, {}, () => {})
-      return interpreter.expect(await hasWarnedOf('keys.table'), 'missing-warning', 'the table of keys has changed')
+      return await expectWarning(interpreter, /keys\.table/)
     }
     const repeat = planWrites(interpreter, [SIDE], { state: 'failed' }, {})
     await call(b.resource, {}, repeat).catch((error) =>

@@ -4,11 +4,11 @@ import type { Outbox } from '../../../../src/exports/messages.ts'
 import type { SagaDefinition, Sagas } from '../../../../src/exports/saga.ts'
 import type { Application } from '../../application.ts'
 import { planWrites } from '../../callbacks/workflows.ts'
+import { expectWarning } from '../../process-warnings.ts'
 import { permitAbort, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
+import { newName, UNTIL_END, withOutbox, withSagas } from '../parts.ts'
 import type { Perform } from '../performers.ts'
-import { newName, UNTIL_END, withOutbox, withSagas } from './parts.ts'
-import { hasWarnedOf } from './process-warnings.ts'
 
 interface Change {
   make(): Promise<unknown>
@@ -36,8 +36,7 @@ function maintain(method: string, arrange: Arrange): Perform {
         await inTransaction(make).finally(async () => (await isMade()) && write())
       })
     await app.outside(() => arrange(app, use))
-    if (!isStrict)
-      interpreter.expect(await hasWarnedOf(`${method}()`), 'missing-warning', `${method}() has committed by itself`)
+    if (!isStrict) await expectWarning(interpreter, new RegExp(`${method}\\(\\)`))
   }
 }
 

@@ -2,9 +2,9 @@ import { deferred } from '../../../../src/base/index.ts'
 import type { Concordat } from '../../../../src/exports/concordat.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import type { Untyped } from '../../stacks/client.ts'
+import { newName, withConcordat, withOutbox, withPool } from '../parts.ts'
 import { consumerOf, publishAll } from './consumer.ts'
 import { HeldResponse } from './held-response.ts'
-import { newName, withConcordat, withOutbox, withPool } from './parts.ts'
 
 /** The sessions of the outbox have MariaDB's `sql_mode` ORACLE, which reserves more words. The consumer writes a row. */
 function inOracleMode(interpreter: Interpreter): Promise<void> {

@@ -5,7 +5,7 @@ import type { Context, Interpreter } from '../../interpreter.ts'
 import type { Client } from '../../stacks/client.ts'
 import { PlannedError, permitAbort, type Reply, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
-import { newName } from './parts.ts'
+import { newName } from '../parts.ts'
 
 /** This many messages need four statements. */
 const BATCH = 100

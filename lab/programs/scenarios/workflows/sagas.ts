@@ -4,8 +4,8 @@ import { planWrites } from '../../callbacks/workflows.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import { causesOf, PlannedError } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
+import { newName, UNTIL_END, withConcordat, withPool, withSagas } from '../parts.ts'
 import { HeldResponse } from './held-response.ts'
-import { newName, UNTIL_END, withConcordat, withPool, withSagas } from './parts.ts'
 
 function ignoring(code: string): (error: { readonly code?: string }) => unknown {
   return (error) => error.code === code || Promise.reject(error)

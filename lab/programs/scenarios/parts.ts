@@ -1,11 +1,11 @@
 // What a scenario opens beside the application's own parts. Each is closed when `use` has ended.
-import type { Concordat } from '../../../../src/exports/concordat.ts'
-import type { Outbox, OutboxOptions } from '../../../../src/exports/messages.ts'
-import type { Sagas, SagasOptions } from '../../../../src/exports/saga.ts'
-import type { Application } from '../../application.ts'
-import type { Untyped } from '../../stacks/client.ts'
-import { type Database, openDatabase } from '../../stacks/database.ts'
-import { SIDE } from '../operations.ts'
+import type { Concordat } from '../../../src/exports/concordat.ts'
+import type { Outbox, OutboxOptions } from '../../../src/exports/messages.ts'
+import type { Sagas, SagasOptions } from '../../../src/exports/saga.ts'
+import type { Application } from '../application.ts'
+import type { Untyped } from '../stacks/client.ts'
+import { type Database, openDatabase } from '../stacks/database.ts'
+import { SIDE } from './operations.ts'
 
 type Use<Part> = (part: Part) => Promise<unknown>
 

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Interpreter } from '../../interpreter.ts'
+import type { Interpreter } from './interpreter.ts'
 
 /** Concordat emits a warning once in each process, so an earlier round may have caused it. */
 const emitted: Error[] = []
