@@ -31,19 +31,25 @@ function revoked(interpreter: Interpreter): Promise<void> {
 }
 
 /** Only the first transaction after the change may abort. */
-function revokedLater(interpreter: Interpreter, name: string): Promise<void> {
+function revokedLater(interpreter: Interpreter): Promise<void> {
   return withReplica(interpreter.app, {}, async (replica) => {
     await bookAsRestricted(interpreter, replica)
-    await revoking(interpreter, name, async () => {
+    await revoking(interpreter, 'set_config', async () => {
       await bookAsRestricted(interpreter, replica).catch(() => {})
       await bookAsRestricted(interpreter, replica)
     })
   })
 }
 
-export async function revokedForeignCheck(interpreter: Interpreter): Promise<void> {
-  await revokedLater(interpreter, 'query_to_xml')
-  await expectWarning(interpreter, /foreign tables.*GRANT/)
+/** Without `strict`, only a branch that seems to have written nothing is checked. */
+export function revokedForeignCheck(interpreter: Interpreter): Promise<void> {
+  return withReplica(interpreter.app, { decideIn: 'b' }, async (replica) => {
+    const read = (): Promise<void> =>
+      book(interpreter, replica, ['b'], () => replica.databases[SIDE].query('set local role restricted'))
+    await read()
+    await revoking(interpreter, 'query_to_xml', () => read().then(read, read))
+    await expectWarning(interpreter, /foreign tables.*GRANT/)
+  })
 }
 
 /** A temporary table that stayed in the session would swallow the next user's row. */
@@ -105,7 +111,7 @@ export const FATAL = {
 
 export const SESSION = {
   revoked,
-  'revoked-later': (interpreter: Interpreter) => revokedLater(interpreter, 'set_config'),
+  'revoked-later': revokedLater,
   temporary,
 }
 
