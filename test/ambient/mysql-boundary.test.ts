@@ -1,8 +1,9 @@
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
-import type { Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { Kysely, MysqlDialect, sql } from 'kysely'
 import mysql2, { type PoolConnection, type PoolOptions, type RowDataPacket } from 'mysql2'
@@ -10,6 +11,7 @@ import type { Connection } from 'mysql2/promise'
 import { Sequelize } from 'sequelize'
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
+import { delayWrites } from '../../lab/programs/delay-writes.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { eachProduct } from '../../lab/support/databases/products.ts'
 import { type Clock, deferred, type Gid, systemClock } from '../../src/base/index.ts'
@@ -606,6 +608,35 @@ eachProduct(
         await branch.abort()
         expect(branch.poisonedBy).toMatchObject(ESCAPED)
         await expect(rows.toArray()).rejects.toThrow()
+      },
+    )
+
+    test.each(['a stream', 'a statement', 'a statement after its timeout'])(
+      'P10: so is a rollback behind %s, if the server is slow to answer KILL',
+      async (what) => {
+        const reported = deferred()
+        let isAnswered = false
+        const stream = () => {
+          const socket = connect(Number(new URL(uri).port), '127.0.0.1')
+          return delayWrites(socket, 'KILL QUERY', async () => {
+            await reported.promise.then(() => sleep(100))
+            isAnswered = true
+          })
+        }
+        // Until the answer, every wait of a few seconds is over at once.
+        const clock: Clock = {
+          ...systemClock,
+          after: (ms, task) => systemClock.after(ms < 5_000 && !isAnswered ? 1 : NEVER_MS, task),
+        }
+        const branch = await mysql(open({ stream }).core, { name: 'hotels', clock }).begin(newIdentity())
+        const session = branch.session.promise()
+        await session.query('CALL writes()')
+        if (what === 'a stream') await once(branch.session.query(ENDLESS).stream().on('error', ignore), 'readable')
+        else if (what === 'a statement') await once(branch.session.query(ENDLESS, ignore), 'fields')
+        else await expect(session.query({ sql: ENDLESS, timeout: 500 })).rejects.toThrow('timeout')
+        reported.resolve()
+        await branch.abort()
+        expect(branch.poisonedBy).toMatchObject(ESCAPED)
       },
     )
   },

@@ -139,6 +139,8 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     cell: MARIADB,
     hazard: 'unread',
     shape: has((each) => each.kind === 'unread' && each.isClosed),
+    // A deadline would hide the escape without the mutant, too.
+    patienceMs: 30_000,
     check: 'surviving-write',
     edits: [
       edit(

@@ -25,6 +25,8 @@ const JS_SESSION = `${POSTGRES_JS_FOLDER}/session.ts`
 
 /** The real build refuses a stalled stream after 5.25 s, so it would pass these hunts. */
 const STALL = { patienceMs: 6_500, check: 'hang' } as const
+/** With postgres.js 4, its rollback then waits two seconds behind the COPY. */
+const COPY_STALL = { ...STALL, patienceMs: 8_500 }
 /** For a mutant that fails without a hang, but only after seconds. */
 const PATIENT = { patienceMs: 30_000 }
 
@@ -78,14 +80,13 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
   {
     name: 'a statement in the loop over a COPY of postgres.js 4 that hangs under strict',
     ...scenario(POSTGRES_JS_4, 'postgres4-stall', 'loop'),
-    ...STALL,
+    ...COPY_STALL,
     edits: [edit(BRANCH_SQL, 'else watchCopy(result, this.queue)', '')],
   },
   {
     name: 'a statement that hangs behind a COPY whose first packet fills the buffer',
     ...scenario(POSTGRES_JS_4, 'postgres4-stall', 'full-buffer'),
-    ...STALL,
-    patienceMs: 7_000,
+    ...COPY_STALL,
     edits: [
       edit(`${POSTGRES_JS_FOLDER}/stalled-copy.ts`, 'rows.readableLength >= rows.readableHighWaterMark', 'false'),
     ],
@@ -189,6 +190,13 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     ...PATIENT,
     check: 'surviving-write',
     edits: [edit(MYSQL_SENDER, '!(await this.#parts.interrupt())', '(await this.#parts.interrupt(), true)')],
+  },
+  {
+    name: 'an escape that a slow answer to KILL QUERY hides',
+    ...scenario(MARIADB, 'slow-kill', 'stream'),
+    ...PATIENT,
+    check: 'surviving-write',
+    edits: [edit(`${MYSQL}/killer.ts`, 'QUERY: END_MS_MAX', 'QUERY: CANCEL_MS_MAX')],
   },
   {
     name: 'an abandoned statement of pg that keeps waiting for a lock',

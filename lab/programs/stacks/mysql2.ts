@@ -6,7 +6,7 @@ import { addHelpers, insertByHelper, whileWrapped } from './patches.ts'
 
 const INSERT = 'insert into bookings values (?, ?)'
 /** The first rows are too large for the server to buffer. */
-const SLOW = `${"select repeat('x', 100000) union all ".repeat(3)}select sleep(60)`
+export const SLOW = `${"select repeat('x', 100000) union all ".repeat(3)}select sleep(60)`
 const LOAD = "load data local infile 'rows' into table bookings"
 
 /** Calls a method of the promise API or of the callback API. */

@@ -1,5 +1,5 @@
 import { type Clock, waitAtMost } from '../../base/index.ts'
-import { CANCEL_MS_MAX, detached } from '../sql/index.ts'
+import { CANCEL_MS_MAX, detached, END_MS_MAX } from '../sql/index.ts'
 import { connectLike } from './internals.ts'
 import type { CoreConnectionShape, Row } from './shapes.ts'
 import { closeAside } from './statements/side-connection.ts'
@@ -17,6 +17,12 @@ export interface SessionIdentity {
 }
 
 export const IDENTIFY_SESSION = `SELECT CONNECTION_ID() AS id, ${SERVER} AS server LIMIT 1`
+
+/**
+ * P10: a rollback waits for KILL QUERY, and only that rollback reports an escape. Connecting to a busy server takes time, and MariaDB may
+ * need two seconds for one KILL, behind which the others wait.
+ */
+const ANSWER_MS_MAX = { QUERY: END_MS_MAX, CONNECTION: CANCEL_MS_MAX }
 
 interface Shared {
   readonly connection: CoreConnectionShape
@@ -54,7 +60,7 @@ export class Killer {
     const answer = new Promise<boolean>((resolve) =>
       connection.query(`KILL ${what} IF(${SERVER} = '${server}', ${id}, -1)`, [], (error) => resolve(!error)),
     )
-    const isKilled = await waitAtMost(clock, CANCEL_MS_MAX, answer).catch(() => false)
+    const isKilled = await waitAtMost(clock, ANSWER_MS_MAX[what], answer).catch(() => false)
     shared.users -= 1
     if (this.#shared === shared && (shared.users === 0 || isKilled === undefined)) this.#shared = undefined
     if (shared.users === 0) closeAside(connection, isKilled !== undefined, clock)

@@ -2,7 +2,7 @@ import { silentLogger, toError, waitAtMost, warn, withinTime } from '../../base/
 import type { Failure, Reply } from './branch-state.ts'
 import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
 import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError, escapeIn } from './errors.ts'
-import { CANCEL_MS_MAX, type PooledSession, withSession } from './pooled-session.ts'
+import { CANCEL_MS_MAX, END_MS_MAX, type PooledSession, withSession } from './pooled-session.ts'
 import type { SettleResult } from './prepared-branches.ts'
 import type { PrepareResult } from './resource.ts'
 
@@ -11,9 +11,6 @@ const ABORT_WAIT_MS = 500
 
 /** Timeout for looking a branch up through another session, after its own was lost. */
 const LOOKUP_MS_MAX = 5_000
-
-/** After this time without an answer to a commit or a rollback, the session counts as lost. */
-const END_MS_MAX = 30_000
 
 /** The same for a rollback that the driver may have queued behind a stream, which may wait for a lock. */
 const BEHIND_STREAM_MS_MAX = 2_000

@@ -139,6 +139,7 @@ export {
   CALL_MS_MAX,
   CANCEL_MS_MAX,
   checkInSession,
+  END_MS_MAX,
   type ErrorClassifier,
   examineInSession,
   hasServerSessionId,

@@ -8,6 +8,9 @@ import type { SharedPool } from './session-allocator.ts'
 /** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
 export const CALL_MS_MAX = 15_000
 
+/** After this time without an answer to a commit or a rollback, the session counts as lost. */
+export const END_MS_MAX = 30_000
+
 /** How long it may take to stop a statement on the server, before its connection is closed anyway. */
 export const CANCEL_MS_MAX = 2_000
 

@@ -2,7 +2,7 @@ import type { Performers } from '../performers.ts'
 import { ABANDONED_OPERATIONS, ABANDONED_STATEMENTS } from './abandoned.ts'
 import { LOST_CONNECTIONS } from './lost-connections.ts'
 import { CURSOR_LOOPS, SLOW_LOADS, SLOW_READERS } from './progress.ts'
-import { QUEUED_PREPARES, SLOW_ROLLBACKS } from './rollbacks.ts'
+import { QUEUED_PREPARES, SLOW_KILLS, SLOW_ROLLBACKS } from './rollbacks.ts'
 import type { STREAM_SCENARIOS } from './rules.ts'
 import { MYSQL2_STALLS, PG_STALLS, POSTGRES4_STALLS, STALL_WARNINGS } from './stalls.ts'
 import { PG_UNREADY, POSTGRES3_UNREADY } from './unready.ts'
@@ -18,6 +18,7 @@ export const STREAM_PERFORMERS: Performers<typeof STREAM_SCENARIOS> = {
   'pg-unready': PG_UNREADY,
   'postgres3-unready': POSTGRES3_UNREADY,
   'slow-rollback': SLOW_ROLLBACKS,
+  'slow-kill': SLOW_KILLS,
   'queued-prepare': QUEUED_PREPARES,
   'abandoned-statement': ABANDONED_STATEMENTS,
   'abandoned-operation': ABANDONED_OPERATIONS,

@@ -1,10 +1,13 @@
 // A trigger writes to a table that cannot roll back. Only a rollback in the same session reports that, so it must not be given up.
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Concordat } from '../../../../src/exports/concordat.ts'
 import { delayWrites } from '../../delay-writes.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import { fromCallback } from '../../stacks/client.ts'
+import { SLOW } from '../../stacks/mysql2.ts'
 import { causesOf, PlannedError, type Reply } from '../../trace.ts'
+import { withReplica } from '../answers/replica.ts'
 import { SIDE } from '../operations.ts'
 import type { Perform } from '../performers.ts'
 import { type InBranch, inBranch } from './branch.ts'
@@ -12,6 +15,8 @@ import { SERIES } from './streams.ts'
 
 /** Longer than Concordat waits for a rollback behind a stream. */
 const ROLLBACK_MS = 2_300
+/** Longer than Concordat waits for KILL CONNECTION and then for the stream. */
+const KILL_MS = 4_500
 const TRIGGERING = 'insert into myisam_source values (ROW)'
 
 function beforeSlowRollback(work: InBranch): Perform {
@@ -37,25 +42,65 @@ export const SLOW_ROLLBACKS = {
   ),
 }
 
-/** The callback closes a slow stream and returns. While the PREPARE waits for that stream, the other branch fails. */
-async function closedStream(interpreter: Interpreter): Promise<void> {
-  const { concordat, databases, setup } = interpreter.app
-  const { pool } = databases[SIDE]
+/** A transaction that begins with a trigger's write. That row may stay only if the caller learns of the escape. */
+async function escaping(
+  interpreter: Interpreter,
+  concordat: Concordat,
+  send: (sql: string) => PromiseLike<unknown>,
+  rest: () => Promise<void>,
+): Promise<void> {
   const escaped: Reply = { state: 'failed' }
   const { id, who } = interpreter.newRow(SIDE, escaped, {})
-  // A deciding branch is asked last, so its failure would come only after the stream's end.
-  const isAskedLast = setup.cell.mode === 'deciding' && setup.decideIn === 'b'
   const work = async (): Promise<void> => {
-    await pool.sql(TRIGGERING.replace('ROW', `${id}, '${who}'`))
-    await loseOtherBranch(interpreter)
-    const rows = pool.slowStream!().on('error', () => {})
-    await once(rows, 'readable')
-    rows.destroy()
-    if (isAskedLast) throw new PlannedError()
+    await send(TRIGGERING.replace('ROW', `${id}, '${who}'`))
+    await rest()
   }
   await concordat.transaction({ attempts: 1 }, work).catch((error: unknown) => {
     if (causesOf(error)[0]?.code === 'BRANCH_ESCAPED') escaped.state = 'done'
   })
+}
+
+export const SLOW_KILLS = {
+  stream: (interpreter: Interpreter): Promise<void> =>
+    withReplica(interpreter.app, { hold: { text: 'KILL QUERY', delay: () => sleep(KILL_MS) } }, (replica) => {
+      const database = replica.databases[SIDE]
+      return escaping(
+        interpreter,
+        replica.concordat,
+        (sql) => database.query(sql),
+        async () => {
+          const { connection } = await database.pool.getConnection()
+          await once(
+            connection
+              .query(SLOW)
+              .stream()
+              .on('error', () => {}),
+            'readable',
+          )
+          throw new PlannedError()
+        },
+      )
+    }),
+}
+
+/** The callback closes a slow stream and returns. While the PREPARE waits for that stream, the other branch fails. */
+async function closedStream(interpreter: Interpreter): Promise<void> {
+  const { concordat, databases, setup } = interpreter.app
+  const { pool } = databases[SIDE]
+  // A deciding branch is asked last, so its failure would come only after the stream's end.
+  const isAskedLast = setup.cell.mode === 'deciding' && setup.decideIn === 'b'
+  await escaping(
+    interpreter,
+    concordat,
+    (sql) => pool.sql(sql),
+    async () => {
+      await loseOtherBranch(interpreter)
+      const rows = pool.slowStream!().on('error', () => {})
+      await once(rows, 'readable')
+      rows.destroy()
+      if (isAskedLast) throw new PlannedError()
+    },
+  )
 }
 
 async function loseOtherBranch(interpreter: Interpreter): Promise<void> {

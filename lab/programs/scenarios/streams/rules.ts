@@ -33,6 +33,11 @@ export const STREAM_SCENARIOS = {
   'postgres3-unready': { isRequest: false, isPossible: ({ driver }) => driver === 'postgres3', forms: ['copy-to'] },
   /** Only the rollback reveals that a trigger's write has escaped. */
   'slow-rollback': { isRequest: false, isPossible: usesMysql2, forms: ['closed-stream', 'timeout'] },
+  'slow-kill': {
+    isRequest: true,
+    isPossible: (stack) => usesMysql2(stack) && stack.orm === 'no-orm',
+    forms: ['stream'],
+  },
   'queued-prepare': { isRequest: true, isPossible: usesMysql2, forms: ['closed-stream'] },
   /** A transaction aborts while the server runs one of its statements. */
   'abandoned-statement': { isRequest: false, isPossible: ({ server }) => server !== 'mongodb', forms: ['lock'] },

@@ -121,8 +121,9 @@ export class StatementSender {
   async failed(statements: readonly string[], error: unknown): Promise<never> {
     if (isStillRunning(error)) {
       this.stop(error)
-      // If it can't be stopped, the rollback may find it still running.
-      if (!(await this.#parts.interrupt())) this.queue.work.hasStreamed = true
+      // The caller's timeout is over, so only the rollback waits for the server.
+      if (this.stream === undefined) this.stream = this.#interrupt().then(() => (this.stream = undefined))
+      else await this.#interrupt()
     }
     const cannotCommit = statements.every(isPlain)
     if (errnoOf(error) === undefined || (cannotCommit && failsOnlyStatement(error))) throw error
@@ -169,6 +170,11 @@ export class StatementSender {
   /** Call it when the session is closed, and can explain nothing any more. */
   closed(): void {
     if (this.#rollback?.isIncomplete) this.#reportIncomplete()
+  }
+
+  async #interrupt(): Promise<void> {
+    // If the statement can't be stopped, the rollback may find it still running.
+    if (!(await this.#parts.interrupt())) this.queue.work.hasStreamed = true
   }
 
   get #hasLostHistory(): boolean {
