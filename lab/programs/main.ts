@@ -5,11 +5,14 @@ import { parseArgs } from 'node:util'
 import { meetNeeds, programOf } from '../../scripts/lib/needs.mjs'
 import { Campaign, formatFinding, type Plan, type Report } from './campaign.ts'
 import { type AnyHazard, hazardsOf } from './families.ts'
-import { ON_REQUEST } from './generate.ts'
+import { DEFAULT_HAZARDS, ON_REQUEST } from './generate.ts'
 import { Lane, OWN_ENTRY } from './lane.ts'
 import { allCellsMatching, cellName } from './matrix.ts'
-import { HAZARDS } from './program.ts'
 import { SERVICE_HAZARDS } from './services/program.ts'
+
+/** Indented lines of at most 100 characters of names. */
+const listed = (names: readonly string[]): string =>
+  names.join(', ').replace(/(.{1,100})(?: |$)/g, `\n${' '.repeat(20)}$1`)
 
 const USAGE = `npm run programs -- [options]
 
@@ -20,12 +23,9 @@ Generates application programs, runs them on real servers, and checks that each 
   --cell FILTER   only cells with these parts in their names, such as pg/knex,kysely/off
   --list          print the names of the cells: server/driver/ORM/mode/internals, or server/joined/framework
   --strict WHEN   the option strict: on, off or mixed (on)
-  --only A,B      concentrate on some hazards: ${HAZARDS.slice(0, 7).join(', ')},
-                  ${HAZARDS.slice(7, 16).join(', ')},
-                  ${HAZARDS.slice(16).join(', ')}
-                  generated only if named here: ${ON_REQUEST.join(', ')}
-                  with services that join: ${SERVICE_HAZARDS.slice(0, 7).join(', ')},
-                  ${SERVICE_HAZARDS.slice(7).join(', ')}
+  --only A,B      concentrate on some hazards:${listed(DEFAULT_HAZARDS)}
+                  generated only if named here:${listed(ON_REQUEST)}
+                  with services that join:${listed(SERVICE_HAZARDS)}
   --build DIR     test the build of another clone, through its public entry points
   --jobs N        the number of worker processes, each with its own servers (one more than the cores, at most 4)
   --patience N    the seconds after which a call counts as a hang (30)
