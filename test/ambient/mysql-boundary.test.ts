@@ -639,6 +639,54 @@ eachProduct(
         expect(branch.poisonedBy).toMatchObject(ESCAPED)
       },
     )
+
+    /** @param onKill gets the socket of each KILL QUERY, which is never sent */
+    function openWithoutKill(onKill: (socket: Socket) => unknown) {
+      const stream = (): Socket => {
+        const socket = connect(Number(new URL(uri).port), '127.0.0.1')
+        onTestFinished(() => void socket.destroy())
+        return delayWrites(socket, 'KILL QUERY', () => new Promise(() => onKill(socket)))
+      }
+      return open({ stream }).core
+    }
+
+    test.each(['is never answered', 'fails'])(
+      'P10: so is a rollback behind a statement that ends by itself, if KILL %s',
+      async (fate) => {
+        await admin.query("DO GET_LOCK('gate', 0)")
+        const core = openWithoutKill(async (socket) => {
+          if (fate === 'fails') await once(socket.destroy(new Error('reset')), 'close').catch(ignore)
+          await admin.query("DO RELEASE_LOCK('gate')")
+        })
+        // Only the wait for the answer to KILL needs the timer of two seconds.
+        const longMs = fate === 'fails' ? 1_000 : 5_000
+        const clock: Clock = {
+          ...systemClock,
+          after: (ms, task) => systemClock.after(ms < longMs ? ms : NEVER_MS, task),
+        }
+        const branch = await mysql(core, { name: 'hotels', clock }).begin(newIdentity())
+        await branch.session.promise().query('CALL writes()')
+        branch.session.query("DO GET_LOCK('gate', 100000), RELEASE_LOCK('gate')", ignore)
+        await branch.abort()
+        expect(branch.poisonedBy).toMatchObject(ESCAPED)
+      },
+    )
+
+    test.each(['a promise', 'a stream'])(
+      'the timeout of %s does not wait for KILL, nor does the next statement',
+      async (what) => {
+        const asked = deferred<Socket>()
+        const branch = await mysql(openWithoutKill(asked.resolve), { name: 'hotels', clock: PATIENT }).begin(
+          newIdentity(),
+        )
+        const [session, slow] = [branch.session.promise(), { sql: 'SELECT SLEEP(1)', timeout: 1 }]
+        const answer = what === 'a stream' ? branch.session.query(slow).stream().toArray() : session.query(slow)
+        await expect(answer).rejects.toThrow('timeout')
+        await expect(session.query('SELECT 1')).rejects.toThrow('timeout')
+        ;(await asked.promise).destroy(new Error('reset'))
+        await branch.abort()
+      },
+    )
   },
   ['MariaDB'],
 )

@@ -95,6 +95,8 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
   }
 
   async rollBack(): Promise<void> {
+    // A KILL that is under way could stop the rollback, or the checks that follow it.
+    await this.held.interruption
     await this.held.run('ROLLBACK')
     await this.#restore()
   }

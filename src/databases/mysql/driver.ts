@@ -49,6 +49,8 @@ export interface MysqlPooledSession<Client> extends ApplicationSession {
   /** Defined once the transaction has called a procedure. */
   readonly hiddenRollbacks: HiddenRollbacks | undefined
   /** See `StatementSender`. */
+  readonly interruption: Promise<void> | undefined
+  /** See `StatementSender`. */
   escapesOnAbort(): Promise<boolean>
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
@@ -183,7 +185,11 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   get stream(): Promise<void> | undefined {
-    return this.#sender?.stream
+    return this.#sender?.stream ?? this.interruption
+  }
+
+  get interruption(): Promise<void> | undefined {
+    return this.#sender?.interruption
   }
 
   get allowsMultipleStatements(): boolean {
@@ -305,7 +311,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       this.#core.destroy()
       destroySocket(this.#core)
     }
-    const isBusy = this.#unanswered !== undefined || sender?.queue.isBusy === true || sender?.stream !== undefined
+    const isBusy = this.#unanswered !== undefined || sender?.queue.isBusy === true || this.stream !== undefined
     // The session keeps its place in the pool meanwhile, so that the server has no more sessions than the pool.
     if (isBusy && mayCancel(this.#unanswered)) void this.#kill('CONNECTION').then(close)
     else close()

@@ -26,7 +26,8 @@ const ANSWER_MS_MAX = { QUERY: END_MS_MAX, CONNECTION: CANCEL_MS_MAX }
 
 interface Shared {
   readonly connection: CoreConnectionShape
-  users: number
+  /** The requests that wait for an answer. */
+  readonly waiting: Record<'QUERY' | 'CONNECTION', number>
 }
 
 /** Sends KILL for the sessions of a pool. The pool may be full, so concurrent requests share one connection outside of it. */
@@ -55,15 +56,18 @@ export class Killer {
     if (this.#isProxied) return false
     const shared = this.#shared ?? this.#open(target)
     if (shared === undefined) return false
-    const { connection } = shared
-    shared.users += 1
+    const { connection, waiting } = shared
+    waiting[what] += 1
     const answer = new Promise<boolean>((resolve) =>
       connection.query(`KILL ${what} IF(${SERVER} = '${server}', ${id}, -1)`, [], (error) => resolve(!error)),
     )
     const isKilled = await waitAtMost(clock, ANSWER_MS_MAX[what], answer).catch(() => false)
-    shared.users -= 1
-    if (this.#shared === shared && (shared.users === 0 || isKilled === undefined)) this.#shared = undefined
-    if (shared.users === 0) closeAside(connection, isKilled !== undefined, clock)
+    waiting[what] -= 1
+    const isUnused = waiting.QUERY + waiting.CONNECTION === 0
+    // A KILL QUERY would keep the connection open, so each shorter timeout would add another one.
+    const isSilent = isKilled === undefined && (what === 'QUERY' || waiting.QUERY === 0)
+    if (this.#shared === shared && (isUnused || isSilent)) this.#shared = undefined
+    if (isUnused) closeAside(connection, isKilled !== undefined, clock)
     return isKilled === true
   }
 
@@ -71,7 +75,7 @@ export class Killer {
     const connection = detached(() => connectLike(target))
     // Each request gets the error too.
     connection?.on('error', () => {})
-    this.#shared = connection && { connection, users: 0 }
+    this.#shared = connection && { connection, waiting: { QUERY: 0, CONNECTION: 0 } }
     return this.#shared
   }
 }

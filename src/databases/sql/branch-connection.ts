@@ -117,8 +117,7 @@ export class BranchConnection<Session extends PooledSession> {
     const { gid, queue } = this.#parts
     if (await this.#endsWithin(this.abortWaitMs, running)) return this.rollBack()
     queue.stop(new BranchEndedError(gid))
-    if ((await this.#held?.interrupt?.()) === true && (await this.#endsWithin(CANCEL_MS_MAX, running)))
-      return this.rollBack()
+    if (await this.#stops(running)) return this.rollBack()
     this.discard()
   }
 
@@ -126,8 +125,7 @@ export class BranchConnection<Session extends PooledSession> {
   async stopStream(): Promise<void> {
     const stream = this.#held?.stream
     if (stream === undefined || (await this.#endsWithin(this.abortWaitMs, stream))) return
-    await this.#held?.interrupt?.()
-    if (!(await this.#endsWithin(BEHIND_STREAM_MS_MAX, stream))) this.discard()
+    if (!(await this.#stops(stream))) this.discard()
   }
 
   /** Rolls an unprepared branch back. If that fails, the session is closed, and the server does it. */
@@ -197,6 +195,16 @@ export class BranchConnection<Session extends PooledSession> {
       this.discard()
     }
     return { kind: 'unknown', cause }
+  }
+
+  /** Asks the server to stop `running`. @returns whether it has ended, for whatever reason */
+  async #stops(running: Promise<unknown>): Promise<boolean> {
+    const request = this.#held?.interrupt?.()
+    if (request === undefined) return false
+    await Promise.race([request, Promise.allSettled([running])])
+    // A request that arrives late could stop the rollback instead.
+    await this.#endsWithin(CANCEL_MS_MAX, request)
+    return this.#endsWithin(CANCEL_MS_MAX, running)
   }
 
   async #endsWithin(ms: number, running: Promise<unknown>): Promise<boolean> {

@@ -75,6 +75,8 @@ export class StatementSender {
   readonly queue: StatementQueue
   /** A statement that still runs after its turn. It never rejects. */
   stream: Promise<void> | undefined
+  /** The request to stop a statement whose own timeout is over, until it is answered. Only the rollback waits for it. */
+  interruption: Promise<void> | undefined
   /** Undefined until the first CALL. */
   hiddenRollbacks: HiddenRollbacks | undefined
   readonly #parts: Parts
@@ -121,9 +123,7 @@ export class StatementSender {
   async failed(statements: readonly string[], error: unknown): Promise<never> {
     if (isStillRunning(error)) {
       this.stop(error)
-      // The caller's timeout is over, so only the rollback waits for the server.
-      if (this.stream === undefined) this.stream = this.#interrupt().then(() => (this.stream = undefined))
-      else await this.#interrupt()
+      this.interruption = this.#interrupt()
     }
     const cannotCommit = statements.every(isPlain)
     if (errnoOf(error) === undefined || (cannotCommit && failsOnlyStatement(error))) throw error
@@ -156,6 +156,7 @@ export class StatementSender {
   /** Whether a rollback would report an escape. Call it in a turn of the queue. @throws if the session is lost */
   async escapesOnAbort(): Promise<boolean> {
     await this.stream
+    await this.interruption
     try {
       if (!(await this.#hasIrreversibleWrite())) return false
     } catch (error) {
@@ -175,6 +176,7 @@ export class StatementSender {
   async #interrupt(): Promise<void> {
     // If the statement can't be stopped, the rollback may find it still running.
     if (!(await this.#parts.interrupt())) this.queue.work.hasStreamed = true
+    this.interruption = undefined
   }
 
   get #hasLostHistory(): boolean {
