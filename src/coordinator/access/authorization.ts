@@ -170,7 +170,8 @@ export class Authorizer {
 
   /**
    * A peer votes on the fleet's log, so it must prove which node it is: its certificate is listed in
-   * `access.coordinator` or, without that list, is valid for the node's address in the fleet.
+   * `access.coordinator` or, without that list, is valid for the node's address in the fleet. A node that is unknown
+   * here has no address yet, so only the list keeps it out.
    */
   #denialOfPeer(
     caller: Caller,
