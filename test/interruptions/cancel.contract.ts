@@ -199,9 +199,7 @@ export function cancelContract(servers: Servers): void {
       const proxied = connect(driver, withPort(shop.url, proxy.port), { clock, max: 1 })
       const { branch } = await blockedBranch(proxied)
       await expect.poll(shop.waiting).toBe(2)
-      const aborting = branch.abort()
-      clock.fireNext()
-      await aborting
+      await hurried(clock, branch.abort())
       // The pool replaces the session only after any request to stop it.
       await proxied.query('SELECT 1')
       expect(await shop.waiting()).toBe(2)
