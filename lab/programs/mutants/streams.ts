@@ -199,6 +199,13 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(`${MYSQL}/killer.ts`, 'QUERY: END_MS_MAX', 'QUERY: CANCEL_MS_MAX')],
   },
   {
+    name: 'an escape that a failed KILL QUERY hides although its statement has ended',
+    ...scenario(MARIADB, 'slow-kill', 'reset'),
+    ...PATIENT,
+    check: 'surviving-write',
+    edits: [edit(`${SQL}/branch-connection.ts`, 'request === undefined', '(await request) !== true')],
+  },
+  {
     name: 'an abandoned statement of pg that keeps waiting for a lock',
     ...scenario(PG, 'abandoned-statement', 'lock'),
     check: 'hang',

@@ -36,7 +36,7 @@ export const STREAM_SCENARIOS = {
   'slow-kill': {
     isRequest: true,
     isPossible: (stack) => usesMysql2(stack) && stack.orm === 'no-orm',
-    forms: ['stream'],
+    forms: ['stream', 'reset'],
   },
   'queued-prepare': { isRequest: true, isPossible: usesMysql2, forms: ['closed-stream'] },
   /** A transaction aborts while the server runs one of its statements. */
