@@ -99,7 +99,7 @@ export interface Reconnecting {
 }
 
 /**
- * Version 3 keeps a rejected `reserve()` in its queue, and gives it the next free connection, which nobody then releases. That happens
+ * Version 3 keeps a rejected `reserve()` in its queue, and gives it the next free connection, which is never released. That happens
  * whenever a server has ended a session during a query (see `isStaleError`). Closing the connection returns it to the pool.
  */
 export function reclaimFromRejected(connection: Reconnecting): true {
