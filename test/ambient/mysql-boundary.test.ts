@@ -19,6 +19,7 @@ import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { LocalDatabase } from '../../src/databases/local/local-database.ts'
 import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
+import { Killer } from '../../src/databases/mysql/killer.ts'
 import { outside, PoolWatch } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { outbox } from '../../src/exports/messages.ts'
@@ -149,8 +150,8 @@ eachProduct(
       errorOf((tx) => work(tx).then(() => Promise.reject(BREAK)))
 
     /** A participant's transaction, which has no XA to protect it. */
-    function locally(work: (client: Connection) => Promise<unknown>): Promise<unknown> {
-      return new LocalDatabase('hotels', mysqlLocalDriver(open().pool), systemClock)
+    function locally(work: (client: Connection) => Promise<unknown>, options?: PoolOptions): Promise<unknown> {
+      return new LocalDatabase('hotels', mysqlLocalDriver(open(options).pool), systemClock)
         .transact('local' as Gid, 60_000, async ({ client }) => ({ kind: 'commit', value: await work(await client()) }))
         .then(ignore, (error: unknown) => error)
     }
@@ -687,6 +688,39 @@ eachProduct(
         await branch.abort()
       },
     )
+
+    test("P10: a participant's rollback waits for a KILL, which could stop it", async () => {
+      await admin.query("DO GET_LOCK('gate', 0)")
+      const sent: string[] = []
+      const stream = () =>
+        delayWrites(connect(Number(new URL(uri).port), '127.0.0.1'), /KILL QUERY|ROLLBACK/, async (written) => {
+          // The statement ends by itself before the KILL arrives.
+          if (written.includes('KILL')) await admin.query("DO RELEASE_LOCK('gate')").then(() => sleep(200))
+          sent.push(written.includes('KILL') ? 'KILL' : 'ROLLBACK')
+        })
+      const work = async (client: Connection): Promise<void> => {
+        await client.query('CALL writes()')
+        await client.query({ sql: "DO GET_LOCK('gate', 100000), RELEASE_LOCK('gate')", timeout: 1 })
+      }
+      expect(await locally(work, { stream })).toMatchObject(ESCAPED)
+      expect(sent.slice(0, 2)).toEqual(['KILL', 'ROLLBACK'])
+    })
+
+    test('requests that time out behind a slow KILL QUERY open no further connections', async () => {
+      const asked = deferred<Socket>()
+      const core = openWithoutKill(asked.resolve)
+      const target = await promisify(core.getConnection.bind(core))()
+      const opened = vi.spyOn(target.config, 'stream' as never)
+      const clock: Clock = { ...systemClock, after: (ms, task) => systemClock.after(ms < 5_000 ? 1 : NEVER_MS, task) }
+      const [killer, session] = [new Killer(), { id: target.threadId, server: '00' }]
+      const slow = killer.kill('QUERY', session, target as never, clock)
+      const socket = await asked.promise
+      for (let count = 0; count < 3; count++)
+        expect(await killer.kill('CONNECTION', session, target as never, clock)).toBe(false)
+      expect(opened).toHaveBeenCalledOnce()
+      socket.destroy(new Error('reset'))
+      expect(await slow).toBe(false)
+    })
   },
   ['MariaDB'],
 )
