@@ -12,7 +12,10 @@ import type { Server, SqlServer } from './matrix.ts'
 import type { RoundResult } from './round.ts'
 
 /** The build under test, and how long to wait for it. */
-export type Target = Omit<Environment, 'urls'>
+export interface Target extends Omit<Environment, 'urls'> {
+  /** For V8, in the worker of this build. */
+  readonly flags?: readonly string[]
+}
 
 /** The entry points of this clone's build. */
 export const OWN_ENTRY = fileURLToPath(new URL('../../entry', import.meta.url))
@@ -66,7 +69,7 @@ export class Lane {
     if ('hasNeighbor' in round.setup && round.setup.hasNeighbor) this.#neighbor ??= await START.postgres(this.#servers)
     if (this.#worker?.entry !== target.entry) await this.#stopWorker()
     this.#assertOpen()
-    this.#worker ??= this.#startWorker(target.entry)
+    this.#worker ??= this.#startWorker(target)
     const { child, exited } = this.#worker
     // For an endless loop, which the worker cannot report itself.
     const timer = setTimeout(() => child.kill('SIGKILL'), 60_000 + 5 * target.patienceMs)
@@ -104,11 +107,11 @@ export class Lane {
     return this.#started.get(kind)!
   }
 
-  #startWorker(entry: string): Worker {
+  #startWorker({ entry, flags = [] }: Target): Worker {
     // Detached, so that Ctrl-C does not look like a crash. It exits when this process does.
     const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), {
       cwd: this.#directory,
-      execArgv: ['--import', LOADER, '--no-warnings', '--min-semi-space-size=16'],
+      execArgv: ['--import', LOADER, '--no-warnings', '--min-semi-space-size=16', ...flags],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       detached: true,
     })

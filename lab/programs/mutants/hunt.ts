@@ -34,6 +34,8 @@ const CANDIDATES = 500
 const ROUNDS_MAX = 100
 /** Mutants may hang. On a busy machine, this limit only ends a round early. */
 const PATIENCE_MS = 3_000
+/** A mutant's worker lives for a second or two. Without the optimizing compiler, a hunt takes about a sixth less CPU time. */
+const FLAGS = ['--no-opt']
 /** A leak or an uncaught exception belongs to no single program. */
 const CHECKS_OF_ROUND: readonly Check[] = ['leaked-connection', 'left-in-transaction', 'crash']
 
@@ -48,6 +50,7 @@ export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
       const { violations, outcomes } = await lane.run(roundFor(mutant, seed + index), {
         entry,
+        flags: FLAGS,
         patienceMs: mutant.patienceMs ?? PATIENCE_MS,
       })
       // A mutant that cannot even start proves nothing.
