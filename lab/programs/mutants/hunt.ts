@@ -32,8 +32,9 @@ const ROUND_PROGRAMS = 40
 const CANDIDATES = 500
 /** The first round usually finds a mutant. */
 const ROUNDS_MAX = 100
-/** Mutants may hang. On a busy machine, this limit only ends a round early. */
+/** Mutants may hang, so the first limit is short. On a busy machine it could end every round early, so it doubles after each hang. */
 const PATIENCE_MS = 3_000
+const PATIENCE_MS_MAX = 30_000
 /** A mutant's worker lives for a second or two. Without the optimizing compiler, a hunt takes about a sixth less CPU time. */
 const FLAGS = ['--no-opt']
 /** A leak or an uncaught exception belongs to no single program. */
@@ -47,12 +48,14 @@ export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise
   try {
     await bundle(mutant, entry)
     const failed = new Set<Check>()
+    let patienceMs = mutant.patienceMs ?? PATIENCE_MS
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
       const { violations, outcomes } = await lane.run(roundFor(mutant, seed + index), {
         entry,
         flags: FLAGS,
-        patienceMs: mutant.patienceMs ?? PATIENCE_MS,
+        patienceMs,
       })
+      if (violations.some(({ check }) => check === 'hang')) patienceMs = Math.min(2 * patienceMs, PATIENCE_MS_MAX)
       // A mutant that cannot even start proves nothing.
       for (const { check, program } of outcomes.length > 0 ? violations : [])
         if (program !== undefined || CHECKS_OF_ROUND.includes(check)) failed.add(check)
