@@ -80,7 +80,7 @@ export const ANSWER_MUTANTS: readonly ProgramMutant[] = [
   {
     name: 'a connection that postgres.js 3 gives to a rejected reserve()',
     ...scenario(POSTGRES_JS, 'fatal', 'terminated'),
-    check: 'leaked-connection',
+    check: 'hang',
     edits: [edit(`${POSTGRES_JS_FOLDER}/internals.ts`, 'request.reserve = (given) => given.end()', '')],
   },
   {
