@@ -117,6 +117,12 @@ export const WORKFLOW_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(JOINER, 'besideSavepoints(direct, place)', 'direct')],
   },
   {
+    name: "a check of a handle's database that fails in the savepoint of a concurrent once()",
+    ...scenario(PG, 'foreign-handle', 'beside-once'),
+    check: 'needless-abort',
+    edits: [edit(JOINER, 'own.assertDatabase(unqualified', 'own.assertDatabase(own.send')],
+  },
+  {
     name: 'a write of failed once() work that has outlasted its nested transaction',
     ...ending(commits, scenario(PG, 'overlapping-call', 'outlasting-once')),
     check: 'surviving-write',

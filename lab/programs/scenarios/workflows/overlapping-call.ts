@@ -1,11 +1,11 @@
 // A call of an outbox or an inbox is stored whole or not at all, whatever a concurrent savepoint does.
 import { deferred } from '../../../../src/base/index.ts'
-import type { Message } from '../../../../src/exports/messages.ts'
+import type { Message, Outbox } from '../../../../src/exports/messages.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
 import type { Client } from '../../stacks/client.ts'
 import { PlannedError, permitAbort, type Reply, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
-import { newName } from '../parts.ts'
+import { newName, withConcordat, withOutbox, withPool } from '../parts.ts'
 
 /** This many messages need four statements. */
 const BATCH = 100
@@ -103,5 +103,38 @@ async function outlastingOnce(interpreter: Interpreter, context: Context): Promi
   })
 }
 
+/** An outbox over another pool must check the handle's database, while a failed statement of `once` blocks the transaction. */
+function besideFailedOnce(interpreter: Interpreter): Promise<void> {
+  const { app } = interpreter
+  const send = async (outbox: Outbox, client: Client): Promise<string> => {
+    const options = { transaction: client.handle }
+    const failed = deferred<void>()
+    const work = async (): Promise<never> => {
+      for (let count = 0; count < ROUND_TRIPS; count++)
+        await client.sql('select 1 / 0').then(undefined, () => failed.resolve())
+      throw new PlannedError()
+    }
+    const once = app.inboxes[SIDE]!.once(newName(), work, options).catch(ignorePlanned).finally(failed.resolve)
+    await failed.promise
+    return outbox.send({ topic: 'orders', value: null }, options).finally(() => once)
+  }
+  const use = async (outbox: Outbox): Promise<unknown> => {
+    let id = ''
+    await app.databases[SIDE].orm.transaction!(async (client) => {
+      id = await send(outbox, client)
+    })
+    return outbox.delete(id)
+  }
+  return withPool(
+    app,
+    () => {},
+    ({ resource: database }) =>
+      withConcordat(app, { decideIn: database }, (concordat) =>
+        withOutbox(app, { concordat, database, name: 'other_pool' }, use),
+      ),
+  )
+}
+
+export const FOREIGN_HANDLE = { 'beside-once': besideFailedOnce }
 export const OVERLAPPING_CALL = { batch, 'beside-once': besideOnce, 'outlasting-once': outlastingOnce }
 export const BLOCKED_CALL = { batch: blocked }

@@ -4,7 +4,7 @@ import { DROPPED_HOOK, LATE_HOOK } from './hooks.ts'
 import { CALL_KEYS, KEY_TABLE } from './keys.ts'
 import { MAINTENANCE } from './maintenance.ts'
 import { MISSING_PUBLISHER, ORACLE_MODE } from './outboxes.ts'
-import { BLOCKED_CALL, OVERLAPPING_CALL } from './overlapping-call.ts'
+import { BLOCKED_CALL, FOREIGN_HANDLE, OVERLAPPING_CALL } from './overlapping-call.ts'
 import type { WORKFLOW_SCENARIOS } from './rules.ts'
 import { OMITTED_COLUMN, REPEATED_EVENT, SHORT_KEEP, SLOW_INSERT } from './sagas.ts'
 
@@ -15,6 +15,7 @@ export const WORKFLOW_PERFORMERS: Performers<typeof WORKFLOW_SCENARIOS> = {
   maintenance: MAINTENANCE,
   'overlapping-call': OVERLAPPING_CALL,
   'blocked-call': BLOCKED_CALL,
+  'foreign-handle': FOREIGN_HANDLE,
   'omitted-column': OMITTED_COLUMN,
   'repeated-event': REPEATED_EVENT,
   'short-keep': SHORT_KEEP,

@@ -21,6 +21,8 @@ export const WORKFLOW_SCENARIOS = {
   'overlapping-call': { isRequest: false, isPossible: isSql, forms: ['batch', 'beside-once', 'outlasting-once'] },
   /** Such a call waits for a nested transaction until it fails, after about ten seconds. */
   'blocked-call': { isRequest: false, isPossible: isSql, forms: ['batch'] },
+  /** An outbox gets the handle of a transaction in another pool. */
+  'foreign-handle': { isRequest: true, isPossible: isPg, forms: ['beside-once'] },
   /** A step's insert omits a NOT NULL column. */
   'omitted-column': { isRequest: true, isPossible: isSql, forms: ['table', 'view'] },
   'repeated-event': { isRequest: false, isPossible: isSql, forms: ['reordered'] },
