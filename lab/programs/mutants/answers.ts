@@ -81,7 +81,7 @@ export const ANSWER_MUTANTS: readonly ProgramMutant[] = [
     name: 'a connection that postgres.js 3 gives to a rejected reserve()',
     ...scenario(POSTGRES_JS, 'fatal', 'terminated'),
     check: 'hang',
-    edits: [edit(`${POSTGRES_JS_FOLDER}/internals.ts`, 'request.reserve = (given) => given.end()', '')],
+    edits: [edit(`${POSTGRES_JS_FOLDER}/rejected-reserve.ts`, 'request.reserve = close', '')],
   },
   {
     name: 'a stale error of postgres.js 3 that is recognized only by its code',

@@ -5,7 +5,8 @@ import { DriverMissingError } from '../../sql/index.ts'
 import type { CancelTarget } from '../cancel-request.ts'
 import { isTermination, TERMINATION } from '../errors.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
-import { internalsOf, type Reconnecting, reclaimFromRejected } from './internals.ts'
+import { internalsOf } from './internals.ts'
+import { type Reconnecting, reclaimFromRejected } from './rejected-reserve.ts'
 import { isVersion3, type JsFunction, type JsQueryShape, type JsSqlShape } from './shapes.ts'
 
 /** The connection of a reserved session, which only private members reveal. It is known once a query was sent. */
@@ -52,13 +53,9 @@ function targetOf({ options }: JsSqlShape, query: object | undefined, peer: Peer
   }
 }
 
-/** A pool keeps these objects for its whole life, and gives them new sockets. */
 interface Connection3 extends Reconnecting {
   onclose: ((error: Error) => void) | null
-  /** The pool's list that it is in. */
-  readonly queue: unknown
   execute(query: object): unknown
-  terminate(): void
 }
 
 interface Socket3 {

@@ -1,5 +1,5 @@
 /**
- * All use of the private members of postgres.js, together with connection.ts. A query reaches its branch without them.
+ * All use of the private members of postgres.js, together with connection.ts and rejected-reserve.ts. A query reaches its branch without them.
  *
  * Only in tested versions (`isTested`):
  * - Version 4: closing a session's connection without asking the server first.
@@ -16,6 +16,7 @@
 import type { Readable } from 'node:stream'
 import { DriverMissingError, type Method, mayUseInternals, type UsedSession } from '../../sql/index.ts'
 import { isRefusal, sqlStateOf } from '../errors.ts'
+import { reclaimFromRejected } from './rejected-reserve.ts'
 import type { JsFunction, JsQueryShape, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
 import { versionOfSql } from './version.ts'
 
@@ -84,38 +85,6 @@ function patch(prototype: Query): void {
     }
     return handle.call(this)
   }
-}
-
-/** The request of version 3 for a connection. A query has no `reserve`. */
-interface Reservation {
-  reserve?: (connection: Reconnecting) => void
-  reject(error: Error): void
-}
-
-export interface Reconnecting {
-  connect(request: Reservation): void
-  /** Closes it after its pending queries. */
-  end(): unknown
-}
-
-/**
- * Version 3 keeps a rejected `reserve()` in its queue, and gives it the next free connection, which is never released. That happens
- * whenever a server has ended a session during a query (see `isStaleError`). Closing the connection returns it to the pool.
- */
-export function reclaimFromRejected(connection: Reconnecting): true {
-  if (patched.has(connection)) return true
-  patched.add(connection)
-  const { connect } = connection
-  connection.connect = (request) => {
-    const { reserve, reject } = request
-    if (reserve !== undefined)
-      request.reject = (error) => {
-        request.reserve = (given) => given.end()
-        reject(error)
-      }
-    connect(request)
-  }
-  return true
 }
 
 /**

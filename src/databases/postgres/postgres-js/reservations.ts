@@ -1,4 +1,5 @@
 import { isStaleError, onConnectionClosed } from './internals.ts'
+import { findOpenConnections } from './rejected-reserve.ts'
 import { isVersion3, type JsReservedShape, type JsSqlShape } from './shapes.ts'
 
 interface Waiter {
@@ -29,6 +30,7 @@ export class JsReservations {
     this.#sql = sql
     this.#reserve = sql.reserve.bind(sql)
     if (!isVersion3(sql)) return
+    findOpenConnections(sql)
     // The driver reassigns the closed connection after this call, and loses the reservation then.
     onConnectionClosed(sql, () => queueMicrotask(() => this.#askAgain()))
     const { end } = sql
