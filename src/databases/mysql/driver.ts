@@ -136,8 +136,8 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   #isDiscarded = false
   #lost: Error | undefined
   #sender: StatementSender | undefined
-  /** Whether a privilege was missing. The session is then closed, because only a new one sees a later GRANT. */
-  #wasDenied = false
+  /** Set after a missing privilege, because only a new session sees a later GRANT, and after a KILL, which may arrive late. */
+  #closesAtEnd = false
   #restore: readonly string[] = []
 
   constructor(given: PromiseConnectionShape | CoreConnectionShape, pool: WatchedPool, clock: Clock) {
@@ -231,7 +231,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       return read(result)
     } catch (error) {
       if (errnoOf(error) === undefined || isReadOnly(error)) this.#lose(error as Error)
-      this.#wasDenied ||= isDenied(error)
+      this.#closesAtEnd ||= isDenied(error)
       // The witness row or the commit row can be a deadlock's victim too.
       if (isRetryable(error)) await this.#sender?.failed([], error)
       throw error
@@ -249,7 +249,8 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   interrupt(): Promise<boolean> {
     // A paused connection would not read the statement's end.
     if (this.#sender?.queue.isStopped === true) this.#core.resume()
-    this.#interruption ??= this.#kill('QUERY')
+    this.#closesAtEnd = true
+    this.#interruption ??= this.#kill('QUERY').finally(() => (this.#interruption = undefined))
     return this.#interruption
   }
 
@@ -284,7 +285,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   release(): void {
-    if (this.#wasDenied || this.#isDiscarded || this.#interruption !== undefined) return this.discard()
+    if (this.#closesAtEnd || this.#isDiscarded) return this.discard()
     if (this.#restore.length > 0) {
       const restoring = this.#restore.map((statement) => this.run(statement))
       this.#restore = []

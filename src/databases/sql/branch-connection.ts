@@ -197,14 +197,25 @@ export class BranchConnection<Session extends PooledSession> {
     return { kind: 'unknown', cause }
   }
 
-  /** Asks the server to stop `running`. @returns whether it has ended, for whatever reason */
+  /**
+   * Asks the server to stop `running`, repeatedly, because a request may precede the statement, and undoing a large one takes time. If the
+   * server does not accept a request, only closing the session can stop the statement.
+   *
+   * @returns whether it has ended, for whatever reason
+   */
   async #stops(running: Promise<unknown>): Promise<boolean> {
-    const request = this.#held?.interrupt?.()
-    if (request === undefined) return false
-    await Promise.race([request, Promise.allSettled([running])])
-    // A request that arrives late could stop the rollback instead.
-    await this.#endsWithin(CANCEL_MS_MAX, request)
-    return this.#endsWithin(CANCEL_MS_MAX, running)
+    const { clock } = this.#parts.access
+    const lostAtMs = clock.monotonicMs() + END_MS_MAX
+    do {
+      const request = this.#held?.interrupt?.()
+      if (request === undefined) return false
+      await Promise.race([request, Promise.allSettled([running])])
+      // A request that arrives late could stop the rollback instead.
+      const isAccepted = await waitAtMost(clock, CANCEL_MS_MAX, request)
+      if (await this.#endsWithin(CANCEL_MS_MAX, running)) return true
+      if (isAccepted !== true) return false
+    } while (clock.monotonicMs() < lostAtMs)
+    return false
   }
 
   async #endsWithin(ms: number, running: Promise<unknown>): Promise<boolean> {

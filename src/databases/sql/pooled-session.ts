@@ -8,10 +8,10 @@ import type { SharedPool } from './session-allocator.ts'
 /** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
 export const CALL_MS_MAX = 15_000
 
-/** After this time without an answer to a commit or a rollback, the session counts as lost. */
+/** After this time without an answer to a commit, a rollback or an interrupted statement, the session counts as lost. */
 export const END_MS_MAX = 30_000
 
-/** How long it may take to stop a statement on the server, before its connection is closed anyway. */
+/** How long one attempt to stop a statement on the server may take. */
 export const CANCEL_MS_MAX = 2_000
 
 /** The limit of a statement of sagas or messages outside a transaction. Some read a whole table. */
