@@ -1,5 +1,6 @@
 // Faults of streams, of statements that do not end, and of lost sessions.
 import { edit } from '../../sim/mutants/mutant.ts'
+import { KILL_MUTANTS } from './kills.ts'
 import {
   has,
   MARIADB,
@@ -33,6 +34,7 @@ const PATIENT = { patienceMs: 30_000 }
 const UNWATCHED = 'if (!isCursor && isReadable === isWritable)'
 
 export const STREAM_MUTANTS: readonly ProgramMutant[] = [
+  ...KILL_MUTANTS,
   {
     name: 'a statement in the loop over a cursor of pg that hangs under strict',
     ...scenario(PG, 'pg-stall', 'cursor'),
@@ -192,20 +194,6 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(MYSQL_SENDER, '!(await this.#parts.interrupt())', '(await this.#parts.interrupt(), true)')],
   },
   {
-    name: 'an escape that a slow answer to KILL QUERY hides',
-    ...scenario(MARIADB, 'slow-kill', 'stream'),
-    ...PATIENT,
-    check: 'surviving-write',
-    edits: [edit(`${MYSQL}/killer.ts`, 'QUERY: END_MS_MAX', 'QUERY: CANCEL_MS_MAX')],
-  },
-  {
-    name: 'an escape that a failed KILL QUERY hides although its statement has ended',
-    ...scenario(MARIADB, 'slow-kill', 'reset'),
-    ...PATIENT,
-    check: 'surviving-write',
-    edits: [edit(`${SQL}/branch-connection.ts`, 'request === undefined', '(await request) !== true')],
-  },
-  {
     name: 'an abandoned statement of pg that keeps waiting for a lock',
     ...scenario(PG, 'abandoned-statement', 'lock'),
     check: 'hang',
@@ -236,6 +224,25 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     ...scenario(MONGODB, 'abandoned-operation', 'full-pool'),
     check: 'wrong-answer',
     edits: [edit('src/databases/mongodb/kill-session.ts', 'await withSpare(client, kill)', 'return')],
+  },
+  {
+    name: 'a connection that postgres.js 3 loses because it was opened before the pool was wrapped',
+    ...scenario(POSTGRES_JS, 'rejected-reserve', 'older'),
+    check: 'hang',
+    edits: [edit(`${POSTGRES_JS_FOLDER}/reservations.ts`, 'findOpenConnections(sql)\n', '\n')],
+  },
+  {
+    name: 'a connection that postgres.js 3 gives to a reserve() whose new connection the server has refused',
+    ...scenario(POSTGRES_JS, 'rejected-reserve', 'refused'),
+    check: 'hang',
+    edits: [edit(`${POSTGRES_JS_FOLDER}/rejected-reserve.ts`, 'seen.has(list)', 'true')],
+  },
+  {
+    name: 'an expired connection that postgres.js 3 gives to a rejected reserve()',
+    ...scenario(POSTGRES_JS, 'rejected-reserve', 'expired'),
+    patienceMs: 4_000,
+    check: 'hang',
+    edits: [edit(`${POSTGRES_JS_FOLDER}/rejected-reserve.ts`, 'given.terminate()', 'void 0')],
   },
   {
     name: 'a connection that postgres.js 3 loses during its query for types',

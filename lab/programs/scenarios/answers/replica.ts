@@ -19,7 +19,10 @@ export interface ReplicaOptions {
   /** Default: `a`. */
   readonly decideIn?: Side
   /** A write that contains `text` waits for `delay`. */
-  readonly hold?: { readonly text: string; readonly delay: (socket: Socket, written: string) => Promise<unknown> }
+  readonly hold?: {
+    readonly text: string | RegExp
+    readonly delay: (socket: Socket, written: string) => Promise<unknown>
+  }
   /** Default: false. */
   readonly witness?: boolean
   /** Replaces the pools of `pg`. */

@@ -1,8 +1,9 @@
 import type { Performers } from '../performers.ts'
 import { ABANDONED_OPERATIONS, ABANDONED_STATEMENTS } from './abandoned.ts'
-import { LOST_CONNECTIONS } from './lost-connections.ts'
+import { SLOW_KILLS } from './kills.ts'
+import { LOST_CONNECTIONS, REJECTED_RESERVATIONS } from './lost-connections.ts'
 import { CURSOR_LOOPS, SLOW_LOADS, SLOW_READERS } from './progress.ts'
-import { QUEUED_PREPARES, SLOW_KILLS, SLOW_ROLLBACKS } from './rollbacks.ts'
+import { QUEUED_PREPARES, SLOW_ROLLBACKS } from './rollbacks.ts'
 import type { STREAM_SCENARIOS } from './rules.ts'
 import { MYSQL2_STALLS, PG_STALLS, POSTGRES4_STALLS, STALL_WARNINGS } from './stalls.ts'
 import { PG_UNREADY, POSTGRES3_UNREADY } from './unready.ts'
@@ -23,4 +24,5 @@ export const STREAM_PERFORMERS: Performers<typeof STREAM_SCENARIOS> = {
   'abandoned-statement': ABANDONED_STATEMENTS,
   'abandoned-operation': ABANDONED_OPERATIONS,
   'lost-connection': LOST_CONNECTIONS,
+  'rejected-reserve': REJECTED_RESERVATIONS,
 }

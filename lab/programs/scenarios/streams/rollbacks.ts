@@ -1,14 +1,11 @@
 // A trigger writes to a table that cannot roll back. Only a rollback in the same session reports that, so it must not be given up.
 import { once } from 'node:events'
-import type { Socket } from 'node:net'
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Concordat } from '../../../../src/exports/concordat.ts'
 import { delayWrites } from '../../delay-writes.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import { fromCallback } from '../../stacks/client.ts'
-import { SLOW } from '../../stacks/mysql2.ts'
 import { causesOf, PlannedError, type Reply } from '../../trace.ts'
-import { type Replica, withReplica } from '../answers/replica.ts'
 import { SIDE } from '../operations.ts'
 import type { Perform } from '../performers.ts'
 import { type InBranch, inBranch } from './branch.ts'
@@ -16,8 +13,6 @@ import { SERIES } from './streams.ts'
 
 /** Longer than Concordat waits for a rollback behind a stream. */
 const ROLLBACK_MS = 2_300
-/** Longer than Concordat waits for KILL CONNECTION and then for the stream. */
-const KILL_MS = 4_500
 const TRIGGERING = 'insert into myisam_source values (ROW)'
 
 function beforeSlowRollback(work: InBranch): Perform {
@@ -44,7 +39,7 @@ export const SLOW_ROLLBACKS = {
 }
 
 /** A transaction that begins with a trigger's write. That row may stay only if the caller learns of the escape. */
-async function escaping(
+export async function escaping(
   interpreter: Interpreter,
   concordat: Concordat,
   send: (sql: string) => PromiseLike<unknown>,
@@ -59,50 +54,6 @@ async function escaping(
   await concordat.transaction({ attempts: 1 }, work).catch((error: unknown) => {
     if (causesOf(error)[0]?.code === 'BRANCH_ESCAPED') escaped.state = 'done'
   })
-}
-
-/** The connection for KILL is reset. Only then does the statement get its lock, and end by itself. */
-async function resetKill(interpreter: Interpreter): Promise<void> {
-  const { app, tag } = interpreter
-  const rival = await app.databases[SIDE].borrow()
-  await rival.sql(`do get_lock('${tag}', 0)`)
-  const delay = async (socket: Socket): Promise<void> => {
-    await new Promise((resolve) => socket.destroy(new Error('reset')).once('close', resolve))
-    await rival.sql(`do release_lock('${tag}')`)
-  }
-  const use = ({ concordat, databases }: Replica): Promise<void> => {
-    const send = (sql: string): Promise<unknown> => databases[SIDE].query(sql)
-    return escaping(interpreter, concordat, send, async () => {
-      send(`do get_lock('${tag}', 600), release_lock('${tag}')`).catch(() => {})
-      await nextTurn()
-      throw new PlannedError()
-    })
-  }
-  await withReplica(app, { hold: { text: 'KILL QUERY', delay } }, use).finally(rival.release)
-}
-
-export const SLOW_KILLS = {
-  reset: resetKill,
-  stream: (interpreter: Interpreter): Promise<void> =>
-    withReplica(interpreter.app, { hold: { text: 'KILL QUERY', delay: () => sleep(KILL_MS) } }, (replica) => {
-      const database = replica.databases[SIDE]
-      return escaping(
-        interpreter,
-        replica.concordat,
-        (sql) => database.query(sql),
-        async () => {
-          const { connection } = await database.pool.getConnection()
-          await once(
-            connection
-              .query(SLOW)
-              .stream()
-              .on('error', () => {}),
-            'readable',
-          )
-          throw new PlannedError()
-        },
-      )
-    }),
 }
 
 /** The callback closes a slow stream and returns. While the PREPARE waits for that stream, the other branch fails. */

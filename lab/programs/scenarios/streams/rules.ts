@@ -36,7 +36,7 @@ export const STREAM_SCENARIOS = {
   'slow-kill': {
     isRequest: true,
     isPossible: (stack) => usesMysql2(stack) && stack.orm === 'no-orm',
-    forms: ['stream', 'reset'],
+    forms: ['stream', 'reset', 'unanswered', 'missed', 'timeout', 'service', 'shared'],
   },
   'queued-prepare': { isRequest: true, isPossible: usesMysql2, forms: ['closed-stream'] },
   /** A transaction aborts while the server runs one of its statements. */
@@ -51,5 +51,11 @@ export const STREAM_SCENARIOS = {
     isRequest: true,
     isPossible: (stack) => usesPostgresJs(stack) && stack.orm === 'no-orm',
     forms: ['types', 'silent', 'replaced', 'idle', 'ended'],
+  },
+  /** Version 3 keeps a rejected `reserve()` in its queue. */
+  'rejected-reserve': {
+    isRequest: true,
+    isPossible: ({ driver, orm }) => driver === 'postgres3' && orm === 'no-orm',
+    forms: ['older', 'refused', 'expired'],
   },
 } as const satisfies Record<string, Rule>
