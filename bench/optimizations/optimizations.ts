@@ -132,7 +132,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     id: 'database-batching',
     title: 'Batching database writes',
     scenario: DECIDING,
-    edits: [edit('src/databases/sql/write-batch.ts', 'this.sessions < SESSIONS_MIN ||', 'true ||')],
+    edits: [edit('src/databases/sql/write-batch.ts', 'this.sessions < this.sessionsMin ||', 'true ||')],
   },
   {
     id: 'wal-position',

@@ -202,4 +202,4 @@ export { MYSQL_SYNTAX, POSTGRES_SYNTAX, type Syntax, splitStatements } from './t
 export { BLANK, isPlainRead, LEADING, markStarts, START, statementHead } from './text/sql-text.ts'
 export type { StatementRules } from './text/statement-effects.ts'
 export { warnOfAbandonedWork, warnOfMissingMember, warnOnce } from './warn-once.ts'
-export { SessionUse, writeBatch } from './write-batch.ts'
+export { DECIDING_SESSIONS_MIN, SessionUse, writeBatch } from './write-batch.ts'

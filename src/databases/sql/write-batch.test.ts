@@ -87,6 +87,12 @@ test('with few sessions nothing waits', () => {
   expect(open(SESSIONS_MIN - 1).countHeld(10, 0)).toBe(0)
 })
 
+test('the number of sessions that a batch needs can be raised', () => {
+  const { batch, countHeld } = open()
+  batch.sessionsMin += 1
+  expect(countHeld(10, 0)).toBe(0)
+})
+
 test('writes wait only while other processes compete for the CPU', () => {
   const { cpu, countHeld } = open()
   const heldWith = (perWindow: number) => {

@@ -6,6 +6,9 @@ import { detached } from './ambient/context.ts'
 /** With fewer sessions in use, a CPU is often idle while the writes are held. */
 export const SESSIONS_MIN = 6
 
+/** The same with a deciding database. A coordinator answers many transactions at once, which fills a batch even with few sessions. */
+export const DECIDING_SESSIONS_MIN = 20
+
 /**
  * Below this rate, batches save little. Either the process has time to spare, or other work keeps its event loop busy. Then a held write
  * would wait for that work, and its row locks with it.
@@ -47,6 +50,7 @@ interface Socket {
 export class WriteBatch {
   /** The number of sessions that transactions use; see `SessionUse`. */
   sessions = 0
+  sessionsMin: number = SESSIONS_MIN
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #later: ((task: () => void) => unknown) | undefined
   readonly #preemptions: () => number
@@ -72,7 +76,7 @@ export class WriteBatch {
 
   /** Call it before a write to `socket`. Anything that can't be corked is ignored. */
   hold(socket: unknown): void {
-    if (this.sessions < SESSIONS_MIN || this.#later === undefined || !isSocket(socket)) return
+    if (this.sessions < this.sessionsMin || this.#later === undefined || !isSocket(socket)) return
     this.#countWrite()
     if (this.#poorWindows >= POOR_WINDOWS_MAX || this.#held.includes(socket)) return
     socket.cork()
