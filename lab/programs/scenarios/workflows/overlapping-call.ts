@@ -1,4 +1,5 @@
 // A call of an outbox or an inbox is stored whole or not at all, whatever a concurrent savepoint does.
+import { setTimeout as sleep } from 'node:timers/promises'
 import { deferred } from '../../../../src/base/index.ts'
 import type { Message, Outbox } from '../../../../src/exports/messages.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
@@ -11,6 +12,8 @@ import { newName, withConcordat, withOutbox, withPool } from '../parts.ts'
 const BATCH = 100
 /** Enough round trips for a concurrent call to send its statements. */
 const ROUND_TRIPS = 8
+/** Enough time for such a call to open a connection first, and well below its wait for a savepoint. */
+const BLOCKED_MS = 1_000
 
 function newMessage(interpreter: Interpreter, reply: Reply, context: Context): Message {
   const { id, who } = interpreter.newRow(SIDE, reply, context)
@@ -110,8 +113,8 @@ function besideFailedOnce(interpreter: Interpreter): Promise<void> {
     const options = { transaction: client.handle }
     const failed = deferred<void>()
     const work = async (): Promise<never> => {
-      for (let count = 0; count < ROUND_TRIPS; count++)
-        await client.sql('select 1 / 0').then(undefined, () => failed.resolve())
+      await client.sql('select 1 / 0').then(undefined, () => failed.resolve())
+      await sleep(BLOCKED_MS)
       throw new PlannedError()
     }
     const once = app.inboxes[SIDE]!.once(newName(), work, options).catch(ignorePlanned).finally(failed.resolve)
