@@ -90,7 +90,7 @@ function afterTimeout(interpreter: Interpreter): Promise<void> {
   })
 }
 
-/** Starts a service with a journal. `use` gets a call of it whose statement times out. */
+/** Starts a service with a journal. `use` gets a call of it whose statement times out. @param timeoutMs that of the call's ticket */
 async function withService(
   { app }: Interpreter,
   { pools }: Replica,
@@ -98,13 +98,15 @@ async function withService(
   use: (call: () => Promise<unknown>) => Promise<unknown>,
 ): Promise<void> {
   const [name, cluster] = ['killing', 'scenarios' as ClusterId]
-  const journal = (await app.load('participant')).mysqlJournal(pools[SIDE], { table: name, create: true, timeoutMs })
+  const journal = (await app.load('participant')).mysqlJournal(pools[SIDE], { table: name, create: true })
   const handlers = { prepare: ignore, commit: ignore, abort: ignore }
   const options = { name, cluster, journal, credentials: 'none', logger: app.logger, ...handlers }
   const service = await (await app.load('http')).httpParticipant(options)
   const call = async (): Promise<unknown> => {
     const gid = makeGid(cluster, await app.concordat.transaction(({ txid }) => txid as Txid), 1 as never)
-    return service.work(`${gid};${name};30000`, (_: unknown, sql: Untyped) => sql.query(TIMING_OUT)).catch(ignore)
+    return service
+      .work(`${gid};${name};${timeoutMs}`, (_: unknown, sql: Untyped) => sql.query(TIMING_OUT))
+      .catch(ignore)
   }
   await use(call).finally(() => service.close())
 }
