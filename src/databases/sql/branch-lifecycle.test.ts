@@ -9,11 +9,17 @@ import { StatementQueue } from './statement-queue.ts'
 const session = () => ({ id: '1', lost: undefined, release: vi.fn(), discard: vi.fn() })
 
 /** A branch with one statement. `next` is the session that its pool gives afterwards. */
-function branchOf(clock: VirtualClock, held: PooledSession, next: Promise<PooledSession>, steps: object) {
+function branchOf(
+  clock: VirtualClock,
+  held: PooledSession,
+  next: Promise<PooledSession>,
+  steps: object,
+  send = (queue: StatementQueue): unknown => queue.streaming()(),
+) {
   const gid = 'x' as Gid
   const errors = { isRefusal: () => false, provesNoCommit: () => false, explainAccess: () => new Error('no session') }
   const queue = new StatementQueue({ gid, resource: 'flights', rules: { refused: /^(?!)/ }, clock })
-  queue.streaming()()
+  send(queue)
   return new BranchLifecycle({
     gid,
     guard: () => ({}),
@@ -89,6 +95,28 @@ test('P8: a session that never answers a rollback is closed', async () => {
   expect(silent.discard).toHaveBeenCalledOnce()
   expect(await ended).toEqual({ kind: 'done' })
 })
+
+test.each([
+  ['accepts', true, 30_000],
+  ['refuses', false, 2_000],
+])(
+  'P8, P10: if the server %s requests to stop a statement that never ends, its session is closed in time',
+  async (_, isAccepted, limitMs) => {
+    const clock = new VirtualClock()
+    const silent = { ...session(), interrupt: vi.fn(async () => isAccepted) }
+    const statement = { text: 'update seats set free = 0', send: () => deferred().promise, commandsOf: () => [] }
+    const ended = branchOf(clock, silent, deferred<PooledSession>().promise, {}, (queue) =>
+      queue.run(statement),
+    ).abort()
+    await settle()
+    await clock.advance(limitMs)
+    expect(silent.discard).not.toHaveBeenCalled()
+    await clock.advance(500)
+    expect(silent.discard).toHaveBeenCalledOnce()
+    expect(silent.interrupt).toHaveBeenCalledTimes(limitMs / 2_000)
+    expect(await ended).toEqual({ kind: 'done' })
+  },
+)
 
 test('P8: a session that never answers a one-phase commit is closed 30 s after its caller stopped waiting', async () => {
   const [clock, silent] = [new VirtualClock(), session()]
