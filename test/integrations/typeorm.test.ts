@@ -567,6 +567,6 @@ test('an untested major version of TypeORM is refused', () => {
 
 test('an untested version of typeorm-transactional is refused', () => {
   const code = 'exports.Driver = class Driver { get() {} set() {} run() {} }'
-  const { Driver } = fakePackage('typeorm-transactional', '0.6.0', code).exports
-  expect(() => joinTransactional(new Driver())).toThrow('but got version 0.6.0')
+  const { Driver } = fakePackage('typeorm-transactional', '0.7.0', code).exports
+  expect(() => joinTransactional(new Driver())).toThrow('but got version 0.7.0')
 })

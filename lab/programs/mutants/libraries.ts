@@ -55,7 +55,7 @@ const UNTESTED: readonly ProgramMutant[] = [
     name: 'an untested version of typeorm-transactional that is accepted',
     ...scenario(PG_TYPEORM, 'typeorm-setup', 'transactional'),
     check: 'wrong-answer',
-    edits: [edit('src/integrations/typeorm/transactional-internals.ts', "!version.startsWith('0.5.')", 'false')],
+    edits: [edit('src/integrations/typeorm/transactional-internals.ts', '!TESTED_VERSIONS.test(version)', 'false')],
   },
   {
     name: 'an untested TypeORM that is accepted although its query runners lack a member',

@@ -1,4 +1,4 @@
-// Every private member of typeorm-transactional that Concordat uses. Tested with 0.5.
+// Every private member of typeorm-transactional that Concordat uses. Tested with 0.5 and 0.6.
 // The library keeps the options of a method in a closure, so dry runs learn them from the calls that it makes.
 import { DriverMissingError, versionOf } from '../../databases/sql/index.ts'
 
@@ -10,6 +10,7 @@ const NAME = '@transactional/data-source'
 /** The key of the emitter of hooks. */
 export const HOOKS = '@transactional/hook'
 
+const TESTED_VERSIONS = /^0\.[56]\./
 const STOP = new Error('end of a dry run')
 const NEVER = new Promise<never>(() => {})
 /** The function of the library that opens a transaction. */
@@ -19,11 +20,13 @@ const OPENER = 'runWithNewTransaction'
 export function assertSupported(context: object): void {
   if (!['get', 'set', 'run'].every((method) => typeof Object(context)[method] === 'function'))
     throw new DriverMissingError(
-      'joinTransactional() needs the result of initializeTransactionalContext() of typeorm-transactional 0.5.',
+      'joinTransactional() needs the result of initializeTransactionalContext() of typeorm-transactional 0.5 or 0.6.',
     )
   const version = versionOf('typeorm-transactional', context, context.constructor.name)
-  if (version !== undefined && !version.startsWith('0.5.'))
-    throw new DriverMissingError(`joinTransactional() supports typeorm-transactional 0.5, but got version ${version}.`)
+  if (version !== undefined && !TESTED_VERSIONS.test(version))
+    throw new DriverMissingError(
+      `joinTransactional() supports typeorm-transactional 0.5 and 0.6, but got version ${version}.`,
+    )
 }
 
 /** Undefined if the DataSource is not used with the library. */

@@ -35,8 +35,8 @@ async function runner(interpreter: Interpreter): Promise<void> {
 async function transactional(interpreter: Interpreter): Promise<void> {
   const { joinTransactional } = await interpreter.app.load('typeorm')
   const code = 'exports.Driver = class Driver { get() {} set() {} run(work) { return work() } }'
-  await withPackage({ name: 'typeorm-transactional', version: '0.6.0', code }, ({ Driver }) =>
-    expectUnsupported(interpreter, '0.6.0', () => joinTransactional(new Driver())),
+  await withPackage({ name: 'typeorm-transactional', version: '0.7.0', code }, ({ Driver }) =>
+    expectUnsupported(interpreter, '0.7.0', () => joinTransactional(new Driver())),
   )
 }
 
