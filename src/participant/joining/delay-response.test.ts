@@ -12,6 +12,8 @@ import { delayResponse } from './delay-response.ts'
 
 type Handler = (response: ServerResponse) => unknown
 
+const LAST_CHUNK = Buffer.from('0\r\n\r\n')
+
 let handler: Handler
 const server = createServer((_, response) => {
   response.sendDate = false
@@ -26,6 +28,23 @@ function responseOf(given: Handler): Promise<string> {
   const socket = connect((server.address() as AddressInfo).port, '127.0.0.1')
   socket.write('GET / HTTP/1.1\r\nhost: test\r\nconnection: close\r\n\r\n')
   return text(socket)
+}
+
+/** Node.js 26 merges the writes of one tick into one chunk, so a delay may move the boundaries. They have no meaning in HTTP. */
+function withoutChunks(response: string): string {
+  const head = response.slice(0, response.indexOf('\r\n\r\n') + 4)
+  if (!head.includes('Transfer-Encoding: chunked')) return response
+  let body = ''
+  let rest = Buffer.from(response.slice(head.length))
+  while (!rest.equals(LAST_CHUNK)) {
+    const start = rest.indexOf('\r\n') + 2
+    const end = start + Number(`0x${rest.subarray(0, start - 2)}`)
+    expect(end).toBeGreaterThan(start)
+    expect(rest.toString('utf8', end, end + 2)).toBe('\r\n')
+    body += rest.toString('utf8', start, end)
+    rest = rest.subarray(end + 2)
+  }
+  return head + body
 }
 
 async function turns(count: number): Promise<void> {
@@ -51,7 +70,7 @@ const STEPS: Record<string, Handler> = {
   wait: () => turns(2),
 }
 
-test('a delayed response has the same bytes as a plain one, and its handler sees the same state and errors', async () => {
+test('a delayed response has the same headers and body as a plain one, and its handler sees the same state and errors', async () => {
   const programs = fc.array(fc.constantFrom(...Object.keys(STEPS)), { maxLength: 8 })
   const property = fc.asyncProperty(programs, fc.option(fc.string()), fc.nat(6), async (steps, last, delayTurns) => {
     const run = async (isDelayed: boolean): Promise<unknown> => {
@@ -66,7 +85,7 @@ test('a delayed response has the same bytes as a plain one, and its handler sees
         seen.push([response.headersSent, response.writableEnded, response.finished])
         response.statusCode = 500
       })
-      return { bytes, seen }
+      return { message: withoutChunks(bytes), seen }
     }
     expect(await run(true)).toEqual(await run(false))
   })
