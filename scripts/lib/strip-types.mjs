@@ -2,6 +2,7 @@
 // all of its files does not load the compiler.
 import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -9,9 +10,17 @@ const CACHE = fileURLToPath(new URL('../../.tmp/stripped/', import.meta.url))
 /** Another version of the compiler may give another result. */
 const LOCK = createHash('sha1').update(readFileSync(new URL('../../package-lock.json', import.meta.url)))
 
+/** For `module.register`, whose thread cannot `require()` an ES module such as the compiler. */
 export async function load(url, context, nextLoad) {
   if (!url.endsWith('.ts')) return nextLoad(url, context)
-  return { format: 'module', shortCircuit: true, source: await stripped(new URL(url)) }
+  return moduleOf(await stripped(new URL(url)))
+}
+
+/** For `module.registerHooks`. */
+export function loadSync(url, context, nextLoad) {
+  if (!url.endsWith('.ts')) return nextLoad(url, context)
+  const source = readFileSync(new URL(url), 'utf8')
+  return moduleOf(cached(source) ?? strip(source, createRequire(import.meta.url)('ts-blank-space')))
 }
 
 /** Fills the cache. Processes that start at the same time would otherwise each strip the same files. */
@@ -21,19 +30,29 @@ export async function stripAll(folder) {
   }
 }
 
-/** The JavaScript of a file, with every token in its place. */
+const moduleOf = (source) => ({ format: 'module', shortCircuit: true, source })
+const pathOf = (source) => `${CACHE}${LOCK.copy().update(source).digest('hex')}`
+
 async function stripped(file) {
   const source = readFileSync(file, 'utf8')
-  const kept = `${CACHE}${LOCK.copy().update(source).digest('hex')}`
+  return cached(source) ?? strip(source, await import('ts-blank-space'))
+}
+
+function cached(source) {
   try {
-    return readFileSync(kept, 'utf8')
+    return readFileSync(pathOf(source), 'utf8')
   } catch {
-    const { default: blank } = await import('ts-blank-space')
-    const made = blank(source)
-    mkdirSync(CACHE, { recursive: true })
-    // Another worker must never read half of it.
-    writeFileSync(`${kept}.${process.pid}`, made)
-    renameSync(`${kept}.${process.pid}`, kept)
-    return made
+    return undefined
   }
+}
+
+/** The JavaScript of a source, with every token in its place. */
+function strip(source, { default: blank }) {
+  const path = pathOf(source)
+  const made = blank(source)
+  mkdirSync(CACHE, { recursive: true })
+  // Another worker must never read half of it.
+  writeFileSync(`${path}.${process.pid}`, made)
+  renameSync(`${path}.${process.pid}`, path)
+  return made
 }

@@ -1,4 +1,7 @@
 // Lets Node run the repository's TypeScript: `node --import ./scripts/lib/typescript.mjs FILE.ts`.
-import { register } from 'node:module'
+import module from 'node:module'
+import { loadSync } from './strip-types.mjs'
 
-register('./strip-types.mjs', import.meta.url)
+// Node.js 26 deprecates `register`, which also needs a thread.
+if (Number.parseInt(process.versions.node, 10) >= 26) module.registerHooks({ load: loadSync })
+else module.register('./strip-types.mjs', import.meta.url)
