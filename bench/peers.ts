@@ -1,4 +1,4 @@
-// Compares Concordat with Narayana and Atomikos, and with three hand-written baselines. It needs Java 17 and Maven. Each contender has its own
+// Compares Concordat with Narayana and Atomikos, and with three hand-written baselines. It needs Java 25 and Maven. Each contender has its own
 // application in bench/peers, and its own database with 32 connections on each of two servers. All make the same transfer: one UPDATE in the
 // first database, then one in the second, then the commit. The names for --only are:
 //

@@ -36,7 +36,7 @@ func main() {
 	}
 	defer client.Close()
 	value := strings.Repeat("x", *size)
-	for _, text := range strings.Split(*callers, ",") {
+	for text := range strings.SplitSeq(*callers, ",") {
 		count, err := strconv.Atoi(text)
 		if err != nil {
 			fail(err)
@@ -52,9 +52,7 @@ func run(client *clientv3.Client, callers int, value string, length time.Duratio
 	latencies := make([][]float64, callers)
 	started := time.Now()
 	for caller := range latencies {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			for n := 0; time.Since(started) < length; n++ {
 				begun := time.Now()
 				key := fmt.Sprintf("bench/%d/%d", caller, n)
@@ -63,7 +61,7 @@ func run(client *clientv3.Client, callers int, value string, length time.Duratio
 				}
 				latencies[caller] = append(latencies[caller], float64(time.Since(begun).Microseconds())/1000)
 			}
-		}()
+		})
 	}
 	group.Wait()
 	elapsed := time.Since(started).Seconds()

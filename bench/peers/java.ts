@@ -9,7 +9,7 @@ const FOLDER = join(root, 'bench/peers')
 const BUILT = join(FOLDER, 'target')
 /** The sources that were built last. */
 const STAMP = join(BUILT, 'built-from')
-const JAVA_MIN = 17
+const JAVA_MIN = 25
 
 /**
  * Builds the Java applications, unless it was done before.
@@ -29,7 +29,7 @@ export function buildJava(): string {
 }
 
 function checkJava(): void {
-  // For example `openjdk version "17.0.15" 2025-04-15`, on stderr.
+  // For example `openjdk version "25.0.3" 2026-04-21`, on stderr.
   const { stderr } = run('java', ['-version'])
   const version = Number(/version "(\d+)/.exec(stderr ?? '')?.[1] ?? 0)
   if (version >= JAVA_MIN) return

@@ -5,7 +5,7 @@
   <version>1</version>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
 
@@ -74,7 +74,7 @@
   <build>
     <sourceDirectory>.</sourceDirectory>
     <plugins>
-      <!-- Maven's own default is older than Java 17. -->
+      <!-- Pinned, because the default depends on the version of Maven. -->
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>

@@ -1,7 +1,7 @@
 # From the repository's root: docker build -f examples/deployment/Dockerfile -t concordat .
-ARG BUILD_IMAGE=docker.io/library/node:24-trixie-slim
+ARG BUILD_IMAGE=docker.io/library/node:26-trixie-slim
 # Another one must have Node as /nodejs/bin/node.
-ARG RUN_IMAGE=gcr.io/distroless/nodejs24-debian13:nonroot
+ARG RUN_IMAGE=gcr.io/distroless/nodejs26-debian13:nonroot
 
 FROM ${BUILD_IMAGE} AS build
 WORKDIR /source

@@ -130,7 +130,7 @@ export const NEEDS = {
     'Go',
     () => findProgram('go') ?? condaProgram('go', 'go'),
     () => installFromConda('go', 'go-nocgo', 'go', ['version']),
-    'Put Go 1.22 or later on PATH',
+    'Put Go 1.27 or later on PATH',
   ),
   'node-versions': {
     what: `Node.js ${NODE_MAJORS.join(', ')}`,

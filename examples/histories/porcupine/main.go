@@ -9,6 +9,7 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
 	"time"
@@ -67,11 +68,9 @@ func (o *op) UnmarshalJSON(data []byte) error {
 type state map[string]string
 
 // step runs a transaction: ok when it reads what it read. What ended unknown has nothing to compare.
-func step(current, input, output interface{}) (bool, interface{}) {
+func step(current, input, output any) (bool, any) {
 	next := state{}
-	for key, list := range current.(state) {
-		next[key] = list
-	}
+	maps.Copy(next, current.(state))
 	ops, known := output.([]op)
 	if !known {
 		ops = input.([]op)
@@ -93,7 +92,7 @@ func joined(list []string) string {
 	return " " + strings.Join(list, " ")
 }
 
-func equal(a, b interface{}) bool {
+func equal(a, b any) bool {
 	one, other := a.(state), b.(state)
 	if len(one) != len(other) {
 		return false
@@ -220,7 +219,7 @@ func main() {
 	history := events(lines)
 	model := porcupine.Model{
 		PartitionEvent: partition,
-		Init:           func() interface{} { return state{} },
+		Init:           func() any { return state{} },
 		Step:           step,
 		Equal:          equal,
 	}

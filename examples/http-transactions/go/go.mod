@@ -1,5 +1,5 @@
 module concordat/examples/http-transactions/transfer
 
-go 1.22
+go 1.27
 
 require github.com/lib/pq v1.12.3
