@@ -7,16 +7,15 @@ import { root } from './prepare.mjs'
 import { run } from './unstable.mjs'
 
 export const BROKER_CLIENTS = {
-  amqplib: '2.4.4',
-  // The last major version for Node 20.
-  '@platformatic/kafka': '1.35.0',
-  '@nats-io/jetstream': '3.4.0',
-  '@nats-io/transport-node': '3.4.0',
-  bullmq: '6.7.12',
+  amqplib: '2.4.6',
+  '@platformatic/kafka': '2.20.0',
+  '@nats-io/jetstream': '3.5.0',
+  '@nats-io/transport-node': '3.5.0',
+  bullmq: '6.9.14',
   ioredis: '6.2.0',
   kafkajs: '2.2.4',
-  // The last one for Node 20. It has no server of its own.
-  'pg-boss': '10.4.2',
+  // It has no server of its own.
+  'pg-boss': '12.45.0',
 }
 
 const KAFKA = join(CACHE, 'kafka')

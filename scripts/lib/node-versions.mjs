@@ -1,7 +1,7 @@
 // The major versions of Node.js that the tests run on.
 import { condaProgram, installFromConda } from './conda.mjs'
 
-export const NODE_MAJORS = [20, 22, 24]
+export const NODE_MAJORS = [20, 22, 24, 26]
 
 /** The `node` program of a major version: the running one, or one that was fetched before. */
 export function nodeOfMajor(major) {

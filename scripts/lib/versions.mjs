@@ -45,14 +45,13 @@ const CORE_SUITES = [
 ]
 
 const NEWEST_NESTJS = {
-  '@nestjs/common': '12.7.2',
-  '@nestjs/core': '12.7.0',
-  '@nestjs/microservices': '12.6.3',
-  '@nestjs/platform-express': '12.6.3',
-  '@nestjs/testing': '12.6.3',
-  // The installed version, but this copy finds the packages above.
-  '@nestjs-cls/transactional': '3.3.0',
-  'nestjs-cls': '7.0.2',
+  '@nestjs/common': '12.9.0',
+  '@nestjs/core': '12.9.0',
+  '@nestjs/microservices': '12.8.0',
+  '@nestjs/platform-express': '12.9.0',
+  '@nestjs/testing': '12.9.0',
+  '@nestjs-cls/transactional': '4.0.4',
+  'nestjs-cls': '7.1.0',
 }
 
 /** `packages` come from npm and `programs` from conda-forge. Everything else is the same as in the other tests. */
@@ -66,7 +65,6 @@ export const VERSIONS = {
       postgres: '3.4.7',
       mysql2: '3.11.0',
       typeorm: '0.3.31',
-      // The installed version, but this copy finds the TypeORM above.
       'typeorm-transactional': '0.5.0',
       mongodb: '6.0.0',
       // It has its own copy of the driver. Before 8.3, that copy is too old for `strict`.
@@ -75,6 +73,7 @@ export const VERSIONS = {
     programs: { nodejs: '20.19', postgresql: '13', 'mysql-server': '8.0.29', mongodb: '5.0' },
     suites: [
       ...DRIVER_SUITES,
+      ...CORE_SUITES,
       'test/interruptions/',
       'test/integrations/typeorm.test.ts',
       'test/programs/mongoose.test.ts',
@@ -92,10 +91,9 @@ export const VERSIONS = {
       '@mikro-orm/postgresql': '7.2.16',
       ...NEWEST_NESTJS,
     },
-    programs: { nodejs: '24', postgresql: '18' },
+    programs: { nodejs: '26', postgresql: '18' },
     suites: [
       ...DRIVER_SUITES,
-      ...CORE_SUITES,
       'test/integrations/mikro-orm.test.ts',
       'test/integrations/mikro-orm-flush.test.ts',
       'test/nestjs/',
@@ -148,7 +146,7 @@ export function installPrograms(end) {
  */
 export function copyWithPackages(end) {
   const { packages } = VERSIONS[end]
-  // @nestjs-cls/transactional works with nestjs-cls 7, but does not list it as a peer.
+  // Some peers are not among these packages, and come from the repository.
   const env = { ...process.env, npm_config_legacy_peer_deps: 'true' }
   const replacements = installedPackages(`${end}-drivers`, packages, env)
   const copy = join(root, '.tmp', end)
