@@ -80,7 +80,7 @@ async function measureRound(run: Run, round: number, pairs: number): Promise<Rou
   // Each slice with a poll is compared with the slices before and after it.
   const open: number[] = []
   await slice(on)
-  for (let before = await slice(on); open.length < pairs; ) {
+  for (let before = await slice(on); open.length < pairs;) {
     const [polled] = await Promise.all([slice(on), poll()])
     const after = await slice(on)
     const lost = 1 - polled / ((before + after) / 2)

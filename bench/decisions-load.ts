@@ -60,7 +60,7 @@ export async function open({
       const answers: number[] = []
       const begunMs = Date.now()
       const loop = async (): Promise<void> => {
-        for (let askedMs = begunMs; askedMs - begunMs < forMs; ) {
+        for (let askedMs = begunMs; askedMs - begunMs < forMs;) {
           askedMs = Date.now()
           // What the leader took with it into its death is repeated by the client, and answered like everything else.
           await once()

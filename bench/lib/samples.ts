@@ -33,7 +33,7 @@ export async function drive(
   const started = performance.now()
   const end = started + seconds * 1000
   const loop = async (caller: number): Promise<void> => {
-    for (let begun = performance.now(); begun < end && more(); ) {
+    for (let begun = performance.now(); begun < end && more();) {
       await once(caller)
       const now = performance.now()
       latencies.push(now - begun)
@@ -50,7 +50,7 @@ export async function drive(
  * @param run works for the given time, and returns how many calls it made
  */
 export async function warmUp(count: number, run: (seconds: number) => Promise<number>): Promise<void> {
-  for (let made = 0; made < count; ) made += await run(WARM_UP_STEP_SECONDS)
+  for (let made = 0; made < count;) made += await run(WARM_UP_STEP_SECONDS)
 }
 
 export function perSecondOf({ latencies, elapsedMs }: Stretch): number {

@@ -82,7 +82,7 @@ function keepPart(content: SparseBytes, { offset, bytes }: Write, draw: Draw): v
   if (how === 0) return
   if (how === 1) return content.write(bytes, offset)
   if (how === 2) return content.write(bytes.subarray(0, draw(bytes.length + 1)), offset)
-  for (let at = offset; at < offset + bytes.length; ) {
+  for (let at = offset; at < offset + bytes.length;) {
     const next = (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES
     if (draw(2) === 0) content.write(bytes.subarray(at - offset, next - offset), at)
     at = next

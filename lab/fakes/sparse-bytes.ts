@@ -25,7 +25,7 @@ export class SparseBytes {
 
   write(bytes: Uint8Array, offset: number): void {
     this.grow(offset + bytes.length)
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const at = offset + done
       const start = at % PAGE_BYTES
       const count = Math.min(PAGE_BYTES - start, bytes.length - done)
@@ -37,7 +37,7 @@ export class SparseBytes {
   /** Fills `target` from `offset`. Returns the number of bytes read, which is smaller than `target` only at the end. */
   read(target: Uint8Array, offset: number): number {
     const total = Math.max(0, Math.min(target.length, this.#length - offset))
-    for (let done = 0; done < total; ) {
+    for (let done = 0; done < total;) {
       const at = offset + done
       const start = at % PAGE_BYTES
       const count = Math.min(PAGE_BYTES - start, total - done)

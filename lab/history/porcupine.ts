@@ -1,9 +1,7 @@
 import type { ClientEvent, EventType, History, Operation, Scalar } from './events.ts'
 
 type PorcupineOperation =
-  | readonly ['append', Scalar, Scalar]
-  | readonly ['r', Scalar]
-  | readonly ['r', Scalar, readonly Scalar[]]
+  readonly ['append', Scalar, Scalar] | readonly ['r', Scalar] | readonly ['r', Scalar, readonly Scalar[]]
 
 /** One line of the file: an event as Porcupine's `Event` has it, with what a list-append model needs as its value. */
 interface PorcupineLine {

@@ -2,15 +2,7 @@ export type SqlServer = 'postgres' | 'mariadb' | 'mysql'
 export type Server = SqlServer | 'mongodb'
 export type DriverName = 'pg' | 'postgres3' | 'postgres4' | 'mysql2-promise' | 'mysql2-callback' | 'mongodb'
 export type OrmName =
-  | 'no-orm'
-  | 'drizzle'
-  | 'kysely'
-  | 'knex'
-  | 'typeorm'
-  | 'mikro-orm'
-  | 'sequelize'
-  | 'prisma'
-  | 'mongoose'
+  'no-orm' | 'drizzle' | 'kysely' | 'knex' | 'typeorm' | 'mikro-orm' | 'sequelize' | 'prisma' | 'mongoose'
 
 const MODES = ['deciding', 'embedded', 'fleet'] as const
 

@@ -60,7 +60,7 @@ type Thrown = Error & Readonly<Record<string, unknown>>
 /** An error and those that it wraps. */
 export function causesOf(error: unknown): Thrown[] {
   const chain: Thrown[] = []
-  for (let next = error as Thrown; next instanceof Object && !chain.includes(next); ) {
+  for (let next = error as Thrown; next instanceof Object && !chain.includes(next);) {
     chain.push(next)
     next = (next.cause ?? next.original ?? next.driverError) as Thrown
   }

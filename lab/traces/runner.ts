@@ -98,7 +98,7 @@ export class Runner {
   async #settle(replicas: readonly Replica[]): Promise<void> {
     const links = replicas.flatMap(linksOf)
     const trafficNow = (): number => links.reduce((sum, { traffic }) => sum + traffic, 0)
-    for (let quiet = 0; ; ) {
+    for (let quiet = 0; ;) {
       const traffic = trafficNow()
       await sleep(POLL_MS)
       quiet = trafficNow() === traffic ? quiet + 1 : 0

@@ -14,8 +14,7 @@ export type TransactionState =
   | { readonly kind: 'interrupted'; readonly cause: Error }
 
 export type TransactionEvent =
-  | { readonly kind: 'end' | 'decide' }
-  | { readonly kind: 'abort' | 'interrupt'; readonly cause: Error }
+  { readonly kind: 'end' | 'decide' } | { readonly kind: 'abort' | 'interrupt'; readonly cause: Error }
 
 export function nextTransactionState(state: TransactionState, event: TransactionEvent): TransactionState {
   switch (event.kind) {

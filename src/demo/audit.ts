@@ -121,7 +121,7 @@ async function readIn<Row extends Booked>(database: string, sql: string): Promis
 /** The numbers below a prefix of the key-value store, by the rest of their keys. */
 async function amounts({ payments }: Companies, prefix: string): Promise<Map<string, bigint>> {
   const found = new Map<string, bigint>()
-  for (let from: string | undefined; ; ) {
+  for (let from: string | undefined; ;) {
     const page = await payments.scan({ prefix, ...(from !== undefined && { from }) })
     for (const { key, value } of page.entries) found.set(key.slice(prefix.length), BigInt(value as number))
     if (page.next === undefined) return found

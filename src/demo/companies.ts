@@ -53,8 +53,7 @@ export async function chooseEndpoints(given: DatabaseEndpoints): Promise<Endpoin
 
 /** The two kinds of database that can contain `hotels`. */
 export type HotelsPool =
-  | { readonly kind: 'mysql'; readonly pool: MysqlPool }
-  | { readonly kind: 'postgres'; readonly pool: pg.Pool }
+  { readonly kind: 'mysql'; readonly pool: MysqlPool } | { readonly kind: 'postgres'; readonly pool: pg.Pool }
 
 /** The clients of the two companies that are databases. With a deciding database there are no others. */
 export interface Databases {

@@ -207,7 +207,7 @@ async function readFrom(
   offset = 0,
   pieceBytes = PIECE_BYTES,
 ): Promise<number> {
-  for (let at = offset; ; ) {
+  for (let at = offset; ;) {
     const piece = Buffer.allocUnsafeSlow(pieceBytes)
     const count = await file.read(piece, at)
     if (count === 0) return at

@@ -285,7 +285,7 @@ const ZEROS_BEFORE = 3
 
 /** The offset of the first valid mark at or after `from`, or -1. */
 export function findMark(bytes: Buffer, from: number, base: number, salt: number): number {
-  for (let found = bytes.indexOf(MARK_BEGINS, from + ZEROS_BEFORE); found >= 0; ) {
+  for (let found = bytes.indexOf(MARK_BEGINS, from + ZEROS_BEFORE); found >= 0;) {
     const at = found - ZEROS_BEFORE
     if (decodeMark(bytes, at, base + at, salt) !== undefined) return at
     found = bytes.indexOf(MARK_BEGINS, found + 1)

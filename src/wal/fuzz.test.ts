@@ -124,7 +124,7 @@ test('records with valid checksums and senseless content are either refused or r
     const base = (number - 1) * SEGMENT_BYTES
     header(number, base).copy(content)
     const end = DATA_OFFSET + (prng.below(2) === 0 ? 100 : 3800)
-    for (let at = DATA_OFFSET; at < end; ) at += forge(content, at, base, prng)
+    for (let at = DATA_OFFSET; at < end;) at += forge(content, at, base, prng)
     disk.overwrite(pathOf(number), content)
     outcomes[await survive(disk, `round ${round}`)]++
   }

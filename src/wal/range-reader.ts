@@ -64,7 +64,7 @@ export class RangeReader {
   ): Promise<number> {
     const window = new Window(file, segment)
     let left = bytesMax
-    for (let offset = from; offset < segment.dataEnd; ) {
+    for (let offset = from; offset < segment.dataEnd;) {
       const record = await this.#record(window, segment, offset)
       offset += RECORD_HEAD_BYTES + record.payload.length
       if (record.type >= MARK_TYPE) continue

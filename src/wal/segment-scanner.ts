@@ -211,7 +211,7 @@ export class SegmentScanner {
    * damaged.
    */
   #firstBad(segment: Segment, bytes: Buffer, from: number, end: number): number {
-    for (let at = from; at < end; ) {
+    for (let at = from; at < end;) {
       const size = recordSize(bytes, at, end, segment.base + at, this.#store.salt)
       if (size === 0) return at
       at += size
@@ -220,7 +220,7 @@ export class SegmentScanner {
   }
 
   #emitRecords(segment: Segment, bytes: Buffer, from: number, end: number): void {
-    for (let at = from; at < end; ) {
+    for (let at = from; at < end;) {
       const next = at + RECORD_HEAD_BYTES + bytes.readUInt32BE(at)
       const type = bytes[at + 4]!
       if (type === BEGIN_TYPE) this.#takeBegin(segment, at, decodeBegin(bytes, at, next))
@@ -273,7 +273,7 @@ const MARK_LEADING_ZEROS = 3
  */
 function hasLostSector(bytes: Buffer, begin: number, from: number, to: number): boolean {
   const sector = from - (from % SECTOR_BYTES)
-  for (let at = Math.max(begin, sector); at < to; ) {
+  for (let at = Math.max(begin, sector); at < to;) {
     const end = Math.min((Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES, bytes.length)
     if (end - at > MARK_LEADING_ZEROS && isBlank(bytes, at, end)) return true
     at = end

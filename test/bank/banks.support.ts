@@ -99,7 +99,7 @@ async function keyValueBank(ledger: KvProcess): Promise<Bank> {
     total: async () => sumOf((await store.scan({ prefix: 'account/' })).entries),
     async txids() {
       const found = new Set<string>()
-      for (let from: string | undefined = 'booked/'; from !== undefined; ) {
+      for (let from: string | undefined = 'booked/'; from !== undefined;) {
         const page = await store.scan({ prefix: 'booked/', from })
         for (const { key } of page.entries) found.add(key.slice('booked/'.length))
         from = page.next

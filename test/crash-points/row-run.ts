@@ -82,7 +82,7 @@ export class RowRun {
     stage.orders.give(victim, point, way === 'connection' || way === 'server')
     const untilMs = performance.now() + patienceMs
     const lull = async (ms: number): Promise<void> => {
-      for (const endMs = performance.now() + ms; !this.#isReached && performance.now() < endMs; ) await pause(LOOK_MS)
+      for (const endMs = performance.now() + ms; !this.#isReached && performance.now() < endMs;) await pause(LOOK_MS)
     }
     const cueing = (async () => {
       while (cue !== undefined && !this.#isReached && performance.now() < untilMs) {

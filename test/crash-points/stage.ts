@@ -175,7 +175,7 @@ export class CrashPointProcesses {
 
   async #entries(prefix: string): Promise<readonly (readonly [key: string, value: unknown])[]> {
     const found: [string, unknown][] = []
-    for (let from: string | undefined = prefix; from !== undefined; ) {
+    for (let from: string | undefined = prefix; from !== undefined;) {
       const page = await this.ledger.scan({ prefix, from })
       for (const { key, value } of page.entries) found.push([key.slice(prefix.length), value])
       from = page.next

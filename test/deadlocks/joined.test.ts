@@ -17,9 +17,7 @@ type Name = (typeof NAMES)[number]
 
 /** A row to take in a database, or steps for the service beside it. `meet`: until the other transaction is there too. */
 type Step =
-  | { readonly take: Name; readonly row: number }
-  | { readonly call: Name; readonly steps: readonly Step[] }
-  | 'meet'
+  { readonly take: Name; readonly row: number } | { readonly call: Name; readonly steps: readonly Step[] } | 'meet'
 
 const servers = new LocalServers()
 const admins = new Map<Name, pg.Pool>()

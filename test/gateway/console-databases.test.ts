@@ -75,7 +75,7 @@ describeEach(['PostgreSQL', 'MariaDB'], (kind) => needsOf(kind))('on %s', (kind)
     await send(insert, 'x', 'nx1', 'done', JSON.stringify('y'.repeat(200_000)), 9)
     const listAll = async (filter: Record<string, string>): Promise<readonly string[]> => {
       const found: string[] = []
-      for (let after = {}; ; ) {
+      for (let after = {}; ;) {
         const { sagas, next } = await ask(`sagas?${new URLSearchParams({ ...filter, ...after })}`)
         found.push(...sagas.map(({ name, id }: Record<string, string>) => `${name} ${id}`))
         if (next === undefined) return found

@@ -21,9 +21,7 @@ export interface StoreAddress {
 
 /** Later orders: keys that are in use from now on; the end. */
 export type Order =
-  | ApplicationOrders
-  | { readonly kind: 'generation'; readonly generation: number }
-  | { readonly kind: 'stop' }
+  ApplicationOrders | { readonly kind: 'generation'; readonly generation: number } | { readonly kind: 'stop' }
 
 /** What an application reports: first that it waits for its orders, then some times a second what it did. */
 export type ApplicationNews =

@@ -108,7 +108,7 @@ eachOf(['pg', 'postgres.js', 'postgres.js 4'])('%s', (driver) => {
       const [database, id] = [connect(driver, url(), { max: 1 }), ++ids]
       const branch = await branchWith(database, id)
       const terminating = admin.query(`${TERMINATE} AND backend_xid IS NOT NULL`)
-      for (const dueMs = performance.now() + (round % 20) / 10; performance.now() < dueMs; );
+      for (const dueMs = performance.now() + (round % 20) / 10; performance.now() < dueMs;);
       await Promise.allSettled([branch.commitOnePhase(), terminating])
       if (branch.wasTerminated === true) terminated.push(id)
       await database.end()

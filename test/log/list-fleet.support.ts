@@ -15,8 +15,7 @@ export interface Ending {
 }
 
 type Word =
-  | ({ readonly id: number } & Ending)
-  | { readonly id?: undefined; readonly leader?: number; readonly isReady?: true }
+  ({ readonly id: number } & Ending) | { readonly id?: undefined; readonly leader?: number; readonly isReady?: true }
 
 const PORT = 7600
 

@@ -156,7 +156,7 @@ test('P1, P4, P7: participants and leaders are killed at random; no audit ever s
   const done = await Promise.all(
     stores.map(async (store) => {
       const found: string[] = []
-      for (let from: string | undefined = 'done/'; from !== undefined; ) {
+      for (let from: string | undefined = 'done/'; from !== undefined;) {
         const page = await store.scan({ prefix: 'done/', from })
         found.push(...page.entries.map(({ key }) => key.slice('done/'.length)))
         from = page.next

@@ -60,7 +60,7 @@ test('a participant with less memory than data writes, reads old and new, and go
     await write(store, all, (number) => (rewritten.includes(number) ? 'first' : bytesOf(number)))
     await write(store, rewritten, bytesOf)
     let number = 0
-    for (let from: string | undefined = ''; from !== undefined; ) {
+    for (let from: string | undefined = ''; from !== undefined;) {
       const page = await store.scan({ from })
       for (const { key, value } of page.entries) {
         expect(key).toBe(keyOf(number))

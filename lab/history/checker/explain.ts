@@ -38,7 +38,7 @@ function stepsOf(
   assert(start >= 0, 'a cycle goes through a transaction: helpers alone have none')
   const turned = [...cycle.slice(start), ...cycle.slice(0, start)]
   const steps: Step[] = []
-  for (let at = 0; at < turned.length; ) {
+  for (let at = 0; at < turned.length;) {
     const edge = turned[at]!
     let last = edge
     for (at++; at < turned.length && graph.from[turned[at]!]! >= transactions.length; at++) last = turned[at]!

@@ -34,7 +34,7 @@ export class FrameShuffler {
     if (chaos.drop + chaos.duplicate + chaos.delay === 0) return { kept: chunk, late: NOTHING }
     const kept: Buffer[] = []
     const late: { frame: Buffer; delayMs: number }[] = []
-    for (let start = 0; start < chunk.length; ) {
+    for (let start = 0; start < chunk.length;) {
       const end = start + LENGTH_BYTES + chunk.readUInt32BE(start)
       this.#place(chunk.subarray(start, end), chaos, kept, late)
       start = end

@@ -38,8 +38,7 @@ export interface ServiceCall {
 }
 /** `headers` contain the vote, if there is one. */
 export type ServiceReply =
-  | { readonly balance: number; readonly headers: Readonly<Record<string, string>> }
-  | { readonly error: string }
+  { readonly balance: number; readonly headers: Readonly<Record<string, string>> } | { readonly error: string }
 
 /** The fields that matter here in answers to PREPARE and to decisions. */
 interface HttpAnswerBody {

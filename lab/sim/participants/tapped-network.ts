@@ -44,7 +44,7 @@ class TappedStream implements ByteStream {
 
   /** @param buffer whole frames: the transport never writes a part of one */
   write(buffer: Buffer): boolean {
-    for (let start = 0; start < buffer.length; ) {
+    for (let start = 0; start < buffer.length;) {
       const end = start + LENGTH_BYTES + buffer.readUInt32BE(start)
       this.#onSent(decodeFrame(buffer, start, end))
       start = end

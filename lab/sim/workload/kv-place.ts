@@ -40,7 +40,7 @@ export class KvPlace implements Place {
     const { name: database, openingBalance } = this
     const balances: number[] = new Array(this.accounts).fill(openingBalance)
     const effects: FoundState['effects'][number][] = []
-    for (let from: string | undefined = ''; from !== undefined; ) {
+    for (let from: string | undefined = ''; from !== undefined;) {
       const page = await store.scan({ from, limit: PAGE })
       for (const { key, value } of page.entries) {
         const [kind, of = ''] = key.split('/')

@@ -49,7 +49,7 @@ export function randomBytes(size: number, prng: Prng): Buffer {
 /** `bytes` cut at random places, some pieces empty. */
 export function cutAnywhere(bytes: Buffer, prng: Prng, pieceBytesMax = 1 + prng.below(2000)): Buffer[] {
   const pieces: Buffer[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const size = prng.below(pieceBytesMax + 1)
     pieces.push(Buffer.from(bytes.subarray(at, at + size)))
     at += size

@@ -1,7 +1,6 @@
 /** The headers of an HTTP answer, as `fetch`, `node:http`, axios, got and undici return them. */
 export type AnswerHeaders =
-  | { get(name: string): unknown }
-  | Readonly<Record<string, string | readonly string[] | undefined>>
+  { get(name: string): unknown } | Readonly<Record<string, string | readonly string[] | undefined>>
 
 /** The one value of a header; undefined when there is none, or more than one. @param name in lower case */
 export function headerIn(headers: AnswerHeaders, name: string): string | undefined {

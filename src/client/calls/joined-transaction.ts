@@ -55,8 +55,7 @@ export interface JoinedHome {
 
 /** Only `seal` changes it, and only once. A call whose handler has succeeded fails with an `objection`. */
 type JoinedState =
-  | { readonly kind: 'working' | 'joined' }
-  | { readonly kind: 'failed'; readonly objection: Error | undefined }
+  { readonly kind: 'working' | 'joined' } | { readonly kind: 'failed'; readonly objection: Error | undefined }
 
 /** How long, in ms, to keep a decided branch that its database can't end yet. */
 const KEEP_MS = 60_000

@@ -75,7 +75,7 @@ type Span = readonly [after: Txid, last: Txid]
 export async function compareWitnesses(parts: ComparisonParts): Promise<ReadonlyMap<string, Comparison>> {
   const { store, databases, fromMs, beforeMs, isClosed } = parts
   const comparers = databases.map((database) => new Comparer(parts, database))
-  for (let after = firstTxidAt(fromMs - 1); comparers.some(({ isActive }) => isActive); ) {
+  for (let after = firstTxidAt(fromMs - 1); comparers.some(({ isActive }) => isActive);) {
     if (isClosed?.() === true) throw new Error('the client has been closed')
     const rows = await store.transact((tables) => tables.commitRows(after, beforeMs, PAGE_ROWS))
     const span: Span = [after, rows[PAGE_ROWS - 1]?.txid ?? firstTxidAt(beforeMs)]
@@ -184,7 +184,7 @@ class Comparer {
   }
 
   async #readWitnesses([first, last]: Span, visit: (entry: WitnessEntry) => void): Promise<void> {
-    for (let after: Txid | undefined = first; after !== undefined; ) {
+    for (let after: Txid | undefined = first; after !== undefined;) {
       const page = await this.#database.inDoubt.witnesses!.page({
         cluster: this.#parts.cluster,
         after,
@@ -202,7 +202,7 @@ class Comparer {
 async function readAgain(tables: DecisionTables, txids: readonly Txid[]) {
   const committed = new Set<Txid>()
   const beforeMs = txidTimeMs(txids.at(-1)!) + 1
-  for (let after: Txid | undefined = firstTxidAt(txidTimeMs(txids[0]!) - 1); after !== undefined; ) {
+  for (let after: Txid | undefined = firstTxidAt(txidTimeMs(txids[0]!) - 1); after !== undefined;) {
     const rows = await tables.commitRows(after, beforeMs, PAGE_ROWS)
     for (const { txid } of rows) committed.add(txid)
     after = rows[PAGE_ROWS - 1]?.txid

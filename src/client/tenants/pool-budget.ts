@@ -29,8 +29,7 @@ export interface PoolRequest<Pool> {
 }
 
 export type BudgetStep<Pool, Request> =
-  | { readonly kind: 'grant' | 'refuse'; readonly request: Request }
-  | { readonly kind: 'close'; readonly pool: Pool }
+  { readonly kind: 'grant' | 'refuse'; readonly request: Request } | { readonly kind: 'close'; readonly pool: Pool }
 
 /** @param requests oldest first. None is for a closing pool */
 export function nextStep<Pool extends BudgetedPool, Request extends PoolRequest<Pool>>(

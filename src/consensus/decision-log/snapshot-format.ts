@@ -81,8 +81,7 @@ export function encodeHeader(header: SnapshotHeader): Buffer {
 
 /** The decoded first HEADER_HEAD_BYTES of a file. */
 export type HeaderHead =
-  | { readonly kind: 'head'; readonly bodyBytes: number }
-  | { readonly kind: 'otherVersion'; readonly version: string }
+  { readonly kind: 'head'; readonly bodyBytes: number } | { readonly kind: 'otherVersion'; readonly version: string }
 
 /**
  * Magic, versions and length have the same offsets in every version, so that a newer file can be distinguished from a

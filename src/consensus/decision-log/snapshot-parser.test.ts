@@ -47,7 +47,7 @@ const FILE = fileOf(...CONTENTS)
 function parse(bytes: Buffer, cut = (left: number) => left): { parser: SnapshotParser; content: Buffer } {
   const pieces: Buffer[] = []
   const parser = new SnapshotParser((content) => pieces.push(Buffer.from(content)))
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const size = Math.max(1, cut(bytes.length - at))
     parser.push(Buffer.from(bytes.subarray(at, at + size)))
     at += size
@@ -134,7 +134,7 @@ test('after a rewind, the incomplete part is parsed again', () => {
   for (let round = 0; round < 200; round++) {
     const pieces: Buffer[] = []
     const parser = new SnapshotParser((content) => pieces.push(Buffer.from(content)))
-    for (let at = 0; at < FILE.length; ) {
+    for (let at = 0; at < FILE.length;) {
       const size = prng.between(1, 150)
       const piece = Buffer.from(FILE.subarray(at, at + size))
       const harm = prng.chance(0.1)

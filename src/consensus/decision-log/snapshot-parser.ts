@@ -82,7 +82,7 @@ export class SnapshotParser {
 
   /** Parses the next bytes. Errors thrown by `onContent` pass through. */
   push(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length && this.#fault === undefined; ) {
+    for (let at = 0; at < bytes.length && this.#fault === undefined;) {
       if (this.#part === 'end') return this.#fail('bytes follow its footer')
       const end = Math.min(bytes.length, at + this.#wanted - this.#pendingBytes)
       this.#pending.push(bytes.subarray(at, end))

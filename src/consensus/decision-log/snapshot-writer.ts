@@ -45,7 +45,7 @@ async function* chunksOf(state: PieceSource, slices: TimeSlicer): AsyncGenerator
   let chunk = Buffer.allocUnsafeSlow(CHUNK_HEAD_BYTES + CHUNK_BYTES_MAX)
   let end = CHUNK_HEAD_BYTES
   for (let piece = await state.next(); piece !== undefined; piece = await state.next()) {
-    for (let at = 0; at < piece.length; ) {
+    for (let at = 0; at < piece.length;) {
       const part = piece.subarray(at, at + chunk.length - end)
       chunk.set(part, end)
       at += part.length

@@ -54,7 +54,7 @@ test('an append whose answer was lost takes effect once, and every coordinator s
     await log.start(recorder)
     logs.push({ log, recorder })
   }
-  for (let next = 0; next < ENTRIES; ) {
+  for (let next = 0; next < ENTRIES;) {
     const leader = await eventually('one of them leads', () => logs.find(({ recorder }) => recorder.leads))
     for (let i = 0; i < 5; i++) if (leader.log.propose(Buffer.from(`entry ${next}`)).kind === 'accepted') next++
     await new Promise((resolve) => setImmediate(resolve))

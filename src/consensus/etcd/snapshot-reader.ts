@@ -24,7 +24,7 @@ export async function readSnapshot(
 ): Promise<void> {
   const parser = new SnapshotParser(add)
   const { end } = keys.pieces(name)
-  for (let number = 0; number < pieces; ) {
+  for (let number = 0; number < pieces;) {
     const key = keys.piece(name, number)
     const found = await readPage(key, end, PAGE_KEYS)
     if (found.length === 0) break

@@ -31,7 +31,7 @@ test('a follower with a slow state machine uses limited memory and does not dela
   const payload = Buffer.alloc(ENTRY_BYTES, 'x')
   const count = (48 * MIB) / ENTRY_BYTES
   let most = 0
-  for (let proposed = 0; proposed < count; ) {
+  for (let proposed = 0; proposed < count;) {
     while (proposed < count && leader.replica.propose(payload).kind === 'accepted') proposed++
     await new Promise((resolve) => setImmediate(resolve))
     most = Math.max(most, slow.replica.status().raft.lastIndex - slow.recorder.applied.length)

@@ -56,7 +56,7 @@ test('a leader refuses proposals while many committed entries wait for its state
   const recorder = new Recorder()
   // Each apply takes longer than a slice, so that others get their turn in between.
   recorder.onApply = () => {
-    for (const end = performance.now() + 8; performance.now() < end; );
+    for (const end = performance.now() + 8; performance.now() < end;);
   }
   const tuning = { segmentBytesMax: 16 * 1024 * 1024 }
   const replica = await Replica.open(

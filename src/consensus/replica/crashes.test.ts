@@ -71,7 +71,7 @@ test.each([
  * proposal is then lost. So each new leader proposes its own.
  */
 async function applyEnd(fleet: ReplicaGroup): Promise<void> {
-  for (let isApplied = false; !isApplied; ) {
+  for (let isApplied = false; !isApplied;) {
     const leader = await fleet.leader()
     const term = leader.recorder.terms.at(-1)
     const end = `the end of term ${term}`

@@ -46,7 +46,7 @@ function makeRoom(node: TestNode): void {
 
 /** Proposes at the leader, until so many entries are applied there. */
 async function propose(count: number): Promise<TestNode> {
-  for (let proposed = 0; proposed < count; ) {
+  for (let proposed = 0; proposed < count;) {
     const leader = await fleet.leader()
     const payload = Buffer.alloc(1_000, `${proposed} `)
     if (leader.replica.propose(payload, { reserve: true }).kind === 'accepted') proposed++

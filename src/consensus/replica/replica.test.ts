@@ -162,7 +162,7 @@ test('a long replay lets the event loop run in between', async () => {
   const recorder = new Recorder()
   // Each entry costs some microseconds, so that the whole takes many slices.
   recorder.onApply = () => {
-    for (const until = performance.now() + 0.005; performance.now() < until; );
+    for (const until = performance.now() + 0.005; performance.now() < until;);
   }
   await lead(disk, { segmentBytesMax: 1024 * 1024 }, recorder)
   clearInterval(ticking)

@@ -32,7 +32,7 @@ let proposed = 0
 
 /** Proposes `count` and waits until the leader has applied them. */
 async function load(leader: TestNode, count: number, size = 100): Promise<void> {
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const batch = Math.min(left, 50)
     const before = leader.recorder.applied.length
     for (let i = 0; i < batch; i++) leader.propose(`p${proposed++}`.padEnd(size, '.'))

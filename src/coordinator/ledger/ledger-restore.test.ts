@@ -226,7 +226,7 @@ interface Block {
 
 function blocks(bytes: Buffer): Block[] {
   const list: Block[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + BLOCK_HEAD_BYTES + bytes.readUInt32BE(at + 1)
     list.push({ type: bytes[at]!, payload: bytes.subarray(at + BLOCK_HEAD_BYTES, end) })
     at = end

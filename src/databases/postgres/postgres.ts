@@ -110,8 +110,7 @@ type AnyCallback = any
 
 /** A `pg` Pool, or the `sql` function of the `postgres` package. */
 export type PostgresPool =
-  | { connect(): Promise<unknown>; end(): Promise<unknown> }
-  | { reserve(): Promise<unknown>; end(): Promise<unknown> }
+  { connect(): Promise<unknown>; end(): Promise<unknown> } | { reserve(): Promise<unknown>; end(): Promise<unknown> }
 
 /** The client that `Pool` hands out: pg's PoolClient, or postgres.js's ReservedSql. */
 export type PostgresSession<Pool> = Pool extends { reserve(): Promise<infer Session> }

@@ -38,9 +38,7 @@ export class JoinRefusedError extends ConcordatError {
 
 /** Whether a call is admitted. `plain`: it is not part of a transaction. */
 export type Admitted =
-  | { readonly kind: 'plain' }
-  | { readonly kind: 'joined'; readonly joined: JoinedTransaction }
-  | RefusedCall
+  { readonly kind: 'plain' } | { readonly kind: 'joined'; readonly joined: JoinedTransaction } | RefusedCall
 
 export interface CallAdmissionParts {
   readonly clusterId: ClusterId

@@ -272,8 +272,7 @@ export const UNCONFIGURED_MAX = 100
 
 /** Heartbeats. Node.js reports no error for a stopped or half-open peer, so silence must close the connection. */
 export type HeartbeatMessage =
-  | { readonly kind: 'ping'; readonly nonce: number }
-  | { readonly kind: 'pong'; readonly nonce: number }
+  { readonly kind: 'ping'; readonly nonce: number } | { readonly kind: 'pong'; readonly nonce: number }
 
 export type HandshakeMessage = Hello | Welcome | Rejected
 

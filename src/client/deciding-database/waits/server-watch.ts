@@ -98,7 +98,7 @@ export class ServerWatch {
 
   async #run(): Promise<void> {
     try {
-      for (let pauseMs = 0; this.#interest !== undefined; ) pauseMs = await this.#round(pauseMs)
+      for (let pauseMs = 0; this.#interest !== undefined;) pauseMs = await this.#round(pauseMs)
     } catch (thrown) {
       this.#failed(toError(thrown))
     }

@@ -67,7 +67,7 @@ function starvedAmong(edges: readonly WaitEdge[], holders: ReadonlyMap<Txid, rea
     if (holding !== undefined) return holding.every(isStuck) ? holding : []
     return edges.filter(({ waiter, blocker }) => waiter === txid && isStuck(blocker)).map(({ blocker }) => blocker)
   }
-  for (let before = -1; before !== stuck.size; ) {
+  for (let before = -1; before !== stuck.size;) {
     before = stuck.size
     for (const txid of stuck) if (causesOf(txid).length === 0) stuck.delete(txid)
   }

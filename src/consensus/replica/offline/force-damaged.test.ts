@@ -128,7 +128,7 @@ async function contents(disk: MemoryDisk): Promise<string[]> {
   const { baseIndex, lastIndex, doubtful } = storage.recovered
   expect(doubtful).toBe(false)
   const read: string[] = []
-  for (let next = baseIndex + 1; next <= lastIndex; ) {
+  for (let next = baseIndex + 1; next <= lastIndex;) {
     const entries = await storage.load(next as LogIndex, lastIndex, 1e6)
     for (const { kind, data } of entries) {
       if (kind === EntryKind.command) read.push(Buffer.from(data).toString().replace(/\.+$/, ''))

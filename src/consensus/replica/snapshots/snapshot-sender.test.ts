@@ -95,7 +95,7 @@ test('a follower gets the newest snapshot in chunks until it answers that it is 
   leader.sender.begin(TWO, TERM)
   await settle()
   const received: Buffer[] = []
-  for (let at = 0; at < fileBytes; ) {
+  for (let at = 0; at < fileBytes;) {
     leader.answer(2, { receivedBytes: at })
     await settle()
     const chunk = leader.sent.findLast((message) => message.offset === at && message.data.length > 0)!

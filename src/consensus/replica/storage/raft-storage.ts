@@ -261,7 +261,7 @@ export class RaftStorage {
     this.#terms.truncateFrom(first.index)
     for (const { index, term } of entries) this.#terms.append(index, term)
     this.#lastIndex = entries.at(-1)!.index
-    for (let start = 0; start < entries.length; ) {
+    for (let start = 0; start < entries.length;) {
       const end = recordEnd(entries, start, this.#recordBytesMax)
       const payload = encodeEntries(entries, start, end)
       batch.push({ type: RaftRecordType.entries, payload, firstIndex: entries[start]!.index })

@@ -52,7 +52,7 @@ async function* fetched(record: RecordedQuery, route: Route, count: number): Asy
     return result
   }
   try {
-    for (let isFull = true; isFull; ) {
+    for (let isFull = true; isFull;) {
       const rows = (await record.send(route, ({ sql }) => sql.unsafe(fetch))) as unknown[]
       isFull = rows.length === count
       if (rows.length > 0) yield rows

@@ -84,7 +84,7 @@ function endOf(token: string, text: string, from: number, { kind, hasBackslashEs
 
 function commentEnd(text: string, from: number, delimiter: RegExp): number | undefined {
   let at = from
-  for (let depth = 1; depth > 0; ) {
+  for (let depth = 1; depth > 0;) {
     const found = find(delimiter, text, at)
     if (found === null) return undefined
     depth += found[0] === '/*' ? 1 : -1
@@ -94,7 +94,7 @@ function commentEnd(text: string, from: number, delimiter: RegExp): number | und
 }
 
 function quoteEnd(text: string, from: number, quote: string, hasEscapes: boolean): number | undefined {
-  for (let found = find(QUOTE_OR_BACKSLASH, text, from); found !== null; ) {
+  for (let found = find(QUOTE_OR_BACKSLASH, text, from); found !== null;) {
     const { 0: character, index } = found
     const escapesNext = character === quote ? text[index + 1] === quote : hasEscapes && character === '\\'
     if (character === quote && !escapesNext) return index + 1

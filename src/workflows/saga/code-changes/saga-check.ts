@@ -48,7 +48,7 @@ export async function checkSagas({ journal, clock, codeOf }: CheckParts): Promis
     if (problem !== undefined) stopping.push({ name, id, problem })
   }
   await journal.assertVisible(journal.plainly)
-  for (let last = { name: '', id: '' }; ; ) {
+  for (let last = { name: '', id: '' }; ;) {
     const rows = await unlessMissing(journal.operations.unfinished(journal.plainly, last))
     if (rows.length === 0) return { checked, stopping, unknown: [...unknown] }
     await Promise.all(rows.map(check))

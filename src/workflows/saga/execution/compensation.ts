@@ -98,7 +98,7 @@ export class Compensator {
     const { noun, end } = kindOf(row)
     const started = saga.noteOf(row.step).followUps ?? 0
     if (started >= FAILURES_MAX) return 'its process stopped during the last attempt'
-    for (let followUps = started + 1; ; ) {
+    for (let followUps = started + 1; ;) {
       try {
         await saga.pacer.attempt(async () => {
           // The first attempt of the first run is not counted, which saves a write in the common case.

@@ -175,7 +175,7 @@ export class StepRunner {
       attempts.refuse(toReason(truncated(message)), { refusal: storeRefusal(message, thrown) }, isCertain)
     if (attempts.started >= limit)
       return refuse(`${step} failed ${attempts.started} times: its process stopped during the last attempt`, false)
-    for (let attempt = attempts.started + 1; ; ) {
+    for (let attempt = attempts.started + 1; ;) {
       try {
         return await saga.pacer.attempt(async () => {
           // The saga may have begun to compensate during the pause, or the wait for a slot.

@@ -48,7 +48,7 @@ export class CleanUp {
   }
 
   async *#inBatches(select: string): AsyncGenerator<readonly Key[]> {
-    for (let found = FOUND_MAX; found === FOUND_MAX; ) {
+    for (let found = FOUND_MAX; found === FOUND_MAX;) {
       const keys = await this.#find(`${select} LIMIT ${FOUND_MAX}`)
       found = keys.length
       for (let from = 0; from < found; from += BATCH) yield keys.slice(from, from + BATCH)
