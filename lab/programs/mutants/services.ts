@@ -129,7 +129,7 @@ const MUTANTS: readonly ServiceMutant[] = [
     ],
   },
   {
-    name: 'a write in a callback of pipeline() after the response that commits by itself',
+    name: 'a write in a listener of close after the response that commits by itself',
     cell: NODE,
     hazard: 'late-listener',
     shape: throws,

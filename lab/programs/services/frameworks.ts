@@ -1,6 +1,6 @@
 // How a handler is written for each framework. See `VARIANTS`.
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { pipeline, Readable, Writable } from 'node:stream'
+import { Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import type { Joining } from '../../../src/exports/joining.ts'
 import type { Framework } from '../matrix.ts'
@@ -103,8 +103,7 @@ export const LISTENERS: Readonly<Record<Framework, (joins: Joining, at: HandlerA
 
 function runFor(handler: Handler, request: IncomingMessage): Promise<Answer> {
   const run = (): Promise<Answer> => handler.run(request.headers[TICKET])
-  if (handler.variant === 'late-listener')
-    pipeline(request, new Writable({ write: (_chunk, _encoding, done) => done() }), handler.write)
+  if (handler.variant === 'late-listener') request.once('close', handler.write).resume()
   if (handler.variant !== 'listener') return run()
   handler.finishUpload()
   return new Promise((resolve) => request.on('end', () => resolve(run())).resume())

@@ -1,4 +1,5 @@
 // The reader or the writer of a stream awaits a statement, which waits for the end of that stream.
+import { getDefaultHighWaterMark, setDefaultHighWaterMark } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { countWarnings, expectWarning } from '../../process-warnings.ts'
@@ -9,6 +10,9 @@ import { COPY_TO, lineOf, load, openCopy, openCursor, openQueryStream, SERIES } 
 
 /** Long enough for the server to fill the socket's buffer. */
 const BUSY_MS = 100
+const BUFFER_BYTES = getDefaultHighWaterMark(false)
+/** The default of Node.js 20. One packet cannot fill the larger buffer of later versions. */
+const SMALL_BUFFER_BYTES = 16 * 1024
 
 const stalling = (work: InBranch): Perform => failing('a stalled stream', work)
 
@@ -63,10 +67,14 @@ export const POSTGRES4_STALLS = {
   /** The process is busy when the COPY begins, so its first packet fills the stream's buffer. */
   'full-buffer': stalling(async ({ client, write }) => {
     const busy = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BUSY_MS), 0)
+    setDefaultHighWaterMark(false, SMALL_BUFFER_BYTES)
     await client
       .unsafe(COPY_TO)
       .readable()
-      .finally(() => clearInterval(busy))
+      .finally(() => {
+        clearInterval(busy)
+        setDefaultHighWaterMark(false, BUFFER_BYTES)
+      })
     await write()
   }),
 }
