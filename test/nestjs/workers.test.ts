@@ -19,7 +19,6 @@ test('sagas and the outbox use providers, start with the application, and stop b
   const [publishing, stopping] = [deferred<void>(), deferred<void>()]
   class Broker {
     onModuleInit = () => events.push('connected')
-    onModuleDestroy = () => stopping.resolve()
     onApplicationShutdown = () => events.push('disconnected')
     async publish([message]: readonly WaitingMessage[]): Promise<void> {
       publishing.resolve()
@@ -50,7 +49,9 @@ test('sagas and the outbox use providers, start with the application, and stop b
     return sagas.define('book', (saga, topic: string) => saga.step('send', () => outbox.send({ topic, value: 1 })))
   }
   const trips = { provide: 'trips', inject: [SAGAS, OUTBOX, 'concordat participant flights'], useFactory: define }
-  const application = await startApplication({ imports: [module], providers: [trips] })
+  // The root module is destroyed first. Whether the broker's module precedes Concordat's depends on the version of NestJS.
+  const shutdown = { provide: 'shutdown', useValue: { onModuleDestroy: () => stopping.resolve() } }
+  const application = await startApplication({ imports: [module], providers: [trips, shutdown] })
 
   await application.get<SagaDefinition<string, string>>('trips').run('trip-1', 'booked')
   await publishing.promise
