@@ -1,6 +1,7 @@
 import { PrismaMariaDb } from '@prisma/adapter-mariadb'
+import { createConnection } from 'mariadb'
 import mysql2 from 'mysql2/promise'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { prismaClass } from '../../lab/support/prisma-client.ts'
 import { Prng } from '../../src/base/prng.ts'
@@ -132,6 +133,23 @@ const outcomeOf = (call: Promise<unknown>): Promise<{ value?: unknown; code?: un
     },
   )
 
+/**
+ * The adapter recognizes MariaDB's JSON columns by a property that version 3.5 of its driver has dropped, so its raw queries return them
+ * unparsed. `mariadbPool()` supplies the property, and this does the same for the plain adapter.
+ */
+async function restoreJsonColumns(address: object): Promise<void> {
+  const connection = await createConnection(address)
+  const { meta } = await connection.query('select 1').finally(() => connection.end())
+  const column = Object.getPrototypeOf(meta[0])
+  Object.defineProperty(column, 'dataTypeFormat', {
+    configurable: true,
+    get() {
+      return this.isDataTypeFormatJson() ? 'json' : undefined
+    },
+  })
+  onTestFinished(() => void Reflect.deleteProperty(column, 'dataTypeFormat'))
+}
+
 describe.each(['mariadb', 'mysql'] as const)('Prisma on %s', (kind) => {
   describe('through mariadbPool()', { tags: ['slow', kind] }, () => {
     const servers = new LocalServers()
@@ -160,6 +178,7 @@ describe.each(['mariadb', 'mysql'] as const)('Prisma on %s', (kind) => {
     ])('returns the values and errors of the plain adapter, with %s options of the pool', async (label, options) => {
       const [own, wrapped] = [`own_${label}`, `wrapped_${label}`]
       for (const name of [own, wrapped]) await admin.query(`create database ${name}; use ${name}; ${TABLE}`)
+      await restoreJsonColumns(address)
       const pool = mysql2.createPool({ ...address, ...options, database: wrapped })
       const hotels = mysql(pool, { name: 'hotels' })
       const concordat = new Concordat({ decideIn: hotels, resources: [hotels], create: true, strict: true })

@@ -1,4 +1,4 @@
-// Every private member of Mongoose that Concordat uses. Tested with 8.3 and 9.13.
+// Every private member of Mongoose that Concordat uses. Tested with 8.3 and 9.15.
 import { Module } from 'node:module'
 import {
   ambientTransaction,

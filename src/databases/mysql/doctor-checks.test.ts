@@ -74,7 +74,7 @@ eachProduct(
 
     async function examine(server: LocalServer, user = 'root', witness = true): Promise<readonly Observation[]> {
       const url = new URL(server.url())
-      if (user !== 'root') Object.assign(url, { username: user, password: 'x' })
+      if (user !== 'root') Object.assign(url, { username: user, password: 'x', search: 'allowPublicKeyRetrieval=true' })
       const resource = await mysqlFromUrl(url.href, { name: 'hotels', witness })
       try {
         return await resource.inspection!.examine()

@@ -28,8 +28,8 @@ export const DEMO_PARTS: readonly DemoPart[] = [
     what: 'a PostgreSQL server',
     megabytes: 60,
   },
-  { name: 'lmdb', version: '3.5.6', what: 'the storage of the key-value store', megabytes: 21 },
-  { name: 'mysql2', version: '3.24.5', what: 'the driver for MariaDB and MySQL', megabytes: 3 },
+  { name: 'lmdb', version: '3.5.12', what: 'the storage of the key-value store', megabytes: 21 },
+  { name: 'mysql2', version: '3.27.0', what: 'the driver for MariaDB and MySQL', megabytes: 3 },
   { name: 'pg', version: '8.23.1', what: 'the driver for PostgreSQL', megabytes: 1 },
 ]
 
