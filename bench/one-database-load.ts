@@ -75,7 +75,9 @@ async function withConcordat({ url, callers }: Options): Promise<Workloads> {
 }
 
 async function withoutConcordat({ url, callers, packages }: Options): Promise<Workloads> {
-  const PgBoss = createRequire(join(packages, 'package.json'))('pg-boss') as new (options: object) => Boss
+  const { PgBoss } = createRequire(join(packages, 'package.json'))('pg-boss') as {
+    PgBoss: new (options: object) => Boss
+  }
   const boss = new PgBoss({ connectionString: url, supervise: false, schedule: false })
   await boss.start()
   await boss.createQueue(TOPIC)

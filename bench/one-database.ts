@@ -23,8 +23,8 @@ import { type Median, median, medianRatio } from './lib/statistics.ts'
 import type * as oneDatabaseLoad from './one-database-load.ts'
 import type { Side, Workload } from './one-database-load.ts'
 
-/** Not in package.json: only this benchmark needs it. Later major versions don't run on Node.js 20. */
-const RIVALS = { 'pg-boss': '10.4.2' }
+/** Not in package.json: only this benchmark needs it. It needs Node.js 22.12. */
+const RIVALS = { 'pg-boss': '12.45.0' }
 
 const CALLERS = [32, 8, 1]
 const CALLERS_MAX = Math.max(...CALLERS)
