@@ -101,15 +101,6 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     ],
   },
   {
-    id: 'strings',
-    title: 'Sending control statements as strings',
-    scenario: MARIADB,
-    edits: [
-      edit('src/databases/mysql/driver.ts', 'WITHOUT_ROWS.test(sql)', 'false'),
-      edit('src/databases/postgres/pg/driver.ts', 'WITHOUT_ROWS.test(sql)', 'false'),
-    ],
-  },
-  {
     id: 'deferred-row',
     title: 'Deferring the commit row',
     scenario: DECIDING,

@@ -69,9 +69,6 @@ export interface MysqlDriver<Client> {
   acquire(): Promise<MysqlPooledSession<Client>>
 }
 
-/** These need no options, so they are sent as strings. For each copy that mysql2 makes of options, V8 creates new hidden classes. */
-const WITHOUT_ROWS = /^(?:XA (?!RECOVER)|INSERT |BEGIN NOT ATOMIC )(?!.*\bSELECT\b)/s
-
 const ROLLBACK = /^(?:XA )?ROLLBACK\b/
 
 /** How many sessions one request may close. A listener of the pool could make every new one unusable. */
@@ -324,7 +321,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   #send(sql: string): Promise<unknown> {
-    const query = WITHOUT_ROWS.test(sql) ? sql : ownQuery(sql)
+    const query = ownQuery(sql)
     return new Promise((resolve, reject) => {
       const answer = (error: unknown, result: unknown): void => {
         if (this.#unanswered === sql) this.#unanswered = undefined

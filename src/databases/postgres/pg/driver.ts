@@ -32,9 +32,6 @@ import { canCancel, cancelTarget, destroySocket, mayBeBusy } from './internals.t
 import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
 
-/** These need no parsers, so they are sent as strings: `pg` copies a configuration property by property, which is slow. */
-const WITHOUT_ROWS = /^(?:BEGIN|COMMIT|ROLLBACK)\b/
-
 /** Ends the search for a session if a listener of the pool begins a transaction in each. */
 const REPLACED_MAX = 100
 
@@ -186,7 +183,7 @@ class PgSession<Client> implements DriverSession<Client> {
       if (mayLackSync.delete(this.#client) && this.#pipeline()?.isIdle !== true)
         this.#lost ??= new Error('the session is not ready after a failed query')
       if (this.#lost !== undefined) return reject(this.#lost)
-      const query = WITHOUT_ROWS.test(sql) ? sql : { text: sql, types: OWN_TYPES }
+      const query = { text: sql, types: OWN_TYPES }
       this.#unanswered = sql
       passQuery(this.#client, 'concordat', query, (error: Error | null, result: PgResultShape | PgResultShape[]) => {
         if (error) return this.#failed(error, reject)
