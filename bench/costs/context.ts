@@ -1,13 +1,11 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type * as base from '../../src/base/index.ts'
-import type * as sqlModule from '../../src/databases/sql/index.ts'
 import type { Transfer } from '../lib/accounts.ts'
 import { built } from '../lib/built.ts'
 import { type AdapterTransfer, inOneDatabase, overAdapter } from './adapter.ts'
 import type { Shared, Transfers } from './rows.ts'
 
 const { systemClock } = await built<typeof base>('base')
-const { Cancellation, LazyBeginOptions } = await built<typeof sqlModule>('databases/sql')
 
 const TIMEOUT_MS = 30_000
 
@@ -30,9 +28,9 @@ function withContext(transfer: AdapterTransfer): Transfer {
 
 function withDeadline(transfer: AdapterTransfer): Transfer {
   return (account) => {
-    const cancellation = new Cancellation()
-    const timer = systemClock.after(TIMEOUT_MS, () => cancellation.abort(new Error('the deadline has passed')))
-    const options = new LazyBeginOptions(cancellation, undefined)
+    const controller = new AbortController()
+    const timer = systemClock.after(TIMEOUT_MS, () => controller.abort(new Error('the deadline has passed')))
+    const options = { signal: controller.signal, mayDeferBegin: true }
     return storage.run({}, transfer, account, options).then(() => systemClock.cancel(timer))
   }
 }

@@ -62,20 +62,11 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     ],
   },
   {
-    id: 'on-demand',
-    title: 'A lazy `AbortSignal` and enlisted client',
-    scenario: SINGLE,
+    id: 'lazy-client',
+    title: 'A lazy enlisted client',
+    // With `pg` it gains nothing.
+    scenario: MARIADB,
     edits: [
-      edit(
-        'src/databases/sql/cancellation.ts',
-        "Object.defineProperty(this, 'signal', LazyBeginOptions.#SIGNAL)",
-        'this.signal = cancellation.signal',
-      ),
-      edit(
-        'src/databases/sql/cancellation.ts',
-        '#cancellation in options ? options.#cancellation : options.signal',
-        'options.signal',
-      ),
       edit(
         'src/databases/sql/branch-lifecycle.ts',
         "Object.defineProperty(this, 'session', BranchLifecycle.#SESSION)",

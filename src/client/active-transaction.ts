@@ -7,7 +7,6 @@ import {
   GLOBALLY_SERIALIZABLE,
   type Hook,
   type IsolationLevel,
-  LazyBeginOptions,
   type OrmHooks,
   type RawUse,
   type Savepoint,
@@ -203,10 +202,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     const identity = { cluster: await this.cluster(), txid: this.txid, branch }
     // With a session of this pool the transaction may use the reserved one anyway.
     const mayUseReserved = !this.branches.some((each) => isBranchOf(each, resource))
-    const options = Object.assign(new LazyBeginOptions(this.cancellation, undefined, true), {
-      mayUseReserved,
-      mayDeferBegin: false,
-    })
+    const options = { signal: this.signal, mayStayUnprepared: true, mayUseReserved }
     if (this.abortCause !== undefined) throw this.abortCause
     const opened = new DatabaseBranch(
       branch,

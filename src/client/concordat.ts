@@ -177,8 +177,7 @@ export class Concordat {
       statementRuns: deciding?.needsClaims ? (name, ms) => deciding.recovery.statementRuns(name, ms) : undefined,
       waits: deciding && new WaitMonitor({ settings: deciding.settings, deadlockDetection, clock, random, logger }),
       tracing,
-      clusterId: (waitMs, cancellation) =>
-        this.#clusterId ?? detached(() => this.#askClusterId(waitMs, cancellation.signal)),
+      clusterId: (waitMs, signal) => this.#clusterId ?? detached(() => this.#askClusterId(waitMs, signal)),
     })
     this.#keyHomes = new KeyHomes({
       options: settings.keys,

@@ -1,5 +1,6 @@
+import { setMaxListeners } from 'node:events'
 import { assert, type BranchId, type Clock, type ClusterId, type Timer, type Txid } from '../base/index.ts'
-import { type AnyResource, Cancellation } from '../databases/sql/index.ts'
+import type { AnyResource } from '../databases/sql/index.ts'
 import { lostClaimAbort, refusedAbort } from './commit/abort-errors.ts'
 import type { Decider } from './deciding-database/decider.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
@@ -25,7 +26,7 @@ export interface TransactionParts {
   readonly isStrict?: boolean | undefined
   readonly clock: Clock
   /** Returns the cluster's id, or asks the coordinators for it. */
-  readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
+  readonly clusterId: (timeoutMs: number, signal: AbortSignal) => ClusterId | Promise<ClusterId>
   /** Undefined if coordinators decide. */
   readonly deciders?: Deciders | undefined
   /** The branch numbers that this process may use. Default: all. */
@@ -41,7 +42,7 @@ export interface TransactionParts {
 export abstract class TransactionLifecycle {
   readonly txid: Txid
   readonly dueMs: number
-  readonly cancellation = new Cancellation()
+  readonly #controller = new AbortController()
   readonly #parts: TransactionParts
   #state: TransactionState = { kind: 'running' }
   #deadline: Timer
@@ -52,6 +53,8 @@ export abstract class TransactionLifecycle {
   #stopWaiting: ((error: unknown) => void) | undefined
 
   constructor(parts: TransactionParts) {
+    // Each running call listens to it. Their number is bounded, so Node's leak warning would be wrong.
+    setMaxListeners(0, this.signal)
     this.#parts = parts
     this.txid = parts.txid
     this.#decider = parts.deciders?.only
@@ -73,7 +76,7 @@ export abstract class TransactionLifecycle {
   }
 
   get signal(): AbortSignal {
-    return this.cancellation.signal
+    return this.#controller.signal
   }
 
   /** Whether the transaction takes new branches. */
@@ -109,7 +112,7 @@ export abstract class TransactionLifecycle {
   cluster(): ClusterId | Promise<ClusterId> {
     if (this.#decider !== undefined) return this.#decider.cluster
     // Ends before the deadline, because the error "no coordinator answers" tells the caller more than "deadline exceeded".
-    return this.#parts.clusterId(this.remainingMs * 0.9, this.cancellation)
+    return this.#parts.clusterId(this.remainingMs * 0.9, this.signal)
   }
 
   /** Whether a database decides it, instead of coordinators. */
@@ -272,6 +275,6 @@ export abstract class TransactionLifecycle {
   #apply(event: TransactionEvent): void {
     const before = this.abortCause
     this.#state = nextTransactionState(this.#state, event)
-    if (before === undefined && this.abortCause !== undefined) this.cancellation.abort(this.abortCause)
+    if (before === undefined && this.abortCause !== undefined) this.#controller.abort(this.abortCause)
   }
 }

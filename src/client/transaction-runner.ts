@@ -1,11 +1,5 @@
 import { ChurnMap, type Clock, type ClusterId, type Logger, type Txid, waitAtMost } from '../base/index.ts'
-import {
-  type Cancellation,
-  type CommitOrdering,
-  GLOBALLY_SERIALIZABLE,
-  UnsafeCallError,
-  within,
-} from '../databases/sql/index.ts'
+import { type CommitOrdering, GLOBALLY_SERIALIZABLE, UnsafeCallError, within } from '../databases/sql/index.ts'
 import type { OutcomeSource } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
@@ -52,7 +46,7 @@ export interface TransactionRunnerParts {
   readonly waits: WaitMonitor | undefined
   readonly tracing: Tracing
   /** Returns the cluster's id, or asks the coordinators for it. */
-  readonly clusterId: (timeoutMs: number, cancellation: Cancellation) => ClusterId | Promise<ClusterId>
+  readonly clusterId: (timeoutMs: number, signal: AbortSignal) => ClusterId | Promise<ClusterId>
 }
 
 /** Runs the callback of each `transaction()`, and then commits its work or rolls it back. */

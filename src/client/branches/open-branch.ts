@@ -1,13 +1,6 @@
 import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
 import type { KeyValueStore } from '../../databases/kv/index.ts'
-import {
-  type AnyResource,
-  type BranchIdentity,
-  type Cancellation,
-  detached,
-  type IsolationLevel,
-  LazyBeginOptions,
-} from '../../databases/sql/index.ts'
+import { type AnyResource, type BranchIdentity, detached, type IsolationLevel } from '../../databases/sql/index.ts'
 import type { Service } from '../calls/service.ts'
 import { TransactionEndedError } from '../errors.ts'
 import type { SerializableCall } from '../serializable/serializable-call.ts'
@@ -25,7 +18,7 @@ export type EnlistedBranch = DatabaseBranch | StoreBranch | ServiceBranch
 /** The parts of a transaction that this file uses. */
 interface EnlistingTransaction {
   readonly txid: Txid
-  readonly cancellation: Cancellation
+  readonly signal: AbortSignal
   readonly isOpen: boolean
   readonly isJoined: boolean
   readonly abortCause: Error | undefined
@@ -46,7 +39,7 @@ export function openBranch(
   branch: BranchId,
   onFailure: (error: unknown) => void,
 ): EnlistedBranch {
-  const { cancellation } = tx
+  const { signal } = tx
   if (participant.kind === 'service') {
     const cluster = begin(tx, branch, async (identity) => identity.cluster, tx.ticketCluster())
     const service = new ServiceBranch(branch, participant.name, tx, cluster)
@@ -55,13 +48,19 @@ export function openBranch(
   }
   if (participant.kind === 'kv') {
     const opening = begin(tx, branch, (identity) =>
-      participant.begin({ ...identity, timeoutMs: tx.remainingMs }, cancellation.signal),
+      participant.begin({ ...identity, timeoutMs: tx.remainingMs }, signal),
     )
     const store = new StoreBranch(branch, participant, opening)
     store.opening.catch(onFailure)
     return store
   }
-  const options = new LazyBeginOptions(cancellation, tx.isolationOf(participant.name), tx.hasDeciders, tx.isStrict)
+  const options = {
+    signal,
+    isolation: tx.isolationOf(participant.name),
+    mayStayUnprepared: tx.hasDeciders,
+    isStrict: tx.isStrict,
+    mayDeferBegin: true,
+  }
   const opening = begin(
     tx,
     branch,

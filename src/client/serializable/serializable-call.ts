@@ -4,7 +4,6 @@ import {
   type BeginOptions,
   type BranchIdentity,
   type BranchSession,
-  type Cancellable,
   type CommitOrdering,
   GLOBALLY_SERIALIZABLE,
   type OrderingRequest,
@@ -62,14 +61,14 @@ export class SerializableCall {
     resource: AnyResource<unknown>,
     identity: BranchIdentity,
     options: BeginOptions,
-    { cancellation, remainingMs }: { readonly cancellation: Cancellable; readonly remainingMs: number },
+    { signal, remainingMs }: { readonly signal: AbortSignal; readonly remainingMs: number },
   ): Promise<BranchSession<unknown>> {
     const { ordering, name } = resource
     assert(ordering !== undefined, 'other databases were refused')
     if (ordering.release !== undefined) this.#used.add(ordering)
-    await ordering.admit(cancellation)
+    await ordering.admit(signal)
     const request: OrderingRequest = { excludesWritersMs: this.#excludesWriters ? remainingMs : undefined }
-    const session = await resource.begin(identity, Object.assign(options, { ordering: request }))
+    const session = await resource.begin(identity, { ...options, ordering: request })
     if (session.ordered !== undefined) return session
     // A wrapper of the database has dropped the option.
     await session.abort().catch(() => {})

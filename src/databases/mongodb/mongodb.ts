@@ -10,7 +10,6 @@ import {
   inBranch,
   type KeyStore,
   type KeyStoreOptions,
-  LazyBeginOptions,
   type PreparedBranches,
   type Resource,
   type SetupProblem,
@@ -120,7 +119,7 @@ export class MongodbResource<Session extends MongoSessionShape> implements Mongo
       throw new InvalidOptionsError('isolation', expected, options.isolation)
     }
     if (!this.#isReplicaSet) {
-      const server = await withSignal(() => this.#hello(), LazyBeginOptions.signalOf(options))
+      const server = await withSignal(() => this.#hello(), options.signal)
       assertReplicaSet(this.name, server)
       await installGates(this.#client)
       this.#isReplicaSet = true

@@ -26,7 +26,6 @@ import {
   isSequelize,
   type KeyStore,
   type KeyStoreOptions,
-  LazyBeginOptions,
   LOCK_QUERY_MS_MAX,
   type LockWaitSource,
   once,
@@ -267,13 +266,13 @@ export class MysqlResource<Client> implements Resource<Client> {
   begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
     if (options.ordering === undefined) return this.#begin(identity, options)
     return this.#fence
-      .whenOpen(() => this.#begin(identity, options), LazyBeginOptions.signalOf(options))
+      .whenOpen(() => this.#begin(identity, options), options.signal)
       .then((branch) => Object.assign(branch, { ordered: LOCKING_BRANCH }))
   }
 
   async #begin(identity: BranchIdentity, options: BeginOptions): Promise<BranchSession<Client>> {
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    const signal = LazyBeginOptions.signalOf(options)
+    const { signal } = options
     const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
     return beginInSession(access, identity.txid, signal, async (held) => {
       const { hasServerSessionId, server, whyNotPrepare } = await this.#survey(held)

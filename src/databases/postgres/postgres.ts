@@ -27,7 +27,6 @@ import {
   isSequelize,
   type KeyStore,
   type KeyStoreOptions,
-  LazyBeginOptions,
   LOCK_QUERY_MS_MAX,
   type LockWaitSource,
   once,
@@ -312,7 +311,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   }
 
   begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
-    const signal = LazyBeginOptions.signalOf(options)
+    const { signal } = options
     const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
     // The first branch may stay the only one, and then commits without PREPARE.
     const mustPrepare = identity.branch > 0 && options.mayStayUnprepared !== true

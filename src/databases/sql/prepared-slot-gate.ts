@@ -1,5 +1,4 @@
 import { type Clock, sleep } from '../../base/index.ts'
-import type { Cancellable } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError } from './errors.ts'
 
 /** The usage of one server's slots for prepared transactions. */
@@ -48,12 +47,12 @@ export class PreparedSlotGate {
    * @returns resolves on admission; undefined when the branch is admitted at once
    * @throws ResourceExhaustedError when no slot is free within `PATIENCE_MS`; what `count` throws
    */
-  admit(count: () => Promise<PreparedSlots>, signal?: Cancellable): Promise<void> | undefined {
+  admit(count: () => Promise<PreparedSlots>, signal?: AbortSignal): Promise<void> | undefined {
     const isKnown = this.#seen !== undefined && this.#isKnown(FRESH_MS)
     return isKnown && this.#isOpen() ? undefined : this.#admitLater(count, signal)
   }
 
-  async #admitLater(count: () => Promise<PreparedSlots>, signal: Cancellable | undefined): Promise<void> {
+  async #admitLater(count: () => Promise<PreparedSlots>, signal: AbortSignal | undefined): Promise<void> {
     const untilMs = this.#clock.monotonicMs() + PATIENCE_MS
     for (;;) {
       // Callers that arrive during the first count wait for it.

@@ -1,5 +1,4 @@
 import { ChurnMap, type Txid } from '../../base/index.ts'
-import type { Cancellable } from './cancellation.ts'
 import { ResourceUnavailableError } from './errors.ts'
 
 /** A pool of sessions that transactions share. */
@@ -158,7 +157,7 @@ export class SessionAllocator {
    * @returns resolves when permission is granted; undefined when it is granted at once
    * @throws the reason of `signal`; ResourceUnavailableError when all others wait as well
    */
-  take(txid: Txid, { key }: SharedPool, resource: string, signal: Cancellable | undefined): Promise<void> | undefined {
+  take(txid: Txid, { key }: SharedPool, resource: string, signal: AbortSignal | undefined): Promise<void> | undefined {
     if (signal?.aborted) return Promise.reject(signal.reason)
     const pool = this.#pools.get(key)!
     const owner = this.#note(txid, pool)
@@ -178,7 +177,7 @@ export class SessionAllocator {
     this.#share()
   }
 
-  #wait(owner: SessionOwner, pool: Pool, resource: string, signal: Cancellable | undefined): Promise<void> {
+  #wait(owner: SessionOwner, pool: Pool, resource: string, signal: AbortSignal | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const cancel = (): void => {
         this.#refuse(waiter, signal?.reason)

@@ -1,6 +1,5 @@
 import { settleWithin, type Txid } from '../../base/index.ts'
 import { surroundingTxid } from './ambient/context.ts'
-import type { Cancellable } from './cancellation.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
 import { type Access, CALL_MS_MAX, type PooledSession } from './pooled-session.ts'
 import { type SharedPool, sessionAllocator } from './session-allocator.ts'
@@ -15,7 +14,7 @@ import { type SharedPool, sessionAllocator } from './session-allocator.ts'
 export function beginInSession<Session extends PooledSession, T>(
   access: Access<Session>,
   txid: Txid,
-  signal: Cancellable | undefined,
+  signal: AbortSignal | undefined,
   open: (held: Session) => T | Promise<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => new SessionRequest(access, signal, open, resolve, reject).start(txid))
@@ -24,7 +23,7 @@ export function beginInSession<Session extends PooledSession, T>(
 /** Waits for its turn (see `SessionAllocator`), then for the pool, and then opens the branch. `signal` cancels both waits. */
 class SessionRequest<Session extends PooledSession, T> {
   readonly #access: Access<Session>
-  readonly #signal: Cancellable | undefined
+  readonly #signal: AbortSignal | undefined
   readonly #open: (held: Session) => T | Promise<T>
   readonly #resolve: (opened: T) => void
   readonly #reject: (error: unknown) => void
@@ -34,7 +33,7 @@ class SessionRequest<Session extends PooledSession, T> {
 
   constructor(
     access: Access<Session>,
-    signal: Cancellable | undefined,
+    signal: AbortSignal | undefined,
     open: (held: Session) => T | Promise<T>,
     resolve: (opened: T) => void,
     reject: (error: unknown) => void,

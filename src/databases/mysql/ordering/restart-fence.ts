@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { type Clock, sleep } from '../../../base/index.ts'
-import type { Cancellable, CommitOrdering, OrderedBranch } from '../../sql/index.ts'
+import type { CommitOrdering, OrderedBranch } from '../../sql/index.ts'
 import {
   FENCE,
   FENCED,
@@ -50,7 +50,7 @@ export class RestartFence implements CommitOrdering {
   }
 
   /** Repeats `begin`, which calls `pass`, while the fence is closed. @throws ResourceUnavailableError */
-  async whenOpen<T>(begin: () => Promise<T>, signal: Cancellable | undefined): Promise<T> {
+  async whenOpen<T>(begin: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
     const untilMs = this.#clock.monotonicMs() + FENCE.patienceMs
     for (;;) {
       try {
