@@ -5,7 +5,8 @@ import { postgres } from 'concordat/postgres'
 import pg from 'pg'
 
 const [leftUrl, rightUrl, coordinators, dataDir] = process.argv.slice(2)
-const TRANSFERS = 30
+/** The background work of a new log adds promises to about the first 25. */
+const TRANSFERS = 150
 const DELAY_MS_MIN = 2_000
 
 let counts = { promises: 0, timers: 0, writes: 0, statements: 0 }
