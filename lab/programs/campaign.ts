@@ -1,16 +1,12 @@
-import { type AnyFocus, type AnyRound, formatRound, generateAnyRound } from './families.ts'
+import { type AnyRound, formatRound, generateAnyRound } from './families.ts'
 import type { Lane, Target } from './lane.ts'
-import { type AnyCell, cellName } from './matrix.ts'
+import { cellName } from './matrix.ts'
 import type { Check, Outcome } from './oracle.ts'
+import { type Extent, type ScheduledRound, schedule } from './schedule.ts'
 import { type Failure, shrink } from './shrink.ts'
 
-export interface Plan extends AnyFocus {
+export interface Plan extends Extent {
   readonly target: Target
-  readonly cells: readonly AnyCell[]
-  /** The seed of each cell's first round. Further rounds take the following seeds. */
-  readonly seed: number
-  /** The number of programs, in all cells together. */
-  readonly count: number
   /** The time for shrinking each finding. */
   readonly shrinkMs: number
   /** The campaign starts no round after this many findings. */
@@ -36,7 +32,6 @@ export interface Report {
   readonly findings: Finding[]
 }
 
-const ROUND_PROGRAMS_MAX = 300
 const PROGRAMS_SHOWN_MAX = 4
 
 /** Spreads programs evenly over cells, runs them, and shrinks what fails. */
@@ -66,32 +61,24 @@ export class Campaign {
 
   async run(lanes: readonly Lane[]): Promise<Report> {
     // Each lane begins with a range of adjacent cells, so that it loads and compiles only some of the libraries.
-    const rounds = this.#rounds()
+    const rounds = schedule(this.#plan)
     const length = Math.ceil(rounds.length / lanes.length)
     const queues = lanes.map(() => rounds.splice(0, length))
     const work = async (lane: Lane, index: number): Promise<void> => {
       while (this.#kinds.size < this.#plan.findingsMax) {
-        const generate = queues[index]!.shift() ?? queues.toSorted((a, b) => b.length - a.length)[0]!.pop()
-        if (generate === undefined) return
-        await this.#runRound(lane, generate())
+        const next = queues[index]!.shift() ?? queues.toSorted((a, b) => b.length - a.length)[0]!.pop()
+        if (next === undefined) return
+        await this.#runRound(lane, next)
+        // An isolated hazard may have patched a library.
+        if (next.only !== this.#plan.only) await lane.stopWorker()
       }
     }
     await Promise.all(lanes.map(work))
     return this.report
   }
 
-  #rounds(): (() => AnyRound)[] {
-    const { cells, count, seed } = this.#plan
-    const perCell = Math.ceil(count / cells.length / ROUND_PROGRAMS_MAX)
-    const total = perCell * cells.length
-    return Array.from({ length: total }, (_, index) => {
-      const size = Math.floor(((index + 1) * count) / total) - Math.floor((index * count) / total)
-      const cell = cells[Math.floor(index / perCell)]!
-      return size === 0 ? [] : [() => generateAnyRound(cell, seed + (index % perCell), size, this.#plan)]
-    }).flat()
-  }
-
-  async #runRound(lane: Lane, round: AnyRound): Promise<void> {
+  async #runRound(lane: Lane, scheduled: ScheduledRound): Promise<void> {
+    const round = generateAnyRound(scheduled.cell, scheduled.seed, scheduled.count, scheduled)
     const { report } = this
     const { target, shrinkMs, findingsMax } = this.#plan
     const { outcomes, writes, drops, violations } = await lane.run(round, target)
@@ -112,16 +99,16 @@ export class Campaign {
       const shrunk = await shrink({ round, violation }, async (smaller) =>
         performance.now() < deadlineMs ? (await lane.run(smaller, target)).violations : undefined,
       )
-      const finding = describe(shrunk, this.#commandFor(round))
+      const finding = describe(shrunk, commandFor(round, scheduled))
       report.findings.push(finding)
       this.#onFinding(finding)
     }
   }
+}
 
-  #commandFor({ setup, seed, programs }: AnyRound): string {
-    const flags = `--cell ${cellName(setup.cell)} --seed ${seed} --count ${programs.length} --strict ${setup.isStrict ? 'on' : 'off'}`
-    return `npm run programs -- ${flags}${this.#plan.only === undefined ? '' : ` --only ${this.#plan.only.join()}`}`
-  }
+function commandFor({ setup }: AnyRound, { cell, seed, count, only }: ScheduledRound): string {
+  const flags = `--cell ${cellName(cell)} --seed ${seed} --count ${count} --strict ${setup.isStrict ? 'on' : 'off'}`
+  return `npm run programs -- ${flags}${only === undefined ? ' --isolated 0' : ` --only ${only.join()}`}`
 }
 
 function describe({ round, violation: { check, what, program } }: Failure<AnyRound>, command: string): Finding {

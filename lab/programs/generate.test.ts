@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { DEFAULT_HAZARDS, generateRound } from './generate.ts'
+import { generateRound, MIXED_HAZARDS } from './generate.ts'
 import { cellsMatching } from './matrix.ts'
 import { flatten, type Round } from './program.ts'
 import { shrink } from './shrink.ts'
@@ -12,11 +12,11 @@ test('the printed seed and strictness generate the same round again', () => {
   expect(generateRound(cell, 8, 50).programs).not.toEqual(round.programs)
 })
 
-test('every default hazard is generated somewhere in the matrix', () => {
+test('every mixed hazard is generated somewhere in the matrix', () => {
   const programs = ['no-orm', 'sequelize', 'mikro-orm', 'typeorm', 'prisma']
     .flatMap((orm) => cellsMatching(orm))
     .flatMap((each) => generateRound(each, 1, 150).programs)
-  expect(new Set(programs.flatMap(({ hazards }) => hazards))).toEqual(new Set(DEFAULT_HAZARDS))
+  expect(new Set(programs.flatMap(({ hazards }) => hazards))).toEqual(new Set(MIXED_HAZARDS))
 })
 
 test('a round shrinks to the operation that fails', async () => {

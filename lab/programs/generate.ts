@@ -63,8 +63,8 @@ const MONGODB_HAZARDS: readonly Hazard[] = [
   'inquiry',
 ]
 
-/** These hazards are generated only if `Focus.only` names them. */
-export const ON_REQUEST: readonly Hazard[] = [
+/** These are generated only if `Focus.only` names them, so a campaign gives each short rounds of its own. */
+export const ISOLATED_HAZARDS: readonly Hazard[] = [
   // postgres.js 3 can hang by itself if a connection closes just as it is written to.
   'idle',
   // Concordat waits only two seconds for the end of the stream, which a busy machine may exceed.
@@ -84,7 +84,7 @@ export const ON_REQUEST: readonly Hazard[] = [
   // They patch a library for the whole process, replace connections, or start another application.
   ...SCENARIO_HAZARDS,
 ]
-export const DEFAULT_HAZARDS = HAZARDS.filter((hazard) => !ON_REQUEST.includes(hazard))
+export const MIXED_HAZARDS = HAZARDS.filter((hazard) => !ISOLATED_HAZARDS.includes(hazard))
 
 /** The same arguments give the same round, and a larger `count` only appends programs. */
 export function generateRound(cell: Cell, seed: number, count: number, { isStrict, only }: Focus = {}): Round {
@@ -109,12 +109,13 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
     hasEagerTable: cell.server === 'postgres' && only?.includes('at-once') === true,
     hasNeighbor: cell.driver === 'pg' && only?.includes('shared-outbox') === true,
   }
-  const hazards = (only ?? DEFAULT_HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
-  const programs = Array.from({ length: count }, () => {
-    const hasHazard = hazards.length > 0 && random.chance(only === undefined ? 0.33 : 0.9)
+  const hazards = (only ?? MIXED_HAZARDS).filter((hazard) => isPossible(hazard, setup, 'a'))
+  const chance = only === undefined ? 0.33 : only.every(isScenarioHazard) ? 1 : 0.9
+  const programs = Array.from({ length: count }, (_, index) => {
+    const hasHazard = hazards.length > 0 && random.chance(chance)
     const drawn = hasHazard ? [random.pick(hazards), ...(random.chance(0.15) ? [random.pick(hazards)] : [])] : []
     if (setup.hasProxy && random.chance(0.1)) drawn.push('network')
-    const program = new ProgramGenerator(random, setup, [...new Set(drawn)]).program()
+    const program = new ProgramGenerator(random, setup, [...new Set(drawn)], seed + index).program()
     return hasSql ? program : { ...program, body: withoutSql(program.body, 'a') }
   })
   return { seed, setup, programs }
@@ -244,8 +245,11 @@ class ProgramGenerator {
   readonly #random: Prng
   readonly #setup: Setup
   readonly #hazards: readonly Hazard[]
+  readonly #turn: number
 
-  constructor(random: Prng, setup: Setup, hazards: readonly Hazard[]) {
+  /** @param turn selects the form of a scenario, so that a short round has them all */
+  constructor(random: Prng, setup: Setup, hazards: readonly Hazard[], turn: number) {
+    this.#turn = turn
     this.#random = random
     this.#setup = setup
     const sole = hazards.find((hazard) => SOLE_HAZARDS.includes(hazard))
@@ -354,8 +358,10 @@ class ProgramGenerator {
     const side = random.pick(SIDES.filter((each) => isPossible(hazard, this.#setup, each)))
     // A savepoint in plain SQL also undoes parallel writes, as it does without Concordat.
     if (['shadowed', 'savepoint', 'hook'].includes(hazard) && this.#hazards.includes('forgotten')) return []
-    if (isScenarioHazard(hazard))
-      return [{ kind: 'scenario', name: hazard, form: random.pick<string>(SCENARIOS[hazard].forms) } as Scenario]
+    if (isScenarioHazard(hazard)) {
+      const { forms } = SCENARIOS[hazard]
+      return [{ kind: 'scenario', name: hazard, form: forms[this.#turn % forms.length] } as Scenario]
+    }
     if (isCallbackHazard(hazard))
       return [new CallbackGenerator(random, this.#setup, () => this.#statement(TOP)).draw(hazard, side)]
     const route: Route = { side, via: random.pick(VIAS) }

@@ -67,7 +67,7 @@ export class Lane {
       (await this.#server(stacks[side].server)).url(hasEagerTable && side === 'a' ? 'eager' : side),
     )
     if ('hasNeighbor' in round.setup && round.setup.hasNeighbor) this.#neighbor ??= await START.postgres(this.#servers)
-    if (this.#worker?.entry !== target.entry) await this.#stopWorker()
+    if (this.#worker?.entry !== target.entry) await this.stopWorker()
     this.#assertOpen()
     this.#worker ??= this.#startWorker(target)
     const { child, exited } = this.#worker
@@ -80,13 +80,13 @@ export class Lane {
     ])
     clearTimeout(timer)
     this.#assertOpen()
-    if (!result.isClosed) await this.#stopWorker()
+    if (!result.isClosed) await this.stopWorker()
     return result
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
-    await this.#stopWorker()
+    await this.stopWorker()
     await Promise.all([...this.#started.values(), this.#neighbor].map((server) => server?.kill()))
     await this.#mongodb?.stop()
     await this.#servers.close()
@@ -123,7 +123,8 @@ export class Lane {
     return { entry, child, exited }
   }
 
-  async #stopWorker(): Promise<void> {
+  /** The next round gets a new process. */
+  async stopWorker(): Promise<void> {
     this.#worker?.child.kill('SIGKILL')
     await this.#worker?.exited
     this.#worker = undefined

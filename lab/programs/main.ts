@@ -5,9 +5,10 @@ import { parseArgs } from 'node:util'
 import { meetNeeds, programOf } from '../../scripts/lib/needs.mjs'
 import { Campaign, formatFinding, type Plan, type Report } from './campaign.ts'
 import { type AnyHazard, hazardsOf } from './families.ts'
-import { DEFAULT_HAZARDS, ON_REQUEST } from './generate.ts'
+import { ISOLATED_HAZARDS, MIXED_HAZARDS } from './generate.ts'
 import { Lane, OWN_ENTRY } from './lane.ts'
 import { allCellsMatching, cellName } from './matrix.ts'
+import { PROGRAMS_PER_ISOLATED_ROUND, schedule } from './schedule.ts'
 import { SERVICE_HAZARDS } from './services/program.ts'
 
 /** Indented lines of at most 100 characters of names. */
@@ -23,9 +24,10 @@ Generates application programs, runs them on real servers, and checks that each 
   --cell FILTER   only cells with these parts in their names, such as pg/knex,kysely/off
   --list          print the names of the cells: server/driver/ORM/mode/internals, or server/joined/framework
   --strict WHEN   the option strict: on, off or mixed (on)
-  --only A,B      concentrate on some hazards:${listed(DEFAULT_HAZARDS)}
-                  generated only if named here:${listed(ON_REQUEST)}
+  --only A,B      concentrate on some hazards:${listed(MIXED_HAZARDS)}
+                  isolated, in short rounds of their own:${listed(ISOLATED_HAZARDS)}
                   with services that join:${listed(SERVICE_HAZARDS)}
+  --isolated N    the number of rounds for the isolated hazards (one for every ${PROGRAMS_PER_ISOLATED_ROUND} programs, or none with --only)
   --build DIR     test the build of another clone, through its public entry points
   --jobs N        the number of worker processes, each with its own servers (one more than the cores, at most 4)
   --patience N    the seconds after which a call counts as a hang (30)
@@ -42,6 +44,7 @@ const OPTIONS = {
   list: { type: 'boolean' },
   strict: { type: 'string', default: 'on' },
   only: { type: 'string' },
+  isolated: { type: 'string' },
   build: { type: 'string' },
   jobs: { type: 'string', default: String(Math.min(availableParallelism() + 1, 4)) },
   patience: { type: 'string', default: '30' },
@@ -71,11 +74,14 @@ function planOf(flags: Flags): Plan {
   const cells = matching.filter((cell) => only?.some((hazard) => hazardsOf(cell).includes(hazard)) ?? true)
   const entry = flags.build === undefined ? OWN_ENTRY : resolve(process.env.INIT_CWD ?? '', flags.build, 'entry')
   if (!existsSync(join(entry, '../dist/exports'))) throw new Error(`${join(entry, '..')} is not a built clone`)
+  const count = integer(flags, 'count', 1)
+  const usualIsolated = only === undefined ? Math.floor(count / PROGRAMS_PER_ISOLATED_ROUND) : 0
   return {
     target: { entry, patienceMs: integer(flags, 'patience', 1, 600) * 1_000 },
     cells,
     seed: integer(flags, 'seed', 0),
-    count: integer(flags, 'count', 1),
+    count,
+    isolatedRounds: flags.isolated === undefined ? usualIsolated : integer(flags, 'isolated', 0),
     isStrict: flags.strict === 'mixed' ? undefined : flags.strict === 'on',
     only,
     shrinkMs: integer(flags, 'shrink', 0) * 1_000,
@@ -83,9 +89,11 @@ function planOf(flags: Flags): Plan {
   }
 }
 
-function installServers({ cells }: Plan): void {
-  const needs = ['mariadb', 'mysql', 'mongodb'].filter((need) => cells.some(({ server }) => server === need))
+function install(plan: Plan): void {
+  const needs = ['mariadb', 'mysql', 'mongodb'].filter((need) => plan.cells.some(({ server }) => server === need))
   if (meetNeeds(needs).length > 0) throw new Error('a server is missing; install it, or choose others with --cell')
+  if (schedule(plan).some(({ only }) => only?.includes('unclear')) && meetNeeds(['pg-native']).length > 0)
+    throw new Error('the hazard "unclear" needs pg-native; install it, or leave the hazard out with --isolated 0')
   if (needs.includes('mysql')) process.env.CONCORDAT_MYSQLD = programOf('mysql')
 }
 
@@ -102,7 +110,7 @@ async function main(): Promise<number> {
     return 0
   }
   const plan = planOf(flags)
-  installServers(plan)
+  install(plan)
   const lanes = Array.from({ length: integer(flags, 'jobs', 1, 64) }, () => new Lane())
   const campaign = new Campaign(plan, (finding) => console[flags.json ? 'error' : 'log'](formatFinding(finding)))
   const interrupted = new Promise<'interrupted'>((done) => {

@@ -23,7 +23,7 @@ export function testHunts(lane: () => Lane, mutants: readonly AnyMutant[]): void
   }
 }
 
-/** A scenario that fails without a mutant would seem to find it, and the sample of the matrix has no scenarios. */
+/** A scenario that fails without a mutant would seem to find it, and CI's sample of the matrix has no scenarios. */
 export function testControls(lane: () => Lane, mutants: readonly ProgramMutant[]): void {
   const groups = new Map<string, ProgramMutant[]>()
   for (const mutant of mutants.filter(needsScenario)) {

@@ -27,7 +27,7 @@ for (const server of ['postgres', SEED % 12 < 6 ? 'mariadb' : 'mysql']) {
   )
 }
 
-// The other hazards of `ON_REQUEST` would run into time limits on a busy machine.
+// The other hazards of `ISOLATED_HAZARDS` would run into time limits on a busy machine.
 for (const hazard of ['lookup', 'saga', 'key-value', 'at-once'] as const) {
   const cell = cellsMatching(MUTANTS.find((mutant) => mutant.hazard === hazard)!.cell)[0]!
   test(`P10 holds for the hazard ${hazard}`, { tags: slowOn(cell.server) }, () =>
