@@ -51,6 +51,7 @@ const DEPTH_MAX = 3
 const SLEEP_SECONDS = [[0.5], [5.5], [2, 2, 2]]
 /** Concordat knows which code owns a savepoint of these. */
 const SAVEPOINT_ORMS: readonly OrmName[] = ['typeorm', 'sequelize', 'mikro-orm']
+const PROXY_HAZARDS: readonly Hazard[] = ['network', 'lookup', 'cut-trigger']
 const MONGODB_HAZARDS: readonly Hazard[] = [
   'failure',
   'forgotten',
@@ -103,7 +104,7 @@ export function generateRound(cell: Cell, seed: number, count: number, { isStric
     isStrict: isStrict ?? drawnStrict,
     decideIn: hasSql ? random.pick(SIDES) : 'a',
     poolSize: random.pick([3, 6]),
-    hasProxy: hasSql && (isCold || (only?.some((each) => each === 'network' || each === 'lookup') ?? drawnProxy)),
+    hasProxy: hasSql && (isCold || (only?.some((each) => PROXY_HAZARDS.includes(each)) ?? drawnProxy)),
     isCold,
     hasStore: cell.mode === 'fleet' && only?.includes('key-value') === true,
     hasEagerTable: cell.server === 'postgres' && only?.includes('at-once') === true,
@@ -149,13 +150,13 @@ function isPossible(
     case 'close-callback':
       return driver === 'pg'
     case 'non-transactional':
+    case 'trigger':
     case 'procedure':
       return server !== 'postgres'
     // Only the server's reply reveals these, and the proxy might drop it.
     case 'opaque':
     case 'misread':
       return server === 'postgres' && !hasProxy
-    case 'trigger':
     case 'unread':
       return server !== 'postgres' && !hasProxy
     // A dropped connection in the application's own transaction would test the driver, not Concordat.
@@ -188,6 +189,7 @@ function isPossible(
     case 'shadowed':
       return server === 'postgres'
     case 'lookup':
+    case 'cut-trigger':
       return server !== 'postgres' && hasProxy
     case 'infile':
     case 'namesake':
@@ -287,8 +289,9 @@ class ProgramGenerator {
 
   #fault(): Fault | undefined {
     if (this.#hazards.includes('idle')) return { kind: 'drop-idle', side: this.#random.pick(SIDES), after: 0 }
-    if (!this.#hazards.includes('network')) return undefined
-    const side = this.#random.pick(SIDES)
+    const isCut = this.#hazards.includes('cut-trigger')
+    if (!isCut && !this.#hazards.includes('network')) return undefined
+    const side = this.#random.pick(SIDES.filter((each) => !isCut || isPossible('cut-trigger', this.#setup, each)))
     const panic = this.#setup.stacks[side].server === 'postgres' ? (['panic-reply'] as const) : []
     const kind = this.#random.pick(['drop-request', 'drop-reply', 'delay-reply', ...panic] as const)
     return { kind, side, after: this.#random.below(7) }
@@ -383,6 +386,8 @@ class ProgramGenerator {
       case 'trigger':
       case 'procedure':
         return this.#surround(side, this.#sql(route, hazard))
+      case 'cut-trigger':
+        return this.#surround(side, this.#sql(route, 'trigger'))
       case 'opaque':
         return this.#surround(side, this.#sql(direct, hazard))
       case 'helper':

@@ -78,7 +78,7 @@ function checkWrites(outcome: Outcome, trace: Trace, { ids, hadDrops }: Evidence
   // An unknown outcome may be either, but it is the same for all writes.
   const isCommitted =
     outcome === 'unknown'
-      ? trace.writes.some((write) => write.attempt === last && exists(write))
+      ? trace.writes.some((write) => write.attempt === last && !write.isTriggered && exists(write))
       : outcome === 'committed'
   const escaped = outcome === 'escaped' ? escapedSides(trace) : []
 
@@ -89,6 +89,7 @@ function checkWrites(outcome: Outcome, trace: Trace, { ids, hadDrops }: Evidence
     // So an escape in an attempt that was retried is a violation.
     if (attempt !== last) return false
     if (escaped.includes(side) && (isTriggered || attempt.lateEscapes.get(side) !== 'trigger')) return undefined
+    if (outcome === 'unknown' && isTriggered) return undefined
     return isCommitted && isKept(write)
   }
   const index = trace.writes.findIndex((write) => mustExist(write) === !exists(write))

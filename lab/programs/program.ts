@@ -19,6 +19,7 @@ export const HAZARDS = [
   'cursor-callback',
   'non-transactional',
   'trigger',
+  'cut-trigger',
   'abandoned',
   'around',
   'crowded',

@@ -29,7 +29,7 @@ export type Failure =
   | { readonly kind: 'aborted' }
   /** P10: part of its work may be committed, whatever the decision. */
   | { readonly kind: 'escaped' }
-  /** As `undecided`, and an abort would leave a part of a service's work. */
+  /** As `undecided`, and an abort would leave a part of the work. */
   | { readonly kind: 'escapesOnAbort' }
   /** The request for its decision got no answer. It commits only with a record. */
   | { readonly kind: 'undecided' }

@@ -5,7 +5,7 @@ import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import { databasesIn } from './branches/branch.ts'
 import type { Committer } from './commit/committer.ts'
-import { type Escapes, escapesOf, revealingRollbacks } from './commit/escapes.ts'
+import { type Escapes, escapesOf } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
 import { StatementWatch, type StatementWatchParts } from './deciding-database/statement-watch.ts'
@@ -213,7 +213,7 @@ export class TransactionRunner {
       ambient.close(namesRunningCall || tx.isBusy)
       await committer.rollBack(tx)
       // P10: a retry would repeat escaped work. The deadline and the signal, which end this wait, also rule out a retry.
-      const rollbacks = revealingRollbacks(tx)
+      const rollbacks = escapes.examine(tx, isRolledBack(tx, error))
       if (rollbacks.length > 0) await pause(clock, tx.remainingMs, signal, Promise.allSettled(rollbacks))
       if (tx.explaining !== undefined) await tx.explaining
       if (isRolledBack(tx, error)) {

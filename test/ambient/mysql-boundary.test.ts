@@ -577,7 +577,33 @@ eachProduct(
       expect(await locally((client) => client.query(sql).then(() => Promise.reject(BREAK)))).toMatchObject(expected)
     })
 
-    test('P10: so is a rollback to a savepoint, after a deadlock, or after PREPARE', async () => {
+    const losingAfter = (sql: string) => async (client: Pick<Connection, 'query'>) => {
+      await client.query(sql)
+      await client.query('KILL CONNECTION_ID()')
+    }
+
+    test.each(['INSERT INTO audited VALUES (1)', 'INSERT INTO front VALUES (1, 1)', 'CALL writes()'])(
+      'P10: a lost connection does not hide the escape of %s',
+      async (sql) => {
+        const { hotels } = open()
+        const expected = { ...ESCAPED, message: expect.stringContaining('connection was lost') }
+        expect(await errorOf(async (tx) => losingAfter(sql)(await tx.enlist(hotels)))).toMatchObject(expected)
+        expect(await locally(losingAfter(sql))).toMatchObject(expected)
+        expect(await ids('legacy')).toEqual([1, 1])
+      },
+    )
+
+    test.each(['INSERT INTO ballast SELECT id FROM legacy', 'SELECT * FROM front JOIN audited', 'CALL hides()'])(
+      'a lost connection after %s is no escape',
+      async (sql) => {
+        const { hotels } = open()
+        const error = await errorOf(async (tx) => losingAfter(sql)(await tx.enlist(hotels)))
+        expect(error).toBeInstanceOf(Error)
+        expect(error).not.toMatchObject(ESCAPED)
+      },
+    )
+
+    test('P10: a rollback to a savepoint is an escape too, also after a deadlock, or after PREPARE', async () => {
       const { hotels } = open()
       const nested = async (): Promise<void> => {
         const connection = await hotels.pool.getConnection()

@@ -158,6 +158,11 @@ eachProduct((product) => {
     joins = await service()
   })
 
+  test('P10: a service reports such a write although it has lost its connection', async () => {
+    const handler = () => escaping().then(() => mail.query('kill connection_id()'))
+    await expectEscape(transaction(await TRANSPORTS.node!(joins, handler)))
+  })
+
   describe.each(Object.entries(TRANSPORTS))('P10: a service behind %s', (_, transport) => {
     test('reports a write that would survive a later abort', async () => {
       await expectEscape(failingOnceAfter(await transport(joins, escaping)))

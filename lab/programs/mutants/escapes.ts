@@ -151,6 +151,13 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     ],
   },
   {
+    name: 'an escape that a lost connection hides',
+    cell: MARIADB,
+    hazard: 'cut-trigger',
+    check: 'surviving-write',
+    edits: [edit('src/databases/mysql/branch.ts', 'escapes ?? held.mayHideEscape()', 'escapes ?? false')],
+  },
+  {
     name: "an escape that a slow rollback reports after the caller's wait",
     cell: MARIADB,
     hazard: 'trigger',

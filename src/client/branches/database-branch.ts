@@ -9,6 +9,7 @@ import {
   type Lendable,
   type PrepareResult,
   type SettleResult,
+  UNREPORTED_ROLLBACK,
 } from '../../databases/sql/index.ts'
 import type { BranchRecord, Decision } from '../../protocol/index.ts'
 import { tenantOf } from '../tenants/tenant.ts'
@@ -188,6 +189,14 @@ export class DatabaseBranch implements SessionBranch {
     const resource = this.resource.name
     this.#escaped = found.resource === resource ? found : new BranchEscapedError(found.gid, { resource, cause: found })
     this.#onEscape?.(this.#escaped)
+  }
+
+  /** P10: waits for the rollback, and looks for an escape that a lost session could not report. Never rejects. */
+  async examineRollback(): Promise<void> {
+    await Promise.allSettled([this.rollback])
+    const { session, resource } = this
+    if (this.escaped !== undefined || (await session?.escapesOnAbort?.()) !== true) return
+    this.noteEscape(new BranchEscapedError(session!.gid, { resource: resource.name, advice: UNREPORTED_ROLLBACK }))
   }
 
   objection(): Error | 'running' | undefined {

@@ -452,7 +452,7 @@ export class JoinedTransaction {
     const unprepared = this.branches.filter(({ phase }) => phase === 'open').map(({ branchId }) => branchId)
     // The coordinators send the abort to key-value stores that were reported. A store that has voted ignores this process.
     const branches = this.#tx.branches.filter(hasSession)
-    const rollbacks = branches.map((branch) => branch.rollBackUnprepared())
+    const rollbacks = branches.map(rollBackUnprepared)
     const revealing = rollbacks.filter((_, index) => mayRevealEscape(branches[index]!))
     this.#revealing = Promise.allSettled([this.#revealing, ...revealing])
     this.#tx.calls?.escapes.rollBack()
@@ -469,8 +469,15 @@ export class JoinedTransaction {
   }
 }
 
-function mayRevealEscape(branch: SessionBranch): boolean {
+function mayRevealEscape(branch: SessionBranch): branch is DatabaseBranch {
   return branch instanceof DatabaseBranch && branch.session?.escapesOnAbort !== undefined
+}
+
+async function rollBackUnprepared(branch: SessionBranch): Promise<void> {
+  // A prepared branch may still commit.
+  const mayEscape = mayRevealEscape(branch) && branch.phase === 'open'
+  await branch.rollBackUnprepared()
+  if (mayEscape) await branch.examineRollback()
 }
 
 function notAwaited(unawaited: Unawaited): Error {

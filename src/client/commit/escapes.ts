@@ -3,6 +3,7 @@ import { BranchEscapedError } from '../../databases/sql/index.ts'
 import { resourceOfJoined, withoutEscapeMark } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
+import type { DatabaseBranch } from '../branches/database-branch.ts'
 import type { Outcomes } from '../outcomes.ts'
 
 /** P10: a transaction in which a branch escaped is never reported as aborted, because part of its work may be committed. */
@@ -13,6 +14,20 @@ export class Escapes {
   constructor(logger: Logger, outcomes: Pick<Outcomes, 'remember'>) {
     this.#logger = logger
     this.#outcomes = outcomes
+  }
+
+  /**
+   * What `errorOf` must wait for, even beyond `finishWaitMs`. InnoDB undoes a transaction row by row, and only then reports what it could
+   * not undo. In the other databases, a slow rollback means that the server is unreachable.
+   *
+   * @param isRolledBack false if the outcome is unknown
+   */
+  examine({ txid, branches }: ActiveTransaction, isRolledBack: boolean): readonly Promise<void>[] {
+    const examine = async (branch: DatabaseBranch): Promise<void> => {
+      if (isRolledBack) await branch.examineRollback()
+      else if (await branch.session?.escapesOnAbort?.()) this.#outcomes.remember(txid, { kind: 'escapesOnAbort' })
+    }
+    return databasesIn(branches).flatMap((branch) => (branch.resource.kind === 'mysql' ? examine(branch) : []))
   }
 
   /** The error of a transaction that failed with `thrown`. Call it after the rollback, which may reveal an escape. */
@@ -70,14 +85,6 @@ export async function noteVotedEscape(tx: ActiveTransaction, marked = ''): Promi
       })
   }
   return voter
-}
-
-/**
- * The rollbacks that `errorOf` must wait for, even if they outlast `finishWaitMs`. InnoDB undoes a transaction row by row, and only then reports
- * what it could not undo. In the other databases, a slow rollback means that the server is unreachable.
- */
-export function revealingRollbacks({ branches }: ActiveTransaction): readonly Promise<unknown>[] {
-  return databasesIn(branches).flatMap(({ resource, rollback }) => (resource.kind === 'mysql' && rollback) || [])
 }
 
 /** Reports an escape that no caller may receive. Without a logger it becomes a process warning. */

@@ -5,6 +5,7 @@ import {
   BranchEscapedError,
   ResourceUnavailableError,
   StatementQueue,
+  UNREPORTED_ROLLBACK,
   withSessionTimeout,
 } from '../sql/index.ts'
 
@@ -22,6 +23,8 @@ export interface LocalSession<Client> {
   /** Runs `last` and COMMIT, unless the transaction was replaced since it began. @throws BranchEscapedError */
   commit(gid: Gid, last: string | undefined): Promise<void>
   rollBack(): Promise<void>
+  /** See `MysqlPooledSession`. Absent if the database can roll everything back. */
+  mayHideEscape?(): Promise<boolean>
 }
 
 /** The differences between the databases in which local transactions run. */
@@ -125,10 +128,10 @@ export class LocalDatabase<Client> {
       if (end.kind === 'commit' && cause !== undefined) throw new BranchAbortedError(gid, { cause })
     } catch (thrown) {
       await queue.end()
-      await rollBack(lease)
+      await rollBack(lease, queue)
       throw queue.work.escapedBy ?? thrown
     }
-    if (end.kind === 'rollBack') await rollBack(lease)
+    if (end.kind === 'rollBack') await rollBack(lease, queue)
     else await this.#resultOf(session.commit(gid, end.last))
     if (queue.work.escapedBy !== undefined) throw queue.work.escapedBy
     return end.value
@@ -190,12 +193,14 @@ class HeldSession<Client> {
   }
 }
 
-async function rollBack(lease: HeldSession<unknown>): Promise<void> {
+async function rollBack(lease: HeldSession<unknown>, { gid, resource, work }: StatementQueue): Promise<void> {
   try {
     await lease.session.rollBack()
     lease.release()
   } catch {
     // The server rolls back as soon as it notices.
     lease.discard()
+    if (await lease.session.mayHideEscape?.())
+      work.escape(new BranchEscapedError(gid, { resource, advice: UNREPORTED_ROLLBACK }))
   }
 }

@@ -101,6 +101,10 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
     await this.#restore()
   }
 
+  mayHideEscape(): Promise<boolean> {
+    return this.held.mayHideEscape()
+  }
+
   /** Restores the session's timeouts, because it belongs to the application's pool. */
   async #restore(): Promise<void> {
     const sets = this.#limits.map((name) => `SESSION ${name} = @concordat_${name}`)

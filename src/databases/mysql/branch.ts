@@ -96,15 +96,15 @@ export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchS
   return Object.assign(lifecycle, { unpreparedLocks: parts.locks, escapesOnAbort: () => escapesOnAbort(queue, held) })
 }
 
-/** It takes a turn in the queue, so that a rollback waits for it. A lost session can't tell, and fails at PREPARE. */
+/** It takes a turn in the queue, so that a rollback waits for it. After the branch's end, only a lost session leaves a doubt. */
 async function escapesOnAbort(queue: StatementQueue, held: MysqlPooledSession<unknown>): Promise<boolean> {
   if (queue.statements === 0) return false
-  let escapes = false
+  let escapes: boolean | undefined
   const send = async (): Promise<void> => {
     escapes = await held.escapesOnAbort()
   }
   await queue.run({ text: 'DO', send, commandsOf: () => ['SELECT'], isOfScope: true }, 'guest').catch(() => {})
-  return escapes
+  return escapes ?? held.mayHideEscape()
 }
 
 /**

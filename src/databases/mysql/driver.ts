@@ -52,6 +52,8 @@ export interface MysqlPooledSession<Client> extends ApplicationSession {
   readonly interruption: Promise<void> | undefined
   /** See `StatementSender`. */
   escapesOnAbort(): Promise<boolean>
+  /** See `StatementSender`. False unless the session is lost, and also if the server is unreachable. Never rejects. */
+  mayHideEscape(): Promise<boolean>
   /** Assigns the session to the transaction whose statements pass through `queue`. */
   lend(queue: StatementQueue): Lendable
   /** The application's client in that transaction. */
@@ -79,6 +81,8 @@ const ROLLBACK = /^(?:XA )?ROLLBACK\b/
 
 /** How many sessions one request may close. A listener of the pool could make every new one unusable. */
 const DISCARDS_MAX = 100
+/** How long the abort of a lost session waits for the catalog. The server may be gone too. */
+const CATALOG_MS_MAX = 5_000
 
 /** Adapts a mysql2 pool, with promises or with callbacks. @throws DriverMissingError when it is neither */
 export function mysqlDriver<Client>(pool: unknown, clock = systemClock): MysqlDriver<Client> {
@@ -219,6 +223,11 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   async escapesOnAbort(): Promise<boolean> {
     return (await this.#sender?.escapesOnAbort()) === true
+  }
+
+  async mayHideEscape(): Promise<boolean> {
+    if (this.lost === undefined || this.#sender === undefined) return false
+    return withinTime(this.#clock, CATALOG_MS_MAX, this.#sender.mayHideEscape()).catch(() => false)
   }
 
   guarded(lendable: Lendable): Client {

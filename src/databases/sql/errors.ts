@@ -120,6 +120,11 @@ export const INCOMPLETE_ROLLBACK =
   'The server could not roll back its changes to a non-transactional table (warning 1196), so those have stayed. ' +
   'Look for a trigger, a routine or a view that writes to a MyISAM, Aria or MEMORY table, and convert that table to InnoDB.'
 
+/** The advice if no rollback could give that warning. */
+export const UNREPORTED_ROLLBACK =
+  'Its connection was lost, and its statements may lead to a non-transactional table, whose changes no rollback undoes. ' +
+  'Look for a trigger, a routine or a view that uses a MyISAM, Aria or MEMORY table, and convert that table to InnoDB.'
+
 interface EscapeDetails extends ErrorOptions {
   readonly resource?: string
   /** What has stayed and what to do, if the cause is known. */

@@ -92,6 +92,7 @@ export {
   ResourceExhaustedError,
   ResourceMisconfiguredError,
   ResourceUnavailableError,
+  UNREPORTED_ROLLBACK,
   UnsafeCallError,
 } from './errors.ts'
 export type {

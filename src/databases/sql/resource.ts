@@ -132,7 +132,7 @@ export interface BranchSession<Session>
 
   /**
    * Asks whether a rollback would leave a part of the work, and undoes nothing. It counts as a running statement, so call it before `seal`.
-   * Never rejects. Absent if the database can roll everything back.
+   * Later, it says whether a lost session may hide such a part. Never rejects. Absent if the database can roll everything back.
    */
   escapesOnAbort?(): Promise<boolean>
 

@@ -2,11 +2,20 @@ import { type Clock, toError, withinTime } from '../../../base/index.ts'
 import { CALL_MS_MAX, CANCEL_MS_MAX, detached } from '../../sql/index.ts'
 import { connectLike, destroySocket } from '../internals.ts'
 import { ownQuery } from '../own-statements.ts'
-import type { CoreConnectionShape, Row } from '../shapes.ts'
+import type { CoreConnectionShape, Row, Run } from '../shapes.ts'
 
 /** Runs statements in a new connection, since the pool may be full. @returns the rows of the last one, or the failure */
 export type RunAside = (statements: readonly string[]) => Promise<Answer>
 type Answer = readonly Row[] | Error
+
+/** @param setUp precedes each statement in its connection */
+export function asRun(runAside: RunAside, setUp: readonly string[] = []): Run {
+  return async (sql) => {
+    const rows = await runAside([...setUp, sql])
+    if (rows instanceof Error) throw rows
+    return rows
+  }
+}
 
 /** For this long after an answer, the same statements get it again. That limits the rate of new connections. */
 const SHARED_MS = 1_000

@@ -23,6 +23,7 @@ import {
   hiddenKindOf,
   kindAside,
   kindOf,
+  mayHaveWrittenPermanent,
   mayWritePermanent,
   type TableEngines,
   type TableKind,
@@ -68,6 +69,7 @@ interface Parts {
  *
  * 1. A write that names a non-transactional table is refused. One that a rollback reports is an escape.
  * 2. After the server has left the transaction, nothing is sent. That is an escape, unless there is evidence of a rollback.
+ * 3. A lost session's rollback reports nothing, so the catalog must show whether its statements can have escaped.
  *
  * The checks return a promise only if they must wait for the server.
  */
@@ -85,6 +87,7 @@ export class StatementSender {
   #temporary: Set<string> | undefined
   /** Set when the server has rolled the transaction back by itself. */
   #rollback: { readonly cause: Error; isIncomplete: boolean } | undefined
+  #hasRolledBack = false
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -151,6 +154,7 @@ export class StatementSender {
     if (this.#rollback?.isIncomplete || (packets.some(hasWarnings) && (await this.#mayBeIncomplete())))
       await this.#explainIncomplete()
     if (this.#rollback !== undefined) this.#rollback.isIncomplete = false
+    this.#hasRolledBack = true
   }
 
   /** Whether a rollback would report an escape. Call it in a turn of the queue. @throws if the session is lost */
@@ -166,6 +170,14 @@ export class StatementSender {
       return this.#hasLostHistory || mayWritePermanent(this.#parts.run, this.#history, temporary).catch(() => true)
     }
     return !(await this.#wroteOnlyTemporary())
+  }
+
+  /** Whether the loss of the session may hide an escape. It asks in another connection. @throws if that fails too */
+  async mayHideEscape(): Promise<boolean> {
+    const statements = this.#hasLostHistory ? undefined : this.#history
+    return (
+      !this.#hasRolledBack && mayHaveWrittenPermanent(this.#parts.runAside, statements, this.#temporary ?? new Set())
+    )
   }
 
   /** Call it when the session is closed, and can explain nothing any more. */

@@ -1,9 +1,10 @@
 import { systemClock, toError } from '../../../base/index.ts'
+import { isPlainRead } from '../../sql/index.ts'
 import { errnoOf, isDenied, isInaccessible } from '../errors.ts'
 import { NO_LIMIT } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { CREATES_TEMPORARY, type SessionStatus } from './session-status.ts'
-import { type RunAside, SideQueries } from './side-connection.ts'
+import { asRun, type RunAside, SideQueries } from './side-connection.ts'
 import { namesIn, type Target, writtenTables } from './written-tables.ts'
 
 /** For this long, a change of a table's engine by another pool goes unnoticed. A rollback still reports a write that stayed. */
@@ -15,8 +16,9 @@ const BAD_NAME: ReadonlySet<number | undefined> = new Set([1059, 1064, 1102, 110
 
 const ENGINE = /^\).*? ENGINE=(\w+)/m
 const NON_TRANSACTIONAL_ENGINES = "SELECT engine FROM information_schema.engines WHERE transactions = 'NO'"
-const NON_TRANSACTIONAL = `SELECT table_name AS name FROM information_schema.tables WHERE engine IN (${NON_TRANSACTIONAL_ENGINES})`
 const SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema')"
+const NON_TRANSACTIONAL = `SELECT table_name AS name FROM information_schema.tables
+  WHERE engine IN (${NON_TRANSACTIONAL_ENGINES}) AND table_schema NOT IN ${SYSTEM} ${NO_LIMIT}`
 
 /** Each has the name by which a statement reaches it. */
 const STORED_PROGRAMS = [
@@ -72,12 +74,7 @@ export async function kindOf(run: Run, { table, column }: Target): Promise<Table
 
 /** Leaves the session undisturbed, but lacks its temporary tables and roles. */
 export async function kindAside(runAside: RunAside, status: SessionStatus, target: Target): Promise<TableKind> {
-  const setUp = ["SET SESSION sql_mode = 'ANSI_QUOTES'", status.useStatement].filter(Boolean)
-  const run: Run = async (sql) => {
-    const rows = await runAside([...setUp, sql])
-    if (rows instanceof Error) throw rows
-    return rows
-  }
+  const run = asRun(runAside, ["SET SESSION sql_mode = 'ANSI_QUOTES'", status.useStatement].filter(Boolean))
   try {
     const shown = await kindOf(run, target)
     const found = shown.kind === 'hidden' ? await hiddenKindOf(run, runAside, target) : shown
@@ -164,8 +161,26 @@ export async function mayWritePermanent(
   // MariaDB runs compound statements outside of stored programs too.
   const compound = statements.filter((text) => /^(?:if|else|elseif|case|when|while|repeat|loop|for)\b/i.test(text))
   const suspects = [...targets, ...compound, ...bodies]
-  const tables = await run(`${NON_TRANSACTIONAL} AND table_schema NOT IN ${SYSTEM} ${NO_LIMIT}`)
+  const tables = await run(NON_TRANSACTIONAL)
   return tables.some(({ name }) => suspects.some(mentions(name)))
+}
+
+/**
+ * The same for a lost session, whose rollback has reported nothing. Most servers have no non-transactional table, and then a hidden
+ * program or an EXECUTE is no reason for suspicion.
+ *
+ * @param statements undefined if there were too many to keep
+ * @throws if the server does not answer
+ */
+export async function mayHaveWrittenPermanent(
+  runAside: RunAside,
+  statements: readonly string[] | undefined,
+  temporary: ReadonlySet<string>,
+): Promise<boolean> {
+  const run = asRun(runAside)
+  const writes = statements?.filter((statement) => !isPlainRead(statement))
+  if (writes?.length === 0 || (await run(NON_TRANSACTIONAL)).length === 0) return false
+  return writes === undefined || mayWritePermanent(run, writes, temporary)
 }
 
 /** The bodies of the triggers, routines and views that the statements may run. A hidden body is empty. */
