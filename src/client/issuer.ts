@@ -9,7 +9,7 @@ import {
   waitAtMost,
 } from '../base/index.ts'
 import { detached } from '../databases/sql/index.ts'
-import type { CoordinatorClient, Refusal } from '../protocol/index.ts'
+import { type CoordinatorClient, type Refusal, refusal } from '../protocol/index.ts'
 import { DEFAULTS } from './defaults.ts'
 import { RequestRefusedError } from './errors.ts'
 
@@ -107,8 +107,8 @@ export class Issuer {
       if (madeMs < this.#fromMs || madeMs > this.#newestMs) return FOREIGN
       const leftMs = dueMs - clock.monotonicMs()
       if (leftMs <= 0) return unavailable(coordinators.describe?.())
-      const refusal = await waitAtMost(clock, leftMs, this.#extend())
-      if (refusal !== undefined && (refusal.cause !== undefined || !REPEATED.has(refusal.code))) return refusal
+      const refused = await waitAtMost(clock, leftMs, this.#extend())
+      if (refused !== undefined && (refused.cause !== undefined || !REPEATED.has(refused.code))) return refused
     }
     return undefined
   }
@@ -153,17 +153,15 @@ export class Issuer {
   }
 }
 
-const FOREIGN: Refusal = {
-  kind: 'refused',
-  code: 'TXN_FOREIGN',
-  message: 'the coordinators’ log was replaced after this transaction began; begin a new transaction',
-  retryable: false,
-  leader: undefined,
-}
+const FOREIGN = refusal(
+  'TXN_FOREIGN',
+  undefined,
+  'the coordinators’ log was replaced after this transaction began; begin a new transaction',
+)
 
 function unavailable(details: string | undefined): Refusal {
   const message = `no leading coordinator answered in time${details === undefined ? '' : ` (${details})`}`
-  return { kind: 'refused', code: 'NOT_LEADER', message, retryable: true, leader: undefined }
+  return refusal('NOT_LEADER', undefined, message)
 }
 
 /** The cluster's id could not be learned. Only a timeout is worth another attempt. */
@@ -171,12 +169,5 @@ function failure(thrown: unknown): Refusal {
   if (thrown instanceof RequestRefusedError)
     return { kind: 'refused', code: thrown.refusal, message: thrown.message, retryable: false, leader: undefined }
   const { code, message } = toError(thrown) as Error & { readonly code?: string }
-  const isTimeout = code === 'COORDINATOR_UNAVAILABLE'
-  return {
-    kind: 'refused',
-    code: isTimeout ? 'NOT_LEADER' : 'SHUTTING_DOWN',
-    message,
-    retryable: true,
-    leader: undefined,
-  }
+  return refusal(code === 'COORDINATOR_UNAVAILABLE' ? 'NOT_LEADER' : 'SHUTTING_DOWN', undefined, message)
 }

@@ -1,5 +1,5 @@
 import { ChurnMap, type Clock, hit, type Timer } from '../../base/index.ts'
-import type { ClaimReply, Refusal, RefusalCode, Reply } from '../../protocol/index.ts'
+import { type ClaimReply, type Refusal, type RefusalCode, type Reply, refusal } from '../../protocol/index.ts'
 import { CLAIMS_MINOR, type ClientMessage, type Connection, type ServerMessage } from '../../protocol/wire/index.ts'
 import { backoffMs } from '../defaults.ts'
 
@@ -142,13 +142,13 @@ export class RequestTable {
 
   #expire(request: Request): void {
     const { lastRefusal } = request
-    const none = refusal('NOT_LEADER', `no leading coordinator answered in time (${this.#parts.describe()})`)
+    const none = refusal('NOT_LEADER', undefined, `no leading coordinator answered in time (${this.#parts.describe()})`)
     this.#finish(request, lastRefusal === undefined ? none : refusalOf(lastRefusal))
   }
 
   /** Ends every request. Those that were sent end with OUTCOME_PENDING. */
   close(): void {
-    this.refuseAll(refusal('SHUTTING_DOWN', 'this client was closed before an answer came'))
+    this.refuseAll(refusal('SHUTTING_DOWN', undefined, 'this client was closed before an answer came'))
   }
 
   /** Ends every request with `reply`, or with OUTCOME_PENDING if it was sent. */
@@ -218,15 +218,11 @@ export class RequestTable {
       return
     }
     const message = `an attempt got no answer, so it may still take effect; the last answer was: ${reply.message}`
-    request.resolve(refusal('OUTCOME_PENDING', message))
+    request.resolve(refusal('OUTCOME_PENDING', undefined, message))
   }
 }
 
 /** A newer coordinator may send a code that this release does not know. It is kept, and `retryable` says how to treat it. */
 function refusalOf({ code, message, retryable, leader }: Refused): Refusal {
   return { kind: 'refused', code: code as RefusalCode, message, retryable, leader: leader?.nodeId }
-}
-
-function refusal(code: RefusalCode, message: string): Refusal {
-  return { kind: 'refused', code, message, retryable: true, leader: undefined }
 }

@@ -1,4 +1,4 @@
-import { type ClusterId, issuerOf, type Txid, txidTimeMs } from '../../base/index.ts'
+import { type ClusterId, issuerOf, RecentMap, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { DecisionRow, DecisionStore, DecisionTables, History, StoreState } from '../../databases/sql/index.ts'
 import type { Claim } from '../../protocol/index.ts'
 import { claimKeyOf, DECIDING_CLUSTER } from './clusters.ts'
@@ -14,7 +14,6 @@ import { withCluster } from './row-names.ts'
  */
 export type Verdict = 'committed' | 'aborted' | 'forgotten' | 'undecided' | 'foreign' | 'otherHistory'
 
-/** The oldest is dropped first. */
 const KNOWN_COMMITS_MAX = 10_000
 
 /**
@@ -32,7 +31,7 @@ export class Decisions {
   readonly cluster: ClusterId
   readonly #store: Pick<DecisionStore, 'transact'>
   readonly #isFailoverSynchronous: boolean
-  readonly #knownCommits = new Set<Txid>()
+  readonly #knownCommits = new RecentMap<Txid, true>(KNOWN_COMMITS_MAX)
 
   constructor(store: Pick<DecisionStore, 'transact'>, isFailoverSynchronous: boolean, cluster = DECIDING_CLUSTER) {
     this.cluster = cluster
@@ -63,8 +62,7 @@ export class Decisions {
 
   /** This process has received the answer to the transaction's COMMIT, and knows its outcome even if a failover loses the row. */
   noteCommit(txid: Txid): void {
-    const known = this.#knownCommits.add(txid)
-    if (known.size > KNOWN_COMMITS_MAX) known.delete(known.values().next().value!)
+    this.#knownCommits.set(txid, true)
   }
 
   /**

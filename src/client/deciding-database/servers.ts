@@ -1,4 +1,4 @@
-import type { ClusterId } from '../../base/index.ts'
+import { type ClusterId, groupBy } from '../../base/index.ts'
 import {
   type AnyResource,
   type ListOptions,
@@ -107,13 +107,11 @@ export class Servers {
 
   constructor(settings: Pick<DecidingSettings, 'resources' | 'tenants'>) {
     this.#settings = settings
-    const groups = new Map<unknown, Database[]>()
-    for (const database of settings.resources) {
+    const keyOf = (database: Database): unknown => {
       const target = database.server?.target
-      const key = target === undefined ? database : JSON.stringify([database.kind, target.address, target.user])
-      groups.set(key, [...(groups.get(key) ?? []), database])
+      return target === undefined ? database : JSON.stringify([database.kind, target.address, target.user])
     }
-    for (const members of groups.values()) this.#add(members)
+    for (const members of groupBy(settings.resources, keyOf).values()) this.#add(members)
   }
 
   /** The server of a database in `resources`. */

@@ -1,3 +1,4 @@
+import { groupBy } from '../../base/index.ts'
 import { type Blocked, type BlockedSession, blocked, type LockedTable } from '../sql/index.ts'
 
 /** Identifies a locked object: the columns of pg_locks before `virtualtransaction`, joined. */
@@ -47,12 +48,7 @@ const CONFLICTS: readonly (readonly number[])[] = [
 
 /** What each prepared transaction blocks, by xid. */
 export function blockedBy(held: readonly PreparedLock[], waiters: readonly Waiter[]): ReadonlyMap<string, Blocked> {
-  const byXid = new Map<string, PreparedLock[]>()
-  for (const lock of held) {
-    const own = byXid.get(lock.xid)
-    if (own === undefined) byXid.set(lock.xid, [lock])
-    else own.push(lock)
-  }
+  const byXid = groupBy(held, ({ xid }) => xid)
   return new Map([...byXid].map(([xid, own]) => [xid, blocked(sessionsBehind(own, waiters), lockedTables(own))]))
 }
 
