@@ -4,9 +4,7 @@ import {
   type AnyResource,
   type BranchSession,
   detached,
-  GLOBALLY_SERIALIZABLE,
   type Hook,
-  type IsolationLevel,
   type OrmHooks,
   type RawUse,
   type Savepoint,
@@ -26,7 +24,7 @@ import { noteRawUse } from './direct-pool-calls.ts'
 import { TooManyBranchesError, TransactionEndedError, UnsupportedTransactionError } from './errors.ts'
 import { Hooks } from './hooks.ts'
 import type { Unawaited } from './not-awaited.ts'
-import { notSerializable, type SerializableCall } from './serializable/serializable-call.ts'
+import { notSerializable } from './serializable/serializable-call.ts'
 import { tenantOf } from './tenants/tenant.ts'
 import type { Transaction } from './transaction.ts'
 import { TransactionLifecycle } from './transaction-lifecycle.ts'
@@ -65,15 +63,6 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   #hooks: Hooks | 'taken' | undefined
   #failedHooks: Hooks | undefined
 
-  /** Whether it is the part of a service in its caller's transaction. */
-  get isJoined(): boolean {
-    return this.parts.numbers !== undefined
-  }
-
-  get isStrict(): boolean {
-    return this.parts.isStrict === true
-  }
-
   enlist(service: Service): Promise<ServiceBranch>
   enlist(store: KeyValueStore): Promise<KeyValueBranch>
   enlist<Session>(resource: AnyResource<Session>): Promise<Session>
@@ -89,24 +78,6 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   branchIn(resource: AnyResource<unknown>): Promise<BranchSession<unknown>> {
     const branch = this.#branchOf(resource)
     return branch instanceof Error ? refusedQuietly(branch) : (branch as DatabaseBranch).opened
-  }
-
-  /** Whether the caller asked for `serializable` for the whole transaction, and not for named databases. */
-  get asksSerializable(): boolean {
-    return this.parts.isolation === 'serializable'
-  }
-
-  get serializable(): SerializableCall | undefined {
-    return this.parts.serializable
-  }
-
-  /** The isolation level that the caller set for this database. */
-  isolationOf(resource: string): IsolationLevel | undefined {
-    const { isolation } = this.parts
-    if (isolation === GLOBALLY_SERIALIZABLE) return 'serializable'
-    if (typeof isolation !== 'object') return isolation
-    // A tenant may be called "constructor".
-    return Object.hasOwn(isolation, resource) ? isolation[resource] : undefined
   }
 
   fetch(input: string | URL | Request, init?: RequestInit, options?: CallOptions): Promise<Response> {

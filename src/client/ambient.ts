@@ -17,21 +17,6 @@ import { NestedTransactionError, TransactionEndedError, TransactionRequiredError
 import { notAwaited, type Unawaited } from './not-awaited.ts'
 import type { Transaction } from './transaction.ts'
 
-/** The parts of a transaction that this file uses. */
-type SurroundingTransaction = Transaction &
-  Pick<
-    ActiveTransaction,
-    | 'branchIn'
-    | 'isDeciding'
-    | 'abortWith'
-    | 'interrupt'
-    | 'isolationOf'
-    | 'usedRaw'
-    | 'hooks'
-    | 'scopes'
-    | 'hasParallelWork'
-  >
-
 /** How many statements run in one resource, and which line started the first, if that was recorded. */
 interface UnderWay {
   count: number
@@ -62,7 +47,7 @@ export class Ambient implements AmbientTransaction {
   /** Why no attempt may follow this one. */
   repeatObjection: string | undefined
   /** Defined until `release()`. */
-  #tx: SurroundingTransaction | undefined
+  #tx: ActiveTransaction | undefined
   #isClosed = false
   /** Its nested transactions, once the callback has ended. */
   #endedScopes: Scopes | undefined
@@ -75,9 +60,9 @@ export class Ambient implements AmbientTransaction {
   #hasLeftWork = false
   #onRelease: (() => void)[] | undefined
 
-  constructor(transaction: SurroundingTransaction, isStrict = false, attempt?: AmbientTransaction['attempt']) {
+  constructor(transaction: ActiveTransaction, attempt?: AmbientTransaction['attempt']) {
     this.attempt = attempt
-    this.isStrict = isStrict
+    this.isStrict = transaction.isStrict
     this.txid = transaction.txid
     this.#tx = transaction
   }

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import { assert, type BranchId, type Clock, type ClusterId, type Timer, type Txid } from '../base/index.ts'
-import type { AnyResource } from '../databases/sql/index.ts'
+import { type AnyResource, GLOBALLY_SERIALIZABLE, type IsolationLevel } from '../databases/sql/index.ts'
 import { lostClaimAbort, refusedAbort } from './commit/abort-errors.ts'
 import type { Decider } from './deciding-database/decider.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
@@ -34,7 +34,7 @@ export interface TransactionParts {
 }
 
 /**
- * The state, the deadline and the claim of a transaction.
+ * The options, the state, the deadline and the claim of a transaction.
  *
  * P9: no branch is prepared, and no service gets a ticket, before the log has confirmed the claim of the txid. Otherwise that log could
  * not end the branch after a crash of this process.
@@ -77,6 +77,33 @@ export abstract class TransactionLifecycle {
 
   get signal(): AbortSignal {
     return this.#controller.signal
+  }
+
+  /** Whether it is the part of a service in its caller's transaction. */
+  get isJoined(): boolean {
+    return this.#parts.numbers !== undefined
+  }
+
+  get isStrict(): boolean {
+    return this.#parts.isStrict === true
+  }
+
+  /** Whether the caller asked for `serializable` for the whole transaction, and not for named databases. */
+  get asksSerializable(): boolean {
+    return this.#parts.isolation === 'serializable'
+  }
+
+  get serializable(): SerializableCall | undefined {
+    return this.#parts.serializable
+  }
+
+  /** The isolation level that the caller set for this database. */
+  isolationOf(resource: string): IsolationLevel | undefined {
+    const { isolation } = this.#parts
+    if (isolation === GLOBALLY_SERIALIZABLE) return 'serializable'
+    if (typeof isolation !== 'object') return isolation
+    // A tenant may be called "constructor".
+    return Object.hasOwn(isolation, resource) ? isolation[resource] : undefined
   }
 
   /** Whether the transaction takes new branches. */

@@ -88,11 +88,7 @@ export class TransactionRunner {
     try {
       for (let attempt = 1, leftMs = timeoutMs; ; attempt++) {
         const tx = this.#begin(options, leftMs, serializable)
-        const ambient = new Ambient(tx, this.#parts.isStrict, {
-          isRepeat: attempt > 1,
-          mayRepeat: attempt < attempts,
-          callback,
-        })
+        const ambient = new Ambient(tx, { isRepeat: attempt > 1, mayRepeat: attempt < attempts, callback })
         let failure: unknown
         let ending: Ending = 'committed'
         try {

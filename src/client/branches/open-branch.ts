@@ -1,9 +1,9 @@
-import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
+import type { BranchId, ClusterId } from '../../base/index.ts'
 import type { KeyValueStore } from '../../databases/kv/index.ts'
-import { type AnyResource, type BranchIdentity, detached, type IsolationLevel } from '../../databases/sql/index.ts'
+import { type AnyResource, type BranchIdentity, detached } from '../../databases/sql/index.ts'
 import type { Service } from '../calls/service.ts'
 import { TransactionEndedError } from '../errors.ts'
-import type { SerializableCall } from '../serializable/serializable-call.ts'
+import type { TransactionLifecycle } from '../transaction-lifecycle.ts'
 import type { Branch } from './branch.ts'
 import { DatabaseBranch } from './database-branch.ts'
 import { ServiceBranch } from './service-branch.ts'
@@ -15,26 +15,9 @@ export type Participant<Session> = AnyResource<Session> | Service | KeyValueStor
 /** A branch that the application opened with `enlist()`. */
 export type EnlistedBranch = DatabaseBranch | StoreBranch | ServiceBranch
 
-/** The parts of a transaction that this file uses. */
-interface EnlistingTransaction {
-  readonly txid: Txid
-  readonly signal: AbortSignal
-  readonly isOpen: boolean
-  readonly isJoined: boolean
-  readonly abortCause: Error | undefined
-  readonly remainingMs: number
-  readonly hasDeciders: boolean
-  readonly isStrict: boolean
-  readonly serializable: SerializableCall | undefined
-  cluster(): ClusterId | Promise<ClusterId>
-  databaseCluster(resource: AnyResource<unknown>): ClusterId | Promise<ClusterId>
-  ticketCluster(): ClusterId | Promise<ClusterId>
-  isolationOf(resource: string): IsolationLevel | undefined
-}
-
 /** Begins to open a branch. Its `opening` settles when the participant is ready for work, or refuses: then `onFailure` is called first. */
 export function openBranch(
-  tx: EnlistingTransaction,
+  tx: TransactionLifecycle,
   participant: Participant<unknown>,
   branch: BranchId,
   onFailure: (error: unknown) => void,
@@ -71,7 +54,7 @@ export function openBranch(
 }
 
 function begin<T>(
-  tx: EnlistingTransaction,
+  tx: TransactionLifecycle,
   branch: BranchId,
   work: (identity: BranchIdentity) => Promise<T>,
   cluster = tx.cluster(),

@@ -120,7 +120,7 @@ export class JoinedTransaction {
       isStrict: parts.isStrict,
     })
     this.tx = this.#tx
-    this.#ambient = new Ambient(this.#tx, parts.isStrict)
+    this.#ambient = new Ambient(this.#tx)
     this.#deadline = clock.after(timeoutMs + slackMs, () => this.expire())
   }
 
