@@ -1,10 +1,13 @@
 import { type Clock, type Gid, toError } from '../../base/index.ts'
-import type { ErrorClassifier, Lendable, PooledSession, StatementRules, Syntax } from '../sql/index.ts'
 import {
+  type ApplicationSession,
   BranchAbortedError,
   BranchEscapedError,
+  type ErrorClassifier,
   ResourceUnavailableError,
   StatementQueue,
+  type StatementRules,
+  type Syntax,
   UNREPORTED_ROLLBACK,
   withSessionTimeout,
 } from '../sql/index.ts'
@@ -13,7 +16,7 @@ export type Rows = readonly Readonly<Record<string, unknown>>[]
 
 /** A session of the application's pool in which a local transaction runs. */
 export interface LocalSession<Client> {
-  readonly held: PooledSession & { lend(queue: StatementQueue): Lendable; guarded(lendable: Lendable): Client }
+  readonly held: ApplicationSession<Client>
   /** Replaces the syntax in the driver's rules. */
   readonly syntax?: Syntax
   /** Begins under READ COMMITTED, with time limits that the server enforces where it can. */

@@ -37,7 +37,7 @@ import { SENDER, StatementSender } from './statements/statement-sender.ts'
 import { type WatchedPool, WatchedSession, watchPool } from './watched-session.ts'
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
-export interface MysqlPooledSession<Client> extends ApplicationSession {
+export interface MysqlPooledSession<Client> extends ApplicationSession<Client> {
   /** Identifies the driver's connection, across its uses. */
   readonly connection: object
   /** Whether the pool has the option `multipleStatements`. */
@@ -54,10 +54,6 @@ export interface MysqlPooledSession<Client> extends ApplicationSession {
   escapesOnAbort(): Promise<boolean>
   /** See `StatementSender`. False unless the session is lost, and also if the server is unreachable. Never rejects. */
   mayHideEscape(): Promise<boolean>
-  /** Assigns the session to the transaction whose statements pass through `queue`. */
-  lend(queue: StatementQueue): Lendable
-  /** The application's client in that transaction. */
-  guarded(lendable: Lendable): Client
   /** @param read converts the driver's result, instead of taking its rows */
   readonly run: Run & ((sql: string, read: (result: unknown) => unknown) => Promise<unknown>)
   /** Sends these statements, which `run` has just queued, without waiting for each other's answers. Does nothing if the driver can't. */

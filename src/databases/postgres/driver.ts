@@ -1,4 +1,4 @@
-import type { ApplicationSession, Lendable, StatementQueue } from '../sql/index.ts'
+import type { ApplicationSession } from '../sql/index.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -38,11 +38,7 @@ export interface Pipeline {
 }
 
 /** One session from a pool. `Client` is what the application uses in a branch. */
-export interface DriverSession<Client> extends ApplicationSession {
-  /** Assigns the session to the transaction whose statements pass through `queue`. */
-  lend(queue: StatementQueue): Lendable
-  /** The application's client in that transaction. */
-  guarded(lendable: Lendable): Client
+export interface DriverSession<Client> extends ApplicationSession<Client> {
   readonly run: Run
   /** The same object for as long as the connection stays open, across its uses. Undefined if the driver has not told yet. */
   readonly backend: object | undefined

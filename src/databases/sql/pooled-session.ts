@@ -1,9 +1,11 @@
 import type { Clock } from '../../base/index.ts'
 import { settleWithin, withinTime } from '../../base/index.ts'
+import type { Lendable } from './ambient/statement-gate.ts'
 import { ResourceMisconfiguredError } from './errors.ts'
 import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
 import type { SharedPool } from './session-allocator.ts'
+import type { StatementQueue } from './statement-queue.ts'
 
 /** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
 export const CALL_MS_MAX = 15_000
@@ -51,8 +53,12 @@ export interface PooledSession {
   wasTerminatedInTransaction?(error: unknown): boolean
 }
 
-/** A session whose driver the application's own code can use. */
-export interface ApplicationSession extends PooledSession {
+/** A session whose driver the application's own code can use. `Client` is what it gets in a transaction. */
+export interface ApplicationSession<Client = unknown> extends PooledSession {
+  /** Assigns the session to the transaction whose statements pass through `queue`. */
+  lend(queue: StatementQueue): Lendable
+  /** The application's client in that transaction. */
+  guarded(lendable: Lendable): Client
   /** Lets `send` pass one statement to the driver's own client, as the session's first. It is repeated if it met abandoned work. */
   sendFirst<T>(send: (client: object) => Promise<T>): Promise<T>
 }
