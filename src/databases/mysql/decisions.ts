@@ -1,9 +1,8 @@
 import type { Claim } from '../../protocol/index.ts'
 import type { CommitRow, DecisionDialect, InsertResult, Query, TableNames, TablesProblem } from '../sql/index.ts'
-import { formatNames } from '../sql/index.ts'
+import { formatNames, mysqlJoinedDelete } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { errnoOf, isDenied, isInaccessible } from './errors.ts'
-import { WITHOUT_SAFE_UPDATES } from './own-statements.ts'
 import { isReplica } from './setup-check.ts'
 
 /** The server's address and files. Its start time would be too slow to read for every commit row. */
@@ -88,16 +87,14 @@ export class MysqlDecisions implements DecisionDialect<MysqlPooledSession<unknow
     return `ON DUPLICATE KEY UPDATE ${assignments}`
   }
 
-  /** The join looks each row up by its key. For `IN (…)` the optimizer scans a small table, and waits for running transactions. */
   deleteCommitRows(table: string, txids: readonly string[]): string {
-    const old = txids.map((txid) => `SELECT '${txid}' AS old_txid`).join(' UNION ALL ')
-    const key = 'CONVERT(old_txid USING ascii) COLLATE ascii_bin'
-    return `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM (${old}) AS old_rows STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON txid = ${key} WHERE committed`
+    const old = txids.map((txid) => `SELECT '${txid}' AS old_txid`)
+    return mysqlJoinedDelete(table, old, 'txid = CONVERT(old_txid USING ascii) COLLATE ascii_bin WHERE committed')
   }
 
   deleteClaims(table: string, claims: readonly Claim[]): string {
     const old = claims.map(({ issuer, fromMs, beforeMs }) => `SELECT ${issuer} AS i, ${fromMs} AS f, ${beforeMs} AS b`)
-    return `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM (${old.join(' UNION ALL ')}) AS old_rows STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON issuer = i AND from_ms = f WHERE before_ms = b`
+    return mysqlJoinedDelete(table, old, 'issuer = i AND from_ms = f WHERE before_ms = b')
   }
 
   problemOf(error: unknown): TablesProblem | undefined {

@@ -1,8 +1,8 @@
 import { type ClusterId, GID_PREFIX, type Gid, parseGid, txidTimeMs } from '../../base/index.ts'
 import type { BranchIdentity, WitnessEntry, WitnessRange } from '../sql/index.ts'
-import { ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
+import { mysqlJoinedDelete, ResourceMisconfiguredError, witnessRowsIn } from '../sql/index.ts'
 import { Errno, errnoOf, isDenied, isInaccessible } from './errors.ts'
-import { NO_LIMIT, WITHOUT_SAFE_UPDATES } from './own-statements.ts'
+import { NO_LIMIT } from './own-statements.ts'
 import type { Run } from './shapes.ts'
 
 export const DEFAULT_WITNESS_TABLE = 'concordat_witness'
@@ -176,18 +176,12 @@ export class WitnessTable {
     }
   }
 
-  /**
-   * The join looks each row up by its key. For `IN (…)` the optimizer scans a small table, and then waits for the row
-   * of any prepared branch, which the resolver can't end meanwhile.
-   */
+  /** A scan would wait for the row of any prepared branch, which the resolver can't end meanwhile. */
   async #delete(run: Run, rows: Awaited<ReturnType<Run>>): Promise<void> {
-    const table = this.quoted
-    const old = rows.map(({ gid }) => `SELECT '${String(gid)}' AS old_gid`).join(' UNION ALL ')
+    const old = rows.map(({ gid }) => `SELECT '${String(gid)}' AS old_gid`)
     // The key is used only for a value in its own collation.
     const key = `CONVERT(old_gid USING ${String(rows[0]?.gid_charset)}) COLLATE '${String(rows[0]?.gid_collation)}'`
-    await run(
-      `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM (${old}) AS old_rows STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON gid = ${key}`,
-    )
+    await run(mysqlJoinedDelete(this.quoted, old, `gid = ${key}`))
   }
 
   async #raiseHorizon(run: Run, cluster: ClusterId, beforeMs: number): Promise<void> {

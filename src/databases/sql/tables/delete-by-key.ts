@@ -1,8 +1,10 @@
-import { type SqlKind, WITHOUT_SAFE_UPDATES } from './dialect.ts'
+import type { SqlKind } from './dialect.ts'
 import type { Send, Value } from './statement.ts'
 
 /** The maximum number of keys in one statement. */
 const KEYS_MAX = 500
+/** With `sql_safe_updates`, MariaDB refuses a DELETE that joins a list of keys, because the list has no index. */
+const WITHOUT_SAFE_UPDATES = '/*M! SET STATEMENT sql_safe_updates = 0 FOR */'
 
 interface KeyedRows {
   /** As `quoted` returns it. */
@@ -16,9 +18,7 @@ interface KeyedRows {
 }
 
 /**
- * Deletes rows by their primary key, or by a prefix of it, and visits no other rows. For `IN (…)` MySQL's optimizer
- * often scans the table, and InnoDB then waits for every row that an open transaction has written. A join looks up each
- * key.
+ * Deletes rows by their primary key, or by a prefix of it, and visits no other rows.
  *
  * Under REPEATABLE READ, InnoDB also locks the gap next to a prefix or a missing key. `ApplicationTables.runCleanUp`
  * avoids that.
@@ -44,11 +44,22 @@ function mysqlDelete({ table, columns, keys, where = 'TRUE' }: KeyedRows): strin
   // UNION needs one collation for all strings.
   const columnOf = (value: Value, index: number): string =>
     `${typeof value === 'string' ? 'CONVERT(? USING utf8mb4)' : '?'} AS key_${index}`
-  const list = keys.map((key) => `SELECT ${key.map(columnOf).join(', ')}`).join(' UNION ALL ')
+  const selects = keys.map((key) => `SELECT ${key.map(columnOf).join(', ')}`)
   // The index is used only for a value in the column's own collation.
   const matches = columns.map((column, index) =>
     typeof keys[0]?.[index] === 'string' ? `${column} = key_${index} COLLATE utf8mb4_bin` : `${column} = key_${index}`,
   )
-  const join = `(${list}) AS wanted STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY) ON ${matches.join(' AND ')}`
-  return `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM ${join} WHERE ${where}`
+  return mysqlJoinedDelete(table, selects, `${matches.join(' AND ')} WHERE ${where}`)
+}
+
+/**
+ * A DELETE for MySQL and MariaDB that looks each row up by its primary key. For `IN (…)` the optimizer often scans the table, and InnoDB
+ * then waits for every row that an open or prepared transaction has written.
+ *
+ * @param selects one SELECT for each key
+ * @param condition follows ON
+ */
+export function mysqlJoinedDelete(table: string, selects: readonly string[], condition: string): string {
+  const join = `(${selects.join(' UNION ALL ')}) AS wanted STRAIGHT_JOIN ${table} FORCE INDEX (PRIMARY)`
+  return `${WITHOUT_SAFE_UPDATES} DELETE ${table} FROM ${join} ON ${condition}`
 }

@@ -70,9 +70,3 @@ export function quoted(kind: SqlKind, table: string): string {
     .map((part) => `${mark}${part}${mark}`)
     .join('.')
 }
-
-/**
- * Precedes a DELETE that joins a list of keys. With `sql_safe_updates`, MariaDB refuses it because the list has no
- * index.
- */
-export const WITHOUT_SAFE_UPDATES = '/*M! SET STATEMENT sql_safe_updates = 0 FOR */'
