@@ -10,7 +10,7 @@ import {
   type StoredClaim,
   type StoreState,
 } from '../sql/index.ts'
-import { CODES, type Commands, codeOf, type Document, type MongoClientShape } from './driver.ts'
+import { CODES, type Commands, codeOf, type Document, firstBatchOf, type MongoClientShape } from './driver.ts'
 import { hello, processOf, timelineOf } from './server.ts'
 
 /** The version of the documents' format. A release refuses any other. */
@@ -155,15 +155,8 @@ export class DecisionCollections implements DecisionTables {
 
   /** In the order of `_id`, and in one batch, so that no cursor stays open. */
   async #find(find: string, filter: Document, limit: number, order = 1): Promise<readonly Document[]> {
-    const { cursor } = await this.#send({
-      find,
-      filter,
-      sort: { _id: order },
-      limit,
-      batchSize: limit,
-      singleBatch: true,
-    })
-    return (cursor as { readonly firstBatch: readonly Document[] }).firstBatch
+    const batch = { limit, batchSize: limit, singleBatch: true }
+    return firstBatchOf(await this.#send({ find, filter, sort: { _id: order }, ...batch }))
   }
 
   #update(update: string, statement: Document): Promise<Document> {

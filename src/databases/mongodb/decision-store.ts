@@ -17,6 +17,7 @@ import {
   commandIn,
   commandsOf,
   type Document,
+  firstBatchOf,
   hasLabel,
   type MongoClientShape,
   TRANSACTION,
@@ -116,17 +117,13 @@ export class MongodbDecisionStore implements DecisionStore {
   async #find(): Promise<string | undefined> {
     const { database, decision, claim, meta } = this.#names
     const command = commandIn(this.#client)
-    const { cursor } = await command(database, {
-      listCollections: 1,
-      filter: { name: { $in: [decision, claim, meta] } },
-    })
-    const found = (cursor as { readonly firstBatch: readonly ListedCollection[] }).firstBatch
+    const filter = { name: { $in: [decision, claim, meta] } }
+    const found = firstBatchOf<ListedCollection>(await command(database, { listCollections: 1, filter }))
     if (found.length < 3) return undefined
     // Another process may be between the two steps of that write.
     if (!this.#isOpen) {
       // Not `count`, which MongoDB before 5.0.9 refuses in the strict Stable API.
-      const { cursor } = await command(database, { find: meta, filter: { _id: META_ID } })
-      if ((cursor as { readonly firstBatch: readonly unknown[] }).firstBatch.length === 0) return undefined
+      if (firstBatchOf(await command(database, { find: meta, filter: { _id: META_ID } })).length === 0) return undefined
     }
     return found.find(({ name }) => name === decision)?.info.uuid?.toString('hex')
   }

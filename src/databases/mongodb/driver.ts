@@ -66,6 +66,11 @@ export function commandsOf(client: MongoClientShape, session: MongoSessionShape,
   return { command: commandIn(client, session, timeoutMs), outside: commandIn(client, undefined, timeoutMs) }
 }
 
+/** The documents in the reply to a command that opens a cursor. */
+export function firstBatchOf<Found = Document>({ cursor }: Document): readonly Found[] {
+  return (cursor as { readonly firstBatch: readonly Found[] }).firstBatch
+}
+
 /** A write command succeeds even if its writes fail. */
 export function writeErrorOf(reply: Document): Error | undefined {
   const [first] = (reply.writeErrors ?? []) as readonly Document[]

@@ -8,7 +8,7 @@ import {
 } from '../sql/index.ts'
 import { decisionOf, namesOf } from './decision-collections.ts'
 import { examineMongodb } from './doctor-checks.ts'
-import { commandIn, type Document, type MongoClientShape } from './driver.ts'
+import { commandIn, type Document, firstBatchOf, type MongoClientShape } from './driver.ts'
 import { MongodbResource } from './mongodb.ts'
 import { explainAccess, hello } from './server.ts'
 
@@ -29,8 +29,7 @@ export async function mongodbFromUrl(url: string, name: string, connectMs: numbe
     commandIn(client)(database, document).catch((error: unknown) => Promise.reject(explainAccess(name, error)))
   const aggregate = async (table: string, pipeline: readonly Document[]): Promise<readonly Document[]> => {
     const { database, decision } = namesOf(table, client)
-    const { cursor } = await command(database, { aggregate: decision, pipeline, cursor: { batchSize: 10_000 } })
-    return (cursor as { readonly firstBatch: readonly Document[] }).firstBatch
+    return firstBatchOf(await command(database, { aggregate: decision, pipeline, cursor: { batchSize: 10_000 } }))
   }
   const inspection: DatabaseInspector = {
     // It prepares nothing, but an operator must see that it is down.

@@ -13,7 +13,7 @@ import {
   type Reservation,
   reservationOf,
 } from '../sql/index.ts'
-import { CODES, type Command, codeOf, commandIn, type Document, type MongoClientShape } from './driver.ts'
+import { CODES, type Command, codeOf, commandIn, type Document, firstBatchOf, type MongoClientShape } from './driver.ts'
 import { explainAccess, hello } from './server.ts'
 
 /** Besides a write conflict: a lock timeout, and a snapshot that is older than the collection. */
@@ -112,8 +112,7 @@ export class MongodbKeyStore implements KeyStore {
   }
 
   async #list(command: Document): Promise<readonly Document[]> {
-    const { cursor } = await this.#command(this.#database, command)
-    return (cursor as { readonly firstBatch: readonly Document[] }).firstBatch
+    return firstBatchOf(await this.#command(this.#database, command))
   }
 
   async #inTime<T>(work: Promise<T>): Promise<T> {
