@@ -189,7 +189,6 @@ export class MysqlResource<Client> implements Resource<Client> {
   readonly #witness: Witness | undefined
   readonly #blockers: BlockerSearch
   readonly #gate: PreparedSlotGate | undefined
-  readonly #preparedMax: number | undefined
   #isMariadb: boolean | undefined
   /** Once: the first branch surveys the server, in its own session before it begins. */
   readonly #survey = once(async (held: HeldSession<Client>) => {
@@ -211,8 +210,7 @@ export class MysqlResource<Client> implements Resource<Client> {
   ) {
     this.name = name
     checkPreparedMax(name, preparedMax)
-    this.#preparedMax = preparedMax
-    this.#gate = preparedMax === undefined ? undefined : new PreparedSlotGate(name, clock)
+    this.#gate = preparedMax === undefined ? undefined : new PreparedSlotGate(name, clock, preparedMax)
     this.#access = { resource: name, driver, errors: MYSQL_ERRORS, clock, pool }
     this.#witness = witness === false ? undefined : new Witness(name, witness, clock)
     const access = this.#access
@@ -279,7 +277,7 @@ export class MysqlResource<Client> implements Resource<Client> {
       this.#isMariadb = server.isMariadb
       const witness = await this.#witness?.rowFor(held.run)
       if (options.ordering !== undefined) await this.#fence.pass(held, witness, hasServerSessionId)
-      if (this.#gate !== undefined) await this.#gate.admit(() => this.#slots(held), signal)
+      if (this.#gate !== undefined) await this.#gate.admit(() => countSlots(held), signal)
       const { isolation } = options
       // For the next transaction only: the session returns to its pool unchanged.
       if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
@@ -318,14 +316,15 @@ export class MysqlResource<Client> implements Resource<Client> {
     return new SqlKeyStore({ access: this.#access, queryIn: ({ run }) => run, dialect, schemaOf: keySchema }, options)
   }
 
-  async #slots(held: HeldSession<Client>): Promise<PreparedSlots> {
-    return { used: (await xaRecover(held.run)).length, limit: this.#preparedMax! }
-  }
-
   check(): Promise<readonly SetupProblem[]> {
     return checkInSession(this.#access, async ({ run }) => [
       ...(await surveyMysql(run)),
       ...((await this.#witness?.check(run)) ?? []),
     ])
   }
+}
+
+/** The server has no limit of its own. */
+async function countSlots({ run }: HeldSession<unknown>): Promise<PreparedSlots> {
+  return { used: (await xaRecover(run)).length, limit: Number.POSITIVE_INFINITY }
 }

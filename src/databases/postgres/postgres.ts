@@ -10,7 +10,6 @@ import type {
 } from '../sql/index.ts'
 import {
   type Access,
-  admissionLimit,
   assertPool,
   assertUsable,
   autocommit,
@@ -33,7 +32,6 @@ import {
   overSequelize,
   PoolWatch,
   PreparedSlotGate,
-  type PreparedSlots,
   ResourceMisconfiguredError,
   type SequelizeShape,
   type SharedPool,
@@ -48,7 +46,7 @@ import {
 } from '../sql/index.ts'
 import { postgresBranch } from './branch/branch.ts'
 import { BranchRules } from './branch/branch-rules.ts'
-import { BranchStatements, SLOTS } from './branch/branch-statements.ts'
+import { BranchStatements, countSlots } from './branch/branch-statements.ts'
 import { EagerWatch } from './branch/eager-watch.ts'
 import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
 import { Opening, openingSql } from './branch/opening.ts'
@@ -231,7 +229,6 @@ export class PostgresResource<Client> implements Resource<Client> {
   readonly #phaseTwo: PostgresDriver<Client> | undefined
   readonly #blockers: BlockerSearch
   readonly #gate: PreparedSlotGate | undefined
-  readonly #preparedMax: number
   readonly #witness: PostgresWitness | undefined
   #statements: BranchStatements | undefined
   #rules: BranchRules | undefined
@@ -260,8 +257,7 @@ export class PostgresResource<Client> implements Resource<Client> {
   ) {
     this.name = name
     checkPreparedMax(name, preparedMax)
-    this.#gate = admission ? new PreparedSlotGate(name, clock) : undefined
-    this.#preparedMax = preparedMax ?? Number.POSITIVE_INFINITY
+    this.#gate = admission ? new PreparedSlotGate(name, clock, preparedMax) : undefined
     this.#access = { resource: name, driver, errors: POSTGRES_ERRORS, clock, pool }
     this.settlePool = settle
     this.#phaseTwo = settle === undefined ? undefined : postgresDriver(settle, clock)
@@ -316,7 +312,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     // The first branch may stay the only one, and then commits without PREPARE.
     const mustPrepare = identity.branch > 0 && options.mayStayUnprepared !== true
     return beginInSession(access, identity.txid, signal, (held) => {
-      const admit = (): Promise<void> | undefined => this.#gate?.admit(() => this.#slots(held), signal)
+      const admit = (): Promise<void> | undefined => this.#gate?.admit(() => countSlots(held.run), signal)
       const isChecked =
         this.#statements?.seesForeignWrites === this.#sawForeignWrites && (this.#canPrepare || !mustPrepare)
       const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
@@ -385,7 +381,6 @@ export class PostgresResource<Client> implements Resource<Client> {
       statements,
       foreignWrites: statements.seesForeignWrites ? foreignWrites : 'invisible',
       slots: this.#gate,
-      slotsOf: this.#slotsOf,
       prepareObstacle: this.#prepareObstacle,
       phaseTwo: this.#phaseTwo,
       blockers: this.#blockers,
@@ -420,14 +415,6 @@ export class PostgresResource<Client> implements Resource<Client> {
       { access: this.#access, queryIn, dialect: new PostgresDecisions(), schemaOf: keySchema },
       options,
     )
-  }
-
-  async #slots(session: DriverSession<Client>): Promise<PreparedSlots> {
-    return this.#slotsOf((await session.run(`SELECT ${SLOTS}`)).rows[0])
-  }
-
-  readonly #slotsOf = ({ max, used }: Readonly<Record<string, unknown>> = {}): PreparedSlots => {
-    return { used: Number(used), limit: Math.min(admissionLimit(Number(max)), this.#preparedMax) }
   }
 
   check(): Promise<readonly SetupProblem[]> {

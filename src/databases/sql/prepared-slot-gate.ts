@@ -29,15 +29,18 @@ const RESERVE = 0.1
 export class PreparedSlotGate {
   readonly #resource: string
   readonly #clock: Clock
+  readonly #preparedMax: number
   #seen: PreparedSlots | undefined
   #seenMs = Number.NEGATIVE_INFINITY
   /** Branches that this process prepared since the last count, minus those that it finished. */
   #own = 0
   #counting: Promise<void> | undefined
 
-  constructor(resource: string, clock: Clock) {
+  /** @param preparedMax the option of that name, which lowers the limit of each count */
+  constructor(resource: string, clock: Clock, preparedMax = Number.POSITIVE_INFINITY) {
     this.#resource = resource
     this.#clock = clock
+    this.#preparedMax = preparedMax
   }
 
   /**
@@ -74,8 +77,8 @@ export class PreparedSlotGate {
   }
 
   /** Records a count of the server's slots. */
-  update(slots: PreparedSlots): void {
-    this.#seen = slots
+  update({ used, limit }: PreparedSlots): void {
+    this.#seen = { used, limit: Math.min(limit, this.#preparedMax) }
     this.#seenMs = this.#clock.monotonicMs()
     this.#own = 0
   }

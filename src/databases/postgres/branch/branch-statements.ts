@@ -1,7 +1,7 @@
 import type { Clock, Gid } from '../../../base/index.ts'
-import { type CommitRow, formatNames } from '../../sql/index.ts'
+import { admissionLimit, type CommitRow, formatNames, type PreparedSlots } from '../../sql/index.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions, IS_OURS } from '../decisions.ts'
-import { literal, type OwnStatement } from '../driver.ts'
+import { literal, type OwnStatement, type Row, type Run } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
 import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
 import { PROBE, ProbeSchedule } from '../standby-wait.ts'
@@ -26,7 +26,7 @@ export const IDENTIFY_READER: OwnStatement = {
  * All databases of the server share its slots for prepared transactions. The view pg_prepared_xacts would lock pg_authid and pg_database
  * until the branch ends, and a VACUUM FULL that waits for those blocks every login.
  */
-export const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
+const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
   (SELECT count(*) FROM pg_prepared_xact())::int AS used`
 
 const FIRE_TRIGGERS: OwnStatement = { text: 'SET CONSTRAINTS ALL IMMEDIATE' }
@@ -148,6 +148,15 @@ export class BranchStatements {
     if (this.#insertions?.table !== table) this.#insertions = commitRowInsertions(table)
     return this.#insertions
   }
+}
+
+/** Reads what `SLOTS` selects. */
+export function slotsOf({ max, used }: Row = {}): PreparedSlots {
+  return { used: Number(used), limit: admissionLimit(Number(max)) }
+}
+
+export async function countSlots(run: Run): Promise<PreparedSlots> {
+  return slotsOf((await run(`SELECT ${SLOTS}`)).rows[0])
 }
 
 function valuesOf({ txid, others, witnessed, server }: CommitRow): readonly string[] {

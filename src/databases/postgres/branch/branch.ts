@@ -12,7 +12,6 @@ import type {
   KeyRow,
   PhaseTwoVerb,
   PreparedSlotGate,
-  PreparedSlots,
   PrepareResult,
   Reservation,
   SettleResult,
@@ -24,6 +23,7 @@ import { evidenceToken, findPrepared } from '../in-doubt.ts'
 import { confirmWait, readDurably, readProbe } from '../standby-wait.ts'
 import { cachedPosition, readPosition } from '../wal-position.ts'
 import { BranchSender, type SenderParts } from './branch-sender.ts'
+import { slotsOf } from './branch-statements.ts'
 import { explainForeignCheck } from './foreign-writes.ts'
 import { OnePhase } from './one-phase.ts'
 import { endPrepared } from './phase-two.ts'
@@ -34,8 +34,6 @@ interface Parts<Client> extends SenderParts {
   readonly access: Access<DriverSession<Client>>
   readonly held: DriverSession<Client>
   readonly slots?: PreparedSlotGate | undefined
-  /** Reads what `SLOTS` selects. */
-  readonly slotsOf: (row: Readonly<Record<string, unknown>>) => PreparedSlots
   readonly prepareObstacle: (held: DriverSession<unknown>) => Promise<string | undefined> | undefined
   readonly blockers: BlockerSearch
   readonly phaseTwo: PostgresDriver<Client> | undefined
@@ -169,7 +167,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   }
 
   async #prepareNow(held: DriverSession<unknown>): Promise<PrepareResult> {
-    const { statements, access, slots, slotsOf } = this.#parts
+    const { statements, access, slots } = this.#parts
     const countsSlots = slots?.isDue === true
     const { cancelledWaits } = held
     const send = () => this.#sendPrepare(held, countsSlots)
