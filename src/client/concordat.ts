@@ -17,7 +17,6 @@ import { tcpNetwork } from '../protocol/wire/index.ts'
 import { pendingCommit, refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
 import { Committer } from './commit/committer.ts'
-import { Escapes } from './commit/escapes.ts'
 import { Finisher } from './commit/finisher.ts'
 import { GroupCommit } from './commit/group-commit.ts'
 import { IsolationWarning } from './commit/isolation-warning.ts'
@@ -168,7 +167,6 @@ export class Concordat {
         decisionTimeoutMs,
         clusterId: () => this.#clusterId,
       }),
-      escapes: new Escapes(logger, outcomes),
       logger,
       outcomes,
       deadlockDetection,

@@ -5,7 +5,7 @@ import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
 import { databasesIn } from './branches/branch.ts'
 import type { Committer } from './commit/committer.ts'
-import { type Escapes, escapesOf } from './commit/escapes.ts'
+import { errorOfAttempt, escapesOf, revealingRollbacks } from './commit/escapes.ts'
 import { RunningReporter } from './connection/running-reporter.ts'
 import type { Deciders } from './deciding-database/deciders.ts'
 import { StatementWatch, type StatementWatchParts } from './deciding-database/statement-watch.ts'
@@ -34,7 +34,6 @@ export interface TransactionRunnerParts {
   readonly random: () => number
   readonly txids: TxidSource
   readonly committer: Committer
-  readonly escapes: Escapes
   readonly logger: Logger
   readonly outcomes: Pick<Outcomes, 'remember'>
   readonly deadlockDetection: boolean
@@ -80,7 +79,7 @@ export class TransactionRunner {
   /** Runs the transaction, and repeats it while its error is retryable and attempts and time are left. Keeps the process alive. */
   async run<T>(options: CheckedTransactionOptions, callback: TransactionCallback<T>): Promise<T> {
     const { attempts, timeoutMs, signal } = options
-    const { clock, random, tracing } = this.#parts
+    const { clock, random, tracing, outcomes, logger } = this.#parts
     const dueMs = clock.monotonicMs() + timeoutMs
     const release = clock.hold?.()
     const serializable =
@@ -116,7 +115,7 @@ export class TransactionRunner {
         }
         await pause(clock, pauseMs, signal)
         // Meanwhile a repeated rollback may have found an escape, or a response may have arrived.
-        if (escapesOf(tx).length > 0) throw this.#parts.escapes.errorOf(tx, failure)
+        if (escapesOf(tx).length > 0) throw errorOfAttempt(tx, failure, outcomes, logger)
         if (tx.calls?.hasUnreportedCall === true) throw tx.calls.withoutUnsafeRetry(failure)
         if (signal?.aborted === true || this.#isClosing) throw failure
         leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))
@@ -186,7 +185,7 @@ export class TransactionRunner {
     callback: TransactionCallback<T>,
     signal: AbortSignal | undefined,
   ): Promise<T> {
-    const { clock, committer, escapes, outcomes } = this.#parts
+    const { clock, committer, outcomes, logger } = this.#parts
     try {
       if (tx.abortCause !== undefined) throw tx.abortCause
       const value = await tx.unlessAborted(within(ambient, () => callback(tx)))
@@ -209,14 +208,14 @@ export class TransactionRunner {
       ambient.close(namesRunningCall || tx.isBusy)
       await committer.rollBack(tx)
       // P10: a retry would repeat escaped work. The deadline and the signal, which end this wait, also rule out a retry.
-      const rollbacks = escapes.examine(tx, isRolledBack(tx, error))
+      const rollbacks = revealingRollbacks(tx, isRolledBack(tx, error), outcomes)
       if (rollbacks.length > 0) await pause(clock, tx.remainingMs, signal, Promise.allSettled(rollbacks))
       if (tx.explaining !== undefined) await tx.explaining
       if (isRolledBack(tx, error)) {
         tx.calls?.escapes.rollBack()
         outcomes.remember(tx.txid, { kind: 'aborted' })
       }
-      const failure = escapes.errorOf(tx, error)
+      const failure = errorOfAttempt(tx, error, outcomes, logger)
       markRetryable(failure, tx.branches)
       throw failure
     }

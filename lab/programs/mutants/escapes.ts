@@ -385,7 +385,7 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     shape: ({ body }) => body.at(-1)?.kind === 'throw',
     roundPrograms: 8,
     check: 'surviving-write',
-    edits: [edit('src/client/transaction-runner.ts', 'escapes.errorOf(tx, error)', 'error')],
+    edits: [edit('src/client/transaction-runner.ts', 'errorOfAttempt(tx, error, outcomes, logger)', 'error')],
   },
   {
     name: 'a retry after an escape',

@@ -6,51 +6,30 @@ import { databasesIn } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
 import type { Outcomes } from '../outcomes.ts'
 
-/** P10: a transaction in which a branch escaped is never reported as aborted, because part of its work may be committed. */
-export class Escapes {
-  readonly #logger: Logger
-  readonly #outcomes: Pick<Outcomes, 'remember'>
-
-  constructor(logger: Logger, outcomes: Pick<Outcomes, 'remember'>) {
-    this.#logger = logger
-    this.#outcomes = outcomes
+/**
+ * The error of a transaction that failed with `thrown`. Call it after the rollback, which may reveal an escape.
+ * P10: a transaction in which a branch escaped is never reported as aborted, because part of its work may be committed.
+ */
+export function errorOfAttempt(
+  tx: ActiveTransaction,
+  thrown: unknown,
+  outcomes: Pick<Outcomes, 'remember'>,
+  logger: Logger,
+): unknown {
+  // A rollback may outlast the caller's wait.
+  for (const branch of databasesIn(tx.branches).filter(({ escaped }) => escaped === undefined)) {
+    branch.onEscape((error) => {
+      outcomes.remember(tx.txid, { kind: 'escaped' })
+      logEscape(logger, tx.txid, error)
+    })
   }
-
-  /**
-   * What `errorOf` must wait for, even beyond `finishWaitMs`. InnoDB undoes a transaction row by row, and only then reports what it could
-   * not undo. In the other databases, a slow rollback means that the server is unreachable.
-   *
-   * @param isRolledBack false if the outcome is unknown
-   */
-  examine({ txid, branches }: ActiveTransaction, isRolledBack: boolean): readonly Promise<void>[] {
-    const examine = async (branch: DatabaseBranch): Promise<void> => {
-      if (isRolledBack) await branch.examineRollback()
-      else if (await branch.session?.escapesOnAbort?.()) this.#outcomes.remember(txid, { kind: 'escapesOnAbort' })
-    }
-    return databasesIn(branches).flatMap((branch) => (branch.resource.kind === 'mysql' ? examine(branch) : []))
-  }
-
-  /** The error of a transaction that failed with `thrown`. Call it after the rollback, which may reveal an escape. */
-  errorOf(tx: ActiveTransaction, thrown: unknown): unknown {
-    // A rollback may outlast the caller's wait.
-    for (const branch of databasesIn(tx.branches).filter(({ escaped }) => escaped === undefined)) {
-      branch.onEscape((error) => {
-        this.#remember(tx.txid)
-        logEscape(this.#logger, tx.txid, error)
-      })
-    }
-    const all = escapesOf(tx)
-    const [first] = all
-    // The outcome is unknown.
-    if (tx.calls?.escapes.onAbort.length) this.#outcomes.remember(tx.txid, { kind: 'escapesOnAbort' })
-    if (first === undefined) return thrown
-    this.#remember(tx.txid)
-    return all.length === 1 && thrown === first ? first : new BranchEscapedError(first.gid, { all, cause: thrown })
-  }
-
-  #remember(txid: Txid): void {
-    this.#outcomes.remember(txid, { kind: 'escaped' })
-  }
+  const all = escapesOf(tx)
+  const [first] = all
+  // The outcome is unknown.
+  if (tx.calls?.escapes.onAbort.length) outcomes.remember(tx.txid, { kind: 'escapesOnAbort' })
+  if (first === undefined) return thrown
+  outcomes.remember(tx.txid, { kind: 'escaped' })
+  return all.length === 1 && thrown === first ? first : new BranchEscapedError(first.gid, { all, cause: thrown })
 }
 
 /** The known escapes in this process, and in the services that it called. */
@@ -85,6 +64,24 @@ export async function noteVotedEscape(tx: ActiveTransaction, marked = ''): Promi
       })
   }
   return voter
+}
+
+/**
+ * What `errorOfAttempt` must wait for, even beyond `finishWaitMs`. InnoDB undoes a transaction row by row, and only then reports what it
+ * could not undo. In the other databases, a slow rollback means that the server is unreachable.
+ *
+ * @param isRolledBack false if the outcome is unknown
+ */
+export function revealingRollbacks(
+  { txid, branches }: ActiveTransaction,
+  isRolledBack: boolean,
+  outcomes: Pick<Outcomes, 'remember'>,
+): readonly Promise<void>[] {
+  const examine = async (branch: DatabaseBranch): Promise<void> => {
+    if (isRolledBack) await branch.examineRollback()
+    else if (await branch.session?.escapesOnAbort?.()) outcomes.remember(txid, { kind: 'escapesOnAbort' })
+  }
+  return databasesIn(branches).flatMap((branch) => (branch.resource.kind === 'mysql' ? examine(branch) : []))
 }
 
 /** Reports an escape that no caller may receive. Without a logger it becomes a process warning. */
