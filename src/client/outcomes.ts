@@ -7,7 +7,7 @@ import {
   type Txid,
   waitAtMost,
 } from '../base/index.ts'
-import type { Evidence, PreparedBranches } from '../databases/sql/index.ts'
+import type { Evidence, PreparedBranch, PreparedBranches } from '../databases/sql/index.ts'
 import type { OutcomeSource, Reply } from '../protocol/index.ts'
 import { backoffMs } from './defaults.ts'
 import { ConcordatClosedError, CoordinatorUnavailableError, RequestRefusedError } from './errors.ts'
@@ -160,22 +160,8 @@ export class Outcomes {
     const recorded = await ask(false)
     if (recorded !== 'unknown' || !mayAbort || source.databases === undefined) return recorded
     // If no branch is listed, recovery may have ended it meanwhile, and has then written the record.
-    return ask(await this.#isPrepared(source.searchable ?? source.databases, clusterId, txid, leftMs() / 2))
-  }
-
-  /** A database that does not answer delays no other one. */
-  async #isPrepared(
-    databases: readonly Searchable[],
-    clusterId: ClusterId,
-    txid: Txid,
-    waitMs: number,
-  ): Promise<boolean> {
-    const searches = databases.map(async ({ inDoubt }) => {
-      const isListed = (await inDoubt.list(clusterId)).some((branch) => branch.txid === txid)
-      return isListed || Promise.reject()
-    })
-    const found = Promise.any(searches).catch(() => false)
-    return (await waitAtMost(this.#parts.clock, waitMs, found)) === true
+    const search = findBranch(source.searchable ?? source.databases, clusterId, (branch) => branch.txid === txid)
+    return ask((await waitAtMost(this.#parts.clock, leftMs() / 2, search)) !== undefined)
   }
 
   #countdown(timeoutMs: number): () => number {
@@ -183,6 +169,16 @@ export class Outcomes {
     const dueMs = clock.monotonicMs() + timeoutMs
     return () => Math.max(1, dueMs - clock.monotonicMs())
   }
+}
+
+/** The first matching branch that any of the databases lists. One that does not answer delays no other. Never rejects. */
+export function findBranch(
+  databases: readonly Searchable[],
+  cluster: ClusterId | undefined,
+  matches: (branch: PreparedBranch) => boolean,
+): Promise<PreparedBranch | undefined> {
+  const searches = databases.map(async ({ inDoubt }) => (await inDoubt.list(cluster)).find(matches) ?? Promise.reject())
+  return Promise.any(searches).catch(() => undefined)
 }
 
 function outcomeIn(reply: Reply, txid: Txid, timeoutMs: number): TransactionOutcome {

@@ -8,6 +8,7 @@ import {
 } from '../../databases/sql/index.ts'
 import type { InquireRequest, Knowledge, OutcomeSource, Reply } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
+import { findBranch } from '../outcomes.ts'
 import { DECIDING_CLUSTER, isDecidingCluster } from './clusters.ts'
 import { refusalOf } from './decider.ts'
 import { Deciders } from './deciders.ts'
@@ -143,21 +144,17 @@ export class DecisionClient implements OutcomeSource {
   }
 
   /** Only the database that decides a transaction may presume its abort. In a list, only its process or a branch tells which that is. */
-  #inquire(txid: Txid): Promise<Verdict> {
+  async #inquire(txid: Txid): Promise<Verdict> {
     const { deciders } = this
     const known = deciders.only?.cluster ?? this.#clusters.get(txid)
     if (known !== undefined) return deciders.inquirerOf(known).inquire(txid)
-    const searches = this.searchable.map(async ({ inDoubt }) => {
-      const found = (await inDoubt.list()).find((branch) => branch.txid === txid && isDecidingCluster(branch.cluster))
-      return found?.cluster ?? Promise.reject()
-    })
-    return waitAtMost(
-      this.#parts.clock,
-      PATIENCE_MS,
-      Promise.any(searches).catch(() => undefined),
-    ).then((cluster) =>
-      cluster === undefined ? this.#recordedAnywhere(txid) : deciders.inquirerOf(cluster).inquire(txid),
+    const search = findBranch(
+      this.searchable,
+      undefined,
+      (each) => each.txid === txid && isDecidingCluster(each.cluster),
     )
+    const branch = await waitAtMost(this.#parts.clock, PATIENCE_MS, search)
+    return branch === undefined ? this.#recordedAnywhere(txid) : deciders.inquirerOf(branch.cluster).inquire(txid)
   }
 
   /** A commit row or a proven abort row holds in every cluster. */

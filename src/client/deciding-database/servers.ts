@@ -7,6 +7,7 @@ import {
   type ServerIdentity,
   type SettleResult,
 } from '../../databases/sql/index.ts'
+import type { Searchable } from '../outcomes.ts'
 import { isDecidingCluster } from './clusters.ts'
 import type { DecidingSettings } from './options.ts'
 
@@ -135,7 +136,7 @@ export class Servers {
   }
 
   /** One for each server, to search them all. Each lists the branches of every cluster. */
-  get searchable(): readonly { readonly name: string; readonly inDoubt: Pick<Database['inDoubt'], 'list'> }[] {
+  get searchable(): readonly Searchable[] {
     return this.all.map((server) => {
       const { members } = server
       const list = async (): Promise<readonly PreparedBranch[]> => {
