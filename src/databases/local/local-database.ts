@@ -61,14 +61,12 @@ export type LocalEnd<T> =
  * 2. No transaction takes longer than its limit, because its session is closed then.
  */
 export class LocalDatabase<Client> {
-  readonly kind: 'postgres' | 'mysql'
   readonly #name: string
   readonly #driver: LocalDriver<Client>
   readonly #clock: Clock
 
   /** @param name the name in error messages */
   constructor(name: string, driver: LocalDriver<Client>, clock: Clock) {
-    this.kind = driver.kind
     this.#name = name
     this.#driver = driver
     this.#clock = clock
@@ -152,7 +150,7 @@ export class LocalDatabase<Client> {
   }
 
   async #withSession<T>(limitMs: number, work: (lease: HeldSession<Client>) => Promise<T>): Promise<T> {
-    let failed: { readonly thrown: unknown } | undefined
+    let hasWorkFailed = false
     const acquire = async (): Promise<HeldSession<Client>> => new HeldSession(await this.#driver.acquire())
     try {
       return await withSessionTimeout(this.#clock, acquire, limitMs, async (lease) => {
@@ -161,7 +159,7 @@ export class LocalDatabase<Client> {
           lease.release()
           return result
         } catch (thrown) {
-          failed = { thrown }
+          hasWorkFailed = true
           // After a rollback the session has been released, so this closes only one that is still in use.
           lease.discard()
           throw thrown
@@ -169,7 +167,7 @@ export class LocalDatabase<Client> {
       })
     } catch (thrown) {
       // No session was available, or it timed out.
-      if (failed === undefined) throw this.#driver.errors.explainAccess(this.#name, thrown)
+      if (!hasWorkFailed) throw this.#driver.errors.explainAccess(this.#name, thrown)
       throw thrown
     }
   }
