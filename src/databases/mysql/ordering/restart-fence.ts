@@ -11,6 +11,7 @@ import {
 } from '../../sql/index.ts'
 import type { MysqlPooledSession } from '../driver.ts'
 import { errnoOf, isDenied } from '../errors.ts'
+import { isOff } from '../setup-check.ts'
 import type { Run } from '../shapes.ts'
 import { serverRun, type WitnessRow } from '../witness.ts'
 import { ownBranches, xaRecover } from '../xa.ts'
@@ -96,7 +97,7 @@ export class RestartFence implements CommitOrdering {
   async #haveEarlierBranchesEnded(query: Run, run: string): Promise<boolean> {
     const { now, is_replica } =
       (await query('SELECT UNIX_TIMESTAMP() AS now, @@read_only AS is_replica LIMIT 1'))[0] ?? {}
-    if (Number(is_replica) !== 0) throw new Error('it is a replica or read-only; connect to the primary')
+    if (!isOff(is_replica)) throw new Error('it is a replica or read-only; connect to the primary')
     // A later run that began in the same second would have the same name.
     if (run.includes(` since ${String(now)} `)) return false
     const atMs = this.#clock.monotonicMs()
