@@ -57,7 +57,11 @@ export class TransactionTracker {
   }
 }
 
-const trackers = new WeakMap<object, TransactionTracker>()
+/** Two copies of this package share them, as they share a connection's watch. The number is the version of their interface. */
+const KEY = Symbol.for('concordat.transactionTrackers.1')
+const shared = globalThis as { [KEY]?: WeakMap<object, TransactionTracker> }
+shared[KEY] ??= new WeakMap()
+const trackers = shared[KEY]
 
 /** The tracker of a connection or of a postgres.js function, if it has one. */
 export function trackerOf(connection: object): TransactionTracker | undefined {
