@@ -1,11 +1,13 @@
 import { toError } from '../../../base/index.ts'
 import { UnsafeCallError } from '../../sql/index.ts'
 import type { Run } from '../shapes.ts'
+import { isPlain } from './statement-text.ts'
 
-const CALL = /^call\b/i
+/** A prepared statement may be a CALL, and in MariaDB one may follow a prefix or a condition. */
+const MAY_CALL = /\b(?:call|execute)\b/i
 
 /**
- * P10: XA refuses a procedure's ROLLBACK. If a handler hides that error, the CALL succeeds with the writes that it meant to undo. Only the
+ * P10: XA refuses a procedure's ROLLBACK and TRUNCATE. If a handler hides that error, the CALL succeeds with the writes that it meant to undo. Only the
  * session's counter shows the attempt. It is compared at the end of the branch, because reading it would replace the CALL's warnings and
  * its FOUND_ROWS().
  */
@@ -22,7 +24,9 @@ export class HiddenRollbacks {
 
   /** Call it just before the driver gets the statements. It keeps the order, so the counter is read first. */
   static before(statements: readonly string[], run: Run): HiddenRollbacks | undefined {
-    return statements.some((statement) => CALL.test(statement)) ? new HiddenRollbacks(run) : undefined
+    return statements.some((statement) => !isPlain(statement) && MAY_CALL.test(statement))
+      ? new HiddenRollbacks(run)
+      : undefined
   }
 
   /** @returns why the branch must not commit. Never rejects */
@@ -33,11 +37,12 @@ export class HiddenRollbacks {
       return toError(error)
     }
     return new UnsafeCallError(
-      'a procedure tried to ROLLBACK, which an XA transaction does not allow; use SIGNAL or a savepoint in the procedure',
+      'a procedure tried to ROLLBACK or TRUNCATE, which an XA transaction does not allow; use SIGNAL, a savepoint or DELETE in the procedure',
     )
   }
 
   async #count(): Promise<unknown> {
-    return (await this.#run("SHOW SESSION STATUS LIKE 'Com_rollback'"))[0]?.Value
+    const rows = await this.#run("SHOW SESSION STATUS WHERE Variable_name IN ('Com_rollback', 'Com_truncate')")
+    return rows.map(({ Value }) => Value).join()
   }
 }
