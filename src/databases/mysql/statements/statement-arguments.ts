@@ -5,6 +5,7 @@ import { sqlOf } from './statement-text.ts'
 
 /** Enough for the values of a bulk insert: parameters, rows, columns, and a date or a buffer. */
 const DEPTH_MAX = 4
+const SETS_OBJECT = /\bset\s+[?:]/i
 
 /**
  * The statement and its values, without the callback. The driver's `query` reads all values during the call, so the application may change
@@ -67,13 +68,25 @@ function isRecord(value: object): boolean {
   return true
 }
 
-/** The SQL of a call, with the names for which its `??` placeholders stand. */
+/** The SQL of a call, with the names for which its placeholders stand: `??`, `raw()`, and the object in `UPDATE … SET ?`. */
 export function withNames(
   connection: CoreConnectionShape,
   [statement, values]: readonly unknown[],
 ): string | undefined {
   const sql = sqlOf(statement)
-  if (sql?.includes('??') !== true) return sql
-  const given = typeof values === 'function' ? undefined : values
-  return connection.format(sql, given ?? (statement as { readonly values?: unknown }).values ?? [])
+  if (sql === undefined) return undefined
+  const given = (typeof values === 'function' ? undefined : values) ?? (statement as { values?: unknown }).values ?? []
+  const objects = listOf(given).filter(isObject)
+  const expands = objects.length > 0 && (SETS_OBJECT.test(sql) || objects.some((each) => 'toSqlString' in each))
+  return expands || sql.includes('??') ? connection.format(sql, given) : sql
+}
+
+/** An object may be the only value, or have those of named placeholders. */
+function listOf(given: NonNullable<unknown>): readonly unknown[] {
+  if (Array.isArray(given)) return given
+  return given.constructor === Object ? [given, ...Object.values(given)] : [given]
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
 }
