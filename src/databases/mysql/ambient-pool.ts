@@ -166,6 +166,8 @@ function lentConnection(loan: Loan<CoreConnectionShape, CoreConnectionShape>): C
     rollback: control('rollback'),
     release,
     destroy: () => loan.release(true),
+    // On a pool's connection it is the old name of `release`. Drizzle's `iterator()` still uses it.
+    end: (callback?: Method) => Promise.resolve(release()).then(() => callback?.()),
     [Symbol.dispose]: release,
     [Symbol.asyncDispose]: release,
   })
