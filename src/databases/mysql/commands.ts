@@ -1,5 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
+import { inspect } from 'node:util'
 import { deferred } from '../../base/index.ts'
 import type { Call, StatementGate } from '../sql/index.ts'
 import { BranchEndedError, callbackOf, type Method, withCallback } from '../sql/index.ts'
@@ -10,6 +11,7 @@ import { isOkPacket, type OkPacket, okPacketsIn } from './statements/session-sta
 import { copyArguments, withNames } from './statements/statement-arguments.ts'
 import { SENDER, type StatementSender } from './statements/statement-sender.ts'
 import { sqlOf, statementText } from './statements/statement-text.ts'
+import { writtenTables } from './statements/written-tables.ts'
 
 export type MysqlGate = StatementGate<CoreConnectionShape>
 
@@ -21,7 +23,14 @@ export type MysqlResult = readonly [result: unknown, fields: unknown]
 /** A call of a promise method. */
 export function mysqlCall(method: QueryMethod, given: readonly unknown[]): Call<CoreConnectionShape> {
   const args = copyArguments(method, given)
-  return { text: statementText(args[0]), send: (core) => mysqlQuery(core, method, args) }
+  const { text, withValues } = describe(args)
+  return { text, withValues, send: (core) => mysqlQuery(core, method, args) }
+}
+
+function describe([statement, values]: readonly unknown[]): Required<Pick<Call<never>, 'text' | 'withValues'>> {
+  const text = statementText(statement)
+  const given = values ?? (statement as { readonly values?: unknown } | undefined)?.values
+  return { text, withValues: () => `${text}\n# ${inspect(given, { breakLength: Infinity, compact: true })}` }
 }
 
 /**
@@ -68,6 +77,10 @@ export function sendInTurn(
   return new CallbackCall(method, args).run(gate)
 }
 
+function isQuery(statement: string): boolean {
+  return /^(?:\(|select\b|with\b)/i.test(statement) && writtenTables(statement).length === 0
+}
+
 function senderOf(connection: CoreConnectionShape): StatementSender {
   return Reflect.get(connection, SENDER) as StatementSender
 }
@@ -102,9 +115,9 @@ class CallbackCall {
   }
 
   run(gate: Pick<MysqlGate, 'run'>): EventEmitter {
-    const text = statementText(this.#args[0])
+    const { text, withValues } = describe(this.#args)
     if (this.#callback === undefined) {
-      gate.run({ text, send: (core) => this.#stream(core), isStream: true }).then(
+      gate.run({ text, withValues, send: (core) => this.#stream(core), isStream: true }).then(
         // If it was not sent, it was a BEGIN or the like, which the branch replaced with a savepoint statement.
         (answer) => this.#isSent || this.#end('result', (answer as MysqlResult)[0], 0),
         (error: unknown) => this.#end('error', error),
@@ -112,7 +125,7 @@ class CallbackCall {
     } else {
       const send = (core: CoreConnectionShape): Promise<MysqlResult> =>
         mysqlQuery(core, this.#method, this.#args, (answer) => this.#start(core, answer))
-      const run = (): Promise<unknown> => gate.run({ text, send }).finally(() => this.#emit('end'))
+      const run = (): Promise<unknown> => gate.run({ text, withValues, send }).finally(() => this.#emit('end'))
       withCallback(this.#callback.bind(this.#command), run, (results) => results as MysqlResult)
     }
     return this.#command
@@ -148,7 +161,7 @@ class CallbackCall {
       finish = undefined
     }
     const command = this.#command
-    if (statements.every((statement) => /^select\b/i.test(statement)))
+    if (statements.every(isQuery))
       command.on('removeListener', (event) => {
         if (event === 'result' && command.listenerCount(event) === 0) stopCounting()
       })

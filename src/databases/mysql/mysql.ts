@@ -278,14 +278,14 @@ export class MysqlResource<Client> implements Resource<Client> {
       const witness = await this.#witness?.rowFor(held.run)
       if (options.ordering !== undefined) await this.#fence.pass(held, witness, hasServerSessionId)
       if (this.#gate !== undefined) await this.#gate.admit(() => countSlots(held), signal)
-      const { isolation } = options
+      const { isolation, isStrict } = options
       // For the next transaction only: the session returns to its pool unchanged.
       if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
       await held.run(`XA START ${xidLiteral(identity)}`)
       const { resource, clock } = this.#access
       const isSerializable = server.isSerializable(isolation)
       const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined })
-      const queue = new StatementQueue({ gid, resource, rules: MYSQL_STATEMENTS, syntax: held.syntax, clock })
+      const queue = new StatementQueue({ gid, resource, rules: MYSQL_STATEMENTS, syntax: held.syntax, clock, isStrict })
       queue.observe((text) => locks.observe(text))
       return mysqlBranch({
         gid,

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import type { BranchSettings, Call, LocalSettings } from '../sql/index.ts'
 import { BLANK, markStarts, START, warnOnce } from '../sql/index.ts'
 import type { Run } from './driver.ts'
@@ -108,10 +109,11 @@ class NestedSettings implements LocalSettings {
   }
 }
 
-/** A statement's value as SQL, as far as it may name a setting or say whether that is local. */
+/** A statement's value as SQL, as far as it may name a setting, say whether that is local, or differ from another value. */
 export function inlined(value: unknown): string {
-  if (typeof value === 'boolean') return String(value)
-  return typeof value === 'string' && /^[\w$.]+$/.test(value) ? `'${value}'` : "''"
+  if (typeof value === 'boolean' || typeof value === 'number' || typeof value === 'bigint') return String(value)
+  if (typeof value !== 'string') return "''"
+  return /^[\w$.]+$/.test(value) ? `'${value}'` : `'%${createHash('sha1').update(value).digest('hex')}'`
 }
 
 /** The text with its parameters `$1`, `$2` … inlined. */

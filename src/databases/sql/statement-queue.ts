@@ -1,6 +1,7 @@
 import { assert, type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
 import { ambientTransaction } from './ambient/context.ts'
 import { forgetResponse, noteResponse } from './ambient/savepoints.ts'
+import { type SessionUser, SharedSession } from './ambient/shared-session.ts'
 import { WaitingList } from './ambient/waiting-list.ts'
 import { BranchWork, savepointEvent } from './branch-work.ts'
 import { attachCallSite } from './call-sites.ts'
@@ -25,9 +26,7 @@ const SYNCHRONOUS = new Set(['release', 'destroy', 'close'])
 const ROLLBACK = /^(?:\w+\.)?(?:rollback|abort)\b/i
 
 /** A statement of the application. */
-export interface Statement<T> {
-  /** Its SQL, where that is known. */
-  readonly text: string | undefined
+export interface Statement<T> extends SessionUser {
   readonly send: () => T | PromiseLike<T>
   /** The command tags of its result; see `BranchWork.succeeded`. */
   readonly commandsOf: (result: T) => readonly string[]
@@ -109,6 +108,7 @@ export class StatementQueue {
   readonly resource: string
   readonly #clock: Clock
   readonly #parts: QueueParts
+  readonly #session: SharedSession
   #waiting: WaitingList<Sender, Waiting> | undefined
   #nested: Nested | undefined
   #observers: Set<Observer> | undefined
@@ -130,6 +130,11 @@ export class StatementQueue {
     this.resource = resource
     this.#clock = clock
     this.#parts = parts
+    this.#session = new SharedSession(parts.syntax ?? rules.syntax)
+  }
+
+  get isStrict(): boolean {
+    return this.#parts.isStrict === true
   }
 
   get hasFailedToOpen(): boolean {
@@ -166,10 +171,8 @@ export class StatementQueue {
    * @throws what `send` throws, with the caller's stack; BranchEndedError, BranchStatementRefusedError, UnsafeCallError or
    * NestedTransactionOpenError with nothing sent; BranchEscapedError
    */
-  async run<T>(
-    { text, send, commandsOf, nesting, isExtended, isOfScope }: Statement<T>,
-    sender: Sender = this,
-  ): Promise<T> {
+  async run<T>(statement: Statement<T>, sender: Sender = this): Promise<T> {
+    const { text, send, commandsOf, nesting, isExtended, isOfScope } = statement
     if (this.#ended) throw new BranchEndedError(this.gid)
     const effects = this.work.classify(text)
     if (effects?.ending !== undefined) throw this.refuse(effects.ending)
@@ -185,7 +188,8 @@ export class StatementQueue {
     const { opening, checks } = this.#parts
     let isSent = false
     try {
-      if (checks !== undefined && this.#lost === undefined) await checks.before(this, text)
+      const before = this.#lost === undefined ? checks?.before(this, text) : undefined
+      if (before !== undefined) await before
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
       if (obstacle !== undefined) throw obstacle
       // Also if it fails, because the owner's rollback would clear its error.
@@ -194,10 +198,13 @@ export class StatementQueue {
       if (this.#observers !== undefined) for (const observer of this.#observers) observer(text, isOfScope)
       const refusal = isOfScope ? undefined : this.work.owners?.noteStatement(text, sender)
       if (refusal !== undefined) throw refusal
+      if (!isOfScope && nesting === undefined) this.#checkSession(statement, sender, effects?.changesSession === true)
       isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
-      this.#succeeded(commandsOf(result), text, sender, isOfScope)
-      if (checks !== undefined) await checks.after(this, commandsOf(result), text)
+      const commands = commandsOf(result)
+      this.#succeeded(commands, text, sender, isOfScope)
+      const after = checks?.after(this, commands, text)
+      if (after !== undefined) await after
       // The code whose statement it waited for goes on in parallel, and may register a hook.
       if (nests && mustWait && this.work.savepoint !== undefined) this.work.savepoint.isUnclear = true
       // An interrupted SLEEP() or GET_LOCK() of MySQL returns as usual.
@@ -336,10 +343,21 @@ export class StatementQueue {
     const message =
       `a transaction ${what} in "${this.resource}", and whatever that writes would commit by itself. ` +
       'Make the other database a participant, or send the statement in outside(() => …).'
-    if (this.#parts.isStrict !== true) return warnOnce(message)
+    if (!this.isStrict) return warnOnce(message)
     const error = new UnsafeCallError(message)
     this.work.poison(error)
     throw error
+  }
+
+  /** A released program may mean to use what another sender has set. @throws UnsafeCallError under `strict` */
+  #checkSession(statement: SessionUser, sender: Sender, changesSession: boolean): void {
+    const state = this.#session.note(statement, sender, changesSession)
+    if (state === undefined) return
+    const message =
+      `a statement in "${this.resource}" relies on ${state}, which other code or an outbox has replaced: all connections of a transaction ` +
+      "share one session. Run such work one after the other, and take generated ids from the insert's result."
+    if (this.isStrict) throw new UnsafeCallError(message)
+    warnOnce(message)
   }
 
   #succeeded(commands: readonly string[], text: string | undefined, sender: Sender, isOfScope = false): void {

@@ -80,6 +80,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
    * Whether the last call ended a nested transaction or failed to begin one, so that a ROLLBACK has nothing to undo.
    */
   #hasJustEnded = false
+  #hasSent = false
   #isReleased = false
   #mayBeOutlived = false
   #lastRollback: RunningRollback | undefined
@@ -235,14 +236,16 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
 
   #send(call: Call<Client>): Promise<unknown> {
     const { client, queue, settings } = this.lendable
-    const { text, isStream, isExtended } = call
+    const { text, withValues, isStream, isExtended } = call
+    const isFollowUp = this.#hasSent
+    this.#hasSent = true
     const nested = this.#savepoint?.settings
     const plain = (): unknown => nested?.before(call)?.then(() => call.send(client)) ?? call.send(client)
     const commandsOf = (result: unknown): readonly string[] => (isStream ? [] : this.#lender.commandsOf(result, text))
     const overridden = this.maySetUp && nested === undefined ? this.#checkSetUp(call) : undefined
     if (overridden === undefined && nested === undefined) settings?.note(call, this)
     const send = overridden === undefined ? plain : () => settings?.preserve(overridden, plain)
-    return queue.run({ text, send, commandsOf, isExtended }, this)
+    return queue.run({ text, withValues, send, commandsOf, isExtended, isFollowUp }, this)
   }
 
   /**

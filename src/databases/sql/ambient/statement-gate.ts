@@ -45,7 +45,7 @@ export interface LocalSettings {
 export interface Call<Client> {
   /** Its SQL, if that is known. */
   readonly text: string | undefined
-  /** Returns the SQL with those parameters inlined that may name a setting. */
+  /** Returns the SQL with its parameters, as far as they name a setting or tell its values apart. It is never sent. */
   readonly withValues?: () => string
   /** Sends it in the driver's own client. */
   readonly send: (client: Client) => unknown
@@ -81,13 +81,14 @@ export function sessionGate<Client>(
 ): StatementGate<Client> {
   const { client, queue, settings } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
-    const { text, send, isStream, isExtended } = call
+    const { text, withValues, send, isStream, isExtended } = call
     const refusal = refuseForeign(queue, false)
     if (refusal !== undefined) return Promise.reject(refusal)
     settings?.note(call, lendable)
     return queue.run(
       {
         text,
+        withValues,
         isExtended,
         send: () => send(client),
         commandsOf: (result) => (isStream ? [] : commandsOf(result, text)),
