@@ -49,6 +49,7 @@ import { BranchRules } from './branch/branch-rules.ts'
 import { BranchStatements, countSlots } from './branch/branch-statements.ts'
 import { EagerWatch } from './branch/eager-watch.ts'
 import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
+import { MarkerKeeper } from './branch/marker-keeper.ts'
 import { Opening, openingSql } from './branch/opening.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
@@ -368,7 +369,8 @@ export class PostgresResource<Client> implements Resource<Client> {
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
     const { plain, ordered, syntax, hasEagerServer } = this.#rules!
     const rules = ordering === undefined ? plain : ordered
-    const checks = isStrict === true && hasEagerServer ? new EagerWatch(statements, syntax, held.run) : undefined
+    const eager = isStrict === true && hasEagerServer ? new EagerWatch(statements, syntax, held.run) : undefined
+    const checks = defers ? eager : new MarkerKeeper(gid, syntax, held.run, eager)
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, isStrict })
     const foreignWrites = isStrict === true ? 'refused' : 'allowed'
     const branch = postgresBranch({

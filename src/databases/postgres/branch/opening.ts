@@ -12,7 +12,11 @@ import { SET_CHECK_CONNECTION } from '../setup-check.ts'
  */
 export function openingSql(gid: Gid, isolation: IsolationLevel | undefined, checksConnection = false): string {
   const check = checksConnection ? `; ${SET_CHECK_CONNECTION}` : ''
-  return `${beginSql(isolation)}; SET LOCAL concordat.branch = '${gid}'${check}`
+  return `${beginSql(isolation)}; ${markerSql(gid)}${check}`
+}
+
+export function markerSql(gid: Gid): string {
+  return `SET LOCAL concordat.branch = '${gid}'`
 }
 
 function beginSql(isolation: IsolationLevel | undefined): string {

@@ -1,0 +1,42 @@
+import type { Gid } from '../../../base/index.ts'
+import { type StatementChecks, type StatementQueue, type Syntax, splitStatements } from '../../sql/index.ts'
+import type { Run } from '../driver.ts'
+import { markerSql } from './opening.ts'
+
+const MAY_RESET = /\breset\b/i
+const RESET_ALL = /^reset\s+all$/i
+
+/** `RESET ALL` clears a branch's marker, which would look like an escape. This checks the marker before it, and sets it again afterwards. */
+export class MarkerKeeper implements StatementChecks {
+  readonly #gid: Gid
+  readonly #syntax: Syntax
+  readonly #run: Run
+  readonly #others: StatementChecks | undefined
+
+  constructor(gid: Gid, syntax: Syntax, run: Run, others: StatementChecks | undefined) {
+    this.#gid = gid
+    this.#syntax = syntax
+    this.#run = run
+    this.#others = others
+  }
+
+  before(queue: StatementQueue, text?: string): Promise<void> | undefined {
+    const others = this.#others?.before(queue, text)
+    return this.#resets(text) ? Promise.resolve(others).then(() => this.#check(queue)) : others
+  }
+
+  after(queue: StatementQueue, commands: readonly string[], text: string | undefined): Promise<void> | undefined {
+    if (!this.#resets(text)) return this.#others?.after(queue, commands, text)
+    return this.#run(markerSql(this.#gid)).then(() => this.#others?.after(queue, commands, text))
+  }
+
+  #resets(text = ''): boolean {
+    return MAY_RESET.test(text) && splitStatements(text, this.#syntax).some((statement) => RESET_ALL.test(statement))
+  }
+
+  /** In a failed transaction, the application's statement reports the error or rolls back to a savepoint. */
+  async #check(queue: StatementQueue): Promise<void> {
+    const shown = await this.#run('SHOW concordat.branch').catch(() => undefined)
+    if (shown !== undefined && Object.values(shown.rows[0] ?? {})[0] !== this.#gid) queue.escape()
+  }
+}
