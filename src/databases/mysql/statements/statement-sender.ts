@@ -15,20 +15,12 @@ import { parseInCallerContext } from '../internals.ts'
 import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { HiddenRollbacks } from './hidden-rollbacks.ts'
+import { mayHaveWrittenPermanent, mayWritePermanent, wroteOnlyTemporary } from './indirect-writes.ts'
 import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
 import type { RunAside } from './side-connection.ts'
 import { watchInfile } from './stalled-streams.ts'
 import { isPlain } from './statement-text.ts'
-import {
-  hiddenKindOf,
-  kindAside,
-  kindOf,
-  mayHaveWrittenPermanent,
-  mayWritePermanent,
-  type TableEngines,
-  type TableKind,
-  wroteOnlyTemporary,
-} from './table-engines.ts'
+import { hiddenKindOf, kindAside, kindOf, type TableEngines, type TableKind } from './table-engines.ts'
 import { type Target, writtenTablesOfString } from './written-tables.ts'
 
 /** The key under which a lent connection has its sender. Two copies of this package share it. */
@@ -174,10 +166,9 @@ export class StatementSender {
 
   /** Whether the loss of the session may hide an escape. It asks in another connection. @throws if that fails too */
   async mayHideEscape(): Promise<boolean> {
+    if (this.#hasRolledBack) return false
     const statements = this.#hasLostHistory ? undefined : this.#history
-    return (
-      !this.#hasRolledBack && mayHaveWrittenPermanent(this.#parts.runAside, statements, this.#temporary ?? new Set())
-    )
+    return mayHaveWrittenPermanent(this.#parts.runAside, statements, this.#temporary ?? new Set(), this.queue.isStrict)
   }
 
   /** Call it when the session is closed, and can explain nothing any more. */

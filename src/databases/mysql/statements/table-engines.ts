@@ -1,11 +1,9 @@
 import { systemClock, toError } from '../../../base/index.ts'
-import { isPlainRead } from '../../sql/index.ts'
 import { errnoOf, isDenied, isInaccessible } from '../errors.ts'
-import { NO_LIMIT } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
-import { CREATES_TEMPORARY, type SessionStatus } from './session-status.ts'
+import type { SessionStatus } from './session-status.ts'
 import { asRun, type RunAside, SideQueries } from './side-connection.ts'
-import { namesIn, type Target, writtenTables } from './written-tables.ts'
+import { namesIn, type Target } from './written-tables.ts'
 
 /** For this long, a change of a table's engine by another pool goes unnoticed. A rollback still reports a write that stayed. */
 const TRUSTED_MS = 10_000
@@ -15,17 +13,7 @@ const TABLES_MAX = 10_000
 const BAD_NAME: ReadonlySet<number | undefined> = new Set([1059, 1064, 1102, 1103, 1109])
 
 const ENGINE = /^\).*? ENGINE=(\w+)/m
-const NON_TRANSACTIONAL_ENGINES = "SELECT engine FROM information_schema.engines WHERE transactions = 'NO'"
-const SYSTEM = "('mysql', 'sys', 'information_schema', 'performance_schema')"
-const NON_TRANSACTIONAL = `SELECT table_name AS name FROM information_schema.tables
-  WHERE engine IN (${NON_TRANSACTIONAL_ENGINES}) AND table_schema NOT IN ${SYSTEM} ${NO_LIMIT}`
-
-/** Each has the name by which a statement reaches it. */
-const STORED_PROGRAMS = [
-  'event_object_table AS name, action_statement AS body FROM information_schema.triggers WHERE trigger_schema',
-  'routine_name AS name, routine_definition AS body FROM information_schema.routines WHERE routine_schema',
-  'table_name AS name, view_definition AS body FROM information_schema.views WHERE table_schema',
-].map((source) => `SELECT ${source} NOT IN ${SYSTEM} ${NO_LIMIT}`)
+export const NON_TRANSACTIONAL_ENGINES = "SELECT engine FROM information_schema.engines WHERE transactions = 'NO'"
 
 /**
  * - `accepted`: it is transactional, or only a rollback can tell, as for a view.
@@ -129,72 +117,4 @@ async function fullDefinitionOf(run: Run, table: string): Promise<string | Table
   const reading = definitionOf(run, table)
   await Promise.all([changing, reading.catch(() => {}), run('SET SESSION sql_mode = @concordat_mode')])
   return reading
-}
-
-/**
- * The warning about an incomplete rollback names no table, and a temporary MEMORY table causes it too. That explains it if the session has
- * created a temporary table, and no statement leads to a permanent non-transactional one. Any mention in a stored program counts.
- *
- * @param temporary the targets that are known to be temporary
- */
-export async function wroteOnlyTemporary(
-  run: Run,
-  statements: readonly string[],
-  temporary: ReadonlySet<string>,
-  hasCreatedTemporary: boolean,
-): Promise<boolean> {
-  const bodies = await reachedPrograms(run, statements)
-  if (!hasCreatedTemporary && temporary.size === 0 && !bodies.some((body) => CREATES_TEMPORARY.test(body))) return false
-  return !(await mayWritePermanent(run, statements, temporary, bodies))
-}
-
-/** Whether a statement, or a stored program that it may run, leads to a permanent non-transactional table. */
-export async function mayWritePermanent(
-  run: Run,
-  statements: readonly string[],
-  temporary: ReadonlySet<string>,
-  knownBodies?: readonly string[],
-): Promise<boolean> {
-  const bodies = knownBodies ?? (await reachedPrograms(run, statements))
-  if ([...statements, ...bodies].some((text) => text === '' || /\bexecute\b/i.test(text))) return true
-  const targets = statements.flatMap(writtenTables).flatMap(({ table }) => (temporary.has(table) ? [] : [table]))
-  // MariaDB runs compound statements outside of stored programs too.
-  const compound = statements.filter((text) => /^(?:if|else|elseif|case|when|while|repeat|loop|for)\b/i.test(text))
-  const suspects = [...targets, ...compound, ...bodies]
-  const tables = await run(NON_TRANSACTIONAL)
-  return tables.some(({ name }) => suspects.some(mentions(name)))
-}
-
-/**
- * The same for a lost session, whose rollback has reported nothing. Most servers have no non-transactional table, and then a hidden
- * program or an EXECUTE is no reason for suspicion.
- *
- * @param statements undefined if there were too many to keep
- * @throws if the server does not answer
- */
-export async function mayHaveWrittenPermanent(
-  runAside: RunAside,
-  statements: readonly string[] | undefined,
-  temporary: ReadonlySet<string>,
-): Promise<boolean> {
-  const run = asRun(runAside)
-  const writes = statements?.filter((statement) => !isPlainRead(statement))
-  if (writes?.length === 0 || (await run(NON_TRANSACTIONAL)).length === 0) return false
-  return writes === undefined || mayWritePermanent(run, writes, temporary)
-}
-
-/** The bodies of the triggers, routines and views that the statements may run. A hidden body is empty. */
-async function reachedPrograms(run: Run, statements: readonly string[]): Promise<readonly string[]> {
-  const rows = (await Promise.all(STORED_PROGRAMS.map((sql) => run(sql)))).flat()
-  const programs = new Set(rows.map(({ name, body }) => ({ isIn: mentions(name), body: String(body ?? '') })))
-  const texts = [statements.join(';')]
-  for (const text of texts) {
-    for (const program of programs) if (program.isIn(text) && programs.delete(program)) texts.push(program.body)
-  }
-  return texts.slice(1)
-}
-
-function mentions(name: unknown): (text: string) => boolean {
-  const form = new RegExp(String.raw`(?<!\w)${String(name).replace(/\W+/g, String.raw`\W+`)}(?!\w)`, 'i')
-  return (text) => form.test(text)
 }
