@@ -25,6 +25,7 @@ import {
   HELPER_STYLES,
   MEMORIES,
   OVERLAP_FORMS,
+  SESSION_STATES,
   SIDES,
   SOLE_HAZARDS,
   STORED_FORMS,
@@ -152,6 +153,9 @@ function isPossible(
     case 'non-transactional':
     case 'trigger':
     case 'procedure':
+    case 'expanded':
+    case 'left-stream':
+    case 'pool-end':
       return server !== 'postgres'
     // Only the server's reply reveals these, and the proxy might drop it.
     case 'opaque':
@@ -403,6 +407,7 @@ class ProgramGenerator {
       case 'unflushed':
       case 'missing':
       case 'shadowed':
+      case 'pool-end':
         return [{ kind: hazard, side }]
       case 'inner':
         return [{ kind: hazard, side, isConcurrent: random.chance(0.5) }]
@@ -444,6 +449,19 @@ class ProgramGenerator {
       // Parallel work would run in the other database.
       case 'namesake':
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, ...direct, isTemporary: random.chance(0.5) }]
+      case 'shared-session': {
+        const state = random.pick(SESSION_STATES)
+        const others = ['pool', 'borrowed', 'enlisted', ...(state === 'id' ? (['send'] as const) : [])] as const
+        const intruder = this.#setup.isStrict && random.chance(0.7) ? random.pick(others) : 'none'
+        const session = { kind: hazard, side, state, spelling: random.below(12), intruder } as const
+        return this.#hazards.includes('forgotten') ? [] : [session]
+      }
+      case 'expanded': {
+        const body: Body = [{ kind: hazard, ...direct, part: random.pick(['table', 'assignment']) }]
+        return random.chance(0.3) ? [{ kind: 'caught', body }] : body
+      }
+      case 'left-stream':
+        return [{ kind: hazard, ...direct, head: random.pick(['', 'with unused as (select 1) ']) }]
       case 'lookup':
         return [{ kind: hazard, ...direct }]
       case 'at-once': {

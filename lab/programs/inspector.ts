@@ -96,7 +96,7 @@ export class SqlInspector {
     // lock after a rollback to a savepoint. A write in `outside()` would then wait for its own program.
     if (!this.#isPostgres) for (const statement of ['truncate bookings', INSERT_EXISTING]) await this.#query(statement)
     const others = this.#isPostgres ? ['bookings where id > 0'] : [...NON_TRANSACTIONAL, 'myisam_source', 'aria_source']
-    for (const table of ['guests', OUTBOX, ...others]) await this.#query(`delete from ${table}`)
+    for (const table of ['guests', 'serials', OUTBOX, ...others]) await this.#query(`delete from ${table}`)
   }
 
   close(): Promise<void> {
@@ -185,6 +185,7 @@ function schemaOf(server: SqlServer): string[] {
     INSERT_EXISTING,
     `create table guests ${COLUMNS}`,
     'create table one as select 1 as n',
+    'create table serials (id serial primary key, who text)',
   ]
   if (server === 'postgres') {
     return [...common, "create function book(int) returns void language sql as 'insert into bookings values ($1)'"]
@@ -194,6 +195,10 @@ function schemaOf(server: SqlServer): string[] {
   return [
     ...common,
     'create procedure commits() commit',
+    'create procedure echoes(given int, out echo int) set echo = given',
+    `create procedure empties(id int, who text) begin
+      declare continue handler for sqlexception do 0; insert into bookings values (id, who); truncate guests;
+    end`,
     `create procedure undoes(id int, who text) begin
       declare continue handler for sqlexception do 0; insert into bookings values (id, who); rollback;
     end`,

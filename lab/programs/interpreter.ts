@@ -9,6 +9,7 @@ import { race, shareRunner, update } from './orm-work.ts'
 import { overlap } from './overlap.ts'
 import type { Body, Nested, Operation, Route, Side } from './program.ts'
 import { performScenario } from './scenarios/perform.ts'
+import { useSession } from './session-work.ts'
 import { bracket, type Client, CURSOR_SQL, type Row, type Work } from './stacks/client.ts'
 import {
   type Attempt,
@@ -97,6 +98,13 @@ export class Interpreter {
     return { id, who: this.tag }
   }
 
+  /** The user may not read the routines of MySQL and MariaDB, so after a lost connection `strict` suspects them of an escape. */
+  noteRoutine(side: Side, sql: string, { attempt }: Context): void {
+    const { hasProxy, isStrict, stacks } = this.app.setup
+    if (hasProxy && isStrict && stacks[side].server !== 'postgres' && /\b(?:call|execute)\b/i.test(sql))
+      attempt?.lateEscapes.set(side, 'trigger')
+  }
+
   /** For what no row can show. */
   expect(isMet: boolean, check: Trace['unmet'][number]['check'], what: string): void {
     if (!isMet) this.trace.unmet.push({ check, what })
@@ -169,6 +177,11 @@ export class Interpreter {
       case 'lazy':
       case 'step':
         return performCallback(this, operation, context)
+      case 'shared-session':
+      case 'expanded':
+      case 'left-stream':
+      case 'pool-end':
+        return useSession(this, operation, context)
       case 'scenario':
         return performScenario(this, operation, context)
       default:
@@ -210,6 +223,7 @@ export class Interpreter {
         // With postgres.js the SQL is in a file, which Concordat can read in advance.
         const isLate = isTriggered || (opaque ? this.app.setup.stacks[side].driver === 'pg' : effect === 'misread')
         if (isLate) context.attempt?.lateEscapes.set(side, isTriggered ? 'trigger' : 'opaque')
+        else this.noteRoutine(side, sql, context)
         return (opaque ?? client.sql)(text)
       })
       // No program can make the local COMMIT fail after the foreign one. A savepoint may still undo the write.

@@ -146,9 +146,9 @@ function namesake(interpreter: Interpreter, operation: Of<'namesake'>, context: 
   return interpreter.through(operation, context, async (client) => {
     if (isTemporary) await client.sql('create temporary table scratch (n int)')
     else {
-      await client.withName!('use ??', 'archive')
+      await client.withValue!('use ??', 'archive')
       await client.sql('delete from myisam_rows')
-      await client.withName!('use ??', side)
+      await client.withValue!('use ??', side)
     }
     const who = isTemporary ? 'row_count()' : 'null'
     await replied((reply) =>

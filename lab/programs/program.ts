@@ -65,6 +65,10 @@ export const HAZARDS = [
   'slow',
   'deep',
   'inquiry',
+  'shared-session',
+  'expanded',
+  'left-stream',
+  'pool-end',
   ...CALLBACK_HAZARDS,
   ...SCENARIO_HAZARDS,
   'key-value',
@@ -111,6 +115,9 @@ export type UnsentForm = (typeof UNSENT_FORMS)[number]
 /** How an ORM comes to remember a row: it reads its insert with or without the result cache, upserts the row, or only queues it. */
 export const MEMORIES = ['cached', 'loaded', 'upserted', 'queued'] as const
 export type Memory = (typeof MEMORIES)[number]
+/** What a session keeps: a generated id, a setting or variable, or the result of its last statement. PostgreSQL resets its settings instead. */
+export const SESSION_STATES = ['id', 'setting', 'result'] as const
+export type SessionState = (typeof SESSION_STATES)[number]
 export type Style = (typeof CALL_STYLES | typeof HELPER_STYLES | typeof WRAPPED_STYLES)[number]
 
 /**
@@ -226,6 +233,20 @@ export type Operation =
   | (Route & { readonly kind: 'namesake'; readonly isTemporary: boolean })
   /** Fails the attempt while a write with a MyISAM trigger waits for the lookup of an engine. */
   | (Route & { readonly kind: 'lookup' })
+  /** Writes on a borrowed connection, depending on a state that it has set before. In between, an `intruder` replaces that. */
+  | {
+      readonly kind: 'shared-session'
+      readonly side: Side
+      readonly state: SessionState
+      readonly spelling: number
+      readonly intruder: 'none' | 'pool' | 'borrowed' | 'enlisted' | 'send'
+    }
+  /** Writes to a MyISAM table, and mysql2 expands a value into a `part` of the statement. */
+  | (Route & { readonly kind: 'expanded'; readonly part: 'table' | 'assignment' })
+  /** Leaves the loop over a stream of mysql2 after its first row. Its query begins with `head`. */
+  | (Route & { readonly kind: 'left-stream'; readonly head: string })
+  /** Writes on a borrowed connection of mysql2, and returns it with `end()`, as Drizzle does. */
+  | { readonly kind: 'pool-end'; readonly side: Side }
   /** Runs a saga whose step writes. */
   | { readonly kind: 'saga'; readonly side: Side }
   /** Inserts a blank row, and fills it in through the ORM. Unless it `isSaved`, only the loaded entity changes. If that `isKept`, a retry reuses it. */

@@ -68,6 +68,18 @@ const NON_TRANSACTIONAL_WRITES = [
   'do row_count(); insert into archive.hidden_rows (id, who) values (ROW)',
 ]
 
+const CALLS = [
+  'call undoes(ROW)',
+  'CALL SIDE.undoes(ROW)',
+  'do 1; call undoes(ROW)',
+  'call empties(ROW)',
+  'prepare undoing from "call undoes(ROW)"; execute undoing',
+]
+const MARIADB_CALLS = [
+  'execute immediate "call undoes(ROW)"',
+  'set statement sort_buffer_size=100000 for call undoes(ROW)',
+]
+
 const FOREIGN_WRITES = [
   'select book_far(ROW)',
   'with made as (insert into far values (ROW)) select 1',
@@ -122,7 +134,7 @@ export function drawSql(random: Prng, server: Server, effect: Effect): string {
     case 'non-transactional':
       return spread(random.pick(NON_TRANSACTIONAL_WRITES)).replace('TABLE', random.pick(['myisam_rows', 'aria_rows']))
     case 'procedure':
-      return spread(random.pick(['call undoes(ROW)', 'CALL SIDE.undoes(ROW)', 'do 1; call undoes(ROW)']))
+      return spread(random.pick(server === 'mariadb' ? [...CALLS, ...MARIADB_CALLS] : CALLS))
     case 'foreign':
       return spread(random.pick(FOREIGN_WRITES))
     case 'eager':

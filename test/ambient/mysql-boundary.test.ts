@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { int, mysqlTable } from 'drizzle-orm/mysql-core'
+import { drizzle } from 'drizzle-orm/mysql2'
 import { Kysely, MysqlDialect, sql } from 'kysely'
 import mysql2, { type PoolConnection, type PoolOptions, type RowDataPacket } from 'mysql2'
 import type { Connection } from 'mysql2/promise'
@@ -577,6 +579,29 @@ eachProduct(
       expect(await locally((client) => client.query(sql).then(() => Promise.reject(BREAK)))).toMatchObject(expected)
     })
 
+    test("Drizzle's iterator() returns its connection, and the transaction commits", async () => {
+      const { hotels } = open()
+      const table = mysqlTable('rivals', { id: int() })
+      await concordat.transaction(async () => {
+        const found: unknown[] = []
+        for await (const { id } of drizzle(hotels.pool).select().from(table).iterator()) found.push(id)
+        for (const id of found) await hotels.query(INSERT, [id])
+      })
+      expect(await ids()).toEqual([1, 2])
+    })
+
+    test('strict refuses a statement whose connection has lost its setting to another one', async () => {
+      const { hotels } = open()
+      const using = (...names: string[]) =>
+        errorOf(async () => {
+          const connections = await Promise.all(names.map(() => hotels.pool.getConnection()))
+          for (const [index, name] of names.entries()) await connections[index]!.query('USE ??', [name])
+          await connections[0]!.query('SELECT * FROM t')
+        })
+      expect(await using('archive', 'archive')).toBeUndefined()
+      expect(await using('archive', 'mysql')).toMatchObject(UNSAFE)
+    })
+
     const losingAfter = (sql: string) => async (client: Pick<Connection, 'query'>) => {
       await client.query(sql)
       await client.query('KILL CONNECTION_ID()')
@@ -592,6 +617,16 @@ eachProduct(
         expect(await ids('legacy')).toEqual([1, 1])
       },
     )
+
+    test('only strict suspects an EXECUTE after a lost connection', async () => {
+      const { hotels } = open()
+      const losing = losingAfter("PREPARE s FROM 'DO 0'; EXECUTE s")
+      expect(await errorOf(async (tx) => losing(await tx.enlist(hotels)))).toMatchObject(ESCAPED)
+      const branch = await hotels.begin(newIdentity())
+      await losing(branch.session).catch(ignore)
+      await branch.abort()
+      expect(await branch.escapesOnAbort!()).toBe(false)
+    })
 
     test.each(['INSERT INTO ballast SELECT id FROM legacy', 'SELECT * FROM front JOIN audited', 'CALL hides()'])(
       'a lost connection after %s is no escape',

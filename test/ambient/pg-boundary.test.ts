@@ -318,6 +318,50 @@ test('a request that gets a connection which a transaction has released is not r
   expect(await notes()).toEqual(['a'])
 })
 
+/** Two jobs each borrow a connection, set their tenant, and write it. The second round gets connection objects that are set up already. */
+async function writeTenants({ database, transaction }: ReturnType<typeof open>, tenants: string[]): Promise<void> {
+  const onOwnConnections = (work: (client: pg.PoolClient, tenant: string) => Promise<unknown>) =>
+    Promise.all(
+      tenants.map(async (tenant) => {
+        const client = await database.pool.connect()
+        await work(client, tenant).finally(() => client.release())
+      }),
+    )
+  await transaction(async () => {
+    await onOwnConnections((client) => client.query('SELECT 1'))
+    await onOwnConnections(async (client, tenant) => {
+      await client.query("SELECT set_config('app.tenant', $1, false)", [tenant])
+      await client.query("INSERT INTO notes VALUES (current_setting('app.tenant')) ON CONFLICT DO NOTHING")
+    })
+  })
+}
+
+test('strict refuses a statement whose connection has lost its setting to another one', async () => {
+  await expect(writeTenants(open(true), ['tenant-1', 'tenant-2'])).rejects.toMatchObject(UNSAFE)
+  await writeTenants(open(true), ['tenant-1', 'tenant-1'])
+  expect(await notes()).toEqual(['tenant-1'])
+})
+
+test('without strict, such a statement causes a warning', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  await writeTenants(open(false), ['tenant-1', 'tenant-2'])
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining('relies on the setting app.tenant'), 'ConcordatWarning')
+})
+
+test('RESET ALL is no escape, and hides none', async () => {
+  const { database, transaction } = open(true)
+  await transaction(() => database.query('RESET ALL').then(() => database.query(INSERT, ['reset'])))
+  expect(await notes()).toEqual(['reset'])
+  const escaping = async (tx: Transaction) => {
+    const client = await tx.enlist(database)
+    const submit = (connection: { query(text: string): void }): void => connection.query('COMMIT AND CHAIN')
+    client.query(Object.assign(new pg.Query({} as never), { submit }))
+    await client.query('RESET ALL')
+  }
+  await expect(transaction(escaping)).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
+})
+
 test('strict refuses a set-up statement that would replace a setting of the transaction', async () => {
   const { database, transaction } = open(true)
   const work = async () => {

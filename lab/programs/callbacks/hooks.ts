@@ -37,7 +37,7 @@ export async function hook(interpreter: Interpreter, { side, form }: Hook, conte
       return interpreter.through({ side, via: 'enlisted' }, context, async (client) => {
         await client.sql('savepoint named')
         register()
-        await client.withName!('rollback to savepoint ??', 'named')
+        await client.withValue!('rollback to savepoint ??', 'named')
         await client.sql('release savepoint named')
       })
   }

@@ -308,8 +308,8 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     edits: [
       edit(
         ENGINES,
-        '  const setUp =',
-        "  if (status.mayHaveTemporaryTables) return { kind: 'unwritten' }\n  const setUp =",
+        '  const run = asRun(runAside, [',
+        "  if (status.mayHaveTemporaryTables) return { kind: 'unwritten' }\n  const run = asRun(runAside, [",
       ),
     ],
   },

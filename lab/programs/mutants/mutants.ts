@@ -8,6 +8,7 @@ import { MONGOOSE_MUTANTS } from './mongoose.ts'
 import type { ProgramMutant } from './mutant.ts'
 import { NESTING_MUTANTS } from './nesting.ts'
 import { SCENARIO_MUTANTS } from './scenarios.ts'
+import { SESSION_MUTANTS } from './sessions.ts'
 import { STREAM_MUTANTS } from './streams.ts'
 import { WORKFLOW_MUTANTS } from './workflows.ts'
 
@@ -17,6 +18,7 @@ export const MUTANTS: readonly ProgramMutant[] = [
   ...ESCAPE_MUTANTS,
   ...CONNECTION_MUTANTS,
   ...CONTEXT_MUTANTS,
+  ...SESSION_MUTANTS,
   ...MONGOOSE_MUTANTS,
   ...SCENARIO_MUTANTS,
   ...ANSWER_MUTANTS,

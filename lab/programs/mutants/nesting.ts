@@ -41,7 +41,7 @@ export const NESTING_MUTANTS: readonly ProgramMutant[] = [
     hazard: 'beside',
     isStrict: false,
     check: 'lost-write',
-    edits: [edit(QUEUE, '!isOfScope &&', "!isOfScope && !text?.includes('outbox') &&")],
+    edits: [edit(QUEUE, '!isOfScope && !isPlainRead', "!isOfScope && !text?.includes('outbox') && !isPlainRead")],
   },
   {
     name: 'a write that is lost with a nested transaction that never ends',

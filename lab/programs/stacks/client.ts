@@ -35,8 +35,10 @@ export interface Client {
   cursor?: ((each: () => Promise<void>, hasCallback: boolean) => Promise<unknown>) | undefined
   /** Reads the first of several batches. @returns a function that closes the cursor */
   openCursor?: (() => Promise<() => Promise<unknown>>) | undefined
-  /** Sends SQL with a placeholder for an identifier. */
-  withName?: ((text: string, name: string) => Promise<unknown>) | undefined
+  /** Sends SQL with one placeholder. */
+  withValue?: ((text: string, value: unknown) => Promise<unknown>) | undefined
+  /** Streams a result, and closes the stream before the last row. @param head precedes the SELECT */
+  firstRow?: ((head: string) => Promise<unknown>) | undefined
   /** Streams a result whose last row takes a minute. */
   slowStream?: (() => Readable) | undefined
   /** Reads one value with a type parser. */

@@ -60,7 +60,10 @@ function clientOf(call: Call, target: Untyped, core: Untyped, isConnection: bool
     handle: target,
     insert,
     sql: (text) => call(target, 'query', text),
-    withName: (text, name) => call(target, 'query', text, [name]),
+    withValue: (text, value) => call(target, 'query', text, [value]),
+    async firstRow(head) {
+      for await (const _ of core.query(head + SLOW.replace('sleep(60)', 'sleep(0.05)')).stream()) break
+    },
     parse: (typeCast) => call(target, 'query', { sql: 'select 1', typeCast }),
     load({ id, who }, onRead) {
       async function* lines(): AsyncGenerator<Buffer> {
