@@ -618,6 +618,15 @@ eachProduct(
       },
     )
 
+    test('the check for a hidden ROLLBACK leaves ROW_COUNT() alone', async () => {
+      const { hotels } = open()
+      await concordat.transaction(async () => {
+        await hotels.query(INSERT, [1])
+        await hotels.query("SET @rows = ROW_COUNT(), @note = 'call back'")
+        expect((await hotels.query('SELECT @rows AS n'))[0]).toEqual([{ n: 1 }])
+      })
+    })
+
     test('only strict suspects an EXECUTE after a lost connection', async () => {
       const { hotels } = open()
       const losing = losingAfter("PREPARE s FROM 'DO 0'; EXECUTE s")
@@ -628,15 +637,18 @@ eachProduct(
       expect(await branch.escapesOnAbort!()).toBe(false)
     })
 
-    test.each(['INSERT INTO ballast SELECT id FROM legacy', 'SELECT * FROM front JOIN audited', 'CALL hides()'])(
-      'a lost connection after %s is no escape',
-      async (sql) => {
-        const { hotels } = open()
-        const error = await errorOf(async (tx) => losingAfter(sql)(await tx.enlist(hotels)))
-        expect(error).toBeInstanceOf(Error)
-        expect(error).not.toMatchObject(ESCAPED)
-      },
-    )
+    test.each([
+      'INSERT INTO ballast SELECT id FROM legacy',
+      'SELECT * FROM front JOIN audited',
+      'CALL hides()',
+      'INSERT INTO t (id) VALUES (1)',
+      "UPDATE rivals SET n = LENGTH('execute the audited plan') WHERE id = 0",
+    ])('a lost connection after %s is no escape', async (sql) => {
+      const { hotels } = open()
+      const error = await errorOf(async (tx) => losingAfter(sql)(await tx.enlist(hotels)))
+      expect(error).toBeInstanceOf(Error)
+      expect(error).not.toMatchObject(ESCAPED)
+    })
 
     test('P10: a rollback to a savepoint is an escape too, also after a deadlock, or after PREPARE', async () => {
       const { hotels } = open()

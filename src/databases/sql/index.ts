@@ -198,7 +198,13 @@ export type { Frequent, Send, SqlResult, Value } from './tables/statement.ts'
 export { filled, frequent, numbered, textOf } from './tables/statement.ts'
 export { TableLocation } from './tables/table-location.ts'
 export { databaseOption, tableOptions } from './tables/table-options.ts'
-export { MYSQL_SYNTAX, POSTGRES_SYNTAX, type Syntax, splitStatements } from './text/split-statements.ts'
+export {
+  MYSQL_SYNTAX,
+  POSTGRES_SYNTAX,
+  type Syntax,
+  splitStatements,
+  splitWithoutLiterals,
+} from './text/split-statements.ts'
 export { BLANK, isPlainRead, LEADING, markStarts, START, statementHead } from './text/sql-text.ts'
 export type { StatementRules } from './text/statement-effects.ts'
 export { warnOfAbandonedWork, warnOfMissingMember, warnOnce } from './warn-once.ts'

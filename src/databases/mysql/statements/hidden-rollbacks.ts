@@ -1,7 +1,7 @@
 import { toError } from '../../../base/index.ts'
 import { UnsafeCallError } from '../../sql/index.ts'
 import type { Run } from '../shapes.ts'
-import { isPlain } from './statement-text.ts'
+import { isPlain, READS_LAST_RESULT, withoutLiterals } from './statement-text.ts'
 
 /** A prepared statement may be a CALL, and in MariaDB one may follow a prefix or a condition. */
 const MAY_CALL = /\b(?:call|execute)\b/i
@@ -24,9 +24,7 @@ export class HiddenRollbacks {
 
   /** Call it just before the driver gets the statements. It keeps the order, so the counter is read first. */
   static before(statements: readonly string[], run: Run): HiddenRollbacks | undefined {
-    return statements.some((statement) => !isPlain(statement) && MAY_CALL.test(statement))
-      ? new HiddenRollbacks(run)
-      : undefined
+    return statements.some(mayCall) ? new HiddenRollbacks(run) : undefined
   }
 
   /** @returns why the branch must not commit. Never rejects */
@@ -45,4 +43,11 @@ export class HiddenRollbacks {
     const rows = await this.#run("SHOW SESSION STATUS WHERE Variable_name IN ('Com_rollback', 'Com_truncate')")
     return rows.map(({ Value }) => Value).join()
   }
+}
+
+/** Reading the counter would replace the ROW_COUNT() that an EXECUTE passes on. */
+function mayCall(statement: string): boolean {
+  if (isPlain(statement) || !MAY_CALL.test(statement)) return false
+  const code = withoutLiterals(statement)
+  return /^call\b/i.test(code) || (MAY_CALL.test(code) && !READS_LAST_RESULT.test(code))
 }

@@ -15,19 +15,17 @@ import { parseInCallerContext } from '../internals.ts'
 import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { HiddenRollbacks } from './hidden-rollbacks.ts'
-import { mayHaveWrittenPermanent, mayWritePermanent, wroteOnlyTemporary } from './indirect-writes.ts'
+import { type History, mayHaveWrittenPermanent, mayWritePermanent, wroteOnlyTemporary } from './indirect-writes.ts'
 import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
 import type { RunAside } from './side-connection.ts'
 import { watchInfile } from './stalled-streams.ts'
-import { isPlain } from './statement-text.ts'
+import { isPlain, READS_LAST_RESULT } from './statement-text.ts'
 import { hiddenKindOf, kindAside, kindOf, type TableEngines, type TableKind } from './table-engines.ts'
 import { type Target, writtenTablesOfString } from './written-tables.ts'
 
 /** The key under which a lent connection has its sender. Two copies of this package share it. */
 export const SENDER = Symbol.for('concordat.mysqlSender.1')
 
-/** A lookup in the same session would change what these return. */
-const READS_LAST_RESULT = /\b(?:row_count|found_rows)\s*\(|@@(?:session\.)?(?:warning|error)_count/i
 const ROLLBACK = /^rollback\b/i
 
 /** How much SQL a transaction keeps for `wroteOnlyTemporary`. */
@@ -158,8 +156,8 @@ export class StatementSender {
     } catch (error) {
       if (!isRefusal(error)) throw error
       // MariaDB refuses savepoints after any use of an Aria table, even a read.
-      const temporary = this.#temporary ?? new Set()
-      return this.#hasLostHistory || mayWritePermanent(this.#parts.run, this.#history, temporary).catch(() => true)
+      const history = this.#wholeHistory
+      return history === undefined || mayWritePermanent(this.#parts.run, history).catch(() => true)
     }
     return !(await this.#wroteOnlyTemporary())
   }
@@ -167,8 +165,9 @@ export class StatementSender {
   /** Whether the loss of the session may hide an escape. It asks in another connection. @throws if that fails too */
   async mayHideEscape(): Promise<boolean> {
     if (this.#hasRolledBack) return false
-    const statements = this.#hasLostHistory ? undefined : this.#history
-    return mayHaveWrittenPermanent(this.#parts.runAside, statements, this.#temporary ?? new Set(), this.queue.isStrict)
+    const { runAside, status } = this.#parts
+    const facts = { isStrict: this.queue.isStrict, hasPoolDatabase: status.useStatement === '' }
+    return mayHaveWrittenPermanent(runAside, this.#wholeHistory, facts)
   }
 
   /** Call it when the session is closed, and can explain nothing any more. */
@@ -184,6 +183,10 @@ export class StatementSender {
 
   get #hasLostHistory(): boolean {
     return this.#characters > HISTORY_CHARACTERS_MAX
+  }
+
+  get #wholeHistory(): History | undefined {
+    return this.#hasLostHistory ? undefined : { statements: this.#history, temporary: this.#temporary ?? new Set() }
   }
 
   #isKnown({ table }: Target): boolean {
@@ -287,9 +290,8 @@ export class StatementSender {
 
   async #wroteOnlyTemporary(): Promise<boolean> {
     const { run, status } = this.#parts
-    if (this.#hasLostHistory) return false
-    const asking = wroteOnlyTemporary(run, this.#history, this.#temporary ?? new Set(), status.mayHaveTemporaryTables)
-    return asking.catch(() => false)
+    const history = this.#wholeHistory
+    return history !== undefined && wroteOnlyTemporary(run, history, status.mayHaveTemporaryTables).catch(() => false)
   }
 
   #reportIncomplete(): void {

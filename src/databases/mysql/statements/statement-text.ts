@@ -1,4 +1,4 @@
-import { MYSQL_SYNTAX, splitStatements } from '../../sql/index.ts'
+import { MYSQL_SYNTAX, splitStatements, splitWithoutLiterals } from '../../sql/index.ts'
 
 const FIRST_WORD = /^\w*/
 
@@ -7,6 +7,8 @@ const PREFIX = /^(?:set\s+statement\b[\s\S]*?\bfor\b\s*|analyze\s+(?:format\s*=\
 
 const PLAIN = /^(?:\(|(?:select|insert|update|delete|replace|with|show|do|xa recover)\b)/i
 
+/** A statement of Concordat in the same session would change what these return. */
+export const READS_LAST_RESULT = /\b(?:row_count|found_rows)\s*\(|@@(?:session\.)?(?:warning|error)_count/i
 /** A comment whose content MySQL or MariaDB executes from some version on. Dumps are full of them. */
 const EXECUTABLE_COMMENT = /\/\*M?!\d*([\s\S]*?)(?:\*\/|$)/g
 
@@ -14,6 +16,10 @@ const EXECUTABLE_COMMENT = /\/\*M?!\d*([\s\S]*?)(?:\*\/|$)/g
 export function commandsOf(_result: unknown, text: string | undefined): readonly string[] {
   if (text === undefined) return []
   return splitStatements(text, MYSQL_SYNTAX).map((each) => FIRST_WORD.exec(withoutPrefix(each))![0].toUpperCase())
+}
+
+export function withoutLiterals(statement: string): string {
+  return splitWithoutLiterals(statement, MYSQL_SYNTAX).join(';')
 }
 
 export function withoutPrefix(statement: string): string {

@@ -42,6 +42,11 @@ export function splitStatements(text: string, syntax: Syntax): readonly string[]
   return syntax.kind === 'postgres' ? withoutBodies(statements) : statements
 }
 
+/** The same with all string literals emptied, so that a user's text can't look like SQL. */
+export function splitWithoutLiterals(text: string, syntax: Syntax): readonly string[] {
+  return splitStatements(`${text}\n;`, syntax)
+}
+
 function scan(text: string, syntax: Syntax): { readonly parts: readonly string[]; readonly isClosed: boolean } {
   const parts: string[] = []
   let [part, at] = ['', 0]
