@@ -319,8 +319,8 @@ test('a request that gets a connection which a transaction has released is not r
 })
 
 /** Two jobs each borrow a connection, set their tenant, and write it. The second round gets connection objects that are set up already. */
-async function writeTenants({ database, transaction }: ReturnType<typeof open>, tenants: string[]): Promise<void> {
-  const onOwnConnections = (work: (client: pg.PoolClient, tenant: string) => Promise<unknown>) =>
+async function writeTenants({ database, transaction }: ReturnType<typeof open>, tenants: unknown[]): Promise<void> {
+  const onOwnConnections = (work: (client: pg.PoolClient, tenant: unknown) => Promise<unknown>) =>
     Promise.all(
       tenants.map(async (tenant) => {
         const client = await database.pool.connect()
@@ -338,6 +338,7 @@ async function writeTenants({ database, transaction }: ReturnType<typeof open>, 
 
 test('strict refuses a statement whose connection has lost its setting to another one', async () => {
   await expect(writeTenants(open(true), ['tenant-1', 'tenant-2'])).rejects.toMatchObject(UNSAFE)
+  await expect(writeTenants(open(true), [{ sub: 'ann' }, { sub: 'bob' }])).rejects.toMatchObject(UNSAFE)
   await writeTenants(open(true), ['tenant-1', 'tenant-1'])
   expect(await notes()).toEqual(['tenant-1'])
 })

@@ -17,17 +17,17 @@ export const SESSION_MUTANTS: readonly ProgramMutant[] = [
   {
     name: "a LAST_INSERT_ID() that is another connection's",
     ...replaced(MARIADB, ({ state, intruder }) => state === 'id' && intruder === 'borrowed'),
-    edits: [edit(SHARED, 'if (state === ID) return READS_ID.test(statement)', 'if (state === ID) return false')],
+    edits: [edit(SHARED, ' || this.#isReplaced(ID, sender)', '')],
   },
   {
     name: "a currval() that is another connection's",
     ...replaced(PG, ({ state, intruder, spelling }) => state === 'id' && intruder === 'pool' && spelling % 2 === 1),
-    edits: [edit(SHARED, 'return READS_SEQUENCE.test(statement)', 'return false')],
+    edits: [edit(SHARED, '(named.length > 0 ? named : own)', '[]')],
   },
   {
     name: "a plain call's LAST_INSERT_ID() that is a message's",
     ...replaced(MARIADB, ({ intruder, spelling }) => intruder === 'send' && spelling % 2 === 0),
-    edits: [edit(SHARED, 'statement.includes(MESSAGE_COLUMNS)', 'false')],
+    edits: [edit(SHARED, 'text.includes(MESSAGE_COLUMNS)', 'false')],
   },
   {
     name: 'a statement that runs with the setting of another connection',
@@ -38,7 +38,7 @@ export const SESSION_MUTANTS: readonly ProgramMutant[] = [
     name: 'a variable of MySQL that another connection has assigned',
     ...replaced(
       MARIADB,
-      ({ state, intruder, spelling }) => state === 'setting' && intruder !== 'none' && spelling % 4 < 3,
+      ({ state, intruder, spelling }) => state === 'setting' && intruder !== 'none' && [1, 2].includes(spelling % 4),
     ),
     edits: [edit(SHARED, 'this.#set(name, sender, sender)', 'void name')],
   },

@@ -45,6 +45,7 @@ export const MYSQL_STATEMENTS: StatementRules = {
     String.raw`${START}(?:set${BLANK}(?:local\b|(?:global|persist)\b[^;]*,|statement\b[^;]*\bfor\s+(?:set|use)\b)|execute\s+immediate\b|handler\b)`,
     'i',
   ),
+  isWithoutId: (result) => Array.isArray(result) && result[0]?.insertId === 0,
   isRecoverable,
 }
 

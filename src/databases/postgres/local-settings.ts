@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { inspect } from 'node:util'
 import type { BranchSettings, Call, LocalSettings } from '../sql/index.ts'
 import { BLANK, markStarts, START, warnOnce } from '../sql/index.ts'
 import type { Run } from './driver.ts'
@@ -112,8 +113,9 @@ class NestedSettings implements LocalSettings {
 /** A statement's value as SQL, as far as it may name a setting, say whether that is local, or differ from another value. */
 export function inlined(value: unknown): string {
   if (typeof value === 'boolean' || typeof value === 'number' || typeof value === 'bigint') return String(value)
-  if (typeof value !== 'string') return "''"
-  return /^[\w$.]+$/.test(value) ? `'${value}'` : `'%${createHash('sha1').update(value).digest('hex')}'`
+  if (typeof value === 'string' && /^[\w$.]+$/.test(value)) return `'${value}'`
+  const whole = inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null })
+  return `'%${createHash('sha1').update(whole).digest('hex')}'`
 }
 
 /** The text with its parameters `$1`, `$2` … inlined. */

@@ -201,6 +201,7 @@ export class StatementQueue {
       if (!isOfScope && nesting === undefined) this.#checkSession(statement, sender, effects?.changesSession === true)
       isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
+      this.#session.succeeded(result, this.#parts.rules.isWithoutId)
       const commands = commandsOf(result)
       this.#succeeded(commands, text, sender, isOfScope)
       const after = checks?.after(this, commands, text)
@@ -351,10 +352,10 @@ export class StatementQueue {
 
   /** A released program may mean to use what another sender has set. @throws UnsafeCallError under `strict` */
   #checkSession(statement: SessionUser, sender: Sender, changesSession: boolean): void {
-    const state = this.#session.note(statement, sender, changesSession)
+    const state = this.#session.admit(statement, sender, changesSession)
     if (state === undefined) return
     const message =
-      `a statement in "${this.resource}" relies on ${state}, which other code or an outbox has replaced: all connections of a transaction ` +
+      `a statement in "${this.resource}" relies on ${state}, which other code or an outbox has taken over: all connections of a transaction ` +
       "share one session. Run such work one after the other, and take generated ids from the insert's result."
     if (this.isStrict) throw new UnsafeCallError(message)
     warnOnce(message)

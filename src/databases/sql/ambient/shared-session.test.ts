@@ -11,13 +11,17 @@ function run(syntax: Syntax, ...lines: string[]): string | undefined {
     const [name, text] = [line[0]!, line.slice(2)]
     const isFollowUp = senders.has(name)
     if (!isFollowUp) senders.set(name, {})
-    return session.note({ text, isFollowUp }, senders.get(name)!, changesSession(text))
+    const replaced = session.admit({ text, isFollowUp }, senders.get(name)!, changesSession(text))
+    session.succeeded(text, (result) => result === LINK)
+    return replaced
   })
   expect(results.slice(0, -1).filter(Boolean)).toEqual([])
   return results.at(-1)
 }
 
 const [ORDER, AUDIT] = ['insert into orders values ()', 'insert into audit values ()']
+/** Its table generates no id. */
+const LINK = 'insert into links values (1, 2)'
 const MESSAGE = 'INSERT INTO "outbox" (id, topic, message_key, body, headers) VALUES ($1, $2, $3, $4, $5)'
 
 test.each([
@@ -25,6 +29,12 @@ test.each([
   [`a ${ORDER}`, 'b call makes()', 'a select @@last_insert_id'],
   ['a update ids set n = last_insert_id(n + 1)', `b ${AUDIT}`, 'a select last_insert_id()'],
   [`a ${MESSAGE}`, 'b update t set n = 1', 'c select last_insert_id()'],
+  [`a ${MESSAGE}`, `b ${LINK}`, 'c select last_insert_id()'],
+  [`a ${MESSAGE}`, "b update t set note = 'please replace battery'", 'c select last_insert_id()'],
+  ["a set @n = 1, time_zone = '+01:00'", "b set time_zone = '+02:00'", 'a select now()'],
+  ["a set @user = 'ann'", "b set @user = 'bob'", 'a update t set n = 1'],
+  ['a set @n = (select n from t)', 'b set @n = (select n from t)', 'a select @n'],
+  ["a select get_lock('k', 9)", "b select get_lock('other', 9)", "b select get_lock('k', 9)"],
   ['a use ann', 'b use bob', 'a select 1'],
   ["a set time_zone = '+01:00'", "b SET @@SESSION.time_zone = '+02:00'", 'a select now()'],
   ['a set @x = 1, @y = 2', 'b select 1, 2 into @z, @Y', 'a call books(@y)'],
@@ -39,6 +49,10 @@ test.each([
   ["a select nextval('s')", `b ${AUDIT}`, 'a select lastval()'],
   ['a set search_path = ann', "b select set_config('search_path', 'bob', false)", 'a select 1'],
   ['a set role ann', 'b reset role', 'a select 1'],
+  ['a set search_path = ann', 'b reset all', 'a select 1'],
+  ['a set "app.tenant" = 1', 'b set app.tenant = 2', 'a select 1'],
+  [`a ${ORDER}`, 'b insert into public."orders" default values', "a select currval('orders_id_seq')"],
+  ['a select pg_advisory_lock(1)', 'b select 1', 'b select pg_advisory_lock(1)'],
 ])('PostgreSQL: a sender does not get the state of another: %s; %s; %s', (...lines) => {
   expect(run(POSTGRES_SYNTAX, ...lines)).toBeDefined()
 })
@@ -53,7 +67,12 @@ test.each([
   [`a ${MESSAGE}`, "b insert into notes values ('about last_insert_id()')"],
   ['a use ann', 'b use ann', 'a select 1'],
   ['a use ann', 'b use bob', 'a use ann'],
-  ['a set @x = 1', 'b set @x = 2', "a select 'ann@x', @xy"],
+  ['a select 1 into @x', 'b select 2 into @x', "a select ' @x', @xy"],
+  ['a set @tenant = 7', 'b set @tenant = 7', 'a select @tenant'],
+  [`a ${ORDER}`, `b ${LINK}`, 'a select last_insert_id()'],
+  [`a ${ORDER}`, "b update t set note = 'please insert coin'", 'a select last_insert_id()'],
+  ["a select get_lock('k', 9)", "a do release_lock('k')", "b select get_lock('k', 9)"],
+  ["a select get_lock('k', 9)", "b do release_lock('k')", "c select get_lock('k', 9)"],
   ['a set @x = 1', 'b set @x = 2', 'a set @x = 3', 'a select @x'],
 ])('MySQL: a sender that relies on nothing replaced is left alone: %j %j %j', (...lines) => {
   expect(run(MYSQL_SYNTAX, ...lines)).toBeUndefined()
@@ -61,6 +80,8 @@ test.each([
 
 test.each([
   [`a ${ORDER}`, `b ${AUDIT}`, "a select currval('orders_id_seq')"],
+  [`a ${ORDER}; ${AUDIT}`, `b ${AUDIT}`, "a select currval('orders_id_seq')"],
+  ['a select pg_advisory_xact_lock(1)', 'b select 1', 'b select pg_advisory_xact_lock(1)'],
   ['a set search_path = ann', "b set time zone 'UTC'", 'a select 1'],
   ['a set local role ann', 'b set local role bob', 'a select 1'],
   ['a set search_path = ann', 'b set search_path = bob', 'c select 1'],

@@ -1,4 +1,5 @@
-import { type Syntax, splitStatements } from '../text/split-statements.ts'
+import { POSTGRES_SYNTAX, type Syntax } from '../text/split-statements.ts'
+import { configuredIn, type StateUse, stateUsesIn } from '../text/state-uses.ts'
 
 /** A statement of the application, as far as `SharedSession` reads it. */
 export interface SessionUser {
@@ -10,39 +11,32 @@ export interface SessionUser {
   readonly isFollowUp?: boolean | undefined
 }
 
+type Sender = object | 'guest'
+
 const ID = 'the last generated id'
-/** The value of `ID` after an outbox has stored a message. No sender expects that. */
-const OF_MESSAGE = Symbol('message')
+const ID_OF = `${ID} of `
+const SETTING = 'the setting '
+/** The sender of an outbox's insert, whichever connection it uses. No code of the application wants that id. */
+const OUTBOX = {}
 const MESSAGE_COLUMNS = ' (id, topic, message_key, '
 
-const READS_ID = /\b(?:last_insert_id|lastval)\s*\(\s*\)|@@(?:session\.)?(?:last_insert_id|identity)\b/i
-const READS_SEQUENCE = /\bcurrval\s*\(/i
-const READS_RESULT = /\b(?:row_count|found_rows)\s*\(/i
-/** Only such SQL needs a scan, which keeps its string literals from looking like code. */
-const MAY_USE_STATE = /\b(?:last_insert_id|lastval|currval|row_count|found_rows)\s*\(|@/i
-/** Its group is the table, where the statement names one. */
-const GENERATES_ID =
-  /\b(?:insert|replace|merge)\s+(?:(?:low_priority|high_priority|delayed|ignore|into)\s+)*([^\s(]+)|^\s*(?:call|execute|load|copy)\b|\bnextval\s*\(|\blast_insert_id\s*\(\s*[^\s)]/i
-const SETTING =
-  /^(?:(use)\b|(?:re)?set\s+(?!(?:local|transaction|constraints|global|persist|statement)\b)(?:session\s+|@@(?:session\.)?)?([\w.$]+))/i
-const SET_CONFIG = /\bset_config\s*\(\s*'([^']+)'(?![^()]*,\s*true\s*\))/gi
-const VARIABLE = /(?<![\w@])@[\w.$]+/g
-/** The parts of a statement that assign variables. */
-const ASSIGNMENT = /(?:^set|,)\s*@[\w.$]+\s*=|@[\w.$]+\s*:=|\binto\s*@[\w.$@,\s]*/gi
-
 /**
- * Each connection of a pool has its own settings, variables and last generated id. In a transaction they are all one session, so a sender
- * could silently use what another has set: a row would refer to the wrong parent, or go to the wrong tenant.
+ * Each connection of a pool has its own settings, variables, locks and last generated id. In a transaction they are all one session, so a
+ * sender could silently use what another has set: a row would refer to the wrong parent, or go to the wrong tenant.
  */
 export class SharedSession {
-  readonly #syntax: Syntax | undefined
-  /** Each state that a statement has set. The value is its SQL for a setting, and otherwise its sender. */
+  readonly #syntax: Syntax
+  /** Each state that a statement has set. The value is its SQL for a constant, and otherwise its sender. */
   #values: Map<string, unknown> | undefined
   /** The values that each sender has set last. */
   #expected: WeakMap<object, Map<string, unknown>> | undefined
-  #lastSender: unknown
+  /** The holders of session locks, by the SQL that took each. */
+  #locks: Map<string, Sender> | undefined
+  #lastSender: Sender | undefined
+  /** The ids that the running statement may generate. */
+  #generating: { readonly sender: Sender; readonly tables: readonly string[] } | undefined
 
-  constructor(syntax: Syntax | undefined) {
+  constructor(syntax = POSTGRES_SYNTAX) {
     this.#syntax = syntax
   }
 
@@ -50,75 +44,100 @@ export class SharedSession {
    * Call it before a statement is sent.
    *
    * @param changesSession see `StatementEffects`
-   * @returns the state on which it relies, if another sender has replaced that
+   * @returns the state on which it relies, if another sender has taken that over
    */
-  note(user: SessionUser, sender: object | 'guest', changesSession: boolean): string | undefined {
+  admit(user: SessionUser, sender: Sender, changesSession: boolean): string | undefined {
     const { text = '' } = user
     const isInterrupted = user.isFollowUp === true && this.#lastSender !== sender
     this.#lastSender = sender
-    if (changesSession) this.#noteSettings(user.withValues?.() ?? text, sender)
-    const statements = MAY_USE_STATE.test(text) ? this.#split(text) : undefined
-    if (isInterrupted && READS_RESULT.test(statements?.[0] ?? '')) return 'the result of its last statement'
-    for (const statement of statements ?? [text]) {
-      const replaced = this.#replaced(sender, statements === undefined ? '' : statement)
+    this.#generating = undefined
+    const uses = stateUsesIn(text, this.#syntax, changesSession)
+    if (uses.length === 0) return this.#replacedSetting(sender)
+    if (isInterrupted && uses[0]!.readsResult) return 'the result of its last statement'
+    const sql = changesSession ? (user.withValues?.() ?? text) : text
+    if (changesSession) this.#noteSettings([...uses.flatMap((use) => use.settings), ...configuredIn(sql)], sender, sql)
+    const tables: string[] = []
+    for (const use of uses) {
+      // After an insert in the same string, the id is its own.
+      const replaced = (tables.length === 0 && this.#replacedId(use, sender, sql)) || this.#noteOthers(use, sender, sql)
       if (replaced !== undefined) return replaced
-      this.#noteId(statement, sender)
-      if (statements !== undefined) for (const name of assignedIn(statement)) this.#set(name, sender, sender)
+      if (use.generatesId !== undefined) tables.push(use.generatesId)
     }
-    return undefined
+    if (tables.length > 0) this.#generating = { sender: text.includes(MESSAGE_COLUMNS) ? OUTBOX : sender, tables }
+    return this.#replacedSetting(sender)
   }
 
-  /** The semicolon makes the scanner empty the literals of a single statement too. */
-  #split(text: string): readonly string[] {
-    return this.#syntax === undefined ? [text] : splitStatements(`${text}\n;`, this.#syntax)
-  }
-
-  #noteSettings(sql: string, sender: object | 'guest'): void {
-    const named = this.#split(sql).map((statement) => SETTING.exec(statement)?.slice(1).join(''))
-    const configured = Array.from(sql.matchAll(SET_CONFIG), (match) => match[1])
-    for (const name of [...named, ...configured])
-      if (name !== undefined) this.#set(`the setting ${name.toLowerCase()}`, sender, sql)
-  }
-
-  #noteId(statement: string, sender: object | 'guest'): void {
-    const match = GENERATES_ID.exec(statement)
-    if (match === null) return
-    if (statement.includes(MESSAGE_COLUMNS)) return this.#set(ID, 'guest', OF_MESSAGE)
+  /** Call it when that statement has succeeded. @param isWithoutId whether its result proves that an insert generated no id */
+  succeeded(result: unknown, isWithoutId: ((result: unknown) => boolean) | undefined): void {
+    if (this.#generating === undefined) return
+    const { sender, tables } = this.#generating
+    this.#generating = undefined
+    if (!tables.includes('') && isWithoutId?.(result) === true) return
     this.#set(ID, sender, sender)
-    if (this.#syntax?.kind === 'postgres')
-      this.#set(`${ID} of ${match[1]?.toLowerCase() ?? 'a sequence'}`, sender, sender)
+    if (this.#syntax.kind === 'postgres') for (const table of tables) this.#set(ID_OF + table, sender, sender)
   }
 
-  #replaced(sender: object | 'guest', statement: string): string | undefined {
-    if (this.#values?.get(ID) === OF_MESSAGE && READS_ID.test(statement)) return ID
-    for (const [state, value] of (sender !== 'guest' && this.#expected?.get(sender)) || []) {
-      if (this.#values!.get(state) !== value && reads(statement, state)) return state
-    }
-    return undefined
+  #noteSettings(names: readonly string[], sender: Sender, sql: string): void {
+    const all = names.includes('all')
+      ? [...(this.#values?.keys() ?? [])].filter((state) => state.startsWith(SETTING))
+      : []
+    for (const state of [...all, ...names.map((name) => (name.startsWith('@') ? name : SETTING + name))])
+      this.#set(state, sender, sql)
   }
 
-  #set(state: string, sender: object | 'guest', value: unknown): void {
+  #noteOthers({ readVariables, assignedVariables, lock }: StateUse, sender: Sender, sql: string): string | undefined {
+    const replaced = readVariables.find((name) => this.#isReplaced(name, sender))
+    for (const name of assignedVariables) this.#set(name, sender, sender)
+    if (lock === 'releases') this.#unlock(sender)
+    if (lock !== 'takes') return replaced
+    // A session gets a lock that it holds already at once.
+    this.#locks ??= new Map()
+    const holder = this.#locks.get(sql) ?? sender
+    this.#locks.set(sql, sender)
+    return holder === sender ? replaced : 'a lock'
+  }
+
+  /** An ORM may release a lock on another connection than the one that took it. */
+  #unlock(sender: Sender): void {
+    const own = [...(this.#locks ?? [])].filter(([, holder]) => holder === sender)
+    if (own.length === 0) this.#locks = undefined
+    for (const [sql] of own) this.#locks!.delete(sql)
+  }
+
+  #replacedId({ readsId }: StateUse, sender: Sender, sql: string): string | undefined {
+    if (readsId === undefined) return undefined
+    if (readsId === 'last') return this.#values?.get(ID) === OUTBOX || this.#isReplaced(ID, sender) ? ID : undefined
+    // A sequence is usually named after its table.
+    const own = this.#statesOf(sender).filter((state) => state.startsWith(ID_OF))
+    const named = own.filter((state) => sql.toLowerCase().includes(state.slice(ID_OF.length)))
+    return (named.length > 0 ? named : own).some((state) => this.#isReplaced(state, sender)) ? ID : undefined
+  }
+
+  /** Any statement may depend on a setting, and through a trigger on a variable that is used as one. */
+  #replacedSetting(sender: Sender): string | undefined {
+    if (this.#expected === undefined) return undefined
+    const isConstant = (state: string): boolean => typeof this.#expectedBy(sender)?.get(state) === 'string'
+    return this.#statesOf(sender).find((state) => isConstant(state) && this.#isReplaced(state, sender))
+  }
+
+  #statesOf(sender: Sender): readonly string[] {
+    return [...(this.#expectedBy(sender)?.keys() ?? [])]
+  }
+
+  #isReplaced(state: string, sender: Sender): boolean {
+    const expected = this.#expectedBy(sender)?.get(state)
+    return expected !== undefined && expected !== this.#values!.get(state)
+  }
+
+  #expectedBy(sender: Sender): Map<string, unknown> | undefined {
+    return sender === 'guest' ? undefined : this.#expected?.get(sender)
+  }
+
+  #set(state: string, sender: Sender, value: unknown): void {
     this.#values ??= new Map()
     this.#values.set(state, value)
     if (sender === 'guest') return
     this.#expected ??= new WeakMap()
     this.#expected.set(sender, (this.#expected.get(sender) ?? new Map()).set(state, value))
   }
-}
-
-/** Any statement may depend on a setting. */
-function reads(statement: string, state: string): boolean {
-  if (state === ID) return READS_ID.test(statement)
-  if (state.startsWith(ID)) return READS_SEQUENCE.test(statement)
-  if (!state.startsWith('@')) return true
-  return variablesIn(statement.replace(ASSIGNMENT, ' ')).includes(state)
-}
-
-/** Any argument of a CALL may be an OUT parameter. */
-function assignedIn(statement: string): readonly string[] {
-  return variablesIn(/^call\b/i.test(statement) ? statement : (statement.match(ASSIGNMENT)?.join(' ') ?? ''))
-}
-
-function variablesIn(sql: string): readonly string[] {
-  return sql.toLowerCase().match(VARIABLE) ?? []
 }

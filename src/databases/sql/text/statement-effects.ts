@@ -19,6 +19,8 @@ export interface StatementRules {
   readonly mayHideEnd?: (text: string) => boolean
   /** What the SQL does in another session, which commits by itself. For example, `calls dblink()`. */
   readonly remoteCallIn?: (text: string) => string | undefined
+  /** Whether the driver's result of an insert proves that it has generated no id. */
+  readonly isWithoutId?: (result: unknown) => boolean
   /** Whether rolling back to a savepoint undoes all effects of this error. Default: true. */
   readonly isRecoverable?: ((error: Error) => boolean) | undefined
 }
