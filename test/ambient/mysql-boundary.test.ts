@@ -775,7 +775,7 @@ eachProduct(
         await client.query('CALL writes()')
         await client.query({ sql: "DO GET_LOCK('gate', 100000), RELEASE_LOCK('gate')", timeout: 1 })
       }
-      expect(await locally(work, { stream })).toMatchObject(ESCAPED)
+      expect(await locally(work, { stream })).toMatchObject({ ...ESCAPED, message: expect.stringContaining('1196') })
       expect(sent.slice(0, 2)).toEqual(['KILL', 'ROLLBACK'])
     })
 

@@ -2,7 +2,17 @@
 import { edit } from '../../sim/mutants/mutant.ts'
 import { flatten } from '../program.ts'
 import { RESTRICT } from '../spellings.ts'
-import { has, MARIADB, PG, POSTGRES_JS, POSTGRES_JS_FOLDER, type ProgramMutant, QUEUE, SQL } from './mutant.ts'
+import {
+  has,
+  MARIADB,
+  PG,
+  POSTGRES_JS,
+  POSTGRES_JS_FOLDER,
+  type ProgramMutant,
+  QUEUE,
+  SQL,
+  WITHOUT_CATALOG,
+} from './mutant.ts'
 
 const MYSQL_BRANCH = 'src/databases/mysql/branch.ts'
 const MYSQL_SENDER = 'src/databases/mysql/statements/statement-sender.ts'
@@ -143,6 +153,7 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
     patienceMs: 30_000,
     check: 'surviving-write',
     edits: [
+      WITHOUT_CATALOG,
       edit(
         `${SQL}/branch-connection.ts`,
         'async stopStream(): Promise<void> {',

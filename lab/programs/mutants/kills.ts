@@ -1,7 +1,7 @@
 // Faults in stopping a statement of MySQL or MariaDB.
 import { edit } from '../../sim/mutants/mutant.ts'
 import type { FormOf } from '../scenarios/operations.ts'
-import { MARIADB, type ProgramMutant, SQL, scenario } from './mutant.ts'
+import { MARIADB, type ProgramMutant, SQL, scenario, WITHOUT_CATALOG } from './mutant.ts'
 
 const CONNECTION = `${SQL}/branch-connection.ts`
 const KILLER = 'src/databases/mysql/killer.ts'
@@ -20,19 +20,19 @@ export const KILL_MUTANTS: readonly ProgramMutant[] = [
     name: 'an escape that a slow answer to KILL QUERY hides',
     ...slowKill('stream'),
     check: 'surviving-write',
-    edits: [edit(KILLER, 'QUERY: END_MS_MAX', 'QUERY: CANCEL_MS_MAX')],
+    edits: [WITHOUT_CATALOG, edit(KILLER, 'QUERY: END_MS_MAX', 'QUERY: CANCEL_MS_MAX')],
   },
   {
     name: 'an escape that a failed KILL QUERY hides although its statement has ended',
     ...slowKill('reset'),
     check: 'surviving-write',
-    edits: [edit(CONNECTION, 'request === undefined', '(await request) !== true')],
+    edits: [WITHOUT_CATALOG, edit(CONNECTION, 'request === undefined', '(await request) !== true')],
   },
   {
     name: 'an escape that a statement hides by outlasting its first KILL QUERY',
     ...slowKill('missed'),
     check: 'surviving-write',
-    edits: [edit(CONNECTION, 'isAccepted !== true', 'true')],
+    edits: [WITHOUT_CATALOG, edit(CONNECTION, 'isAccepted !== true', 'true')],
   },
   {
     name: 'a KILL QUERY that is not repeated after it has missed its statement',

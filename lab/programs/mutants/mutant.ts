@@ -1,4 +1,4 @@
-import type { Edit } from '../../sim/mutants/mutant.ts'
+import { type Edit, edit } from '../../sim/mutants/mutant.ts'
 import type { Check } from '../oracle.ts'
 import type { Hazard, Operation, Program } from '../program.ts'
 import type { FormOf, ScenarioHazard } from '../scenarios/operations.ts'
@@ -42,6 +42,13 @@ export const RAW_POOL = `${SQL}/ambient/raw-pool.ts`
 export const AMBIENT = 'src/client/ambient.ts'
 export const UNIT_OF_WORK = 'src/integrations/mikro-orm/unit-of-work.ts'
 export const TYPEORM = 'src/integrations/typeorm/typeorm.ts'
+
+/** For a fault that closes a session before its rollback. The catalog would report the escape instead, unless it hides the trigger. */
+export const WITHOUT_CATALOG = edit(
+  'src/databases/mysql/driver.ts',
+  'this.#sender.mayHideEscape()',
+  'Promise.resolve(false)',
+)
 
 export const has =
   (matches: (operation: Operation) => boolean) =>

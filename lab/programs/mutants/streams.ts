@@ -11,6 +11,7 @@ import {
   type ProgramMutant,
   SQL,
   scenario,
+  WITHOUT_CATALOG,
 } from './mutant.ts'
 
 const POSTGRES_JS_4 = 'postgres4/no-orm/deciding/on'
@@ -162,6 +163,7 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     ...PATIENT,
     check: 'surviving-write',
     edits: [
+      WITHOUT_CATALOG,
       edit(`${MYSQL}/driver.ts`, 'this.#core.resume()', 'void 0'),
       edit(`${MYSQL}/commands.ts`, 'sender.queue.isStopped || this.#emit', 'this.#emit'),
     ],
@@ -171,7 +173,7 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     ...scenario('mariadb/mysql2-promise/no-orm/embedded/on', 'queued-prepare', 'closed-stream'),
     ...PATIENT,
     check: 'surviving-write',
-    edits: [edit(`${SQL}/branch-lifecycle.ts`, 'await this.#connection.stopStream()', 'void 0')],
+    edits: [WITHOUT_CATALOG, edit(`${SQL}/branch-lifecycle.ts`, 'await this.#connection.stopStream()', 'void 0')],
   },
   {
     name: 'an escape that a slow rollback hides after a stream has ended',
@@ -179,6 +181,7 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     ...PATIENT,
     check: 'surviving-write',
     edits: [
+      WITHOUT_CATALOG,
       edit(
         `${MYSQL}/commands.ts`,
         '=== 0) stopCounting()',
@@ -191,7 +194,10 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     ...scenario(MARIADB, 'slow-rollback', 'timeout'),
     ...PATIENT,
     check: 'surviving-write',
-    edits: [edit(MYSQL_SENDER, '!(await this.#parts.interrupt())', '(await this.#parts.interrupt(), true)')],
+    edits: [
+      WITHOUT_CATALOG,
+      edit(MYSQL_SENDER, '!(await this.#parts.interrupt())', '(await this.#parts.interrupt(), true)'),
+    ],
   },
   {
     name: 'an abandoned statement of pg that keeps waiting for a lock',
