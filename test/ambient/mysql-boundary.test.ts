@@ -641,6 +641,7 @@ eachProduct(
       'INSERT INTO ballast SELECT id FROM legacy',
       'SELECT * FROM front JOIN audited',
       'CALL hides()',
+      'USE archive; DELETE FROM legacy',
       'INSERT INTO t (id) VALUES (1)',
       "UPDATE rivals SET n = LENGTH('execute the audited plan') WHERE id = 0",
     ])('a lost connection after %s is no escape', async (sql) => {

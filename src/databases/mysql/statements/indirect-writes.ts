@@ -27,6 +27,8 @@ export interface History {
   readonly statements: readonly string[]
   /** The targets that are known to be temporary. */
   readonly temporary: ReadonlySet<string>
+  /** The targets that need no look at the catalog. Default: the temporary ones. */
+  readonly harmless?: ReadonlySet<string>
   /** The database of their unqualified names. Default: any. */
   readonly database?: string | undefined
 }
@@ -72,17 +74,17 @@ export async function mayHaveWrittenPermanent(
   const [table] = statements?.length === 0 ? [] : await run(NON_TRANSACTIONAL)
   if (table === undefined) return false
   if (history === undefined) return isStrict
-  const writes = {
-    ...history,
-    statements: statements!,
-    database: hasPoolDatabase ? String(table.current_db) : undefined,
-  }
+  // After a USE, a namesake in any database would count. The engine of each target was checked before its statement was sent.
+  const scope = hasPoolDatabase
+    ? { database: String(table.current_db) }
+    : { harmless: new Set(statements!.flatMap(writtenTables).map((target) => target.table)) }
+  const writes = { ...history, ...scope, statements: statements! }
   return (isStrict ? mayWritePermanent : mentionsPermanent)(run, writes, await reachedPrograms(run, writes))
 }
 
 async function mentionsPermanent(run: Run, history: History, bodies: readonly Code[]): Promise<boolean> {
-  const { statements, temporary, database } = history
-  const targets = statements.flatMap(writtenTables).flatMap(({ table }) => (temporary.has(table) ? [] : [table]))
+  const { statements, temporary, harmless = temporary, database } = history
+  const targets = statements.flatMap(writtenTables).flatMap(({ table }) => (harmless.has(table) ? [] : [table]))
   // MariaDB runs compound statements outside of stored programs too.
   const compound = statements.filter((text) => /^(?:if|else|elseif|case|when|while|repeat|loop|for)\b/i.test(text))
   const suspects = [...new Set([...targets, ...compound])].map((text): Code => ({ text, database })).concat(bodies)
