@@ -111,10 +111,6 @@ test('under strict, a statement that is awaited inside a stream aborts the trans
     () => copyIn(lineAfter(inFlights)),
     () => load(lineAfter(inHotels)),
     () => paused(inHotels),
-    async () => {
-      ;(await hotels.pool.promise().getConnection()).pause()
-      await inHotels()
-    },
   )
   let attempts = 0
   const run = (work: () => Promise<unknown>) =>
@@ -124,6 +120,15 @@ test('under strict, a statement that is awaited inside a stream aborts the trans
   for (const error of await Promise.all(works.map((work) => failure(run(work)))))
     expect(error).toMatchObject({ code: 'UNSAFE_CALL', message: expect.stringContaining('was not read') })
   expect([attempts, await world.notes('stalled')]).toEqual([works.length, []])
+})
+
+test('the pause of an idle connection of mysql2 blocks neither a statement nor the commit', async () => {
+  const { concordat, hotels } = open(true)
+  const [rows] = await concordat.transaction(async () => {
+    ;(await hotels.pool.promise().getConnection()).pause()
+    return hotels.pool.promise().query('SELECT 1 AS n')
+  })
+  expect(rows).toEqual([{ n: 1 }])
 })
 
 test('a slow stream that blocks nothing or makes progress, a slow query and a stream that has ended are not refused', async () => {

@@ -75,8 +75,14 @@ export const STREAM_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(MYSQL_SENDER, 'watchInfile(args, this.queue)', 'args')],
   },
   {
-    name: 'a statement after pause() of mysql2 that hangs under strict',
+    name: 'a statement after pause() of an idle connection of mysql2 that hangs',
     ...scenario(MARIADB, 'mysql2-stall', 'idle-pause'),
+    check: 'hang',
+    edits: [edit(MYSQL_WATCH, 'queue?.isBusy === false', 'false')],
+  },
+  {
+    name: 'a statement during pause() of mysql2 that hangs under strict',
+    ...scenario(MARIADB, 'mysql2-stall', 'pause'),
     ...STALL,
     edits: [edit(MYSQL_WATCH, 'watch ??= queue && new', 'watch ??= !queue?.isBusy ? undefined : new')],
   },

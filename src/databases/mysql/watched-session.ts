@@ -15,6 +15,7 @@ import type { CoreConnectionShape } from './shapes.ts'
 import { isOkPacket, SessionStatus } from './statements/session-status.ts'
 import { watchPauses } from './statements/stalled-streams.ts'
 import { withNames } from './statements/statement-arguments.ts'
+import { SENDER } from './statements/statement-sender.ts'
 import { commandsOf, sqlOf } from './statements/statement-text.ts'
 import { TableEngines } from './statements/table-engines.ts'
 
@@ -68,7 +69,7 @@ export class WatchedSession {
     this.pool = pool
     const status = new SessionStatus(() => pool.engines.forget())
     this.status = status
-    watchPauses(connection, () => this.watch.branch?.queue)
+    watchPauses(connection, () => Reflect.get(connection, SENDER))
     this.watch = ConnectionWatch.start(connection, pool.core, {
       syntax: status.syntax,
       methods: METHODS,

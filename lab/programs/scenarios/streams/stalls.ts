@@ -53,7 +53,8 @@ export const MYSQL2_STALLS = {
         client.query(SERIES).once('result', onRow).on('error', reject).on('end', resolve)
       }),
   ),
-  'idle-pause': stalling(async ({ client, write }) => {
+  /** With no statement to hold back, the pause has no effect. */
+  'idle-pause': inBranch(async ({ client, write }) => {
     client.pause()
     await write()
     client.resume()

@@ -1,11 +1,19 @@
 import { intercept, type Method, type StatementQueue, StreamWatch } from '../../sql/index.ts'
 
+/** See `StatementSender`. */
+interface Sending {
+  readonly queue: StatementQueue
+  readonly stream: unknown
+}
+
 /** Watches each pause of a connection in a branch, whether the application or a full stream has caused it. */
-export function watchPauses(connection: object, queueOf: () => StatementQueue | undefined): void {
+export function watchPauses(connection: object, senderOf: () => Sending | undefined): void {
   let watch: StreamWatch | undefined
   intercept(connection, 'pause', (_args, pause) => {
-    const queue = queueOf()
-    // Without a running statement, a pause blocks the very next one.
+    const { queue, stream } = senderOf() ?? {}
+    // mysql2 never sends a statement that it gets while it is idle and paused, not even after `resume`. That would also stop the rollback.
+    if (queue?.isBusy === false && stream === undefined) return undefined
+    // The queue does not count a stream without a listener, so that blocks the very next statement.
     watch ??= queue && new StreamWatch(queue, queue.isBusy ? undefined : () => queue.isBusy)
     watch?.progressed(true)
     watch?.start()
