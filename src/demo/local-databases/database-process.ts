@@ -1,5 +1,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { promisify } from 'node:util'
+import { killChildren } from './child-processes.ts'
 import { LocalServerFailedError } from './local-server.ts'
 import { type Account, serverAccount } from './server-account.ts'
 import { workspace } from './workspace.ts'
@@ -74,9 +75,13 @@ export class DatabaseProcess {
     clearTimeout(timer)
   }
 
+  /** Kills the children too: a PostgreSQL backend that is not waiting would go on, and commit, without its postmaster. */
   async kill(): Promise<void> {
-    if (this.pid === undefined) return
+    const { pid } = this
+    if (pid === undefined) return
     this.#ref()
+    this.#child.kill('SIGSTOP')
+    killChildren(pid)
     this.#child.kill('SIGKILL')
     await this.#ended
   }

@@ -14,7 +14,7 @@ export interface LocalServer {
   url(database?: string): string
   /** Shuts the server down cleanly and removes its directory. It can't be restarted. Idempotent. */
   stop(): Promise<void>
-  /** Kills the server with SIGKILL, as a crash would, and keeps its directory. */
+  /** Kills all processes of the server with SIGKILL, as a crash would, and keeps its directory. */
   kill(): Promise<void>
   /** Restarts the server with the same data and port. A running server is first shut down cleanly. */
   restart(): Promise<void>

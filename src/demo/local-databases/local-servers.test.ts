@@ -91,6 +91,30 @@ test('a server that refuses to start says why, and the group still closes', asyn
   await group.close()
 })
 
+test('a busy PostgreSQL session does not outlive kill -9 of its server, and commits nothing more', async () => {
+  const server = await servers.startPostgres()
+  await ask(server, 'CREATE TABLE t (k int)')
+  const client = new pg.Client(server.url())
+  client.on('error', () => {})
+  await client.connect()
+  const started = once(client, 'notice')
+  // The loop never waits, so it does not notice that the postmaster is gone.
+  const busy = client
+    .query(`DO $$ BEGIN
+      RAISE NOTICE 'started';
+      WHILE pg_stat_file('killed', true) IS NULL LOOP END LOOP;
+      INSERT INTO t VALUES (1);
+    END $$`)
+    .catch(() => 'lost')
+  const [{ data_directory: folder }] = (await ask(server, 'SHOW data_directory')) as [{ data_directory: string }]
+  await started
+  await server.kill()
+  writeFileSync(join(folder, 'killed'), '')
+  expect(await busy).toBe('lost')
+  await server.restart()
+  expect(await ask(server, 'SELECT k FROM t')).toEqual([])
+})
+
 test('servers and their folder go when the process that started them is killed with SIGKILL', {
   tags: ['slow'],
 }, async () => {

@@ -104,7 +104,7 @@ function isPortTaken(error: unknown): boolean {
 }
 
 function removeFolder(folder: string): void {
-  // The children of a killed server need a moment to notice, and may still write.
+  // The children of a server that was killed from outside need a moment to notice, and may still write.
   rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 })
   leaveWorkspace()
 }
