@@ -25,7 +25,6 @@ import {
   HELPER_STYLES,
   MEMORIES,
   OVERLAP_FORMS,
-  SESSION_STATES,
   SIDES,
   SOLE_HAZARDS,
   STORED_FORMS,
@@ -34,6 +33,7 @@ import {
   withoutSql,
 } from './program.ts'
 import { isScenarioHazard, SCENARIO_HAZARDS, SCENARIOS, type Scenario, SIDE } from './scenarios/operations.ts'
+import { sessionStatesOf } from './session-states.ts'
 import { drawSql, RESTRICT } from './spellings.ts'
 
 /** Narrows what is generated. */
@@ -450,10 +450,14 @@ class ProgramGenerator {
       case 'namesake':
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, ...direct, isTemporary: random.chance(0.5) }]
       case 'shared-session': {
-        const state = random.pick(SESSION_STATES)
-        const others = ['pool', 'borrowed', 'enlisted', ...(state === 'id' ? (['send'] as const) : [])] as const
+        const [state, { kind, bystanders }] = random.pick(
+          Object.entries(sessionStatesOf(this.#setup.stacks[side].server)),
+        )
+        const others = ['pool', 'borrowed', 'enlisted', ...(kind === 'id' ? (['send'] as const) : [])] as const
         const intruder = this.#setup.isStrict && random.chance(0.7) ? random.pick(others) : 'none'
-        const session = { kind: hazard, side, state, spelling: random.below(12), intruder } as const
+        const bystander = bystanders && random.chance(0.4) ? random.pick(Object.keys(bystanders)) : undefined
+        const isPlainCall = intruder === 'send' && random.chance(0.5)
+        const session = { kind: hazard, side, state, intruder, bystander, isPlainCall } as const
         return this.#hazards.includes('forgotten') ? [] : [session]
       }
       case 'expanded': {

@@ -95,7 +95,9 @@ export class SqlInspector {
     // Each round uses the same ids. An insert over a deleted row that InnoDB has not purged takes a shared lock, which can become a gap
     // lock after a rollback to a savepoint. A write in `outside()` would then wait for its own program.
     if (!this.#isPostgres) for (const statement of ['truncate bookings', INSERT_EXISTING]) await this.#query(statement)
-    const others = this.#isPostgres ? ['bookings where id > 0'] : [...NON_TRANSACTIONAL, 'myisam_source', 'aria_source']
+    const others = this.#isPostgres
+      ? ['bookings where id > 0']
+      : [...NON_TRANSACTIONAL, 'myisam_source', 'aria_source', 'owned']
     for (const table of ['guests', 'serials', OUTBOX, ...others]) await this.#query(`delete from ${table}`)
   }
 
@@ -161,19 +163,25 @@ const EAGER_SCHEMA = [
   "create function book_eagerly(int, text) returns void language sql as 'insert into at_once values ($1, $2)'",
 ]
 
-/** In the database `archive`, the name `myisam_rows` is that of an InnoDB table, and the user may not read the definition of `hidden_rows`. */
+/**
+ * In the database `archive`, the name `myisam_rows` is that of an InnoDB table, `twin` is the MyISAM namesake of one in `a`, and the user may
+ * not read the definition of `hidden_rows`.
+ */
 function userSchema(server: SqlServer): string[] {
   const privileges = [
     ...SIDES.map((side) => `all on ${side}.*`),
     'process on *.*',
     ...(server === 'mysql' ? ['xa_recover_admin on *.*', 'select on performance_schema.*'] : []),
     'all on archive.myisam_rows',
+    'all on archive.twin',
     'insert (id, who) on archive.hidden_rows',
   ]
   return [
     'create database archive',
     `create table archive.myisam_rows ${COLUMNS}`,
     `create table archive.hidden_rows ${COLUMNS} engine = MyISAM`,
+    `create table twin ${COLUMNS}`,
+    `create table archive.twin ${COLUMNS} engine = MyISAM`,
     `create user ${MYSQL_USER}`,
     ...privileges.map((privilege) => `grant ${privilege} to ${MYSQL_USER}`),
   ]
@@ -194,6 +202,9 @@ function schemaOf(server: SqlServer): string[] {
   const engines = Object.entries({ myisam: 'MyISAM', aria: server === 'mariadb' ? 'Aria' : 'MEMORY' })
   return [
     ...common,
+    'create table owned (id int, who varchar(40))',
+    `create trigger book_own after insert on owned for each row
+      if new.id = @owner then insert into bookings values (new.id, new.who); end if`,
     'create procedure commits() commit',
     'create procedure echoes(given int, out echo int) set echo = given',
     `create procedure empties(id int, who text) begin

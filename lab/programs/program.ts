@@ -116,8 +116,6 @@ export type UnsentForm = (typeof UNSENT_FORMS)[number]
 export const MEMORIES = ['cached', 'loaded', 'upserted', 'queued'] as const
 export type Memory = (typeof MEMORIES)[number]
 /** What a session keeps: a generated id, a setting or variable, or the result of its last statement. PostgreSQL resets its settings instead. */
-export const SESSION_STATES = ['id', 'setting', 'result'] as const
-export type SessionState = (typeof SESSION_STATES)[number]
 export type Style = (typeof CALL_STYLES | typeof HELPER_STYLES | typeof WRAPPED_STYLES)[number]
 
 /**
@@ -237,9 +235,13 @@ export type Operation =
   | {
       readonly kind: 'shared-session'
       readonly side: Side
-      readonly state: SessionState
-      readonly spelling: number
+      /** A key of `sessionStatesOf`. */
+      readonly state: string
       readonly intruder: 'none' | 'pool' | 'borrowed' | 'enlisted' | 'send'
+      /** The name of a statement that follows the intruder's, and replaces nothing. */
+      readonly bystander: string | undefined
+      /** Whether the write goes through the pool instead. */
+      readonly isPlainCall: boolean
     }
   /** Writes to a MyISAM table, and mysql2 expands a value into a `part` of the statement. */
   | (Route & { readonly kind: 'expanded'; readonly part: 'table' | 'assignment' })

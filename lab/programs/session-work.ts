@@ -1,36 +1,11 @@
 // Operations that rely on a connection of their own, or on a habit of its driver.
 import type { Context, Interpreter } from './interpreter.ts'
-import type { Operation, SessionState } from './program.ts'
+import type { Operation } from './program.ts'
+import { sessionStatesOf } from './session-states.ts'
 import type { Client } from './stacks/client.ts'
 import { permitAbort, replied } from './trace.ts'
 
 type Of<Kind> = Extract<Operation, { kind: Kind }>
-
-/** SQL that gives a session the value N, and a condition that holds while it has that value. */
-type Spelling = readonly [set: string, holds: string]
-
-const SERIAL = "insert into serials (who) values ('N')"
-const lastSerial = (id: string): Spelling => [SERIAL, `'N' = (select who from serials where id = (select ${id}))`]
-
-const POSTGRES: Readonly<Record<SessionState, readonly Spelling[]>> = {
-  id: [lastSerial('lastval()'), lastSerial("currval('serials_id_seq')")],
-  setting: [
-    ["set app.owner = 'N'", "current_setting('app.owner') = 'N'"],
-    ["select set_config('app.owner', 'N', false)", "current_setting('app.owner') = 'N'"],
-  ],
-  result: [['reset all', 'true']],
-}
-
-const MYSQL: Readonly<Record<SessionState, readonly Spelling[]>> = {
-  id: [lastSerial('last_insert_id()'), lastSerial('@@identity'), ['do last_insert_id(N)', 'LAST_INSERT_ID( ) = N']],
-  setting: [
-    ['set @owner = N', '@owner = N'],
-    ['select N into @owner', '@owner = N'],
-    ['call echoes(N, @owner)', '@owner = N'],
-    ['set session lock_wait_timeout = N', '@@lock_wait_timeout = N'],
-  ],
-  result: [[SERIAL, 'row_count() = 1']],
-}
 
 export function useSession(
   interpreter: Interpreter,
@@ -51,10 +26,10 @@ export function useSession(
 
 /** The write takes place only if its connection still has the state that it set. */
 function rely(interpreter: Interpreter, operation: Of<'shared-session'>, context: Context): Promise<unknown> {
-  const { side, state, spelling, intruder } = operation
-  const spellings = (interpreter.app.setup.stacks[side].server === 'postgres' ? POSTGRES : MYSQL)[state]
-  const [set, holds] = spellings[spelling % spellings.length]!
-  const other = state === 'result' ? 'select 1' : set.replace('N', '7')
+  const { side, intruder, bystander, isPlainCall } = operation
+  const { databases, setup } = interpreter.app
+  const { set, replace, copy, write, bystanders } = sessionStatesOf(setup.stacks[side].server)[operation.state]!
+  const { pool } = databases[side]
   if (intruder !== 'none') permitAbort(context)
   interpreter.noteRoutine(side, set, context)
   return interpreter.through({ side, via: 'borrowed' }, context, (client) =>
@@ -62,16 +37,21 @@ function rely(interpreter: Interpreter, operation: Of<'shared-session'>, context
       const { id, who } = interpreter.newRow(side, reply, context)
       // Checks the table's engine, which a statement with ROW_COUNT() cannot do in its own session.
       await client.sql('insert into bookings select 0, null from one where false')
-      await client.sql(set.replace('N', String(id)))
+      await send(client, set, id)
       if (intruder === 'send') await interpreter.run([{ kind: 'send', side, isLoose: false }], context)
       else if (intruder !== 'none')
-        await interpreter.through({ side, via: intruder }, context, (each) => each.sql(other))
-      const reader = intruder === 'send' && spelling % 2 === 0 ? interpreter.app.databases[side].pool : client
-      await reader.sql(
-        `insert into bookings select ${id}, '${who}' from one where ${holds.replace(/\bN\b/, String(id))}`,
-      )
+        await interpreter.through({ side, via: intruder }, context, (each) =>
+          send(each, replace ?? set, replace ? id : 7),
+        )
+      if (bystander !== undefined) await send(pool, bystanders![bystander]!, id)
+      if (copy !== undefined) await client.sql(copy)
+      await send(isPlainCall ? pool : client, write.replace('ROW', `${id}, '${who}'`), id)
     }),
   )
+}
+
+function send(client: Client, sql: string, id: number): PromiseLike<unknown> {
+  return sql.includes('$1') ? client.withValue!(sql, { id }) : client.sql(sql.replace(/\bN\b/g, String(id)))
 }
 
 function expand(interpreter: Interpreter, { side, part }: Of<'expanded'>, client: Client, context: Context) {

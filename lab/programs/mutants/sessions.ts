@@ -4,6 +4,7 @@ import type { Operation } from '../program.ts'
 import { has, MARIADB, PG, POSTGRES_JS, type ProgramMutant, SQL } from './mutant.ts'
 
 const SHARED = `${SQL}/ambient/shared-session.ts`
+const USES = `${SQL}/text/state-uses.ts`
 const MYSQL = 'src/databases/mysql'
 
 type Use = Extract<Operation, { kind: 'shared-session' }>
@@ -13,43 +14,129 @@ function replaced(cell: string, matches: (use: Use) => boolean) {
   return { cell, hazard: 'shared-session', shape, roundPrograms: 8, check: 'lost-write' } as const
 }
 
+function taken(cell: string, name: string) {
+  return replaced(
+    cell,
+    ({ state, intruder, bystander }) => state === name && !['none', 'send'].includes(intruder) && !bystander,
+  )
+}
+
+function leftAlone(cell: string, name: string, by: string) {
+  const uses = replaced(
+    cell,
+    ({ state, intruder, bystander }) => state === name && intruder === 'none' && bystander === by,
+  )
+  return { ...uses, check: 'needless-abort' } as const
+}
+
+const EVERY_INSERT_HAS_ID = edit(SHARED, 'isWithoutId?.(result) === true', 'false')
+const LITERAL_GENERATES_ID = edit(USES, 'PLAIN_INSERT.exec(text)', 'GENERATES_ID.exec(text)')
+
 export const SESSION_MUTANTS: readonly ProgramMutant[] = [
   {
     name: "a LAST_INSERT_ID() that is another connection's",
-    ...replaced(MARIADB, ({ state, intruder }) => state === 'id' && intruder === 'borrowed'),
+    ...taken(MARIADB, 'last-insert-id'),
     edits: [edit(SHARED, ' || this.#isReplaced(ID, sender)', '')],
   },
   {
     name: "a currval() that is another connection's",
-    ...replaced(PG, ({ state, intruder, spelling }) => state === 'id' && intruder === 'pool' && spelling % 2 === 1),
+    ...taken(PG, 'currval'),
     edits: [edit(SHARED, '(named.length > 0 ? named : own)', '[]')],
   },
   {
     name: "a plain call's LAST_INSERT_ID() that is a message's",
-    ...replaced(MARIADB, ({ intruder, spelling }) => intruder === 'send' && spelling % 2 === 0),
+    ...replaced(MARIADB, ({ isPlainCall }) => isPlainCall),
     edits: [edit(SHARED, 'text.includes(MESSAGE_COLUMNS)', 'false')],
   },
   {
     name: 'a statement that runs with the setting of another connection',
-    ...replaced(PG, ({ state, intruder }) => state === 'setting' && intruder !== 'none'),
+    ...taken(PG, 'set'),
     edits: [edit(SHARED, 'if (changesSession) this', 'if (false) this')],
   },
   {
     name: 'a variable of MySQL that another connection has assigned',
-    ...replaced(
-      MARIADB,
-      ({ state, intruder, spelling }) => state === 'setting' && intruder !== 'none' && [1, 2].includes(spelling % 4),
-    ),
+    ...taken(MARIADB, 'into'),
     edits: [edit(SHARED, 'this.#set(name, sender, sender)', 'void name')],
   },
   {
     name: "a ROW_COUNT() that is another connection's",
-    ...replaced(MARIADB, ({ state, intruder }) => state === 'result' && intruder !== 'none'),
+    ...taken(MARIADB, 'row-count'),
     edits: [edit(SHARED, 'if (isInterrupted &&', 'if (false &&')],
   },
   {
+    name: 'a setting that another connection has replaced with another object',
+    ...taken(PG, 'object'),
+    edits: [
+      edit(
+        'src/databases/postgres/local-settings.ts',
+        '  const whole =',
+        `  if (typeof value !== 'string') return "''"\n  const whole =`,
+      ),
+    ],
+  },
+  {
+    name: 'a replaced setting whose name is quoted',
+    ...taken(PG, 'quoted-setting'),
+    edits: [edit(USES, "statement.toLowerCase().replace(/[\"`]/g, '')", 'statement.toLowerCase()')],
+  },
+  {
+    name: 'a currval() after an insert that quotes the name of its table',
+    ...taken(PG, 'quoted-table'),
+    edits: [edit(USES, 'bare(table) }', 'table.toLowerCase() }')],
+  },
+  {
+    name: "a setting that another connection's RESET ALL has removed",
+    ...taken(PG, 'reset-setting'),
+    edits: [edit(SHARED, "names.includes('all')", 'false')],
+  },
+  {
+    name: 'a replaced setting that is the second assignment of its SET',
+    ...taken(MARIADB, 'second-assignment'),
+    edits: [edit(USES, 'plain.matchAll(NEXT_SETTING)', '[]')],
+  },
+  {
+    name: 'a replaced variable that only a trigger reads',
+    ...taken(MARIADB, 'trigger'),
+    edits: [edit(SHARED, 'isConstant(state) &&', 'state.startsWith(SETTING) &&')],
+  },
+  {
+    name: 'an advisory lock that two connections hold at once',
+    ...taken(PG, 'lock'),
+    edits: [edit(SHARED, "if (lock !== 'takes') return", 'return')],
+  },
+  {
+    name: 'a refusal of a variable that another connection has set to the same constant',
+    ...leftAlone(MARIADB, 'constant', 'same-value'),
+    edits: [edit(USES, "plain.includes('(') ?", 'true ?')],
+  },
+  {
+    name: 'a refusal of LAST_INSERT_ID() after an insert that generates no id',
+    ...leftAlone(MARIADB, 'last-insert-id', 'without-id'),
+    edits: [EVERY_INSERT_HAS_ID],
+  },
+  {
+    name: "a message's id that is hidden by an insert that generates no id",
+    ...replaced(MARIADB, ({ isPlainCall, bystander }) => isPlainCall && bystander === 'without-id'),
+    edits: [EVERY_INSERT_HAS_ID],
+  },
+  {
+    name: 'a refusal of lastval() after the word "insert" in a literal',
+    ...leftAlone(PG, 'lastval', 'literal'),
+    edits: [LITERAL_GENERATES_ID],
+  },
+  {
+    name: `a message's id that is hidden by the word "insert" in a literal`,
+    ...replaced(MARIADB, ({ isPlainCall, bystander }) => isPlainCall && bystander === 'literal'),
+    edits: [LITERAL_GENERATES_ID],
+  },
+  {
+    name: 'a ROW_COUNT() that is replaced because of the word "call" in a literal',
+    ...replaced(MARIADB, ({ state, intruder }) => state === 'copied-row-count' && intruder === 'none'),
+    edits: [edit(`${MYSQL}/statements/hidden-rollbacks.ts`, 'const code = withoutLiterals(statement)', 'return true')],
+  },
+  {
     name: 'a RESET ALL that counts as an escape',
-    ...replaced(POSTGRES_JS, ({ state }) => state === 'result'),
+    ...replaced(POSTGRES_JS, ({ state }) => state === 'reset'),
     check: 'needless-escape',
     edits: [edit('src/databases/postgres/branch/marker-keeper.ts', 'MAY_RESET.test(text)', 'false')],
   },

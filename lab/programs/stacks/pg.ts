@@ -26,12 +26,14 @@ export const PG: Driver = {
     handle: pool,
     insert: (row, style) => insert(pool, row, style === 'events' ? 'query' : style),
     sql: (text) => pool.query(text),
+    withValue: (text, value) => pool.query(text, [value]),
     parse: (parser) => pool.query({ text: 'select 1', types: { getTypeParser: () => parser } }),
   }),
   ofConnection: (client): Client => ({
     handle: client,
     insert: (row, style) => insert(client, row, style),
     sql: (text) => client.query(text),
+    withValue: (text, value) => client.query(text, [value]),
     opaque(text) {
       const submit = (connection: Untyped): void => void connection.query(text)
       return submitted(client, Object.assign(new pg.Query({} as never), { submit }))

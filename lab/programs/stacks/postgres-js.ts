@@ -22,6 +22,7 @@ function clientOf(sql: Untyped, nest: 'begin' | 'savepoint' | undefined): Client
     // The driver has no event for new connections, so only the pool has a closure.
     insert: (row, style) => insert(sql, row, style === 'closure' && nest !== 'begin' ? 'query' : style),
     sql: (text) => sql.unsafe(text),
+    withValue: (text, value) => sql.unsafe(text, [value]),
     parse: (parser) => sql`select 1`.parsers(() => parser),
     opaque: (text) => fromFile(sql, text),
     lazy: (row, form) => lazyInsert(sql, row, form),
