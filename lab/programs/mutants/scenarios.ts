@@ -1,10 +1,11 @@
 // Faults that only a scenario reaches.
 import { edit } from '../../sim/mutants/mutant.ts'
-import { MONGODB, PG, type ProgramMutant, QUEUE, RAW_POOL, SQL, scenario, TYPEORM } from './mutant.ts'
+import { MARIADB, MONGODB, PG, type ProgramMutant, QUEUE, RAW_POOL, SQL, scenario, TYPEORM } from './mutant.ts'
 
 const TRANSACTIONAL = 'src/integrations/typeorm/transactional.ts'
 const WATCH = `${SQL}/ambient/connection-watch.ts`
 const MESSAGES = 'src/workflows/messages'
+const INDIRECT = 'src/databases/mysql/statements/indirect-writes.ts'
 const PG_TYPEORM = 'pg/typeorm/deciding/on'
 
 export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
@@ -132,5 +133,57 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     ...scenario('mongodb/no-orm/off', 'outliving', 'document'),
     check: 'lost-write',
     edits: [edit('src/databases/mongodb/mongoose-internals.ts', 'stale.has(document)', 'false')],
+  },
+  {
+    name: 'an escape after a lost connection because a literal names a table',
+    ...scenario(MARIADB, 'lost-session', 'table-in-literal'),
+    check: 'needless-abort',
+    edits: [
+      edit(INDIRECT, 'reached = [codeOf(history)]', "reached = [{ ...history, text: history.statements.join(';') }]"),
+    ],
+  },
+  {
+    name: 'an escape after a lost connection because of the word "execute" in a literal',
+    ...scenario(MARIADB, 'lost-session', 'execute-in-literal'),
+    check: 'needless-abort',
+    edits: [edit(INDIRECT, '[codeOf(history), ...bodies]', "[{ text: history.statements.join(';') }, ...bodies]")],
+  },
+  {
+    name: 'an escape after a lost connection because of a MyISAM namesake in another database',
+    ...scenario(MARIADB, 'lost-session', 'namesake'),
+    check: 'needless-abort',
+    edits: [edit(INDIRECT, ' && (isIn(database) || hasDatabase.test(text))', '')],
+  },
+  {
+    name: 'an escape after USE and a lost connection because of a MyISAM namesake',
+    ...scenario(MARIADB, 'lost-session', 'use'),
+    check: 'needless-abort',
+    edits: [edit(INDIRECT, 'harmless.has(table)', 'temporary.has(table)')],
+  },
+  {
+    name: 'an escape after EXECUTE and a lost connection without strict',
+    ...scenario(MARIADB, 'lost-unreadable', 'execute'),
+    isStrict: false,
+    check: 'needless-abort',
+    edits: [edit(INDIRECT, 'isStrict ? mayWritePermanent', 'true ? mayWritePermanent')],
+  },
+  {
+    name: 'an escape after too much SQL to keep and a lost connection without strict',
+    ...scenario(MARIADB, 'lost-unreadable', 'long'),
+    isStrict: false,
+    check: 'needless-abort',
+    edits: [edit(INDIRECT, 'return isStrict', 'return true')],
+  },
+  {
+    name: 'a second copy of the package that finds no tracker for a connection',
+    ...scenario(MARIADB, 'second-copy', 'outbox'),
+    check: 'crash',
+    edits: [edit(`${SQL}/ambient/transaction-tracker.ts`, 'trackers = shared[KEY]', 'trackers = new WeakMap()')],
+  },
+  {
+    name: 'a primary that counts as a replica because read_only is a word',
+    ...scenario(MARIADB, 'worded-setting', 'read-only'),
+    check: 'needless-abort',
+    edits: [edit('src/databases/mysql/ordering/restart-fence.ts', '!isOff(is_replica)', 'Number(is_replica) !== 0')],
   },
 ]

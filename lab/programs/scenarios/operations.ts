@@ -2,7 +2,7 @@
 import type { Hazard, Side } from '../program.ts'
 import { ANSWER_SCENARIOS } from './answers/rules.ts'
 import { LIBRARY_SCENARIOS } from './libraries/rules.ts'
-import { isPg, isStrictPg, type Rule } from './rule.ts'
+import { isMysql2, isPg, isStrictPg, type Rule } from './rule.ts'
 import { STREAM_SCENARIOS } from './streams/rules.ts'
 import { WORKFLOW_SCENARIOS } from './workflows/rules.ts'
 
@@ -29,6 +29,19 @@ export const SCENARIOS = {
     isPossible: ({ server, orm }) => server === 'mongodb' && orm === 'no-orm',
     forms: ['cursor', 'document'],
   },
+  'lost-session': {
+    isRequest: true,
+    isPossible: isMysql2,
+    forms: ['table-in-literal', 'execute-in-literal', 'namesake', 'use'],
+  },
+  /** The same after SQL that Concordat cannot read, which `strict` suspects of an escape. */
+  'lost-unreadable': {
+    isRequest: true,
+    isPossible: (stack, isStrict) => !isStrict && isMysql2(stack),
+    forms: ['execute', 'routine', 'long'],
+  },
+  'second-copy': { isRequest: true, isPossible: isMysql2, forms: ['outbox'] },
+  'worded-setting': { isRequest: true, isPossible: isMysql2, forms: ['read-only'] },
   ...ANSWER_SCENARIOS,
   ...LIBRARY_SCENARIOS,
   ...STREAM_SCENARIOS,

@@ -12,7 +12,7 @@ type Use<Part> = (part: Part) => Promise<unknown>
 /** The options of sagas or an outbox, and their Concordat. The application's parts are the default. */
 type In<Options> = Partial<Options> & { readonly concordat?: Concordat }
 
-const POOL_SIZE = 6
+export const POOL_SIZE = 6
 export const UNTIL_END = { waitMs: Number.POSITIVE_INFINITY }
 
 /** A saga of an earlier program must not run the code of a later one. */

@@ -3,13 +3,16 @@ import { ANSWER_PERFORMERS } from './answers/perform.ts'
 import { CUSTOM_POOL } from './custom-pool.ts'
 import { LENIENT } from './lenient.ts'
 import { LIBRARY_PERFORMERS } from './libraries/perform.ts'
+import { LOST_SESSION, LOST_UNREADABLE } from './lost-session.ts'
 import { minified } from './minified.ts'
 import type { SCENARIOS, Scenario } from './operations.ts'
 import { OUTLIVING } from './outliving.ts'
 import type { Perform, Performers } from './performers.ts'
+import { secondCopy } from './second-copy.ts'
 import { SHARED_OUTBOX } from './shared-outbox.ts'
 import { STREAM_PERFORMERS } from './streams/perform.ts'
 import { transactional } from './transactional.ts'
+import { readOnlyAsWord } from './worded-setting.ts'
 import { WORKFLOW_PERFORMERS } from './workflows/perform.ts'
 
 const PERFORMERS: Performers<Omit<typeof SCENARIOS, 'transactional'>> = {
@@ -18,6 +21,10 @@ const PERFORMERS: Performers<Omit<typeof SCENARIOS, 'transactional'>> = {
   'shared-outbox': SHARED_OUTBOX,
   minified: { thrown: minified },
   outliving: OUTLIVING,
+  'lost-session': LOST_SESSION,
+  'lost-unreadable': LOST_UNREADABLE,
+  'second-copy': { outbox: secondCopy },
+  'worded-setting': { 'read-only': readOnlyAsWord },
   ...ANSWER_PERFORMERS,
   ...LIBRARY_PERFORMERS,
   ...STREAM_PERFORMERS,

@@ -8,4 +8,5 @@ export interface Rule {
 }
 
 export const isPg = ({ driver, orm }: Stack): boolean => driver === 'pg' && orm === 'no-orm'
+export const isMysql2 = ({ driver, orm }: Stack): boolean => driver.startsWith('mysql2') && orm === 'no-orm'
 export const isStrictPg = (stack: Stack, isStrict: boolean): boolean => isStrict && isPg(stack)
