@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Txid } from '../../../base/index.ts'
 import type { AmbientTransaction } from './ambient-transaction.ts'
+import { bindBluebird } from './bluebird-internals.ts'
 import { interceptUnhandled, type UnhandledListener } from './unhandled-rejections.ts'
 
 /**
@@ -53,13 +54,13 @@ export function ambientTransaction(): AmbientTransaction | undefined {
 
 /** Runs `work` within `transaction`. */
 export function within<T>(transaction: AmbientTransaction, work: () => T | PromiseLike<T>): Promise<T> {
-  interceptUnhandled(unhandledHere)
+  followProcess()
   return storage.run(transaction, () => started(work))
 }
 
 /** Calls `work` within `transaction` without further handling, for code that continues in a callback. */
 export function calledWithin<T>(transaction: AmbientTransaction, work: () => T): T {
-  interceptUnhandled(unhandledHere)
+  followProcess()
   return storage.run(transaction, work)
 }
 
@@ -84,8 +85,14 @@ export function outside<T>(work: () => T | PromiseLike<T>): Promise<T> {
  * As `outside`. `onUnhandled` receives rejections in `work` that no code handles, and that belong to no transaction.
  */
 export function supervised<T>(onUnhandled: UnhandledListener, work: () => T | PromiseLike<T>): Promise<T> {
-  interceptUnhandled(unhandledHere)
+  followProcess()
   return outermost.run({ ...outermost.getStore(), onUnhandled }, () => outside(work))
+}
+
+/** Only the first call has an effect. A process that never begins a transaction stays unchanged. */
+function followProcess(): void {
+  interceptUnhandled(unhandledHere)
+  bindBluebird(detached)
 }
 
 /** The `unhandledRejection` event runs in the context in which its promise was created. */

@@ -1,0 +1,78 @@
+// Runs random chains of Bluebird at once, inside and outside of transactions. Prints the steps that ran in another caller's transaction.
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import fc from 'fast-check'
+import { Concordat, currentTransaction } from '../../src/client/index.ts'
+
+const [setup, seed] = process.argv.slice(2)
+const data = mkdtempSync(join(tmpdir(), 'concordat-bluebird-'))
+const concordat = await Concordat.embedded({ data, strict: true })
+if (setup === 'after') await concordat.transaction(() => {})
+const { default: Bluebird } = await import('bluebird')
+if (setup === 'asyncHooks') Bluebird.config({ asyncHooks: true })
+
+/** Several callers wait for it, as for a cache that is being filled. */
+let shared
+const fail = () => Bluebird.reject(new Error('planned'))
+
+/** `query` checks the transaction, and returns an object that checks it again when it is sent, as Knex's queries do. */
+const STEPS = {
+  next: (chain, query) => chain.then(query),
+  tap: (chain, query) => chain.tap(query),
+  catch: (chain, query) => chain.then(fail).catch(query),
+  filteredCatch: (chain, query) => chain.then(fail).catch(Error, query),
+  finally: (chain, query) => chain.finally(query),
+  delay: (chain, query) => chain.delay(1).then(query),
+  bound: (chain, query) => chain.bind({}).then(query),
+  spread: (chain, query) => chain.return([1, 2]).spread(query),
+  map: (chain, query) => chain.return([1, shared, 3]).map(query, { concurrency: 2 }),
+  mapOfValues: (chain, query) => chain.then(() => Bluebird.map([1, 2], query)),
+  filter: (chain, query) => chain.return([shared]).filter(query),
+  each: (chain, query) => chain.return([1, shared]).each(query),
+  reduce: (chain, query) => chain.return([1, shared]).reduce(query, 0),
+  all: (chain, query) => chain.then(() => [query(), shared]).all(),
+  props: (chain, query) => chain.then(() => ({ own: query(), shared })).props(),
+  race: (chain, query) => Bluebird.race([chain.then(() => shared)]).then(query),
+  join: (chain, query) => Bluebird.join(chain, shared, query),
+  joinOfValues: (chain, query) => chain.then(() => Bluebird.join(1, 2, query)),
+  shared: (chain, query) => chain.then(() => shared.then(query)),
+  using: (chain, query) => Bluebird.using(chain.disposer(query), query),
+  asCallback: (chain, query) => Bluebird.fromCallback((done) => chain.asCallback(() => query().then(done))),
+  coroutine: (chain, query) =>
+    Bluebird.coroutine(function* () {
+      for (const promise of [chain, shared, Bluebird.resolve()]) {
+        yield promise
+        yield query()
+      }
+    })(),
+}
+
+let checks = 0
+const misplaced = new Set()
+
+function run(names) {
+  const own = currentTransaction()
+  const check = (name) => {
+    checks += 1
+    if (currentTransaction() !== own) misplaced.add(name)
+  }
+  const queryOf = (name) => () => {
+    check(name)
+    // biome-ignore lint/suspicious/noThenProperty: a lazy query is sent by its `then`
+    return { then: (resolve) => setImmediate(resolve, check(`the query of ${name}`)) }
+  }
+  return names.reduce((chain, name) => STEPS[name](chain, queryOf(name)), Bluebird.resolve())
+}
+
+const steps = fc.array(fc.constantFrom(...Object.keys(STEPS)), { minLength: 1, maxLength: 5 })
+const callers = fc.array(fc.record({ steps, isInside: fc.boolean() }), { minLength: 2, maxLength: 6 })
+for (const round of fc.sample(callers, { seed: Number(seed), numRuns: 100 })) {
+  shared = Bluebird.delay(1)
+  await Promise.all(
+    round.map((each) => (each.isInside ? concordat.transaction(() => run(each.steps)) : run(each.steps))),
+  )
+}
+await concordat.close()
+rmSync(data, { recursive: true })
+console.log(JSON.stringify({ checks, misplaced: [...misplaced] }))
