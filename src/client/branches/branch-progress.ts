@@ -3,7 +3,7 @@ import type { PrepareResult } from '../../databases/sql/index.ts'
 
 /** What the client knows of a branch in any resource. `evidence` is what PREPARE returned, to find out the outcome later. */
 export type BranchProgress =
-  /** `holding`: it wrote nothing, and stays unprepared to keep its locks. `unknown`: the reply to PREPARE was lost. */
+  /** `holding`: it wrote nothing, and stays unprepared until the decision. `unknown`: the reply to PREPARE was lost. */
   | { readonly kind: 'open' | 'holding' | 'rollingBack' | 'preparing' | 'unknown'; readonly evidence?: undefined }
   /** `ended`: it was read-only, was rolled back, has committed, or commits by itself. */
   | { readonly kind: 'prepared' | 'ended'; readonly evidence: string | undefined }
@@ -27,7 +27,7 @@ export function nextProgress(state: BranchProgress, event: ProgressEvent): Branc
       assert(kind === 'open', 'only an open branch begins phase one')
       return { kind: event === 'hold' ? 'holding' : 'preparing' }
     case 'commitOnePhase':
-      assert(kind === 'open', 'only an open branch commits in one phase')
+      assert(isUnprepared, 'only an unprepared branch commits in one phase')
       // From here on the database decides alone, and the client must not roll back.
       return { kind: 'ended', evidence }
     case 'rollBack':

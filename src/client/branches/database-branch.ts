@@ -20,7 +20,7 @@ import type { OnePhaseResult, SessionBranch, WorkingBranch } from './session-bra
  * The order of phase two. The next owner of a lock, and the reader of a message, must find the rows of the other databases.
  *
  * - `rowsAndLocks`: the branch wrote, and asked for locks.
- * - `locks`: it did nothing but ask for locks.
+ * - `locks`: it did nothing but ask for locks, or it holds as a reader.
  */
 export type CommitStage = 'rows' | 'rowsAndLocks' | 'messages' | 'locks'
 
@@ -158,6 +158,11 @@ export class DatabaseBranch implements SessionBranch {
     return this.session?.unpreparedLocks?.areLostAtPrepare === true
   }
 
+  /** Whether it seems to have only read. Its COMMIT would still deliver a function's notifications, and release a function's locks. */
+  get seemsReader(): boolean {
+    return this.session?.seemsReader === true
+  }
+
   /** Whether it has no part in the decision, and stays unprepared until the other branches have ended. See `hold`. */
   get isHolding(): boolean {
     return this.phase === 'holding'
@@ -219,7 +224,8 @@ export class DatabaseBranch implements SessionBranch {
 
   /** Instead of phase one: keeps the branch open if it provably wrote nothing. Never rejects. */
   async hold(): Promise<void> {
-    const wroteNothing = this.phase === 'open' && (await this.session?.unpreparedLocks?.wroteNothing()) === true
+    const wroteNothing =
+      this.phase === 'open' && (await (this.session?.unpreparedLocks?.wroteNothing() ?? this.isReadOnly()))
     // The client may have rolled it back meanwhile.
     if (wroteNothing && this.phase === 'open') this.#apply('hold')
   }

@@ -1,6 +1,6 @@
 import { type BranchId, type Gid, unreachable } from '../../base/index.ts'
 import type { BranchSession } from '../../databases/sql/index.ts'
-import type { CallTicket, CoordinatorClient, Knowledge } from '../../protocol/index.ts'
+import type { CallTicket, CoordinatorClient, Decision, Knowledge } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
 import type { Ending, Hooks } from '../hooks.ts'
 import type { JoinedWork } from './joined-work.ts'
@@ -9,7 +9,9 @@ import type { JoinedWork } from './joined-work.ts'
 export type BranchEnding = Ending | 'readOnly'
 
 export interface JoinedHooksParts {
-  readonly hooks: Hooks
+  readonly hooks: Hooks | undefined
+  /** Ends the branches that have voted `readOnly` but hold. Never rejects. */
+  readonly endHolding: (decision: Decision | undefined) => Promise<unknown>
   readonly ticket: CallTicket
   readonly work: JoinedWork
   readonly branches: readonly BranchId[]
@@ -20,8 +22,10 @@ export interface JoinedHooksParts {
 /** After this many inquiries, which take some minutes, the outcome counts as unknown. */
 const INQUIRIES_MAX = 60
 
+const DECISIONS = { committed: 'commit', rolledBack: 'abort', unknown: undefined } as const
+
 /**
- * Runs the hooks of a joined call, once, when all its branches have ended in this process.
+ * Runs the hooks of a joined call, once, when all its branches have ended in this process. Branches that hold end at the same moment.
  *
  * The transaction's outcome alone says nothing about a call, because a transaction may commit without it. Only PREPARE proves that the
  * commit request names the call. So:
@@ -71,13 +75,16 @@ export class JoinedHooks {
       return !this.isPending
     }
     const limits = { attemptsMax: INQUIRIES_MAX, onGivenUp: () => this.abandon() }
-    void work.background.repeat({ txid, work: 'hooks' }, inquire, limits)
+    // The vote goes first. After the last vote, the coordinators hold an inquiry until they have decided, which saves a back-off.
+    work.clock.after(0, () => void work.background.repeat({ txid, work: 'hooks' }, inquire, limits))
   }
 
   #run(ending: Ending): void {
     if (this.#phase === 'over') return
     this.#phase = 'over'
-    const { hooks, ticket, work, hasEscaped } = this.#parts
+    const { hooks, endHolding, ticket, work, hasEscaped } = this.#parts
+    work.background.track(endHolding(DECISIONS[ending]))
+    if (hooks === undefined) return
     work.background.track(hooks.run(hasEscaped(ending === 'rolledBack') ? 'unknown' : ending, ticket.txid, work.logger))
   }
 }

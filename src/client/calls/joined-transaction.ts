@@ -271,7 +271,7 @@ export class JoinedTransaction {
     if (known !== undefined) return known
     const found = this.#find(branch)
     const canPrepare = this.phase === 'joined' && found?.phase === 'open'
-    const vote = canPrepare ? this.#prepare(found) : this.#voteToAbort(this.phase === 'joined')
+    const vote = canPrepare ? this.#castVote(found) : this.#voteToAbort(this.phase === 'joined')
     this.#votes.set(branch, vote)
     return vote
   }
@@ -295,7 +295,7 @@ export class JoinedTransaction {
       this.giveUp(`the transaction was decided (${decision}) without its vote`)
     }
     const resource = this.#parts.resource(found.resource.name)
-    if (found.phase !== 'ended') {
+    if (found.phase !== 'ended' && !found.isHolding) {
       this.#decisions.set(branch, decision)
       this.#decidedMs = this.#parts.work.clock.monotonicMs()
       // `finish` sends the ACK.
@@ -377,11 +377,30 @@ export class JoinedTransaction {
   #takeHooks(): void {
     if (this.phase === 'failed') this.#ambient.failedHooks = this.#tx.keepHooks()
     const hooks = this.#tx.takeHooks()
-    if (hooks === undefined) return
-    const { ticket, work, home } = this.#parts
+    if (hooks === undefined && !this.branches.some((branch) => this.#mayHold(branch))) return
+    const { ticket, work, home, resource } = this.#parts
+    const endHolding = (decision: Decision | undefined): Promise<unknown> =>
+      Promise.all(
+        this.branches.map((branch) =>
+          resource(branch.resource.name)?.finisher.endHolding({ txid: this.txid, branches: [branch] }, decision),
+        ),
+      )
     const branches = this.branches.map(({ branchId }) => branchId)
     const hasEscaped = (isRolledBack: boolean): boolean => (isRolledBack ? this.#escapes().length > 0 : this.hasEscaped)
-    this.#hooks = new JoinedHooks({ hooks, ticket, work, branches, coordinators: home?.coordinators, hasEscaped })
+    this.#hooks = new JoinedHooks({
+      hooks,
+      endHolding,
+      ticket,
+      work,
+      branches,
+      coordinators: home?.coordinators,
+      hasEscaped,
+    })
+  }
+
+  /** Under `strict`, a branch that only read stays open until the outcome is known, because it may have sent a notification. */
+  #mayHold(branch: DatabaseBranch): boolean {
+    return this.isStrict && this.phase === 'joined' && branch.seemsReader
   }
 
   #objection(): Error | undefined {
@@ -421,11 +440,20 @@ export class JoinedTransaction {
     return { branch, kind: 'service', participant: this.#parts.resource(participant)?.participant ?? '' }
   }
 
-  async #prepare(branch: DatabaseBranch): Promise<CastVote> {
+  async #castVote(branch: DatabaseBranch): Promise<CastVote> {
     if (branch.isBusy) {
       this.#rollBack()
       return voteToAbort(false)
     }
+    if (this.#mayHold(branch)) await branch.hold()
+    if (branch.phase === 'open') return this.#prepare(branch)
+    // It was rolled back meanwhile.
+    if (!branch.isHolding) return this.#voteToAbort(true)
+    this.#hooks?.ended([branch.branchId], 'readOnly')
+    return { vote: 'readOnly', evidence: undefined }
+  }
+
+  async #prepare(branch: DatabaseBranch): Promise<CastVote> {
     const result = await branch.prepare()
     const { name } = branch.resource
     if (result.kind === 'abort' || result.kind === 'unknown') {

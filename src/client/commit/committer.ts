@@ -122,7 +122,7 @@ export class Committer {
       await tx.unlessAborted(assertTenantsRecoverable(tx, coordinators, this.#decisionWaitMs(tx)))
     hit('client.prepare.before', txid)
     const fromMs = groupCommit.preparing()
-    const votes = this.#prepareDatabases(txid, databasesIn(tx.branches))
+    const votes = this.#prepareDatabases(tx, databasesIn(tx.branches))
     try {
       await tx.unlessAborted(Promise.all(votes))
     } catch (refusal) {
@@ -157,7 +157,7 @@ export class Committer {
     const row = deciding?.vote(this.#decisionWaitMs(tx))
     if (row !== undefined && deciding?.votesFirst) await tx.unlessAborted(row).finally(() => void deciding.endVote())
     const others = databasesIn(tx.branches).filter((branch) => branch !== last)
-    const votes = this.#prepareDatabases(txid, others, row)
+    const votes = this.#prepareDatabases(tx, others, row)
     try {
       await tx.unlessAborted(Promise.all(votes))
       const lateRow = deciding?.endVote()
@@ -169,9 +169,7 @@ export class Committer {
     hit('client.prepare.voted', txid)
     if (deciding === undefined) {
       assert(others.every(hasEnded), 'branches that only read have ended')
-      return last === undefined
-        ? tx.startDecision()
-        : tracing.step('commit', txid, tx.decideIn, () => this.#commitOnePhase(tx, last))
+      return this.#commitWithoutRow(tx, last)
     }
     const waitMs = this.#decisionWaitMs(tx)
     tx.startDecision()
@@ -180,6 +178,19 @@ export class Committer {
     await this.#finish(tx, decision)
     if (!others.every(hasEnded)) this.#parts.finisher.informRecovery(tx.chooseDecider().cluster, txid, decision)
     if (failure !== undefined) throw failure
+  }
+
+  /** At most `last` has written, so its commit decides for the branches that hold. */
+  async #commitWithoutRow(tx: ActiveTransaction, last: DatabaseBranch | undefined): Promise<void> {
+    const { tracing, finisher } = this.#parts
+    try {
+      if (last === undefined) tx.startDecision()
+      else await tracing.step('commit', tx.txid, tx.decideIn, () => this.#commitOnePhase(tx, last))
+    } catch (error) {
+      await finisher.endHolding(tx, error instanceof OutcomeUnknownError ? undefined : 'abort')
+      throw error
+    }
+    await finisher.endHolding(tx, 'commit')
   }
 
   /** @returns why the transaction aborted; undefined if it is committed. @throws OutcomeUnknownError */
@@ -258,23 +269,30 @@ export class Committer {
 
   /**
    * Phase one: sends PREPARE to all databases at the same time. The coordinators send it to services and key-value stores. A
-   * branch that only locked, and would lose locks at PREPARE, stays unprepared.
+   * branch that only locked, and would lose locks at PREPARE, stays unprepared. Under `strict`, so does one that only read.
    *
    * @param commitRow the vote of the deciding branch
    * @returns the votes. Each rejects with a TransactionAbortedError when its database refuses or does not answer
    */
-  #prepareDatabases(txid: Txid, branches: readonly DatabaseBranch[], commitRow?: Promise<void>): Promise<unknown>[] {
+  #prepareDatabases(
+    { txid, isStrict }: ActiveTransaction,
+    branches: readonly DatabaseBranch[],
+    commitRow?: Promise<void>,
+  ): Promise<unknown>[] {
     const guards = branches.filter(({ losesLocksAtPrepare }) => losesLocksAtPrepare)
-    const votes = branches.filter((branch) => !guards.includes(branch)).map((branch) => this.#prepare(txid, branch))
+    const votes = branches
+      .filter((branch) => !guards.includes(branch))
+      .map((branch) => (isStrict && branch.seemsReader ? this.#hold(txid, branch) : this.#prepare(txid, branch)))
     if (commitRow !== undefined) votes.push(commitRow)
     if (guards.length === 0) return votes
     // Last, so that the transaction aborts if it has lost these locks while the others prepared.
     const others = Promise.all(votes)
-    const hold = async (guard: DatabaseBranch): Promise<void> => {
-      await guard.hold()
-      if (guard.phase === 'open') await this.#prepare(txid, guard)
-    }
-    return [...votes, ...guards.map((guard) => others.then(() => hold(guard)))]
+    return [...votes, ...guards.map((guard) => others.then(() => this.#hold(txid, guard)))]
+  }
+
+  async #hold(txid: Txid, branch: DatabaseBranch): Promise<void> {
+    await branch.hold()
+    if (branch.phase === 'open') await this.#prepare(txid, branch)
   }
 
   #prepare(txid: Txid, branch: DatabaseBranch): Promise<void> {

@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, hit, type Logger, type Txid, waitAtMost, warn } from '../../base/index.ts'
+import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
 import { type CoordinatorClient, type Decision, PLACEHOLDER_BRANCH } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
@@ -153,14 +153,19 @@ export class Finisher {
 
   /** Ends the holding branches unless `outcome` has settled in time. Their locks must not outlast a client that reaches no coordinator. */
   holdUntil(tx: TransactionBranches, outcome: Promise<unknown>, isKnown: () => boolean): void {
-    const branches = databasesIn(tx.branches).filter(({ isHolding }) => isHolding)
-    if (branches.length === 0) return
-    const release = async (): Promise<void> => {
-      if (isKnown()) return
-      this.#warnOfEarlyRelease(tx.txid, branches)
-      await this.finish({ txid: tx.txid, branches }, 'abort')
-    }
+    if (!databasesIn(tx.branches).some(({ isHolding }) => isHolding)) return
+    const release = (): unknown => isKnown() || this.endHolding(tx, undefined)
     this.#background.track(waitAtMost(this.#clock, DEFAULTS.guardWaitMs, outcome).then(release))
+  }
+
+  /** Ends only the holding branches. Without a decision, it rolls them back and warns. Never rejects. */
+  endHolding(
+    { txid, branches: all }: Pick<TransactionBranches, 'txid' | 'branches'>,
+    decision: Decision | undefined,
+  ): Promise<void> {
+    const branches = databasesIn(all).filter(({ isHolding }) => isHolding)
+    if (decision === undefined) this.#warnOfEarlyRelease(txid, branches)
+    return this.finish({ txid, branches }, decision ?? 'abort')
   }
 
   /**
@@ -190,14 +195,19 @@ export class Finisher {
   }
 
   async #release(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<void> {
+    if (decision === 'commit' && branch.isHolding && branch.seemsReader) {
+      const end = await branch.commitOnePhase(DEFAULTS.finishWaitMs, this.#clock)
+      return end.kind === 'committed' ? undefined : this.#warnOfEarlyRelease(txid, [branch], toError(end.cause))
+    }
     if (decision === 'commit' && branch.lost !== undefined) this.#warnOfEarlyRelease(txid, [branch], branch.lost)
     await branch.rollBackUnprepared()
   }
 
-  #warnOfEarlyRelease(txid: Txid, guards: readonly Branch[], err?: Error): void {
-    for (const { participant } of guards.map(({ record }) => record)) {
-      const message = `"${participant}" lost its locks before the other databases of transaction ${txid} were known to have committed`
-      warn(this.#logger, { txid, resource: participant, err }, message)
+  #warnOfEarlyRelease(txid: Txid, guards: readonly DatabaseBranch[], err?: Error): void {
+    for (const { resource, seemsReader } of guards) {
+      const what = seemsReader ? 'may have lost the locks and notifications of its functions' : 'lost its locks'
+      const message = `"${resource.name}" ${what} before the other databases of transaction ${txid} were known to have committed`
+      warn(this.#logger, { txid, resource: resource.name, err }, message)
     }
   }
 

@@ -90,6 +90,11 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     return this.#parts.queue.work.mayHaveWritten
   }
 
+  get seemsReader(): boolean {
+    const { steps, queue } = this.#parts
+    return steps.isReadOnly !== undefined && queue.statements > 0 && !this.mayHaveWritten && !this.hasLocks
+  }
+
   get hasLocks(): boolean {
     return this.#parts.queue.work.affectsOthers
   }

@@ -198,6 +198,8 @@ export interface LockingSession {
 export interface VoteForecast {
   /** True if a statement was not a SELECT or the like. */
   readonly mayHaveWritten: boolean
+  /** Whether it has sent only reads. Their functions may still have taken locks or sent notifications, which its database does not reveal. */
+  readonly seemsReader: boolean
   /** Whether `prepare` would vote read-only. Call it after `seal`. Never throws. */
   isReadOnly(): Promise<boolean>
   /** Why the server would refuse PREPARE, and what to do, in full sentences. Nothing if it is known to accept it. */

@@ -70,6 +70,8 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly #sender: BranchSender
   readonly #onePhase: OnePhase
   #hasPromisedWitness = false
+  /** Whether a SELECT is known to have written. */
+  #hasXid = false
   /** The session that has sent PREPARE, and its probe; see standby-wait.ts. */
   #prepared: { readonly session: DriverSession<unknown>; readonly sync: unknown } | undefined
 
@@ -86,9 +88,13 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   async isReadOnly(held: DriverSession<unknown>): Promise<boolean> {
     if (this.#mustPrepare()) return false
-    const sender = this.#sender
-    const ask = async () => (await sender.identifyReader(held)).xid === undefined
-    return sender.inTransaction(held, ask, async () => false)
+    const ask = async (): Promise<boolean> => {
+      const { xid, isOurs } = await this.#sender.identifyReader(held)
+      if (!isOurs) throw this.#parts.queue.escape()
+      this.#hasXid = xid !== undefined
+      return !this.#hasXid
+    }
+    return this.#sender.inTransaction(held, ask, async () => false)
   }
 
   prepareObstacle(held: DriverSession<unknown>): Promise<string | undefined> | undefined {
@@ -153,7 +159,7 @@ class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
 
   #mustPrepare(): boolean {
     const { mayHaveWritten, affectsOthers } = this.#parts.queue.work
-    return mayHaveWritten || affectsOthers || this.#sender.hasOwnWrites
+    return mayHaveWritten || affectsOthers || this.#hasXid || this.#sender.hasOwnWrites
   }
 
   /** Only SELECTs so far: most of these branches end here with a plain COMMIT. */
