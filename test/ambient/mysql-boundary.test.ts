@@ -41,6 +41,9 @@ const SCHEMA = `
   CREATE TRIGGER audit AFTER INSERT ON audited FOR EACH ROW INSERT INTO legacy VALUES (1, 1);
   CREATE VIEW front AS SELECT * FROM legacy;
   CREATE PROCEDURE writes() INSERT INTO legacy VALUES (1, 1);
+  CREATE FUNCTION counts() RETURNS int DETERMINISTIC BEGIN INSERT INTO legacy VALUES (1, 1); RETURN 1; END;
+  CREATE VIEW counted AS SELECT counts() AS n;
+  CREATE VIEW report AS SELECT * FROM counted;
   CREATE PROCEDURE begins() START TRANSACTION;
   CREATE PROCEDURE commits() COMMIT;
   CREATE PROCEDURE commits_and_fails() BEGIN COMMIT; SELECT nonsense; END;
@@ -618,6 +621,14 @@ eachProduct(
       },
     )
 
+    test('P10: under strict, nor that of a function in a view', async () => {
+      const { hotels } = open()
+      expect(await errorOf(async (tx) => losingAfter('SELECT * FROM report')(await tx.enlist(hotels)))).toMatchObject(
+        ESCAPED,
+      )
+      expect(await ids('legacy')).toEqual([1])
+    })
+
     test('the check for a hidden ROLLBACK leaves ROW_COUNT() alone', async () => {
       const { hotels } = open()
       await concordat.transaction(async () => {
@@ -640,6 +651,7 @@ eachProduct(
     test.each([
       'INSERT INTO ballast SELECT id FROM legacy',
       'SELECT * FROM front JOIN audited',
+      'SELECT id AS counts, id AS writes FROM front',
       'CALL hides()',
       'USE archive; DELETE FROM legacy',
       'INSERT INTO t (id) VALUES (1)',

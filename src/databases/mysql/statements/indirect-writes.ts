@@ -19,16 +19,16 @@ const STORED_PROGRAMS = [
   ['table_schema', 'table_name', 'view_definition', 'views'],
 ].map(
   ([db, name, body, table]) =>
-    `SELECT ${db} AS db, ${name} AS name, ${body} AS body FROM information_schema.${table} WHERE ${db} NOT IN ${SYSTEM} ${NO_LIMIT}`,
+    `SELECT ${db} AS db, ${name} AS name, ${body} AS body, '${table}' AS kind FROM information_schema.${table} WHERE ${db} NOT IN ${SYSTEM} ${NO_LIMIT}`,
 )
 
 /** What a transaction has sent. */
 export interface History {
   readonly statements: readonly string[]
-  /** The targets that are known to be temporary. */
-  readonly temporary: ReadonlySet<string>
-  /** The targets that need no look at the catalog. Default: the temporary ones. */
-  readonly harmless?: ReadonlySet<string>
+  /** Plain reads, which can write only through a function in a view. */
+  readonly reads?: readonly string[]
+  /** The targets that are known not to be permanent non-transactional tables. */
+  readonly harmless: ReadonlySet<string>
   /** The database of their unqualified names. Default: any. */
   readonly database?: string | undefined
 }
@@ -43,11 +43,10 @@ interface Code {
  * The warning about an incomplete rollback names no table, and a temporary MEMORY table causes it too. That explains it if the session has
  * created a temporary table, and no statement leads to a permanent non-transactional one. Any mention in a stored program counts.
  */
-export async function wroteOnlyTemporary(run: Run, history: History, hasCreatedTemporary: boolean): Promise<boolean> {
+export async function wroteOnlyTemporary(run: Run, history: History, hasTemporary: boolean): Promise<boolean> {
   const bodies = await reachedPrograms(run, history)
-  const hasTemporary =
-    hasCreatedTemporary || history.temporary.size > 0 || bodies.some(({ text }) => CREATES_TEMPORARY.test(text))
-  return hasTemporary && !(await mayWritePermanent(run, history, bodies))
+  const mayHaveTemporary = hasTemporary || bodies.some(({ text }) => CREATES_TEMPORARY.test(text))
+  return mayHaveTemporary && !(await mayWritePermanent(run, history, bodies))
 }
 
 /** Whether a statement, or a stored program that it may run, leads to a permanent non-transactional table. */
@@ -71,19 +70,20 @@ export async function mayHaveWrittenPermanent(
 ): Promise<boolean> {
   const run = asRun(runAside)
   const statements = history?.statements.filter((statement) => !isPlainRead(statement))
-  const [table] = statements?.length === 0 ? [] : await run(NON_TRANSACTIONAL)
+  const reads = isStrict && history !== undefined ? history.statements.filter(isPlainRead) : []
+  const [table] = statements?.length === 0 && reads.length === 0 ? [] : await run(NON_TRANSACTIONAL)
   if (table === undefined) return false
   if (history === undefined) return isStrict
   // After a USE, a namesake in any database would count. The engine of each target was checked before its statement was sent.
   const scope = hasPoolDatabase
     ? { database: String(table.current_db) }
     : { harmless: new Set(statements!.flatMap(writtenTables).map((target) => target.table)) }
-  const writes = { ...history, ...scope, statements: statements! }
+  const writes = { ...history, ...scope, statements: statements!, reads }
   return (isStrict ? mayWritePermanent : mentionsPermanent)(run, writes, await reachedPrograms(run, writes))
 }
 
 async function mentionsPermanent(run: Run, history: History, bodies: readonly Code[]): Promise<boolean> {
-  const { statements, temporary, harmless = temporary, database } = history
+  const { statements, harmless, database } = history
   const targets = statements.flatMap(writtenTables).flatMap(({ table }) => (harmless.has(table) ? [] : [table]))
   // MariaDB runs compound statements outside of stored programs too.
   const compound = statements.filter((text) => /^(?:if|else|elseif|case|when|while|repeat|loop|for)\b/i.test(text))
@@ -94,14 +94,26 @@ async function mentionsPermanent(run: Run, history: History, bodies: readonly Co
 /** The bodies of the triggers, routines and views that the statements may run. */
 async function reachedPrograms(run: Run, history: History): Promise<readonly Code[]> {
   const rows = (await Promise.all(STORED_PROGRAMS.map((sql) => run(sql)))).flat()
-  const programs = new Set(
-    rows.map((row) => ({ isIn: refersTo(row), text: String(row.body ?? ''), database: String(row.db) })),
-  )
-  const reached = [codeOf(history)]
+  const ofKind = (kind: string): Row[] => rows.filter((row) => row.kind === kind)
+  const views = reachedFrom([codeOf({ ...history, statements: history.reads ?? [] })], ofKind('views'))
+  // The server's definition of a view puts the parenthesis directly behind a function's name.
+  const called = ofKind('routines')
+    .filter(({ name }) => views.some(({ text }) => text.includes(`\`${name}\`(`)))
+    .map(bodyOf)
+  return [...called, ...reachedFrom([codeOf(history), ...called], rows)]
+}
+
+function reachedFrom(roots: readonly Code[], rows: readonly Row[]): readonly Code[] {
+  const programs = new Set(rows.map((row) => ({ isIn: refersTo(row), ...bodyOf(row) })))
+  const reached = [...roots]
   for (const code of reached) {
     for (const program of programs) if (program.isIn(code) && programs.delete(program)) reached.push(program)
   }
-  return reached.slice(1)
+  return reached.slice(roots.length)
+}
+
+function bodyOf({ body, db }: Row): Code {
+  return { text: String(body ?? ''), database: String(db) }
 }
 
 function codeOf({ statements, database }: History): Code {

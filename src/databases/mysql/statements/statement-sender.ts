@@ -186,7 +186,7 @@ export class StatementSender {
   }
 
   get #wholeHistory(): History | undefined {
-    return this.#hasLostHistory ? undefined : { statements: this.#history, temporary: this.#temporary ?? new Set() }
+    return this.#hasLostHistory ? undefined : { statements: this.#history, harmless: this.#temporary ?? new Set() }
   }
 
   #isKnown({ table }: Target): boolean {
@@ -291,7 +291,8 @@ export class StatementSender {
   async #wroteOnlyTemporary(): Promise<boolean> {
     const { run, status } = this.#parts
     const history = this.#wholeHistory
-    return history !== undefined && wroteOnlyTemporary(run, history, status.mayHaveTemporaryTables).catch(() => false)
+    const hasTemporary = status.mayHaveTemporaryTables || this.#temporary !== undefined
+    return history !== undefined && wroteOnlyTemporary(run, history, hasTemporary).catch(() => false)
   }
 
   #reportIncomplete(): void {
