@@ -196,7 +196,11 @@ function schemaOf(server: SqlServer): string[] {
     'create table serials (id serial primary key, who text)',
   ]
   if (server === 'postgres') {
-    return [...common, "create function book(int) returns void language sql as 'insert into bookings values ($1)'"]
+    return [
+      ...common,
+      "create function book(int) returns void language sql as 'insert into bookings values ($1)'",
+      "create function announce(text) returns void language sql as $$ select pg_notify('news', $1) $$",
+    ]
   }
   // MySQL has no Aria.
   const engines = Object.entries({ myisam: 'MyISAM', aria: server === 'mariadb' ? 'Aria' : 'MEMORY' })
@@ -205,6 +209,9 @@ function schemaOf(server: SqlServer): string[] {
     'create table owned (id int, who varchar(40))',
     `create trigger book_own after insert on owned for each row
       if new.id = @owner then insert into bookings values (new.id, new.who); end if`,
+    'create table visits (id int) engine = MyISAM',
+    'create function visit() returns int deterministic begin insert into visits values (1); return 1; end',
+    'create view counted as select visit() as n',
     'create procedure commits() commit',
     'create procedure echoes(given int, out echo int) set echo = given',
     `create procedure empties(id int, who text) begin

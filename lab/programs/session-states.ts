@@ -44,11 +44,17 @@ function lock(set: string, release: string): SessionState {
 }
 
 const OWNER = "current_setting('app.owner') = 'N'"
+const SECOND_TABLE = 'insert into guests select 0 where false'
 const CURRVAL = id("currval('serials_id_seq')", LITERAL)
 
 const POSTGRES: Readonly<Record<string, SessionState>> = {
   lastval: id('lastval()', LITERAL),
   currval: CURRVAL,
+  'second-table': {
+    ...CURRVAL,
+    set: `${SERIAL}; ${SECOND_TABLE}`,
+    bystanders: { 'second-table': SECOND_TABLE },
+  },
   'quoted-table': { ...CURRVAL, replace: 'insert into public."serials" default values' },
   set: setting("set app.owner = 'N'", OWNER),
   'set-config': setting("select set_config('app.owner', 'N', false)", OWNER),
@@ -88,6 +94,15 @@ const MYSQL: Readonly<Record<string, SessionState>> = {
   },
 }
 
+const MARIADB: Readonly<Record<string, SessionState>> = {
+  ...MYSQL,
+  'executed-row-count': {
+    ...ROW_COUNT,
+    copy: "execute immediate 'set @rows = ?' using row_count()",
+    write: writeIf('@rows = 1'),
+  },
+}
+
 export function sessionStatesOf(server: Server): Readonly<Record<string, SessionState>> {
-  return server === 'postgres' ? POSTGRES : MYSQL
+  return server === 'postgres' ? POSTGRES : server === 'mariadb' ? MARIADB : MYSQL
 }

@@ -25,7 +25,7 @@ const ENTRIES = [
   'nestjs',
   'nestjs-cls',
 ]
-const FLEET_ENTRIES = [...ENTRIES, 'server', 'participant', 'http']
+const FLEET_ENTRIES = [...ENTRIES, 'server', 'joining', 'participant', 'http']
 const JOINED_ENTRIES = ['concordat', 'postgres', 'mysql', 'server', 'joining', 'participant', 'http', 'messages']
 const ROUND_PROGRAMS = 40
 /** How many programs are generated to find one of a rare shape. */

@@ -5,6 +5,7 @@ import { MARIADB, MONGODB, PG, type ProgramMutant, QUEUE, RAW_POOL, SQL, scenari
 const TRANSACTIONAL = 'src/integrations/typeorm/transactional.ts'
 const WATCH = `${SQL}/ambient/connection-watch.ts`
 const MESSAGES = 'src/workflows/messages'
+const PG_FLEET = 'pg/no-orm/fleet/on'
 const INDIRECT = 'src/databases/mysql/statements/indirect-writes.ts'
 const PG_TYPEORM = 'pg/typeorm/deciding/on'
 
@@ -138,9 +139,7 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     name: 'an escape after a lost connection because a literal names a table',
     ...scenario(MARIADB, 'lost-session', 'table-in-literal'),
     check: 'needless-abort',
-    edits: [
-      edit(INDIRECT, 'reached = [codeOf(history)]', "reached = [{ ...history, text: history.statements.join(';') }]"),
-    ],
+    edits: [edit(INDIRECT, '[codeOf(history), ...called]', "[{ ...history, text: history.statements.join(';') }]")],
   },
   {
     name: 'an escape after a lost connection because of the word "execute" in a literal',
@@ -158,7 +157,7 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     name: 'an escape after USE and a lost connection because of a MyISAM namesake',
     ...scenario(MARIADB, 'lost-session', 'use'),
     check: 'needless-abort',
-    edits: [edit(INDIRECT, 'harmless.has(table)', 'temporary.has(table)')],
+    edits: [edit(INDIRECT, '{ ...history, ...scope,', '{ ...scope, ...history,')],
   },
   {
     name: 'an escape after EXECUTE and a lost connection without strict',
@@ -173,6 +172,30 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     isStrict: false,
     check: 'needless-abort',
     edits: [edit(INDIRECT, 'return isStrict', 'return true')],
+  },
+  {
+    name: "a lost connection that hides the write of a view's function",
+    ...scenario(MARIADB, 'lost-reader', 'view'),
+    check: 'wrong-answer',
+    edits: [edit(INDIRECT, 'const reads = isStrict', 'const reads = false')],
+  },
+  {
+    name: "a function's notification from a transaction that aborts",
+    ...scenario(PG_FLEET, 'notification', 'direct'),
+    check: 'wrong-answer',
+    edits: [edit('src/client/commit/committer.ts', 'isStrict && branch.seemsReader', 'false')],
+  },
+  {
+    name: "a function's notification from a joined call whose transaction aborts",
+    ...scenario(PG_FLEET, 'notification', 'joined'),
+    check: 'wrong-answer',
+    edits: [edit('src/client/calls/joined-transaction.ts', ' && branch.seemsReader', ' && false')],
+  },
+  {
+    name: "a callback of Bluebird that runs in another caller's transaction",
+    ...scenario(PG, 'bluebird', 'resolved'),
+    check: 'lost-write',
+    edits: [edit(`${SQL}/ambient/context.ts`, '  bindBluebird(detached)', '')],
   },
   {
     name: 'a second copy of the package that finds no tracker for a connection',

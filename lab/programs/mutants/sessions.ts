@@ -120,6 +120,11 @@ export const SESSION_MUTANTS: readonly ProgramMutant[] = [
     edits: [EVERY_INSERT_HAS_ID],
   },
   {
+    name: 'a refusal of currval() after two connections have inserted into a second table',
+    ...leftAlone(PG, 'second-table', 'second-table'),
+    edits: [edit(SHARED, '(named.length > 0 ? named : own)', 'own')],
+  },
+  {
     name: 'a refusal of lastval() after the word "insert" in a literal',
     ...leftAlone(PG, 'lastval', 'literal'),
     edits: [LITERAL_GENERATES_ID],
@@ -133,6 +138,11 @@ export const SESSION_MUTANTS: readonly ProgramMutant[] = [
     name: 'a ROW_COUNT() that is replaced because of the word "call" in a literal',
     ...replaced(MARIADB, ({ state, intruder }) => state === 'copied-row-count' && intruder === 'none'),
     edits: [edit(`${MYSQL}/statements/hidden-rollbacks.ts`, 'const code = withoutLiterals(statement)', 'return true')],
+  },
+  {
+    name: 'a ROW_COUNT() that is replaced before an EXECUTE passes it on',
+    ...replaced(MARIADB, ({ state, intruder }) => state === 'executed-row-count' && intruder === 'none'),
+    edits: [edit(`${MYSQL}/statements/hidden-rollbacks.ts`, ' && !READS_LAST_RESULT.test(code)', '')],
   },
   {
     name: 'a RESET ALL that counts as an escape',

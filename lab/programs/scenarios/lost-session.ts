@@ -1,5 +1,7 @@
-// A session of MySQL or MariaDB is lost before its rollback could report an escape. Nothing has escaped, so the transaction runs again.
-import { replied } from '../trace.ts'
+// A session of MySQL or MariaDB is lost before its rollback could report an escape. The transaction runs again only if nothing has escaped.
+import type { Interpreter } from '../interpreter.ts'
+import type { Client } from '../stacks/client.ts'
+import { causesOf, replied } from '../trace.ts'
 import { SIDE } from './operations.ts'
 import type { Perform } from './performers.ts'
 
@@ -16,12 +18,28 @@ function lostAfter(sql: () => string): Perform {
         await pool.insert(interpreter.newRow(SIDE, ++attempts === 1 ? { state: 'failed' } : reply, {}), 'query')
         if (attempts > 1) return
         await pool.sql(sql())
-        // Whatever the KILL itself answers, the next statement finds the connection lost.
-        await pool.sql('kill connection_id()').then(undefined, () => {})
-        await pool.sql('do 0')
+        await lose(pool)
       }),
     )
   }
+}
+
+export async function lostAfterView(interpreter: Interpreter): Promise<void> {
+  const { concordat, databases } = interpreter.app
+  const { pool } = databases[SIDE]
+  const read = async (): Promise<void> => {
+    await pool.sql('select * from counted')
+    await lose(pool)
+  }
+  const error = await concordat.transaction({ attempts: 1 }, read).catch((thrown: unknown) => thrown)
+  const isReported = causesOf(error).some(({ code }) => code === 'BRANCH_ESCAPED')
+  interpreter.expect(isReported, 'wrong-answer', "the write of a view's function was not reported")
+}
+
+/** Whatever the KILL itself answers, the next statement finds the connection lost. */
+async function lose(pool: Client): Promise<void> {
+  await pool.sql('kill connection_id()').then(undefined, () => {})
+  await pool.sql('do 0')
 }
 
 export const LOST_SESSION = {

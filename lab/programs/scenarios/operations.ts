@@ -40,6 +40,11 @@ export const SCENARIOS = {
     isPossible: (stack, isStrict) => !isStrict && isMysql2(stack),
     forms: ['execute', 'routine', 'long'],
   },
+  /** A plain read has escaped before the connection is lost. */
+  'lost-reader': { isRequest: true, isPossible: (stack, isStrict) => isStrict && isMysql2(stack), forms: ['view'] },
+  /** A branch seems to have only read, but its function has sent a notification. */
+  notification: { isRequest: true, isPossible: isStrictPg, forms: ['direct', 'joined'] },
+  bluebird: { isRequest: true, isPossible: ({ server }) => server !== 'mongodb', forms: ['resolved', 'mapped'] },
   'second-copy': { isRequest: true, isPossible: isMysql2, forms: ['outbox'] },
   'worded-setting': { isRequest: true, isPossible: isMysql2, forms: ['read-only'] },
   ...ANSWER_SCENARIOS,

@@ -1,10 +1,12 @@
 import type { Context, Interpreter } from '../interpreter.ts'
 import { ANSWER_PERFORMERS } from './answers/perform.ts'
+import { BLUEBIRD } from './bluebird.ts'
 import { CUSTOM_POOL } from './custom-pool.ts'
 import { LENIENT } from './lenient.ts'
 import { LIBRARY_PERFORMERS } from './libraries/perform.ts'
-import { LOST_SESSION, LOST_UNREADABLE } from './lost-session.ts'
+import { LOST_SESSION, LOST_UNREADABLE, lostAfterView } from './lost-session.ts'
 import { minified } from './minified.ts'
+import { NOTIFICATION } from './notification.ts'
 import type { SCENARIOS, Scenario } from './operations.ts'
 import { OUTLIVING } from './outliving.ts'
 import type { Perform, Performers } from './performers.ts'
@@ -22,6 +24,9 @@ const PERFORMERS: Performers<Omit<typeof SCENARIOS, 'transactional'>> = {
   minified: { thrown: minified },
   outliving: OUTLIVING,
   'lost-session': LOST_SESSION,
+  'lost-reader': { view: lostAfterView },
+  notification: NOTIFICATION,
+  bluebird: BLUEBIRD,
   'lost-unreadable': LOST_UNREADABLE,
   'second-copy': { outbox: secondCopy },
   'worded-setting': { 'read-only': readOnlyAsWord },
