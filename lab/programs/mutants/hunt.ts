@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { build, type Plugin } from 'esbuild'
+import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { applyEdit } from '../../sim/mutants/mutant.ts'
 import { type AnyRound, generateAnyRound } from '../families.ts'
 import type { Lane } from '../lane.ts'
@@ -37,6 +37,8 @@ const PATIENCE_MS = 3_000
 const PATIENCE_MS_MAX = 30_000
 /** A mutant's worker lives for a second or two. Without the optimizing compiler, a hunt takes about a sixth less CPU time. */
 const FLAGS = ['--no-opt']
+/** With them, esbuild's process needs about a third less CPU time. */
+const GO_SETTINGS = { GOGC: '800', GOMAXPROCS: '1' }
 /** A leak or an uncaught exception belongs to no single program. */
 const CHECKS_OF_ROUND: readonly Check[] = ['leaked-connection', 'left-in-transaction', 'crash']
 
@@ -100,7 +102,7 @@ async function bundle(mutant: AnyMutant, outdir: string): Promise<void> {
     : mutant.cell.includes('fleet')
       ? FLEET_ENTRIES
       : ENTRIES
-  await build({
+  await buildCheaply({
     entryPoints: entries.map((name) => join(ROOT, `src/exports/${name}.ts`)),
     outdir,
     bundle: true,
@@ -111,4 +113,15 @@ async function bundle(mutant: AnyMutant, outdir: string): Promise<void> {
     plugins: [plugin],
     logLevel: 'error',
   })
+}
+
+/** The first call starts esbuild's process. Other Go programs, such as etcd, must not inherit the settings. */
+function buildCheaply(options: BuildOptions): Promise<unknown> {
+  const unset = Object.entries(GO_SETTINGS).filter(([name]) => process.env[name] === undefined)
+  for (const [name, value] of unset) process.env[name] = value
+  try {
+    return build(options)
+  } finally {
+    for (const [name] of unset) delete process.env[name]
+  }
 }
