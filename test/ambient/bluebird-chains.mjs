@@ -39,6 +39,8 @@ const STEPS = {
   shared: (chain, query) => chain.then(() => shared.then(query)),
   using: (chain, query) => Bluebird.using(chain.disposer(query), query),
   asCallback: (chain, query) => Bluebird.fromCallback((done) => chain.asCallback(() => query().then(done))),
+  sharedAsCallback: (chain, query) =>
+    chain.then(() => Bluebird.fromCallback((done) => shared.asCallback(() => query().then(done)))),
   coroutine: (chain, query) =>
     Bluebird.coroutine(function* () {
       for (const promise of [chain, shared, Bluebird.resolve()]) {
@@ -73,6 +75,16 @@ for (const round of fc.sample(callers, { seed: Number(seed), numRuns: 100 })) {
     round.map((each) => (each.isInside ? concordat.transaction(() => run(each.steps)) : run(each.steps))),
   )
 }
+
+// Bluebird reports all unhandled rejections from the timer of the first rejection.
+const [innocent, guilty] = await Promise.allSettled([
+  concordat.transaction(() => fail().catch(() => Bluebird.delay(50))),
+  concordat.transaction(() => {
+    fail()
+    return Bluebird.delay(50)
+  }),
+])
+if (innocent.status !== 'fulfilled' || guilty.status !== 'rejected') misplaced.add('an unhandled rejection')
 await concordat.close()
 rmSync(data, { recursive: true })
 console.log(JSON.stringify({ checks, misplaced: [...misplaced] }))

@@ -8,9 +8,17 @@ import { warnOfMissingMember } from '../warn-once.ts'
 type Method = (this: unknown, ...args: unknown[]) => unknown
 type Members<Name extends string> = Record<Name, Method>
 
+const METHODS = [
+  '_then',
+  '_proxy',
+  '_settlePromise',
+  '_ensurePossibleRejectionHandled',
+  '_notifyUnhandledRejection',
+] as const
+
 /** The private members of Bluebird 3. */
 interface Bluebird {
-  readonly prototype: Members<'_then' | '_proxy' | '_settlePromise'>
+  readonly prototype: Members<(typeof METHODS)[number]>
   readonly _async: Members<'invoke'>
 }
 
@@ -47,36 +55,65 @@ function bind(library: unknown, detach: Detach): void {
   if (typeof library !== 'function' || IS_BOUND in library) return
   Object.defineProperty(library, IS_BOUND, { value: true })
   const { prototype, _async: queue } = library as unknown as Bluebird
-  const { _then, _proxy, _settlePromise } = prototype ?? {}
-  const invoke = queue?.invoke
-  if (![_then, _proxy, _settlePromise, invoke].every((method) => typeof method === 'function'))
+  const methods = [queue?.invoke, ...METHODS.map((name) => prototype?.[name])]
+  if (!methods.every((method) => typeof method === 'function'))
     return warnOfMissingMember('Bluebird', 'queries that its callbacks send')
-
-  const contexts = new WeakMap<object, AsyncResource>()
-  const remember = (promise: unknown, receiver: unknown): void => {
-    const key = subscriptionOf(promise, receiver)
-    if (key !== undefined) contexts.set(key, new AsyncResource('Bluebird'))
-  }
-  prototype._then = function (...args) {
-    const promise = _then.apply(this, args)
-    remember(promise, args[3])
-    return promise
-  }
-  prototype._proxy = function (...args) {
-    remember(undefined, args[0])
-    return _proxy.apply(this, args)
-  }
-  prototype._settlePromise = function (...args) {
-    const context = contexts.get(subscriptionOf(args[0], args[2])!)
-    const settle = (): unknown => _settlePromise.apply(this, args)
-    return context === undefined ? detach(settle) : context.runInAsyncScope(settle)
-  }
-  queue.invoke = function (task, ...args) {
-    return invoke.call(this, AsyncResource.bind(task as Method), ...args)
+  bindSubscriptions(prototype, detach)
+  bindRejections(prototype)
+  const { invoke } = queue
+  queue.invoke = function (task, receiver, argument) {
+    const context = capture()
+    return invoke.call(this, () => context.runInAsyncScope(task as Method, receiver, argument))
   }
 }
 
-/** The derived promise identifies a subscription. Collections, coroutines and `asCallback()` have only a receiver. */
-function subscriptionOf(promise: unknown, receiver: unknown): object | undefined {
-  return [promise, receiver].find((each): each is object => typeof each === 'object' && each !== null)
+/** A subscriber runs in the context in which it has subscribed. */
+function bindSubscriptions(prototype: Bluebird['prototype'], detach: Detach): void {
+  const { _then, _proxy, _settlePromise } = prototype
+  const contexts = new WeakMap<object, AsyncResource>()
+  prototype._then = function (onFulfilled, onRejected, unused, receiver, data) {
+    const promise = _then.call(this, onFulfilled, onRejected, unused, receiver, unshared(data))
+    contexts.set(subscriptionOf(promise, receiver), capture())
+    return promise
+  }
+  prototype._proxy = function (receiver, index) {
+    contexts.set(receiver as object, capture())
+    return _proxy.call(this, receiver, index)
+  }
+  prototype._settlePromise = function (promise, handler, receiver, value) {
+    const context = contexts.get(subscriptionOf(promise, receiver))
+    return context === undefined
+      ? detach(() => _settlePromise.call(this, promise, handler, receiver, value))
+      : context.runInAsyncScope(_settlePromise, this, promise, handler, receiver, value)
+  }
+}
+
+/** Bluebird reports all unhandled rejections from one timer, and each must fail its own transaction. */
+function bindRejections(prototype: Bluebird['prototype']): void {
+  const { _ensurePossibleRejectionHandled: suspect, _notifyUnhandledRejection: report } = prototype
+  const contexts = new WeakMap<object, AsyncResource>()
+  prototype._ensurePossibleRejectionHandled = function () {
+    contexts.set(this as object, capture())
+    return suspect.call(this)
+  }
+  prototype._notifyUnhandledRejection = function () {
+    return (contexts.get(this as object) ?? capture()).runInAsyncScope(report, this)
+  }
+}
+
+function capture(): AsyncResource {
+  return new AsyncResource('Bluebird')
+}
+
+/** The derived promise, or what takes its place, identifies a subscription. Collections and coroutines have only a receiver. */
+function subscriptionOf(promise: unknown, receiver: unknown): object {
+  return (Object(promise) === promise ? promise : Object(receiver)) as object
+}
+
+/** `asCallback()` passes its callback in the place of the derived promise, and several callers may use one function. */
+function unshared(data: unknown): unknown {
+  if (typeof data !== 'function') return data
+  return function (this: unknown, ...args: unknown[]): unknown {
+    return data.apply(this, args)
+  }
 }
