@@ -2,9 +2,10 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { silentLogger } from '../../src/base/index.ts'
+import { type Clock, silentLogger, systemClock } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
+import { type Joining, joining } from '../../src/participant/joining/index.ts'
 import { until } from '../support/waiting.support.ts'
 import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
 
@@ -55,6 +56,9 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
 
   const announce = (what: string) => stock.query('select announce($1)', [what])
 
+  const call = (tx: Transaction, joins: Joining, handler: () => unknown) =>
+    tx.call(async ({ ticket, report }) => report((await joins.run(ticket, handler)).report))
+
   async function expectOnlyCommitted(
     name: string,
     concordat: Concordat,
@@ -97,25 +101,72 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
 
   test('in a joined call waits for the outcome', async () => {
     const joins = await joiningOf(fleet, { resources: [stock], strict: true, logger, timeoutMaxMs: NEVER_MS })
-    const call = (handler: () => unknown, tx: Transaction) =>
-      tx.call(async ({ ticket, report }) => report((await joins.run(ticket, handler)).report))
     // The caller's branches are prepared before any service votes, so another service must refuse.
     const other = await joiningOf(fleet, { resources: [shop], strict: true, logger, timeoutMaxMs: NEVER_MS })
     const concordat = MODES.coordinators()
     onTestFinished(() => concordat.close())
     const order = (what: string) =>
       concordat.transaction(async (tx) => {
-        await call(() => announce(what), tx)
-        const write = () => shop.query('insert into orders values ($1)', [what])
-        await tx.call(async ({ ticket, report }) => report((await other.run(ticket, write)).report))
+        await call(tx, joins, () => announce(what))
+        await call(tx, other, () => shop.query('insert into orders values ($1)', [what]))
       })
     await expect(order('joined refused')).rejects.toMatchObject({ code: 'TXN_ABORTED' })
     await places.quiet()
     await order('joined')
-    await concordat.transaction((tx) => call(() => announce('joined alone'), tx))
+    await concordat.transaction((tx) => call(tx, joins, () => announce('joined alone')))
     await until('the notifications have arrived', () => received.has('joined') && received.has('joined alone'))
     expect(received.has('joined refused')).toBe(false)
     await until('the service has forgotten the calls', () => joins.openCount === 0)
+  })
+
+  test('does not hide why its branch could not be checked', async () => {
+    const concordat = MODES.coordinators()
+    onTestFinished(() => concordat.close())
+    await stock.query('create role restricted')
+    await concordat.transaction(() => Promise.all([announce('allowed'), shop.query('select')]))
+    await stock.query('revoke execute on function query_to_xml from public')
+    onTestFinished(async () => void (await stock.query('grant execute on function query_to_xml to public')))
+    const reading = concordat.transaction(() =>
+      Promise.all([stock.query('set local role restricted'), shop.query('select')]),
+    )
+    await expect(reading).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { code: '42501' } })
+  })
+
+  test('in a joined call is given up at the deadline if the outcome stays unknown', async () => {
+    const deadlines: (() => void)[] = []
+    const clock: Clock = {
+      ...systemClock,
+      after: (ms, task) => systemClock.after(ms > NEVER_MS / 2 && deadlines.push(task) > 0 ? NEVER_MS : ms, task),
+    }
+    const { addresses: coordinators, cluster } = fleet
+    const joins = await joining(
+      { coordinators, cluster, resources: [stock], strict: true, logger, timeoutMaxMs: NEVER_MS },
+      { clock },
+    )
+    onTestFinished(() => joins.close())
+    const other = await joiningOf(fleet, { resources: [shop], strict: true, logger, timeoutMaxMs: NEVER_MS })
+    const concordat = MODES.coordinators()
+    onTestFinished(() => concordat.close())
+    logger.warn.mockClear()
+    // The other service cannot vote while this lock is held.
+    await shop.query(`create table gates (id int);
+      create function waits() returns trigger language plpgsql as $$ begin perform pg_advisory_xact_lock(1); return null; end $$;
+      create constraint trigger waits after insert on gates initially deferred for each row execute function waits()`)
+    const gate = await shopPool.connect()
+    await gate.query('select pg_advisory_lock(1)')
+    const order = concordat.transaction(async (tx) => {
+      await call(tx, joins, () => announce('given up'))
+      await call(tx, other, () => shop.query('insert into gates values (1)'))
+    })
+    const voted =
+      "select from pg_stat_activity where datname <> 'shop' and state = 'idle in transaction' and query not like '%announce%'"
+    await until('the reader has voted', async () => (await gate.query(voted)).rowCount === 1)
+    for (const expire of deadlines) expire()
+    await until('the reader has ended', async () => (await gate.query(voted)).rowCount === 0, 20_000).finally(() =>
+      gate.release(true),
+    )
+    await order
+    expect(logger.warn).toHaveBeenCalledWith(expect.anything(), LOST)
   })
 
   test('causes a warning if its session is lost after the vote', async () => {

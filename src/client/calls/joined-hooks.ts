@@ -10,8 +10,8 @@ export type BranchEnding = Ending | 'readOnly'
 
 export interface JoinedHooksParts {
   readonly hooks: Hooks | undefined
-  /** Ends the branches that have voted `readOnly` but hold. Never rejects. */
-  readonly endHolding: (decision: Decision | undefined) => Promise<unknown>
+  /** Ends the branches that have voted `readOnly` but hold. */
+  readonly endHolding: (decision: Decision | undefined) => void
   readonly ticket: CallTicket
   readonly work: JoinedWork
   readonly branches: readonly BranchId[]
@@ -83,7 +83,7 @@ export class JoinedHooks {
     if (this.#phase === 'over') return
     this.#phase = 'over'
     const { hooks, endHolding, ticket, work, hasEscaped } = this.#parts
-    work.background.track(endHolding(DECISIONS[ending]))
+    endHolding(DECISIONS[ending])
     if (hooks === undefined) return
     work.background.track(hooks.run(hasEscaped(ending === 'rolledBack') ? 'unknown' : ending, ticket.txid, work.logger))
   }

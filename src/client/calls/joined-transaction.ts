@@ -326,6 +326,7 @@ export class JoinedTransaction {
     if (this.phase === 'joined' && this.branches.some(({ phase }) => phase === 'open'))
       warn(this.#parts.work.logger, { txid: this.txid }, LEFT_OUT)
     this.giveUp('its time is over')
+    this.#endHolding(undefined)
   }
 
   /** Rolls back branches that are not prepared, because no coordinator will send PREPARE any more. */
@@ -347,6 +348,7 @@ export class JoinedTransaction {
       this.seal(false)
     }
     this.giveUp('this process closes')
+    this.#endHolding(undefined)
     for (const branch of this.branches) this.#parts.resource(branch.resource.name)?.finisher.handOver([branch])
   }
 
@@ -378,13 +380,8 @@ export class JoinedTransaction {
     if (this.phase === 'failed') this.#ambient.failedHooks = this.#tx.keepHooks()
     const hooks = this.#tx.takeHooks()
     if (hooks === undefined && !this.branches.some((branch) => this.#mayHold(branch))) return
-    const { ticket, work, home, resource } = this.#parts
-    const endHolding = (decision: Decision | undefined): Promise<unknown> =>
-      Promise.all(
-        this.branches.map((branch) =>
-          resource(branch.resource.name)?.finisher.endHolding({ txid: this.txid, branches: [branch] }, decision),
-        ),
-      )
+    const { ticket, work, home } = this.#parts
+    const endHolding = (decision: Decision | undefined): void => this.#endHolding(decision)
     const branches = this.branches.map(({ branchId }) => branchId)
     const hasEscaped = (isRolledBack: boolean): boolean => (isRolledBack ? this.#escapes().length > 0 : this.hasEscaped)
     this.#hooks = new JoinedHooks({
@@ -401,6 +398,14 @@ export class JoinedTransaction {
   /** Under `strict`, a branch that only read stays open until the outcome is known, because it may have sent a notification. */
   #mayHold(branch: DatabaseBranch): boolean {
     return this.isStrict && this.phase === 'joined' && branch.seemsReader
+  }
+
+  #endHolding(decision: Decision | undefined): void {
+    const { work, resource } = this.#parts
+    for (const branch of this.branches.filter(({ isHolding }) => isHolding)) {
+      const { finisher } = resource(branch.resource.name)!
+      work.background.track(finisher.endHolding({ txid: this.txid, branches: [branch] }, decision))
+    }
   }
 
   #objection(): Error | undefined {

@@ -122,7 +122,13 @@ export class BranchLifecycle<Client, Session extends PooledSession>
   async isReadOnly(): Promise<boolean> {
     if (this.#parts.queue.statements === 0) return true
     const held = this.#connection.held
-    return held !== undefined && (await this.#parts.steps.isReadOnly?.(held).catch(() => false)) === true
+    try {
+      return held !== undefined && (await this.#parts.steps.isReadOnly?.(held)) === true
+    } catch (error) {
+      // The error has aborted the database's transaction, so PREPARE could no longer name the cause.
+      this.#parts.queue.work.poison(error)
+      return false
+    }
   }
 
   prepareObstacle(): Promise<string | undefined> | undefined {
