@@ -210,7 +210,7 @@ function schemaOf(server: SqlServer): string[] {
     `create trigger book_own after insert on owned for each row
       if new.id = @owner then insert into bookings values (new.id, new.who); end if`,
     'create table visits (id int) engine = MyISAM',
-    'create function visit() returns int deterministic begin insert into visits values (1); return 1; end',
+    `create definer = ${MYSQL_USER} function visit() returns int deterministic begin insert into visits values (1); return 1; end`,
     'create view counted as select visit() as n',
     'create procedure commits() commit',
     'create procedure echoes(given int, out echo int) set echo = given',

@@ -42,7 +42,10 @@ const SCHEMA = `
   CREATE VIEW front AS SELECT * FROM legacy;
   CREATE PROCEDURE writes() INSERT INTO legacy VALUES (1, 1);
   CREATE FUNCTION counts() RETURNS int DETERMINISTIC BEGIN INSERT INTO legacy VALUES (1, 1); RETURN 1; END;
-  CREATE VIEW counted AS SELECT counts() AS n;
+  CREATE FUNCTION forwards() RETURNS int DETERMINISTIC RETURN counts();
+  CREATE FUNCTION totals() RETURNS int DETERMINISTIC RETURN (SELECT COUNT(*) FROM legacy);
+  CREATE VIEW total AS SELECT totals() AS n;
+  CREATE VIEW counted AS SELECT forwards() AS n;
   CREATE VIEW report AS SELECT * FROM counted;
   CREATE PROCEDURE begins() START TRANSACTION;
   CREATE PROCEDURE commits() COMMIT;
@@ -652,6 +655,7 @@ eachProduct(
       'INSERT INTO ballast SELECT id FROM legacy',
       'SELECT * FROM front JOIN audited',
       'SELECT id AS counts, id AS writes FROM front',
+      'SELECT * FROM total',
       'CALL hides()',
       'USE archive; DELETE FROM legacy',
       'INSERT INTO t (id) VALUES (1)',

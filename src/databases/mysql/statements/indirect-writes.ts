@@ -22,6 +22,8 @@ const STORED_PROGRAMS = [
     `SELECT ${db} AS db, ${name} AS name, ${body} AS body, '${table}' AS kind FROM information_schema.${table} WHERE ${db} NOT IN ${SYSTEM} ${NO_LIMIT}`,
 )
 
+const WRITES = /\b(?:insert|update|delete|replace|call)\b/i
+
 /** What a transaction has sent. */
 export interface History {
   readonly statements: readonly string[]
@@ -94,12 +96,15 @@ async function mentionsPermanent(run: Run, history: History, bodies: readonly Co
 /** The bodies of the triggers, routines and views that the statements may run. */
 async function reachedPrograms(run: Run, history: History): Promise<readonly Code[]> {
   const rows = (await Promise.all(STORED_PROGRAMS.map((sql) => run(sql)))).flat()
-  const ofKind = (kind: string): Row[] => rows.filter((row) => row.kind === kind)
-  const views = reachedFrom([codeOf({ ...history, statements: history.reads ?? [] })], ofKind('views'))
-  // The server's definition of a view puts the parenthesis directly behind a function's name.
-  const called = ofKind('routines')
-    .filter(({ name }) => views.some(({ text }) => text.includes(`\`${name}\`(`)))
-    .map(bodyOf)
+  // A read runs no trigger, and passes through views and functions until one of them writes. A hidden one counts as harmless here.
+  const callable = rows.filter(({ kind }) => kind !== 'triggers')
+  const writing = callable.filter(({ kind, body }) => kind === 'routines' && WRITES.test(String(body)))
+  const reads = codeOf({ ...history, statements: history.reads ?? [] })
+  const reading = reachedFrom(
+    [reads],
+    callable.filter((row) => !writing.includes(row)),
+  )
+  const called = writing.filter((row) => reading.some(refersTo(row))).map(bodyOf)
   return [...called, ...reachedFrom([codeOf(history), ...called], rows)]
 }
 
