@@ -450,9 +450,7 @@ class ProgramGenerator {
       case 'namesake':
         return this.#hazards.includes('forgotten') ? [] : [{ kind: hazard, ...direct, isTemporary: random.chance(0.5) }]
       case 'shared-session': {
-        const [state, { kind, bystanders }] = random.pick(
-          Object.entries(sessionStatesOf(this.#setup.stacks[side].server)),
-        )
+        const [state, { kind, bystanders }] = random.pick(Object.entries(sessionStatesOf(this.#setup.stacks[side])))
         const others = ['pool', 'borrowed', 'enlisted', ...(kind === 'id' ? (['send'] as const) : [])] as const
         const intruder = this.#setup.isStrict && random.chance(0.7) ? random.pick(others) : 'none'
         const bystander = bystanders && random.chance(0.4) ? random.pick(Object.keys(bystanders)) : undefined

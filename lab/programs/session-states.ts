@@ -1,5 +1,5 @@
 // The SQL of the hazard `shared-session`. `N` stands for the id of the program's row.
-import type { Server } from './matrix.ts'
+import type { Stack } from './matrix.ts'
 
 export interface SessionState {
   readonly kind: 'id' | 'setting' | 'variable' | 'lock' | 'result'
@@ -103,6 +103,9 @@ const MARIADB: Readonly<Record<string, SessionState>> = {
   },
 }
 
-export function sessionStatesOf(server: Server): Readonly<Record<string, SessionState>> {
-  return server === 'postgres' ? POSTGRES : server === 'mariadb' ? MARIADB : MYSQL
+export function sessionStatesOf({ server, driver, orm }: Stack): Readonly<Record<string, SessionState>> {
+  if (server !== 'postgres') return server === 'mariadb' ? MARIADB : MYSQL
+  // Drizzle removes the JSON serializers of postgres.js, which then accepts no object.
+  const { object, ...others } = POSTGRES
+  return orm === 'drizzle' && driver !== 'pg' ? others : POSTGRES
 }

@@ -28,7 +28,7 @@ export function useSession(
 function rely(interpreter: Interpreter, operation: Of<'shared-session'>, context: Context): Promise<unknown> {
   const { side, intruder, bystander, isPlainCall } = operation
   const { databases, setup } = interpreter.app
-  const { set, replace, copy, write, bystanders } = sessionStatesOf(setup.stacks[side].server)[operation.state]!
+  const { set, replace, copy, write, bystanders } = sessionStatesOf(setup.stacks[side])[operation.state]!
   const { pool } = databases[side]
   if (intruder !== 'none') permitAbort(context)
   interpreter.noteRoutine(side, set, context)
