@@ -184,6 +184,12 @@ function userSchema(server: SqlServer): string[] {
     `create table archive.twin ${COLUMNS} engine = MyISAM`,
     `create user ${MYSQL_USER}`,
     ...privileges.map((privilege) => `grant ${privilege} to ${MYSQL_USER}`),
+    // The user can read only the functions that it has defined.
+    'create table visits (id int) engine = MyISAM',
+    `create definer = ${MYSQL_USER} function visit() returns int deterministic begin insert into visits values (1); return 1; end`,
+    `create definer = ${MYSQL_USER} function visitors() returns int deterministic return (select count(*) from visits)`,
+    'create view total as select visitors() as n',
+    'create view counted as select visit() as n',
   ]
 }
 
@@ -209,9 +215,6 @@ function schemaOf(server: SqlServer): string[] {
     'create table owned (id int, who varchar(40))',
     `create trigger book_own after insert on owned for each row
       if new.id = @owner then insert into bookings values (new.id, new.who); end if`,
-    'create table visits (id int) engine = MyISAM',
-    `create definer = ${MYSQL_USER} function visit() returns int deterministic begin insert into visits values (1); return 1; end`,
-    'create view counted as select visit() as n',
     'create procedure commits() commit',
     'create procedure echoes(given int, out echo int) set echo = given',
     `create procedure empties(id int, who text) begin

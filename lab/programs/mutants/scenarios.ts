@@ -5,6 +5,7 @@ import { MARIADB, MONGODB, PG, type ProgramMutant, QUEUE, RAW_POOL, SQL, scenari
 const TRANSACTIONAL = 'src/integrations/typeorm/transactional.ts'
 const WATCH = `${SQL}/ambient/connection-watch.ts`
 const MESSAGES = 'src/workflows/messages'
+const BLUEBIRD = `${SQL}/ambient/bluebird-internals.ts`
 const PG_FLEET = 'pg/no-orm/fleet/on'
 const INDIRECT = 'src/databases/mysql/statements/indirect-writes.ts'
 const PG_TYPEORM = 'pg/typeorm/deciding/on'
@@ -196,6 +197,36 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     ...scenario(PG, 'bluebird', 'resolved'),
     check: 'lost-write',
     edits: [edit(`${SQL}/ambient/context.ts`, '  bindBluebird(detached)', '')],
+  },
+  {
+    name: "a callback of Bluebird's asCallback() that runs in the last subscriber's transaction",
+    ...scenario(PG, 'bluebird', 'callback'),
+    check: 'surviving-write',
+    edits: [edit(BLUEBIRD, 'Object(promise) === promise', "typeof promise === 'object' && promise !== null")],
+  },
+  {
+    name: "an unhandled rejection of Bluebird that fails another caller's transaction",
+    ...scenario(PG, 'bluebird', 'rejected'),
+    check: 'wrong-answer',
+    edits: [edit(BLUEBIRD, '  bindRejections(prototype)\n', '')],
+  },
+  {
+    name: 'a joined reader that keeps its connection after its deadline',
+    ...scenario(PG_FLEET, 'notification', 'deadline'),
+    check: 'wrong-answer',
+    edits: [edit('src/client/calls/joined-transaction.ts', "is over')\n    this.#endHolding(undefined)", "is over')")],
+  },
+  {
+    name: "an abort that hides why a reader's check has failed",
+    ...scenario(PG, 'reader-check', 'revoked'),
+    check: 'wrong-answer',
+    edits: [edit(`${SQL}/branch-lifecycle.ts`, 'this.#parts.queue.work.poison(error)', '')],
+  },
+  {
+    name: "an escape after a lost connection because a view's function reads a MyISAM table",
+    ...scenario(MARIADB, 'lost-session', 'view'),
+    check: 'needless-abort',
+    edits: [edit(INDIRECT, ' && WRITES.test(String(body))', '')],
   },
   {
     name: 'a second copy of the package that finds no tracker for a connection',

@@ -46,6 +46,7 @@ export const LOST_SESSION = {
   'table-in-literal': lostAfter(() => "delete from serials where who = 'see myisam_source'"),
   'execute-in-literal': lostAfter(() => "delete from serials where who = 'execute the plan'"),
   namesake: lostAfter(() => 'delete from twin'),
+  view: lostAfter(() => 'select * from total'),
   use: lostAfter(() => 'use archive; delete from myisam_rows'),
 }
 

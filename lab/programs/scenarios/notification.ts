@@ -1,5 +1,7 @@
-// Each transaction reads through a function that notifies. The first also has a branch that cannot be prepared, so it aborts.
+// Transactions that read through a function that notifies, beside a second branch in the same database.
 import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Clock, systemClock } from '../../../src/base/index.ts'
 import type { Concordat, Transaction } from '../../../src/exports/concordat.ts'
 import { startCoordinator } from '../coordinator.ts'
 import type { Interpreter } from '../interpreter.ts'
@@ -7,52 +9,92 @@ import type { Untyped } from '../stacks/client.ts'
 import { SIDE } from './operations.ts'
 import type { Perform } from './performers.ts'
 
-type Work = () => Promise<unknown>
-/** Runs `work` in the transaction, directly or in a call of `joins`. */
-type Place = (tx: Transaction, joins: Untyped, work: Work) => Promise<unknown>
+interface Setting {
+  /** Runs a transaction that announces `payload`, and sends `sql` in its other branch. */
+  readonly run: (payload: string, sql: string) => Promise<unknown>
+  /** A client of `pg` that listens for the notifications. */
+  readonly listener: Untyped
+  readonly readerPool: Untyped
+  /** Lets the deadlines of the joined calls pass. */
+  readonly expire: () => void
+}
 
-const NAMES = ['reader', 'refuser']
+const NAMES = ['reader', 'other']
+const TIMEOUT_MS = 50_000
 
-async function announce(interpreter: Interpreter, place: Place): Promise<void> {
-  const { load, logger, environment } = interpreter.app
-  const url = environment.urls[SIDE]
-  const [{ Pool, Client }, { postgres }] = [(await import('pg')).default, await load('postgres')]
-  const pools = NAMES.map(() => new Pool({ connectionString: url }))
-  const [reader, refuser] = NAMES.map((name, index) => postgres(pools[index], { name }))
-  const { address, cluster, stop } = await startCoordinator(load, {
-    resources: NAMES.map((name) => ({ name, kind: 'postgres', url })),
-  })
-  const joins = await (await load('joining')).joining({
-    coordinators: address,
-    cluster,
-    resources: [reader, refuser],
-    strict: true,
-    logger,
-  })
-  const listener = new Client({ connectionString: url })
-  await listener.connect()
-  await listener.query('listen news')
-  const first = once(listener, 'notification')
-
-  const concordat: Concordat = new (await load('concordat')).Concordat({ coordinators: address, strict: true, logger })
-  const run = (payload: string, other: string): Promise<unknown> =>
-    concordat.transaction({ attempts: 1 }, async (tx) => {
-      await place(tx, joins, () => reader.query('select announce($1)', [payload]))
-      await place(tx, joins, () => refuser.query(other))
+function inSetting(isJoined: boolean, use: (interpreter: Interpreter, setting: Setting) => Promise<void>): Perform {
+  return async (interpreter) => {
+    const { load, logger, environment } = interpreter.app
+    const url = environment.urls[SIDE]
+    const [{ Pool, Client }, { postgres }] = [(await import('pg')).default, await load('postgres')]
+    const pools = NAMES.map(() => new Pool({ connectionString: url }))
+    const resources = NAMES.map((name, index) => postgres(pools[index], { name }))
+    const { address, cluster, stop } = await startCoordinator(load, {
+      resources: NAMES.map((name) => ({ name, kind: 'postgres', url })),
     })
+    const options = { coordinators: address, strict: true, logger }
+    const deadlines: (() => void)[] = []
+    const after: Clock['after'] = (ms, task) => {
+      if (ms > TIMEOUT_MS / 2) deadlines.push(task)
+      return systemClock.after(ms, task)
+    }
+    const joins = await (await load('joining')).joining(
+      { ...options, cluster, resources },
+      { clock: { ...systemClock, after } },
+    )
+    const concordat: Concordat = new (await load('concordat')).Concordat({ ...options, timeoutMs: TIMEOUT_MS })
+    const listener = new Client({ connectionString: url })
+    await listener.connect()
+    await listener.query('listen news')
+
+    const place = (tx: Transaction, work: () => unknown): unknown =>
+      isJoined ? tx.call(async ({ ticket, report }) => report((await joins.run(ticket, work)).report)) : work()
+    const run: Setting['run'] = (payload, sql) =>
+      concordat.transaction({ attempts: 1 }, async (tx) => {
+        await place(tx, () => resources[0].query('select announce($1)', [payload]))
+        await place(tx, () => resources[1].query(sql))
+      })
+    const expire = (): void => {
+      for (const task of deadlines.splice(0)) task()
+    }
+    await use(interpreter, { run, listener, readerPool: pools[0], expire })
+    await concordat.close()
+    await joins.close()
+    await Promise.all([stop(), listener.end(), ...pools.map((pool) => pool.end())])
+  }
+}
+
+/** A branch that has sent NOTIFY cannot be prepared, so the first transaction aborts. */
+async function abortFirst(interpreter: Interpreter, { run, listener }: Setting): Promise<void> {
+  const first = once(listener, 'notification')
   await run('aborted', 'notify other').catch(() => {})
   await run('committed', 'select')
   const [{ payload }] = await first
   interpreter.expect(payload === 'committed', 'wrong-answer', 'an aborted transaction has notified')
-  await concordat.close()
-  await joins.close()
-  await Promise.all([stop(), listener.end(), ...pools.map((pool) => pool.end())])
 }
 
-export const NOTIFICATION: Readonly<Record<'direct' | 'joined', Perform>> = {
-  direct: (interpreter) => announce(interpreter, (_tx, _joins, work) => work()),
-  joined: (interpreter) =>
-    announce(interpreter, (tx, joins, work) =>
-      tx.call(async ({ ticket, report }) => report((await joins.run(ticket, work)).report)),
-    ),
+/** The other branch cannot vote while a rival has its key. The reader's connection must not wait for that beyond its deadline. */
+async function outlastDeadline(
+  interpreter: Interpreter,
+  { run, listener, readerPool, expire }: Setting,
+): Promise<void> {
+  await listener.query('create table if not exists gates (id int unique initially deferred)')
+  await listener.query('delete from gates')
+  await listener.query('begin; insert into gates values (1)')
+  const running = run('late', 'insert into gates values (1)').catch(() => {})
+  while ((await listener.query('select from pg_locks where not granted')).rowCount === 0) await sleep(5)
+  // The reader votes meanwhile. If it is slower, the deadline rolls it back as an open branch.
+  await sleep(100)
+  expire()
+  const dueMs = performance.now() + interpreter.app.environment.patienceMs / 2
+  while (readerPool.idleCount === 0 && performance.now() < dueMs) await sleep(5)
+  interpreter.expect(readerPool.idleCount > 0, 'wrong-answer', 'a reader keeps its connection after its deadline')
+  await listener.query('rollback')
+  await running
+}
+
+export const NOTIFICATION = {
+  direct: inSetting(false, abortFirst),
+  joined: inSetting(true, abortFirst),
+  deadline: inSetting(true, outlastDeadline),
 }

@@ -32,7 +32,7 @@ export const SCENARIOS = {
   'lost-session': {
     isRequest: true,
     isPossible: isMysql2,
-    forms: ['table-in-literal', 'execute-in-literal', 'namesake', 'use'],
+    forms: ['table-in-literal', 'execute-in-literal', 'namesake', 'use', 'view'],
   },
   /** The same after SQL that Concordat cannot read, which `strict` suspects of an escape. */
   'lost-unreadable': {
@@ -43,8 +43,12 @@ export const SCENARIOS = {
   /** A plain read has escaped before the connection is lost. */
   'lost-reader': { isRequest: true, isPossible: (stack, isStrict) => isStrict && isMysql2(stack), forms: ['view'] },
   /** A branch seems to have only read, but its function has sent a notification. */
-  notification: { isRequest: true, isPossible: isStrictPg, forms: ['direct', 'joined'] },
-  bluebird: { isRequest: true, isPossible: ({ server }) => server !== 'mongodb', forms: ['resolved', 'mapped'] },
+  notification: { isRequest: true, isPossible: isStrictPg, forms: ['direct', 'joined', 'deadline'] },
+  bluebird: {
+    isRequest: true,
+    isPossible: ({ server }) => server !== 'mongodb',
+    forms: ['resolved', 'mapped', 'callback', 'rejected'],
+  },
   'second-copy': { isRequest: true, isPossible: isMysql2, forms: ['outbox'] },
   'worded-setting': { isRequest: true, isPossible: isMysql2, forms: ['read-only'] },
   ...ANSWER_SCENARIOS,

@@ -1,4 +1,4 @@
-import { isPg, type Rule } from '../rule.ts'
+import { isPg, isStrictPg, type Rule } from '../rule.ts'
 
 export const ANSWER_SCENARIOS = {
   /** A commit does not go smoothly. */
@@ -18,6 +18,8 @@ export const ANSWER_SCENARIOS = {
   session: { isRequest: true, isPossible: isPg, forms: ['revoked', 'revoked-later', 'temporary'] },
   /** Concordat loses a privilege that it needs to notice writes to foreign tables. `strict` would refuse to go on. */
   'foreign-check': { isRequest: true, isPossible: (stack, isStrict) => !isStrict && isPg(stack), forms: ['revoked'] },
+  /** The same under `strict`, whose error must name the cause. */
+  'reader-check': { isRequest: true, isPossible: isStrictPg, forms: ['revoked'] },
   /** A branch locks a row, and its write changes nothing. */
   guard: {
     isRequest: true,

@@ -4,7 +4,7 @@ import type { Interpreter } from '../../interpreter.ts'
 import { expectWarning } from '../../process-warnings.ts'
 import { SIDES } from '../../program.ts'
 import type { Untyped } from '../../stacks/client.ts'
-import { replied } from '../../trace.ts'
+import { causesOf, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { book, type Replica, withReplica } from './replica.ts'
 
@@ -13,6 +13,7 @@ const AS_RESTRICTED = 'set local client_min_messages = error; set local role res
 const LOCK = 'select * from bookings where id = -1 for update'
 /** ER_LOCK_NOWAIT */
 const LOCKED = 3572
+const INSUFFICIENT_PRIVILEGE = '42501'
 
 /** Runs `work` while PUBLIC may not call a function of `a`. */
 async function revoking({ app }: Interpreter, name: string, work: () => Promise<unknown>): Promise<void> {
@@ -49,6 +50,18 @@ export function revokedForeignCheck(interpreter: Interpreter): Promise<void> {
     await read()
     await revoking(interpreter, 'query_to_xml', () => read().then(read, read))
     await expectWarning(interpreter, /foreign tables.*GRANT/)
+  })
+}
+
+export function revokedReaderCheck(interpreter: Interpreter): Promise<void> {
+  return withReplica(interpreter.app, { decideIn: 'b' }, async (replica) => {
+    const read = (): Promise<void> =>
+      book(interpreter, replica, ['b'], () => replica.databases[SIDE].query('set local role restricted'))
+    await read()
+    await revoking(interpreter, 'query_to_xml', async () => {
+      const codes = causesOf(await read().catch((error: unknown) => error)).map(({ code }) => code)
+      interpreter.expect(codes.includes(INSUFFICIENT_PRIVILEGE), 'wrong-answer', `the abort has the causes ${codes}`)
+    })
   })
 }
 
