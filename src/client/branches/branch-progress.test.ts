@@ -15,7 +15,7 @@ const all = transitions<BranchProgress, ProgressEvent>({ kind: 'open' }, [...ste
 test('a branch whose PREPARE may still arrive never counts as ended', () => {
   expect(successors(all)).toEqual({
     open: 'ended holding preparing rollingBack',
-    holding: 'rollingBack',
+    holding: 'ended rollingBack',
     rollingBack: 'ended',
     preparing: 'ended overtaken prepared unknown',
     prepared: 'ended',
