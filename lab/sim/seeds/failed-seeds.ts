@@ -38,6 +38,7 @@ export const FAILED_SEEDS: readonly FailedSeed[] = [
 /** The failed seeds of the profile `databases`. */
 export const FAILED_DATABASE_SEEDS: readonly FailedSeed[] = [
   { seed: 163, reason: 'a deposed leader refused a txid as foreign that its successor owned' },
+  { seed: 6_003_572, reason: 'an upgraded log with only unfinished transactions owned no unclaimed txid' },
 ]
 
 /** The failed seeds of the profile `participants`. */

@@ -143,6 +143,20 @@ test.each([
   },
 )
 
+test('P6: after a cold start, an upgraded log owns the unclaimed txids around its last transaction, even if that is unfinished', async () => {
+  const lastMs = new TestCoordinator().clock.wallMs() - 5_000
+  const log = Object.assign(new MemoryLog([payload({ kind: 'commit', txid: newTxid(lastMs), branches: LOCAL })]), {
+    isIdentified: false,
+  })
+  const bench = new TestCoordinator({}, log)
+  await bench.coordinator.start()
+  log.lead(2)
+  await settle()
+  const inquiry = bench.inquire(issueTxid(lastMs + 1_000, ISSUER, 0))
+  await settle()
+  expect(inquiry.word).toBe('aborted presumed')
+})
+
 test('the first claim of an embedded client needs no timer, because an application’s tests may have stopped them', async () => {
   const bench = new TestCoordinator({}, new MemoryLog())
   await bench.coordinator.start()

@@ -9,7 +9,7 @@ import type { LedgerProposal } from './proposal-queue.ts'
 
 export interface ClaimRecorderParts {
   readonly log: Pick<DecisionLog, 'memberMinors'>
-  readonly ledger: Pick<Ledger, 'identity' | 'isNew' | 'isForeign' | 'newestMs' | 'watermarkMs'>
+  readonly ledger: Pick<Ledger, 'identity' | 'isNew' | 'isForeign' | 'lastUsedMs'>
   readonly clock: Clock
   readonly logger: Logger
   readonly options: Pick<CoordinatorOptions, 'openMax' | 'unclaimedMs'>
@@ -125,7 +125,7 @@ export class ClaimRecorder {
   #unclaimedBeforeMs(nowMs: number): number {
     const { ledger, options } = this.#parts
     if (options.unclaimedMs === 0) return 0
-    const activeMs = this.#isWarm ? nowMs : Math.min(nowMs, ledger.newestMs ?? ledger.watermarkMs)
+    const activeMs = this.#isWarm ? nowMs : Math.min(nowMs, ledger.lastUsedMs)
     return activeMs + options.unclaimedMs
   }
 

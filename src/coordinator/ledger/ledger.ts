@@ -1,4 +1,4 @@
-import type { Txid } from '../../base/index.ts'
+import { type Txid, txidTimeMs } from '../../base/index.ts'
 import type { Knowledge, Outcome, OverrideTarget, Settlement, TransactionView } from '../../protocol/transaction.ts'
 import { applyCommand } from './apply.ts'
 import { phaseTwoBranches } from './branches.ts'
@@ -205,12 +205,19 @@ export class Ledger {
   }
 
   /**
-   * When the newest remembered transaction was made, according to its txid, within a few seconds; undefined if there is
-   * none.
+   * When the newest remembered finished transaction was made, according to its txid, within a few seconds; undefined if
+   * there is none.
    */
   get newestMs(): number | undefined {
     const newest = this.#state.finished.countsByBucket().at(-1)
     return newest === undefined ? undefined : newest[0] * BUCKET_SPAN_MS
+  }
+
+  /** As `newestMs`, but open transactions count too, and the default is the watermark. It examines every open one. */
+  get lastUsedMs(): number {
+    let lastMs = this.newestMs ?? this.watermarkMs
+    for (const { txid } of this.#state.open.values()) lastMs = Math.max(lastMs, txidTimeMs(txid))
+    return lastMs
   }
 
   /** Txids made before this (milliseconds since 1970) may have been forgotten. */
