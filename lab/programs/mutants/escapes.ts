@@ -10,6 +10,7 @@ import {
   POSTGRES_JS_FOLDER,
   type ProgramMutant,
   QUEUE,
+  READER_COMMITS_AT_VOTE,
   SQL,
   WITHOUT_CATALOG,
 } from './mutant.ts'
@@ -186,7 +187,10 @@ export const ESCAPE_MUTANTS: readonly ProgramMutant[] = [
       body.some(({ kind }) => kind === 'doomed') &&
       flatten(body).filter((each) => 'side' in each && each.side === 'a').length === 1,
     check: 'surviving-write',
-    edits: [edit('src/databases/postgres/branch/branch-sender.ts', "foreignWrites === 'invisible'", 'true')],
+    edits: [
+      edit('src/databases/postgres/branch/branch-sender.ts', "foreignWrites === 'invisible'", 'true'),
+      READER_COMMITS_AT_VOTE,
+    ],
   },
   {
     name: 'a write to a foreign table that commits in one phase',

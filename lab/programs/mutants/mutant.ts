@@ -50,6 +50,9 @@ export const WITHOUT_CATALOG = edit(
   'Promise.resolve(false)',
 )
 
+/** For a fault in the vote of a branch that seems to have only read. Under `strict`, the branch would wait for the decision instead. */
+export const READER_COMMITS_AT_VOTE = edit('src/client/commit/committer.ts', 'isStrict && branch.seemsReader', 'false')
+
 export const has =
   (matches: (operation: Operation) => boolean) =>
   ({ body }: Program): boolean =>

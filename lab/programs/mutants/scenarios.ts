@@ -1,6 +1,17 @@
 // Faults that only a scenario reaches.
 import { edit } from '../../sim/mutants/mutant.ts'
-import { MARIADB, MONGODB, PG, type ProgramMutant, QUEUE, RAW_POOL, SQL, scenario, TYPEORM } from './mutant.ts'
+import {
+  MARIADB,
+  MONGODB,
+  PG,
+  type ProgramMutant,
+  QUEUE,
+  RAW_POOL,
+  READER_COMMITS_AT_VOTE,
+  SQL,
+  scenario,
+  TYPEORM,
+} from './mutant.ts'
 
 const TRANSACTIONAL = 'src/integrations/typeorm/transactional.ts'
 const WATCH = `${SQL}/ambient/connection-watch.ts`
@@ -184,7 +195,7 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     name: "a function's notification from a transaction that aborts",
     ...scenario(PG_FLEET, 'notification', 'direct'),
     check: 'wrong-answer',
-    edits: [edit('src/client/commit/committer.ts', 'isStrict && branch.seemsReader', 'false')],
+    edits: [READER_COMMITS_AT_VOTE],
   },
   {
     name: "a function's notification from a joined call whose transaction aborts",
