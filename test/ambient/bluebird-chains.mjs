@@ -5,12 +5,15 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import { Concordat, currentTransaction } from '../../src/client/index.ts'
 
-const [setup, seed] = process.argv.slice(2)
+const [setup, seed, name = 'bluebird'] = process.argv.slice(2)
 const data = mkdtempSync(join(tmpdir(), 'concordat-bluebird-'))
 const concordat = await Concordat.embedded({ data, strict: true })
 if (setup === 'after') await concordat.transaction(() => {})
-const { default: Bluebird } = await import('bluebird')
+let { default: Bluebird } = await import(name)
 if (setup === 'asyncHooks') Bluebird.config({ asyncHooks: true })
+const ROUNDS = 100
+/** Each round is the first use of its copy. */
+const copies = Array.from({ length: setup === 'copies' ? ROUNDS : 0 }, () => Bluebird.getNewLibraryCopy())
 
 /** Several callers wait for it, as for a cache that is being filled. */
 let shared
@@ -37,7 +40,7 @@ const STEPS = {
   join: (chain, query) => Bluebird.join(chain, shared, query),
   joinOfValues: (chain, query) => chain.then(() => Bluebird.join(1, 2, query)),
   shared: (chain, query) => chain.then(() => shared.then(query)),
-  using: (chain, query) => Bluebird.using(chain.disposer(query), query),
+  using: (chain, query) => Bluebird.using(chain.return().disposer(query), Bluebird.resolve().disposer(query), query),
   asCallback: (chain, query) => Bluebird.fromCallback((done) => chain.asCallback(() => query().then(done))),
   sharedAsCallback: (chain, query) =>
     chain.then(() => Bluebird.fromCallback((done) => shared.asCallback(() => query().then(done)))),
@@ -50,10 +53,18 @@ const STEPS = {
     })(),
 }
 
+/** Bluebird calls the callbacks of a timer without its queue. */
+const STARTS = {
+  settled: () => Bluebird.resolve(),
+  pending: () => new Bluebird((resolve) => setImmediate(resolve)),
+  timer: () => Bluebird.delay(1),
+  shared: () => shared,
+}
+
 let checks = 0
 const misplaced = new Set()
 
-function run(names) {
+function run({ start, steps }) {
   const own = currentTransaction()
   const check = (name) => {
     checks += 1
@@ -64,16 +75,19 @@ function run(names) {
     // biome-ignore lint/suspicious/noThenProperty: a lazy query is sent by its `then`
     return { then: (resolve) => setImmediate(resolve, check(`the query of ${name}`)) }
   }
-  return names.reduce((chain, name) => STEPS[name](chain, queryOf(name)), Bluebird.resolve())
+  return steps.reduce((chain, name) => STEPS[name](chain, queryOf(name)), STARTS[start]())
 }
 
 const steps = fc.array(fc.constantFrom(...Object.keys(STEPS)), { minLength: 1, maxLength: 5 })
-const callers = fc.array(fc.record({ steps, isInside: fc.boolean() }), { minLength: 2, maxLength: 6 })
-for (const round of fc.sample(callers, { seed: Number(seed), numRuns: 100 })) {
+const start = fc.constantFrom(...Object.keys(STARTS))
+/** No code outside a copy sees a coroutine subscribe before the copy's first use, so it continues where its promise is settled. */
+const isVisible = (each) => setup !== 'copies' || each.start !== 'shared' || each.steps[0] !== 'coroutine'
+const caller = fc.record({ start, steps, isInside: fc.boolean() }).filter(isVisible)
+const callers = fc.array(caller, { minLength: 2, maxLength: 6 })
+for (const round of fc.sample(callers, { seed: Number(seed), numRuns: ROUNDS })) {
+  Bluebird = copies.pop() ?? Bluebird
   shared = Bluebird.delay(1)
-  await Promise.all(
-    round.map((each) => (each.isInside ? concordat.transaction(() => run(each.steps)) : run(each.steps))),
-  )
+  await Promise.all(round.map((each) => (each.isInside ? concordat.transaction(() => run(each)) : run(each))))
 }
 
 // Bluebird reports all unhandled rejections from the timer of the first rejection.

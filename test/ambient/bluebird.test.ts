@@ -4,19 +4,36 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
 import { SEED } from '../../lab/support/base/extent.ts'
+import { nodeOfMajor } from '../../scripts/lib/node-versions.mjs'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { root } from '../support/program.support.ts'
 
-const REPORTS_LOADS = Number.parseInt(process.versions.node, 10) >= 24
+function runChains(node: string, setup: string, library = 'bluebird') {
+  const program = javascriptOf(join(root, 'test/ambient/bluebird-chains.mjs'))
+  return promisify(execFile)(node, [program, setup, String(SEED), library])
+}
 
-test.for(['before', 'asyncHooks', ...(REPORTS_LOADS ? ['after'] : [])])(
+async function expectOwnTransactions(node: string, setup: string, library?: string) {
+  const { stdout, stderr } = await runChains(node, setup, library)
+  expect(stderr).toBe('')
+  const { checks, misplaced } = JSON.parse(stdout)
+  expect(misplaced).toEqual([])
+  expect(checks).toBeGreaterThan(1_000)
+}
+
+test.for(['before', 'asyncHooks', 'after', 'copies'])(
   'P10: each callback and lazy query of a Bluebird chain runs in the transaction of its caller (%s)',
-  async (setup) => {
-    const program = javascriptOf(join(root, 'test/ambient/bluebird-chains.mjs'))
-    const { stdout, stderr } = await promisify(execFile)(process.execPath, [program, setup, String(SEED)])
-    expect(stderr).toBe('')
-    const { checks, misplaced } = JSON.parse(stdout)
-    expect(misplaced).toEqual([])
-    expect(checks).toBeGreaterThan(1_000)
-  },
+  (setup) => expectOwnTransactions(process.execPath, setup),
 )
+
+test(
+  'P10: Node.js 20 finds a Bluebird that is loaded after the first transaction',
+  { tags: ['slow', 'node-versions'] },
+  () => expectOwnTransactions(nodeOfMajor(20)!, 'after'),
+)
+
+test('Bluebird 3.5 keeps the context too, and a private copy of it causes a warning', { tags: ['slow'] }, async () => {
+  await expectOwnTransactions(process.execPath, 'after', 'bluebird-3.5')
+  const { stderr } = await runChains(process.execPath, 'copies', 'bluebird-3.5')
+  expect(stderr).toContain('the first callbacks of a private copy')
+})

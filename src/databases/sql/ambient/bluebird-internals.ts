@@ -1,9 +1,11 @@
 // P10: Bluebird runs the callbacks of all callers from one queue, in the async context of whoever woke it. A statement would join that
 // caller's transaction. Its option `asyncHooks` is not enough: a lazy query that a callback returns is still sent from the queue.
+//
+// A module may keep a copy from `getNewLibraryCopy()` to itself, as request-promise does. Such a copy shares two modules with its
+// original: the queue's class reveals the copy at its first use, and `util.js` sees the callbacks that it takes until then.
 import { AsyncResource } from 'node:async_hooks'
-import { subscribe } from 'node:diagnostics_channel'
-import { Module } from 'node:module'
 import { warnOfMissingMember } from '../warn-once.ts'
+import { watchModules } from './module-watch.ts'
 
 type Method = (this: unknown, ...args: unknown[]) => unknown
 type Members<Name extends string> = Record<Name, Method>
@@ -12,92 +14,146 @@ const METHODS = [
   '_then',
   '_proxy',
   '_settlePromise',
+  '_settlePromises',
   '_ensurePossibleRejectionHandled',
   '_notifyUnhandledRejection',
 ] as const
 
+type Queue = Members<'invoke' | 'settlePromises'>
+
 /** The private members of Bluebird 3. */
 interface Bluebird {
   readonly prototype: Members<(typeof METHODS)[number]>
-  readonly _async: Members<'invoke'>
+  readonly _async: Queue
 }
 
-/** Calls `work` outside of any transaction. */
-type Detach = (work: () => unknown) => unknown
+/** Calls `work` in some async context. */
+type Run = (work: () => unknown) => unknown
 
-const ENTRY = /(?:^|[\\/])bluebird(?:[\\/]js[\\/]\w+[\\/]bluebird(?:\.js)?)?$/
 /** Two copies of this package share it. */
 const IS_BOUND = Symbol.for('concordat.bluebird.1')
 
-let isWatching = false
+/** Where each subscription was made. The key is from `subscriptionOf`, or a callback from `bindCallbacks`. */
+const contexts = new WeakMap<object, AsyncResource>()
+/** Calls its work outside of any transaction. Defined from the first transaction on. */
+let detach: Run | undefined
+/** Whether a wrapped `_then` is running. */
+let isSubscribing = false
 
-/** Makes each copy of Bluebird keep the async context, as native promises do. Node.js 20 does not report a copy that is loaded later. */
-export function bindBluebird(detach: Detach): void {
-  if (isWatching) return
-  isWatching = true
-  subscribe('tracing:module.require:end', (event) => {
-    const { id, result } = event as { readonly id: string; readonly result?: unknown }
-    if (ENTRY.test(id)) bind(result, detach)
+/** Makes each copy of Bluebird keep the async context, as native promises do. */
+export function bindBluebird(detached: Run): void {
+  if (detach !== undefined) return
+  detach = detached
+  watchModules((exported) => {
+    const has = (name: string): boolean => Object.hasOwn(Object(exported), name)
+    if (has('hasLongStackTraces')) bindLibrary(exported as Bluebird, detached)
+    if (has('firstLineError')) bindQueue((exported as { readonly prototype: Queue }).prototype)
+    if (has('contextBind') && has('errorObj')) bindCallbacks(exported as Members<'contextBind'>)
   })
-  for (const [path, exported] of loadedModules()) if (ENTRY.test(path)) bind(exported, detach)
 }
 
-function loadedModules(): (readonly [path: string, exported: unknown])[] {
-  try {
-    return Object.entries(Module.createRequire(process.execPath).cache).map(([path, each]) => [path, each?.exports])
-  } catch {
-    // Test runners and other runtimes have their own loaders.
-    return []
-  }
+function isFirstVisit(target: object): boolean {
+  return !(IS_BOUND in target) && Reflect.defineProperty(target, IS_BOUND, { value: true })
 }
 
-function bind(library: unknown, detach: Detach): void {
-  if (typeof library !== 'function' || IS_BOUND in library) return
-  Object.defineProperty(library, IS_BOUND, { value: true })
-  const { prototype, _async: queue } = library as unknown as Bluebird
-  const methods = [queue?.invoke, ...METHODS.map((name) => prototype?.[name])]
+/** @param runUnseen runs a coroutine or a collection that has subscribed before this call */
+function bindLibrary(library: Bluebird, runUnseen: Run): void {
+  if (!isFirstVisit(library)) return
+  const { prototype, _async: queue } = library
+  const methods = [queue?.invoke, queue?.settlePromises, ...METHODS.map((name) => prototype?.[name])]
   if (!methods.every((method) => typeof method === 'function'))
     return warnOfMissingMember('Bluebird', 'queries that its callbacks send')
-  bindSubscriptions(prototype, detach)
+  bindSubscriptions(prototype, runUnseen)
   bindRejections(prototype)
-  const { invoke } = queue
-  queue.invoke = function (task, receiver, argument) {
+  bindQueue(Object.getPrototypeOf(queue))
+}
+
+/** No code outside the copy has seen its coroutines subscribe, so they continue in the context that settles their promise. */
+function bindPrivateCopy(library: Bluebird): void {
+  // Bluebird 3.6 added it, together with `contextBind`.
+  if (!('_getContext' in library)) warnOfMissingMember('Bluebird', 'queries from the first callbacks of a private copy')
+  bindLibrary(library, (work) => work())
+}
+
+/** A task runs in the context in which it was queued. Its receiver is a promise, or has one. */
+function bindQueue(prototype: Queue): void {
+  if (!isFirstVisit(prototype)) return
+  const { invoke } = prototype
+  prototype.invoke = function (task, receiver, argument) {
+    const library = (Object(receiver)._promise ?? Object(receiver)).constructor
+    if (library._async === this && !(IS_BOUND in library)) bindPrivateCopy(library)
     const context = capture()
     return invoke.call(this, () => context.runInAsyncScope(task as Method, receiver, argument))
+  }
+  prototype.settlePromises = function (promise) {
+    return (this as Queue).invoke((promise as Bluebird['prototype'])._settlePromises, promise)
   }
 }
 
 /** A subscriber runs in the context in which it has subscribed. */
-function bindSubscriptions(prototype: Bluebird['prototype'], detach: Detach): void {
+function bindSubscriptions(prototype: Bluebird['prototype'], runUnseen: Run): void {
   const { _then, _proxy, _settlePromise } = prototype
-  const contexts = new WeakMap<object, AsyncResource>()
-  prototype._then = function (onFulfilled, onRejected, unused, receiver, data) {
-    const promise = _then.call(this, onFulfilled, onRejected, unused, receiver, unshared(data))
-    contexts.set(subscriptionOf(promise, receiver), capture())
-    return promise
+  prototype._then = function (onFulfilled, onRejected, unused, given, data) {
+    // `using()` subscribes with nothing that could identify the subscription.
+    const receiver = data === null ? (given ?? {}) : given
+    isSubscribing = true
+    try {
+      const promise = _then.call(this, onFulfilled, onRejected, unused, receiver, unshared(data))
+      contexts.set(subscriptionOf(promise, receiver), capture())
+      return promise
+    } finally {
+      isSubscribing = false
+    }
   }
   prototype._proxy = function (receiver, index) {
     contexts.set(receiver as object, capture())
     return _proxy.call(this, receiver, index)
   }
   prototype._settlePromise = function (promise, handler, receiver, value) {
-    const context = contexts.get(subscriptionOf(promise, receiver))
-    return context === undefined
-      ? detach(() => _settlePromise.call(this, promise, handler, receiver, value))
-      : context.runInAsyncScope(_settlePromise, this, promise, handler, receiver, value)
+    const context = contexts.get(subscriptionOf(promise, receiver)) ?? contexts.get(handler as object)
+    if (context !== undefined) return context.runInAsyncScope(_settlePromise, this, promise, handler, receiver, value)
+    // An unknown callback is from before the first transaction.
+    const run = handler === undefined ? runUnseen : detach!
+    return run(() => _settlePromise.call(this, promise, handler, receiver, value))
   }
+}
+
+/** For a copy that is not known yet. Timers and promisified functions call its callbacks without the queue. */
+function bindCallbacks(util: Members<'contextBind'>): void {
+  if (!isFirstVisit(util)) return
+  const { contextBind } = util
+  util.contextBind = (own, given) => {
+    const callback = contextBind(own, given)
+    // `null` marks a subscription that only moves. Bluebird compares `reflectHandler` by identity.
+    if (isSubscribing || own === null || typeof callback !== 'function' || callback.name === 'reflectHandler')
+      return callback
+    const context = capture()
+    const bound: Method = function (...args) {
+      return sentIn(context, context.runInAsyncScope(callback as Method, this, ...args))
+    }
+    contexts.set(bound, context)
+    return bound
+  }
+}
+
+/** A lazy query takes its context from the caller of its `then`. */
+function sentIn(context: AsyncResource, value: unknown): unknown {
+  const { then, _then } = Object(value)
+  if (typeof then !== 'function' || _then !== undefined) return value
+  // biome-ignore lint/suspicious/noThenProperty: it stands in for a thenable
+  return { then: context.bind(then.bind(value)) }
 }
 
 /** Bluebird reports all unhandled rejections from one timer, and each must fail its own transaction. */
 function bindRejections(prototype: Bluebird['prototype']): void {
   const { _ensurePossibleRejectionHandled: suspect, _notifyUnhandledRejection: report } = prototype
-  const contexts = new WeakMap<object, AsyncResource>()
+  const origins = new WeakMap<object, AsyncResource>()
   prototype._ensurePossibleRejectionHandled = function () {
-    contexts.set(this as object, capture())
+    origins.set(this as object, capture())
     return suspect.call(this)
   }
   prototype._notifyUnhandledRejection = function () {
-    return (contexts.get(this as object) ?? capture()).runInAsyncScope(report, this)
+    return (origins.get(this as object) ?? capture()).runInAsyncScope(report, this)
   }
 }
 
