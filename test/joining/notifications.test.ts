@@ -3,7 +3,7 @@ import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { type Clock, silentLogger, systemClock } from '../../src/base/index.ts'
-import { Concordat, type Transaction } from '../../src/client/index.ts'
+import { Concordat, Tenants, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { type Joining, joining } from '../../src/participant/joining/index.ts'
 import { until } from '../support/waiting.support.ts'
@@ -19,6 +19,10 @@ const ORDERS = `
     return null;
   end $$;
   create constraint trigger checks after insert on orders initially deferred for each row execute function checks()`
+const GATES = `
+  create table gates (id int);
+  create function waits() returns trigger language plpgsql as $$ begin perform pg_advisory_xact_lock(1); return null; end $$;
+  create constraint trigger waits after insert on gates initially deferred for each row execute function waits()`
 const LOST = expect.stringMatching(/"stock".*notification/)
 
 describe("under strict, a function's notification", { tags: ['slow'] }, () => {
@@ -41,7 +45,7 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
     await stock.query('create database shop')
     shopPool = new pg.Pool({ connectionString: Object.assign(new URL(places.stockUrl), { pathname: '/shop' }).href })
     shop = postgres(shopPool, { name: 'shop' })
-    await shop.query(ORDERS)
+    await shop.query(`${ORDERS}; ${GATES}`)
     const isVisible = async (what: string) =>
       (await shopPool.query('select from orders where what = $1', [what])).rowCount === 1
     listener = new pg.Client({ connectionString: places.stockUrl })
@@ -83,6 +87,8 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
   const MODES = {
     coordinators: () => new Concordat({ ...options, coordinators: fleet.addresses }),
     'a deciding writer': () => new Concordat({ ...options, decideIn: shop, resources: [shop, stock], create: true }),
+    'a list in decideIn': () =>
+      new Concordat({ ...options, decideIn: [stock, shop], keepMs: 2 * NEVER_MS, create: true }),
   }
 
   test.for(Object.entries(MODES))('follows the commit of the other database, with %s', async ([name, open]) => {
@@ -97,6 +103,26 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
     await concordat.transaction(() => Promise.all([announce(`readers ${name}`), shop.query('select')]))
     await until('the notification has arrived', () => received.has(`readers ${name}`))
     await places.quiet()
+  })
+
+  test('of the deciding database is part of the decision', () =>
+    expectOnlyCommitted(
+      'deciding reader',
+      new Concordat({ ...options, decideIn: stock, resources: [shop], create: true }),
+      announce,
+    ))
+
+  test('of a tenant follows the commit of the other database', async () => {
+    const open = (name: string) => postgres(new pg.Pool({ connectionString: places.stockUrl, max: 1 }), { name })
+    const tenants = new Tenants({ open, servers: [shop], connectionsMax: 2, idleMs: 1 })
+    onTestFinished(() => tenants.close())
+    const concordat = new Concordat({ ...options, decideIn: shop, resources: [tenants], create: true })
+    const name = new URL(places.stockUrl).pathname.slice(1)
+    await expectOnlyCommitted('tenant', concordat, async (what) =>
+      (await tenants.get(name)).query('select announce($1)', [what]),
+    )
+    expect(await received.get('tenant')).toBe(true)
+    expect(logger.warn).not.toHaveBeenCalledWith(expect.anything(), expect.stringContaining('notification'))
   })
 
   test('in a joined call waits for the outcome', async () => {
@@ -132,42 +158,43 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
     await expect(reading).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: { code: '42501' } })
   })
 
-  test('in a joined call is given up at the deadline if the outcome stays unknown', async () => {
-    const deadlines: (() => void)[] = []
-    const clock: Clock = {
-      ...systemClock,
-      after: (ms, task) => systemClock.after(ms > NEVER_MS / 2 && deadlines.push(task) > 0 ? NEVER_MS : ms, task),
-    }
-    const { addresses: coordinators, cluster } = fleet
-    const joins = await joining(
-      { coordinators, cluster, resources: [stock], strict: true, logger, timeoutMaxMs: NEVER_MS },
-      { clock },
-    )
-    onTestFinished(() => joins.close())
-    const other = await joiningOf(fleet, { resources: [shop], strict: true, logger, timeoutMaxMs: NEVER_MS })
-    const concordat = MODES.coordinators()
-    onTestFinished(() => concordat.close())
-    logger.warn.mockClear()
-    // The other service cannot vote while this lock is held.
-    await shop.query(`create table gates (id int);
-      create function waits() returns trigger language plpgsql as $$ begin perform pg_advisory_xact_lock(1); return null; end $$;
-      create constraint trigger waits after insert on gates initially deferred for each row execute function waits()`)
-    const gate = await shopPool.connect()
-    await gate.query('select pg_advisory_lock(1)')
-    const order = concordat.transaction(async (tx) => {
-      await call(tx, joins, () => announce('given up'))
-      await call(tx, other, () => shop.query('insert into gates values (1)'))
-    })
-    const voted =
-      "select from pg_stat_activity where datname <> 'shop' and state = 'idle in transaction' and query not like '%announce%'"
-    await until('the reader has voted', async () => (await gate.query(voted)).rowCount === 1)
-    for (const expire of deadlines) expire()
-    await until('the reader has ended', async () => (await gate.query(voted)).rowCount === 0, 20_000).finally(() =>
-      gate.release(true),
-    )
-    await order
-    expect(logger.warn).toHaveBeenCalledWith(expect.anything(), LOST)
-  })
+  test.for(['at the deadline', 'when its service closes'])(
+    'in a joined call is given up %s if the outcome stays unknown',
+    async (when) => {
+      const deadlines: (() => void)[] = []
+      const clock: Clock = {
+        ...systemClock,
+        after: (ms, task) => systemClock.after(ms > NEVER_MS / 2 && deadlines.push(task) > 0 ? NEVER_MS : ms, task),
+      }
+      const { addresses: coordinators, cluster } = fleet
+      const joins = await joining(
+        { coordinators, cluster, resources: [stock], strict: true, logger, timeoutMaxMs: NEVER_MS, closeTimeoutMs: 50 },
+        { clock },
+      )
+      onTestFinished(() => joins.close())
+      const other = await joiningOf(fleet, { resources: [shop], strict: true, logger, timeoutMaxMs: NEVER_MS })
+      const concordat = MODES.coordinators()
+      onTestFinished(() => concordat.close())
+      logger.warn.mockClear()
+      // The other service cannot vote while this lock is held.
+      const gate = await shopPool.connect()
+      await gate.query('select pg_advisory_lock(1)')
+      const order = concordat.transaction(async (tx) => {
+        await call(tx, joins, () => announce('given up'))
+        await call(tx, other, () => shop.query('insert into gates values (1)'))
+      })
+      const voted =
+        "select from pg_stat_activity where datname <> 'shop' and state = 'idle in transaction' and query not like '%announce%'"
+      await until('the reader has voted', async () => (await gate.query(voted)).rowCount === 1)
+      if (when === 'at the deadline') for (const expire of deadlines) expire()
+      else await joins.close()
+      await until('the reader has ended', async () => (await gate.query(voted)).rowCount === 0, 20_000).finally(() =>
+        gate.release(true),
+      )
+      await order
+      expect(logger.warn).toHaveBeenCalledWith(expect.anything(), LOST)
+    },
+  )
 
   test('causes a warning if its session is lost after the vote', async () => {
     const concordat = MODES.coordinators()

@@ -57,7 +57,7 @@ export class JoinedHooks {
     else this.#run(second === undefined ? first : 'unknown')
   }
 
-  /** Reports the hooks as lost, unless they have run, because this process stops following the call. */
+  /** Reports the hooks as lost and rolls back holding branches, because this process stops following the call. */
   abandon(): void {
     this.#run('unknown')
   }

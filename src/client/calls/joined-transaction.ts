@@ -348,7 +348,6 @@ export class JoinedTransaction {
       this.seal(false)
     }
     this.giveUp('this process closes')
-    this.#endHolding(undefined)
     for (const branch of this.branches) this.#parts.resource(branch.resource.name)?.finisher.handOver([branch])
   }
 
