@@ -17,6 +17,8 @@ const TRANSACTIONAL = 'src/integrations/typeorm/transactional.ts'
 const WATCH = `${SQL}/ambient/connection-watch.ts`
 const MESSAGES = 'src/workflows/messages'
 const BLUEBIRD = `${SQL}/ambient/bluebird-internals.ts`
+const MODULES = `${SQL}/ambient/module-watch.ts`
+const JOINED = 'src/client/calls/joined-transaction.ts'
 const PG_FLEET = 'pg/no-orm/fleet/on'
 const INDIRECT = 'src/databases/mysql/statements/indirect-writes.ts'
 const PG_TYPEORM = 'pg/typeorm/deciding/on'
@@ -201,7 +203,7 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     name: "a function's notification from a joined call whose transaction aborts",
     ...scenario(PG_FLEET, 'notification', 'joined'),
     check: 'wrong-answer',
-    edits: [edit('src/client/calls/joined-transaction.ts', ' && branch.seemsReader', ' && false')],
+    edits: [edit(JOINED, ' && branch.seemsReader', ' && false')],
   },
   {
     name: "a callback of Bluebird that runs in another caller's transaction",
@@ -222,10 +224,58 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     edits: [edit(BLUEBIRD, '  bindRejections(prototype)\n', '')],
   },
   {
+    name: "a second disposer of Bluebird's using() that runs outside its transaction",
+    ...scenario(PG, 'bluebird', 'disposer'),
+    check: 'surviving-write',
+    edits: [edit(BLUEBIRD, '(given ?? {})', 'given')],
+  },
+  {
+    // The first edit emulates Node.js 20.
+    name: 'a Bluebird that is loaded after the first transaction and stays unnoticed',
+    ...scenario(PG, 'bluebird', 'late'),
+    check: 'surviving-write',
+    edits: [
+      edit(MODULES, 'tracing:module.require:end', 'silent'),
+      edit(MODULES, 'if (!reportsLoads) wrapLoader(examine)', ''),
+    ],
+  },
+  {
+    name: 'a first callback of a private copy of Bluebird that runs outside its transaction',
+    ...scenario(PG, 'bluebird', 'copy'),
+    check: 'surviving-write',
+    edits: [edit(BLUEBIRD, "has('contextBind')", 'false')],
+  },
+  {
+    name: 'a first lazy query of a private copy of Bluebird that is sent outside its transaction',
+    ...scenario(PG, 'bluebird', 'copy-lazy'),
+    check: 'surviving-write',
+    edits: [edit(BLUEBIRD, '{ then: context.bind(then.bind(value)) }', 'value')],
+  },
+  {
+    name: 'a coroutine of a private copy of Bluebird that continues outside its transaction',
+    ...scenario(PG, 'bluebird', 'copy-coroutine'),
+    check: 'surviving-write',
+    edits: [edit(BLUEBIRD, 'library._async === this', 'false')],
+  },
+  {
+    name: "a first coroutine of a private copy of Bluebird that continues in another caller's transaction",
+    ...scenario(PG, 'bluebird', 'copy-first-coroutine'),
+    check: 'lost-write',
+    edits: [
+      edit(BLUEBIRD, 'context.runInAsyncScope(task as Method, receiver, argument)', 'task.call(receiver, argument)'),
+    ],
+  },
+  {
+    name: 'a joined reader that keeps its connection after its service has closed',
+    ...scenario(PG_FLEET, 'notification', 'close'),
+    check: 'wrong-answer',
+    edits: [edit('src/client/calls/joined-hooks.ts', "    this.#run('unknown')\n", '')],
+  },
+  {
     name: 'a joined reader that keeps its connection after its deadline',
     ...scenario(PG_FLEET, 'notification', 'deadline'),
     check: 'wrong-answer',
-    edits: [edit('src/client/calls/joined-transaction.ts', "is over')\n    this.#endHolding(undefined)", "is over')")],
+    edits: [edit(JOINED, "is over')\n    this.#endHolding(undefined)", "is over')")],
   },
   {
     name: "an abort that hides why a reader's check has failed",

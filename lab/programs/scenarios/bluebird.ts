@@ -1,5 +1,4 @@
 // Two transactions send their writes from callbacks of Bluebird, which runs both in one turn. Only the second commits.
-// Node.js 20 does not tell Concordat of a module that is loaded after the first transaction, so this import is static.
 import { createRequire } from 'node:module'
 import type { Interpreter } from '../interpreter.ts'
 import type { Untyped } from '../stacks/client.ts'
@@ -8,22 +7,60 @@ import { fail, ignorePlanned, transact } from './libraries/calls.ts'
 import { SIDE } from './operations.ts'
 import type { Perform } from './performers.ts'
 
-const Bluebird: Untyped = createRequire(import.meta.url)('bluebird')
+const load = createRequire(import.meta.url)
+const Bluebird: Untyped = load('bluebird')
 
-/** @param chain its `shared` promise is the same for both transactions */
-function through(chain: (write: () => PromiseLike<unknown>, shared: Untyped) => Untyped): Perform {
-  return (interpreter) => {
+/** Its `shared` promise is the same for both transactions. */
+type Chain = (write: () => PromiseLike<unknown>, shared: Untyped, library: Untyped) => Untyped
+
+function through(chain: Chain, libraryFor: (interpreter: Interpreter) => Untyped = () => Bluebird): Perform {
+  return async (interpreter) => {
     const { pool } = interpreter.app.databases[SIDE]
-    const shared = Bluebird.delay(1)
+    const library = await libraryFor(interpreter)
+    const shared = library.delay(1)
     const book = (end: () => void): Promise<void> =>
       transact(interpreter, (row) =>
-        chain(() => pool.insert(row, 'query'), shared)
+        chain(() => pool.insert(row, 'query'), shared, library)
           .delay(1)
           .then(end),
       )
     return Promise.all([book(fail).catch(ignorePlanned), book(() => {})])
   }
 }
+
+const privateCopy = (): Untyped => Bluebird.getNewLibraryCopy()
+
+async function loadedLate({ app }: Interpreter): Promise<Untyped> {
+  await app.concordat.transaction(() => {})
+  for (const path of Object.keys(load.cache)) if (/[\\/]bluebird[\\/]/.test(path)) delete load.cache[path]
+  return load('bluebird')
+}
+
+const afterShared: Chain = (write, shared) => shared.then(write)
+
+const lazyAfterShared: Chain = (write, shared) =>
+  // biome-ignore lint/suspicious/noThenProperty: a lazy query is sent by its `then`
+  shared.then(() => ({ then: (resolve: () => void, reject: () => void) => write().then(resolve, reject) }))
+
+const inCoroutine: Chain = (write, shared, library) =>
+  library.coroutine(function* () {
+    yield library.resolve()
+    yield shared
+    yield write()
+  })()
+
+const inFirstCoroutine: Chain = (write, _shared, library) =>
+  library.coroutine(function* () {
+    yield new library((resolve: () => void) => setImmediate(resolve))
+    yield write()
+  })()
+
+const inSecondDisposer: Chain = (write, shared) =>
+  Bluebird.using(
+    Bluebird.resolve().disposer(() => shared),
+    Bluebird.resolve().disposer(write),
+    () => {},
+  )
 
 /** The first transaction handles its rejection, and the second does not. */
 async function rejected(interpreter: Interpreter): Promise<void> {
@@ -49,4 +86,10 @@ export const BLUEBIRD = {
   ),
   resolved: through((write) => Bluebird.resolve().then(write)),
   mapped: through((write) => Bluebird.map([1], write)),
+  disposer: through(inSecondDisposer),
+  late: through(afterShared, loadedLate),
+  copy: through(afterShared, privateCopy),
+  'copy-lazy': through(lazyAfterShared, privateCopy),
+  'copy-coroutine': through(inCoroutine, privateCopy),
+  'copy-first-coroutine': through(inFirstCoroutine, privateCopy),
 }

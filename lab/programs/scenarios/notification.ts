@@ -17,6 +17,8 @@ interface Setting {
   readonly readerPool: Untyped
   /** Lets the deadlines of the joined calls pass. */
   readonly expire: () => void
+  /** Closes the service that reads. */
+  readonly close: () => Promise<void>
 }
 
 const NAMES = ['reader', 'other']
@@ -38,29 +40,39 @@ function inSetting(isJoined: boolean, use: (interpreter: Interpreter, setting: S
       if (ms > TIMEOUT_MS / 2) deadlines.push(task)
       return systemClock.after(ms, task)
     }
-    const joins = await (await load('joining')).joining(
-      { ...options, cluster, resources },
-      { clock: { ...systemClock, after } },
+    const { joining } = await load('joining')
+    const services = await Promise.all(
+      resources.map((resource) =>
+        joining(
+          { ...options, cluster, resources: [resource], closeTimeoutMs: 50 },
+          { clock: { ...systemClock, after } },
+        ),
+      ),
     )
     const concordat: Concordat = new (await load('concordat')).Concordat({ ...options, timeoutMs: TIMEOUT_MS })
     const listener = new Client({ connectionString: url })
     await listener.connect()
     await listener.query('listen news')
 
-    const place = (tx: Transaction, work: () => unknown): unknown =>
-      isJoined ? tx.call(async ({ ticket, report }) => report((await joins.run(ticket, work)).report)) : work()
+    const query = (tx: Transaction, index: number, sql: string, values?: string[]): unknown => {
+      const work = (): unknown => resources[index].query(sql, values)
+      if (!isJoined) return work()
+      return tx.call(async ({ ticket, report }) => report((await services[index].run(ticket, work)).report))
+    }
     const run: Setting['run'] = (payload, sql) =>
       concordat.transaction({ attempts: 1 }, async (tx) => {
-        await place(tx, () => resources[0].query('select announce($1)', [payload]))
-        await place(tx, () => resources[1].query(sql))
+        await query(tx, 0, 'select announce($1)', [payload])
+        await query(tx, 1, sql)
       })
     const expire = (): void => {
       for (const task of deadlines.splice(0)) task()
     }
-    await use(interpreter, { run, listener, readerPool: pools[0], expire })
+    await use(interpreter, { run, listener, readerPool: pools[0], expire, close: () => services[0].close() })
     await concordat.close()
-    await joins.close()
-    await Promise.all([stop(), listener.end(), ...pools.map((pool) => pool.end())])
+    await Promise.all(services.map((service) => service.close()))
+    // A pool waits for its connections, which a mutant may keep.
+    for (const pool of pools) void pool.end()
+    await Promise.all([stop(), listener.end()])
   }
 }
 
@@ -73,22 +85,20 @@ async function abortFirst(interpreter: Interpreter, { run, listener }: Setting):
   interpreter.expect(payload === 'committed', 'wrong-answer', 'an aborted transaction has notified')
 }
 
-/** The other branch cannot vote while a rival has its key. The reader's connection must not wait for that beyond its deadline. */
-async function outlastDeadline(
-  interpreter: Interpreter,
-  { run, listener, readerPool, expire }: Setting,
-): Promise<void> {
+/** The other branch cannot vote while a rival has its key. The reader's connection must not wait for that beyond `end`. */
+async function outlast(interpreter: Interpreter, setting: Setting, end: 'expire' | 'close'): Promise<void> {
+  const { run, listener, readerPool } = setting
   await listener.query('create table if not exists gates (id int unique initially deferred)')
   await listener.query('delete from gates')
   await listener.query('begin; insert into gates values (1)')
   const running = run('late', 'insert into gates values (1)').catch(() => {})
   while ((await listener.query('select from pg_locks where not granted')).rowCount === 0) await sleep(5)
-  // The reader votes meanwhile. If it is slower, the deadline rolls it back as an open branch.
+  // The reader votes meanwhile. If it is slower, it is rolled back as an open branch.
   await sleep(100)
-  expire()
+  await setting[end]()
   const dueMs = performance.now() + interpreter.app.environment.patienceMs / 2
   while (readerPool.idleCount === 0 && performance.now() < dueMs) await sleep(5)
-  interpreter.expect(readerPool.idleCount > 0, 'wrong-answer', 'a reader keeps its connection after its deadline')
+  interpreter.expect(readerPool.idleCount > 0, 'wrong-answer', `a reader keeps its connection after ${end}()`)
   await listener.query('rollback')
   await running
 }
@@ -96,5 +106,6 @@ async function outlastDeadline(
 export const NOTIFICATION = {
   direct: inSetting(false, abortFirst),
   joined: inSetting(true, abortFirst),
-  deadline: inSetting(true, outlastDeadline),
+  deadline: inSetting(true, (interpreter, setting) => outlast(interpreter, setting, 'expire')),
+  close: inSetting(true, (interpreter, setting) => outlast(interpreter, setting, 'close')),
 }

@@ -43,11 +43,22 @@ export const SCENARIOS = {
   /** A plain read has escaped before the connection is lost. */
   'lost-reader': { isRequest: true, isPossible: (stack, isStrict) => isStrict && isMysql2(stack), forms: ['view'] },
   /** A branch seems to have only read, but its function has sent a notification. */
-  notification: { isRequest: true, isPossible: isStrictPg, forms: ['direct', 'joined', 'deadline'] },
+  notification: { isRequest: true, isPossible: isStrictPg, forms: ['direct', 'joined', 'deadline', 'close'] },
   bluebird: {
     isRequest: true,
     isPossible: ({ server }) => server !== 'mongodb',
-    forms: ['resolved', 'mapped', 'callback', 'rejected'],
+    forms: [
+      'resolved',
+      'mapped',
+      'callback',
+      'rejected',
+      'disposer',
+      'late',
+      'copy',
+      'copy-lazy',
+      'copy-coroutine',
+      'copy-first-coroutine',
+    ],
   },
   'second-copy': { isRequest: true, isPossible: isMysql2, forms: ['outbox'] },
   'worded-setting': { isRequest: true, isPossible: isMysql2, forms: ['read-only'] },
