@@ -1,4 +1,5 @@
 // Runs random chains of Bluebird at once, inside and outside of transactions. Prints the steps that ran in another caller's transaction.
+import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -11,12 +12,15 @@ const concordat = await Concordat.embedded({ data, strict: true })
 if (setup === 'after') await concordat.transaction(() => {})
 let { default: Bluebird } = await import(name)
 if (setup === 'asyncHooks') Bluebird.config({ asyncHooks: true })
+if (setup === 'synchronous') Bluebird.setScheduler((drain) => drain())
 const ROUNDS = 100
 /** Each round is the first use of its copy. */
 const copies = Array.from({ length: setup === 'copies' ? ROUNDS : 0 }, () => Bluebird.getNewLibraryCopy())
 
 /** Several callers wait for it, as for a cache that is being filled. */
 let shared
+/** As from envalid, it throws for unknown properties. */
+const closedObject = new Proxy({}, { get: (_, key) => assert.equal(key, 'then') })
 const fail = () => Bluebird.reject(new Error('planned'))
 
 /** `query` checks the transaction, and returns an object that checks it again when it is sent, as Knex's queries do. */
@@ -30,6 +34,11 @@ const STEPS = {
   bound: (chain, query) => chain.bind({}).then(query),
   spread: (chain, query) => chain.return([1, 2]).spread(query),
   map: (chain, query) => chain.return([1, shared, 3]).map(query, { concurrency: 2 }),
+  mapToProxy: (chain, query) =>
+    chain
+      .return([1])
+      .map(() => closedObject)
+      .then(query),
   mapOfValues: (chain, query) => chain.then(() => Bluebird.map([1, 2], query)),
   filter: (chain, query) => chain.return([shared]).filter(query),
   each: (chain, query) => chain.return([1, shared]).each(query),
@@ -52,6 +61,9 @@ const STEPS = {
       }
     })(),
 }
+
+// It fails with a synchronous scheduler, also without Concordat.
+if (setup === 'synchronous') delete STEPS.using
 
 /** Bluebird calls the callbacks of a timer without its queue. */
 const STARTS = {

@@ -2,7 +2,7 @@
 // caller's transaction. Its option `asyncHooks` is not enough: a lazy query that a callback returns is still sent from the queue.
 //
 // A module may keep a copy from `getNewLibraryCopy()` to itself, as request-promise does. Such a copy shares two modules with its
-// original: the queue's class reveals the copy at its first use, and `util.js` sees the callbacks that it takes until then.
+// original: the queue's class reveals the copy when it first queues a task, and `util.js` sees the callbacks that it takes until then.
 import { AsyncResource } from 'node:async_hooks'
 import { warnOfMissingMember } from '../warn-once.ts'
 import { watchModules } from './module-watch.ts'
@@ -19,7 +19,9 @@ const METHODS = [
   '_notifyUnhandledRejection',
 ] as const
 
-type Queue = Members<'invoke' | 'settlePromises'>
+const QUEUE_METHODS = ['invoke', 'settlePromises'] as const
+
+type Queue = Members<(typeof QUEUE_METHODS)[number]>
 
 /** The private members of Bluebird 3. */
 interface Bluebird {
@@ -37,8 +39,8 @@ const IS_BOUND = Symbol.for('concordat.bluebird.1')
 const contexts = new WeakMap<object, AsyncResource>()
 /** Calls its work outside of any transaction. Defined from the first transaction on. */
 let detach: Run | undefined
-/** Whether a wrapped `_then` is running. */
-let isSubscribing = false
+/** The context of the running `_then`. With a synchronous scheduler, its callback runs before it returns. */
+let subscribing: AsyncResource | undefined
 
 /** Makes each copy of Bluebird keep the async context, as native promises do. */
 export function bindBluebird(detached: Run): void {
@@ -46,10 +48,15 @@ export function bindBluebird(detached: Run): void {
   detach = detached
   watchModules((exported) => {
     const has = (name: string): boolean => Object.hasOwn(Object(exported), name)
-    if (has('hasLongStackTraces')) bindLibrary(exported as Bluebird, detached)
-    if (has('firstLineError')) bindQueue((exported as { readonly prototype: Queue }).prototype)
-    if (has('contextBind') && has('errorObj')) bindCallbacks(exported as Members<'contextBind'>)
+    const prototype: unknown = has('prototype') && Object(exported).prototype
+    if (has('hasLongStackTraces') && hasMethods(prototype, ['then'])) bindLibrary(exported as Bluebird, detached)
+    if (has('firstLineError') && hasMethods(prototype, QUEUE_METHODS)) bindQueue(prototype)
+    if (has('errorObj') && hasMethods(exported, ['contextBind'])) bindCallbacks(exported)
   })
+}
+
+function hasMethods<Name extends string>(target: unknown, names: readonly Name[]): target is Members<Name> {
+  return names.every((name) => typeof Object(target)[name] === 'function')
 }
 
 function isFirstVisit(target: object): boolean {
@@ -60,8 +67,7 @@ function isFirstVisit(target: object): boolean {
 function bindLibrary(library: Bluebird, runUnseen: Run): void {
   if (!isFirstVisit(library)) return
   const { prototype, _async: queue } = library
-  const methods = [queue?.invoke, queue?.settlePromises, ...METHODS.map((name) => prototype?.[name])]
-  if (!methods.every((method) => typeof method === 'function'))
+  if (!hasMethods(prototype, METHODS) || !hasMethods(queue, QUEUE_METHODS))
     return warnOfMissingMember('Bluebird', 'queries that its callbacks send')
   bindSubscriptions(prototype, runUnseen)
   bindRejections(prototype)
@@ -96,13 +102,14 @@ function bindSubscriptions(prototype: Bluebird['prototype'], runUnseen: Run): vo
   prototype._then = function (onFulfilled, onRejected, unused, given, data) {
     // `using()` subscribes with nothing that could identify the subscription.
     const receiver = data === null ? (given ?? {}) : given
-    isSubscribing = true
+    const context = capture()
+    subscribing = context
     try {
       const promise = _then.call(this, onFulfilled, onRejected, unused, receiver, unshared(data))
-      contexts.set(subscriptionOf(promise, receiver), capture())
+      contexts.set(subscriptionOf(promise, receiver), context)
       return promise
     } finally {
-      isSubscribing = false
+      subscribing = undefined
     }
   }
   prototype._proxy = function (receiver, index) {
@@ -110,7 +117,8 @@ function bindSubscriptions(prototype: Bluebird['prototype'], runUnseen: Run): vo
     return _proxy.call(this, receiver, index)
   }
   prototype._settlePromise = function (promise, handler, receiver, value) {
-    const context = contexts.get(subscriptionOf(promise, receiver)) ?? contexts.get(handler as object)
+    const context = contexts.get(subscriptionOf(promise, receiver)) ?? contexts.get(handler as object) ?? subscribing
+    subscribing = undefined
     if (context !== undefined) return context.runInAsyncScope(_settlePromise, this, promise, handler, receiver, value)
     // An unknown callback is from before the first transaction.
     const run = handler === undefined ? runUnseen : detach!
@@ -124,8 +132,8 @@ function bindCallbacks(util: Members<'contextBind'>): void {
   const { contextBind } = util
   util.contextBind = (own, given) => {
     const callback = contextBind(own, given)
-    // `null` marks a subscription that only moves. Bluebird compares `reflectHandler` by identity.
-    if (isSubscribing || own === null || typeof callback !== 'function' || callback.name === 'reflectHandler')
+    // Bluebird passes `null` when it moves a subscription to another promise, and compares `reflectHandler` by identity.
+    if (subscribing || own === null || typeof callback !== 'function' || callback.name === 'reflectHandler')
       return callback
     const context = capture()
     const bound: Method = function (...args) {
@@ -136,10 +144,10 @@ function bindCallbacks(util: Members<'contextBind'>): void {
   }
 }
 
-/** A lazy query takes its context from the caller of its `then`. */
+/** A lazy query takes its context from the caller of its `then`. Bluebird's own promises, which have `_promise0`, need no wrapper. */
 function sentIn(context: AsyncResource, value: unknown): unknown {
-  const { then, _then } = Object(value)
-  if (typeof then !== 'function' || _then !== undefined) return value
+  const { then } = Object(value)
+  if (typeof then !== 'function' || Object.hasOwn(value as object, '_promise0')) return value
   // biome-ignore lint/suspicious/noThenProperty: it stands in for a thenable
   return { then: context.bind(then.bind(value)) }
 }

@@ -1,13 +1,16 @@
 import { subscribe } from 'node:diagnostics_channel'
 import { Module } from 'node:module'
 
-/** The private method that runs a CommonJS module, for both `require` and `import`. */
+/** The private method with which Node's own loader runs a CommonJS module. */
 interface Loading {
   readonly exports: unknown
   load(this: Loading, filename: string): unknown
 }
 
-/** Calls `listener` with the exports of each CommonJS module that is loaded, now or later. It may get the same exports repeatedly. */
+/**
+ * Calls `listener` with the exports of each loaded CommonJS module, and of those that Node's own loader loads later. Other loaders report
+ * nothing. It may get the same exports repeatedly.
+ */
 export function watchModules(listener: (exported: unknown) => void): void {
   const examine = (exported: unknown): void => {
     try {
