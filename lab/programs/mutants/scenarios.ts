@@ -243,7 +243,7 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     name: 'a first callback of a private copy of Bluebird that runs outside its transaction',
     ...scenario(PG, 'bluebird', 'copy'),
     check: 'surviving-write',
-    edits: [edit(BLUEBIRD, "has('contextBind')", 'false')],
+    edits: [edit(BLUEBIRD, "has('errorObj')", 'false')],
   },
   {
     name: 'a first lazy query of a private copy of Bluebird that is sent outside its transaction',
@@ -264,6 +264,18 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     edits: [
       edit(BLUEBIRD, 'context.runInAsyncScope(task as Method, receiver, argument)', 'task.call(receiver, argument)'),
     ],
+  },
+  {
+    name: "a callback of Bluebird's synchronous scheduler that runs outside its transaction",
+    ...scenario(PG, 'bluebird', 'synchronous'),
+    check: 'surviving-write',
+    edits: [edit(BLUEBIRD, '?? subscribing', '')],
+  },
+  {
+    name: 'a map() of Bluebird that fails because its result is a proxy without unknown properties',
+    ...scenario(PG, 'bluebird', 'proxy'),
+    check: 'wrong-answer',
+    edits: [edit(BLUEBIRD, 'const { then } =', 'const { then, _then } =')],
   },
   {
     name: 'a joined reader that keeps its connection after its service has closed',

@@ -36,6 +36,21 @@ async function loadedLate({ app }: Interpreter): Promise<Untyped> {
   return load('bluebird')
 }
 
+/** The copy is bound by its first use. */
+async function synchronous({ app }: Interpreter): Promise<Untyped> {
+  const library = privateCopy()
+  await app.concordat.transaction(() => library.resolve().then())
+  library.setScheduler((drain: () => void) => drain())
+  return library
+}
+
+/** As from envalid, the result throws for unknown properties. */
+async function mapToProxy(interpreter: Interpreter): Promise<void> {
+  const result = new Proxy({}, { get: (_, key) => (key === 'then' ? undefined : fail()) })
+  const [end] = await Promise.allSettled([interpreter.app.concordat.transaction(() => Bluebird.map([1], () => result))])
+  interpreter.expect(end.status === 'fulfilled', 'wrong-answer', 'map() has failed')
+}
+
 const afterShared: Chain = (write, shared) => shared.then(write)
 
 const lazyAfterShared: Chain = (write, shared) =>
@@ -86,6 +101,8 @@ export const BLUEBIRD = {
   ),
   resolved: through((write) => Bluebird.resolve().then(write)),
   mapped: through((write) => Bluebird.map([1], write)),
+  proxy: mapToProxy,
+  synchronous: through((write, _shared, library) => library.resolve().then(write), synchronous),
   disposer: through(inSecondDisposer),
   late: through(afterShared, loadedLate),
   copy: through(afterShared, privateCopy),

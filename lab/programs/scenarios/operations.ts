@@ -52,6 +52,8 @@ export const SCENARIOS = {
       'mapped',
       'callback',
       'rejected',
+      'proxy',
+      'synchronous',
       'disposer',
       'late',
       'copy',
