@@ -90,6 +90,22 @@ function run({ start, steps }) {
   return steps.reduce((chain, name) => STEPS[name](chain, queryOf(name)), STARTS[start]())
 }
 
+// Code that has waited since before the first transaction must not join the one that wakes it.
+const gate = {}
+const opened = new Bluebird((resolve) => Object.assign(gate, { open: resolve }))
+const checkOutside = (name) => currentTransaction() === undefined || misplaced.add(name)
+const early = [
+  opened.then(() => checkOutside('an early callback')),
+  Bluebird.coroutine(function* () {
+    yield opened
+    checkOutside('an early coroutine')
+  })(),
+]
+await concordat.transaction(() => {
+  gate.open()
+  return Promise.all(early)
+})
+
 const steps = fc.array(fc.constantFrom(...Object.keys(STEPS)), { minLength: 1, maxLength: 5 })
 const start = fc.constantFrom(...Object.keys(STARTS))
 /** No code outside a copy sees a coroutine subscribe before the copy's first use, so it continues where its promise is settled. */
