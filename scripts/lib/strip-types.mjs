@@ -16,6 +16,12 @@ export async function load(url, context, nextLoad) {
   return moduleOf(await stripped(new URL(url)))
 }
 
+/** For `module.registerHooks`. Node's own resolution looks for links and manifests, which takes a third of the time of loading. */
+export function resolveSync(specifier, context, nextResolve) {
+  if (!specifier.startsWith('.') || !specifier.endsWith('.ts')) return nextResolve(specifier, context)
+  return { url: new URL(specifier, context.parentURL).href, format: 'module', shortCircuit: true }
+}
+
 /** For `module.registerHooks`. */
 export function loadSync(url, context, nextLoad) {
   if (!url.endsWith('.ts')) return nextLoad(url, context)
@@ -33,7 +39,8 @@ export async function stripAll(folder) {
 const moduleOf = (source) => ({ format: 'module', shortCircuit: true, source })
 const pathOf = (source) => `${CACHE}${LOCK.copy().update(source).digest('hex')}`
 
-async function stripped(file) {
+/** @returns the JavaScript of a file, which is then in the cache */
+export async function stripped(file) {
   const source = readFileSync(file, 'utf8')
   return cached(source) ?? strip(source, await import('ts-blank-space'))
 }

@@ -1,9 +1,10 @@
-import { BehaviorSubject, defer, isObservable, lastValueFrom, mergeMap, take } from 'rxjs'
+import { rxjs } from '../stacks/rxjs.ts'
 import { causesOf } from '../trace.ts'
 import type { LazyForm } from './operations.ts'
 
 /** Returns a value that does `work` only when it is consumed. */
 export function lazily(form: LazyForm, work: () => Promise<unknown>): unknown {
+  const { BehaviorSubject, defer, mergeMap, take } = rxjs()
   async function* generate(): AsyncGenerator<unknown> {
     yield await work()
   }
@@ -14,6 +15,7 @@ export function lazily(form: LazyForm, work: () => Promise<unknown>): unknown {
 
 /** As NestJS does with the result of a controller's method. */
 export function consume(result: unknown): Promise<unknown> {
+  const { isObservable, lastValueFrom } = rxjs()
   return isObservable(result) ? lastValueFrom(result) : (result as AsyncGenerator).next()
 }
 

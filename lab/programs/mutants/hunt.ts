@@ -1,7 +1,7 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type BuildOptions, build, type Plugin } from 'esbuild'
+import { stripped } from '../../../scripts/lib/strip-types.mjs'
 import { applyEdit } from '../../sim/mutants/mutant.ts'
 import { type AnyRound, generateAnyRound } from '../families.ts'
 import type { Lane } from '../lane.ts'
@@ -10,45 +10,32 @@ import type { Check } from '../oracle.ts'
 import type { AnyMutant } from './mutant.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const ENTRIES = [
-  'concordat',
-  'postgres',
-  'mysql',
-  'mongodb',
-  'mongoose',
-  'messages',
-  'brokers',
-  'saga',
-  'prisma',
-  'typeorm',
-  'mikro-orm',
-  'nestjs',
-  'nestjs-cls',
-]
-const FLEET_ENTRIES = [...ENTRIES, 'server', 'joining', 'participant', 'http']
-const JOINED_ENTRIES = ['concordat', 'postgres', 'mysql', 'server', 'joining', 'participant', 'http', 'messages']
+const EXPORTS = 'src/exports'
+/** What a copy of the package needs. */
+const FILES = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
+  .filter((file) => /(?<!\.test)\.ts$/.test(file))
+  .map((file) => `src/${file}`)
+  .concat('package.json')
 const ROUND_PROGRAMS = 40
-/** How many programs are generated to find one of a rare shape. */
-const CANDIDATES = 500
+/** How many programs may be generated to find one of a rare shape. */
+const CANDIDATES_MAX = 500
 /** The first round usually finds a mutant. */
 const ROUNDS_MAX = 100
 /** Mutants may hang, so the first limit is short. On a busy machine it could end every round early, so it doubles after each hang. */
 const PATIENCE_MS = 3_000
 const PATIENCE_MS_MAX = 30_000
-/** A mutant's worker lives for a second or two. Without the optimizing compiler, a hunt takes about a sixth less CPU time. */
-const FLAGS = ['--no-opt']
-/** With them, esbuild's process needs about a third less CPU time. */
-const GO_SETTINGS = { GOGC: '800', GOMAXPROCS: '1' }
+/** A mutant's worker lives for a second or two, in which optimizing costs more than it saves. */
+const FLAGS = ['--no-opt', '--no-maglev']
 /** A leak or an uncaught exception belongs to no single program. */
 const CHECKS_OF_ROUND: readonly Check[] = ['leaked-connection', 'left-in-transaction', 'crash']
 
 /** Runs generated programs against a mutant until one fails the expected check. @returns all checks that failed */
 export async function hunt(mutant: AnyMutant, lane: Lane, seed: number): Promise<Check[]> {
-  // Two levels below the root, where a bundle finds the packages and `../../package.json`.
+  // Below the root, where the copy finds the packages.
   mkdirSync(join(ROOT, '.tmp'), { recursive: true })
   const entry = mkdtempSync(join(ROOT, '.tmp/mutant-'))
   try {
-    await bundle(mutant, entry)
+    await copySource(mutant, entry)
     const failed = new Set<Check>()
     let patienceMs = mutant.patienceMs ?? PATIENCE_MS
     for (let index = 0; index < ROUNDS_MAX && !failed.has(mutant.check); index++) {
@@ -73,11 +60,14 @@ export function roundFor(
   { cell, hazard, shape, isStrict = true, roundPrograms = ROUND_PROGRAMS }: AnyMutant,
   seed: number,
 ): AnyRound {
-  const count = shape ? CANDIDATES * roundPrograms : roundPrograms
-  const round = generateAnyRound(allCellsMatching(cell)[0]!, seed, count, { only: [hazard], isStrict })
-  // The mutant's cell determines the family of both the round and the shape.
-  const programs = round.programs.filter((program) => shape?.(program as never) ?? true).slice(0, roundPrograms)
-  return { ...round, programs } as AnyRound
+  // A larger count only appends programs, and most shapes need far fewer candidates than the maximum.
+  for (let candidates = 1; ; candidates = Math.min(4 * candidates, CANDIDATES_MAX)) {
+    const focus = { only: [hazard], isStrict }
+    const round = generateAnyRound(allCellsMatching(cell)[0]!, seed, candidates * roundPrograms, focus)
+    // The mutant's cell determines the family of both the round and the shape.
+    const programs = round.programs.filter((program) => shape?.(program as never) ?? true).slice(0, roundPrograms)
+    if (programs.length === roundPrograms || candidates === CANDIDATES_MAX) return { ...round, programs } as AnyRound
+  }
 }
 
 /** The sources that a mutant changes, by their paths. @throws Error if the code has changed under an edit */
@@ -90,38 +80,20 @@ export function mutatedSources({ edits }: AnyMutant): Map<string, string> {
   return sources
 }
 
-async function bundle(mutant: AnyMutant, outdir: string): Promise<void> {
+/** Links the source into `folder`, except for the files that the mutant changes. Bundling it would double the cost of a hunt. */
+async function copySource(mutant: AnyMutant, folder: string): Promise<void> {
   const sources = mutatedSources(mutant)
-  const filter = new RegExp(mutant.edits.map(({ file }) => `${file}$`).join('|'))
-  const plugin: Plugin = {
-    name: 'mutant',
-    setup: ({ onLoad }) => onLoad({ filter }, ({ path }) => ({ contents: sources.get(path)!, loader: 'ts' })),
+  for (const each of new Set(FILES.map(dirname))) mkdirSync(join(folder, each), { recursive: true })
+  for (const file of FILES) {
+    const [original, copy] = [join(ROOT, file), join(folder, file)]
+    const source = sources.get(original)
+    if (source === undefined) linkSync(original, copy)
+    else {
+      writeFileSync(copy, source)
+      // Otherwise the worker would load the compiler.
+      await stripped(copy)
+    }
   }
-  const entries = mutant.cell.includes('joined')
-    ? JOINED_ENTRIES
-    : mutant.cell.includes('fleet')
-      ? FLEET_ENTRIES
-      : ENTRIES
-  await buildCheaply({
-    entryPoints: entries.map((name) => join(ROOT, `src/exports/${name}.ts`)),
-    outdir,
-    bundle: true,
-    splitting: true,
-    packages: 'external',
-    platform: 'node',
-    format: 'esm',
-    plugins: [plugin],
-    logLevel: 'error',
-  })
-}
-
-/** The first call starts esbuild's process. Other Go programs, such as etcd, must not inherit the settings. */
-function buildCheaply(options: BuildOptions): Promise<unknown> {
-  const unset = Object.entries(GO_SETTINGS).filter(([name]) => process.env[name] === undefined)
-  for (const [name, value] of unset) process.env[name] = value
-  try {
-    return build(options)
-  } finally {
-    for (const [name] of unset) delete process.env[name]
-  }
+  for (const file of FILES.filter((each) => dirname(each) === EXPORTS))
+    writeFileSync(join(folder, `${basename(file, '.ts')}.js`), `export * from './${file}'`)
 }

@@ -1,5 +1,5 @@
 // The handlers of a service for the step `enlist`. See `HANDLER_FAULTS`.
-import { connectable, defer, of } from 'rxjs'
+import { rxjs } from '../stacks/rxjs.ts'
 import { PlannedError } from '../trace.ts'
 import type { BranchHandlers, Sql } from './participants.ts'
 import type { Enlist } from './program.ts'
@@ -54,7 +54,7 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
       return { ...usual, work: escapeIn }
     case 'lazy-work':
       scope.attempt.mayAbort = true
-      return { ...usual, work: () => defer(record) }
+      return { ...usual, work: () => rxjs().defer(record) }
     case 'lazy-commit':
       return { ...usual, commit: lazyAtFirst(book) }
     case 'lazy-abort': {
@@ -62,7 +62,7 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
       return { ...usual, work: (sql) => insert(sql, id), commit() {}, abort }
     }
     case 'hot-commit': {
-      const emit: Handler = (sql) => insert(sql, id).then(() => connectable(of(id)))
+      const emit: Handler = (sql) => insert(sql, id).then(() => rxjs().connectable(rxjs().of(id)))
       const repeat: Handler = (sql) => insert(sql, id).then(() => insert(sql, newWrite('failed')))
       return { ...usual, commit: firstThen(emit, repeat) }
     }
@@ -83,7 +83,7 @@ async function failTransiently(sql: Sql): Promise<void> {
 
 /** As if the handler were fixed before its repetition. */
 function lazyAtFirst(handler: Handler): Handler {
-  return firstThen((sql) => defer(async () => handler(sql)), handler)
+  return firstThen((sql) => rxjs().defer(async () => handler(sql)), handler)
 }
 
 function firstThen(first: Handler, later: Handler): Handler {

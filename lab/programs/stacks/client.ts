@@ -104,6 +104,8 @@ export interface Driver {
 }
 
 export const CURSOR_SQL = 'select 1 as n union all select 2'
+/** For MySQL. The first rows are too large for the server to buffer. */
+export const SLOW = `${"select repeat('x', 100000) union all ".repeat(3)}select sleep(60)`
 
 export function insertSql({ id, who }: Row): string {
   return `insert into bookings values (${id}, '${who}')`

@@ -1,12 +1,19 @@
 import { Readable } from 'node:stream'
 import mysql2 from 'mysql2'
 import type { Style } from '../program.ts'
-import { type Client, CURSOR_SQL, type Driver, fromCallback, insertSql, type Row, type Untyped } from './client.ts'
+import {
+  type Client,
+  CURSOR_SQL,
+  type Driver,
+  fromCallback,
+  insertSql,
+  type Row,
+  SLOW,
+  type Untyped,
+} from './client.ts'
 import { addHelpers, insertByHelper, whileWrapped } from './patches.ts'
 
 const INSERT = 'insert into bookings values (?, ?)'
-/** The first rows are too large for the server to buffer. */
-export const SLOW = `${"select repeat('x', 100000) union all ".repeat(3)}select sleep(60)`
 const LOAD = "load data local infile 'rows' into table bookings"
 
 /** Calls a method of the promise API or of the callback API. */

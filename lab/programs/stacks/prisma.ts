@@ -1,5 +1,4 @@
 // Prisma in its own idioms. The style of a write chooses one.
-import { prismaClass } from '../../support/prisma-client.ts'
 import type { Stack } from '../matrix.ts'
 import type { Style } from '../program.ts'
 import type { Client, Row, Untyped } from './client.ts'
@@ -37,6 +36,7 @@ export async function openPrisma(resource: Untyped, { server }: Stack, integrati
   const adapter = isPostgres
     ? new (await import('@prisma/adapter-pg')).PrismaPg(resource.pool)
     : new (await import('@prisma/adapter-mariadb')).PrismaMariaDb(allowingStrings(integration.mariadbPool(resource)))
+  const { prismaClass } = await import('../../support/prisma-client.ts')
   const transactionOptions = { maxWait: 600_000, timeout: 600_000 }
   const root = new (prismaClass(isPostgres ? 'postgresql' : 'mysql', MODELS))({ adapter, transactionOptions })
   const setTenant = (): unknown =>

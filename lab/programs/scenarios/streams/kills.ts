@@ -5,7 +5,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { type ClusterId, deferred, makeGid, type Txid } from '../../../../src/base/index.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import type { Untyped } from '../../stacks/client.ts'
-import { SLOW } from '../../stacks/mysql2.ts'
+import { SLOW } from '../../stacks/client.ts'
 import { PlannedError } from '../../trace.ts'
 import { type Replica, withReplica } from '../answers/replica.ts'
 import { SIDE } from '../operations.ts'
