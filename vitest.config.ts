@@ -1,3 +1,5 @@
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { ResultsReporter } from './lab/results/reporter.ts'
@@ -18,13 +20,30 @@ const LOADED_BY_NODE = new RegExp(`^${root}(src|lab)/(?!operator/(gateway|cli)/)
  * A fifth of the tests' CPU time goes to V8's optimizing compiler, mostly for code that runs briefly. These flags save about a tenth.
  * Each version of V8 has its own, and an unknown one ends the process.
  */
-const NODE_20_FLAGS = [
-  '--interrupt-budget=200000',
-  '--max-inlined-bytecode-size-cumulative=150',
-  '--min-semi-space-size=16',
-  '--no-flush-bytecode',
-  '--no-memory-reducer',
-]
+const V8_FLAGS: Readonly<Record<string, readonly string[]>> = {
+  20: [
+    '--interrupt-budget=200000',
+    '--max-inlined-bytecode-size-cumulative=150',
+    '--min-semi-space-size=16',
+    '--no-flush-bytecode',
+    '--no-memory-reducer',
+  ],
+  26: [
+    '--invocation-count-for-maglev=1500',
+    '--invocation-count-for-turbofan=20000',
+    '--initial-old-space-size=512',
+    '--min-semi-space-size=32',
+    '--single-threaded-gc',
+    '--no-flush-bytecode',
+    '--no-memory-reducer',
+  ],
+}
+
+const runFolder = fileURLToPath(new URL(`.tmp/run-${process.pid}`, import.meta.url))
+const removeRunFolder = (): void => rmSync(runFolder, { recursive: true, force: true, maxRetries: 3 })
+// A killed run may have had the same pid.
+removeRunFolder()
+process.on('exit', removeRunFolder)
 
 const needs = Object.entries(NEEDS)
 const unmet = needs.filter(([, need]) => !need.isMet()).map(([name]) => name)
@@ -50,6 +69,9 @@ export default defineConfig({
       // Node reads these certificates at each start, which doubles the time that it takes. Only tests that run npm need them.
       NODE_EXTRA_CA_CERTS: '',
       CONCORDAT_NPM_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '',
+      // Tests start thousands of processes, and this saves a quarter of each start. Node.js 20 ignores it.
+      NODE_COMPILE_CACHE: join(runFolder, 'compiled'),
+      CONCORDAT_RUN_FOLDER: runFolder,
     },
     server: { deps: { external: [LOADED_BY_NODE] } },
     setupFiles: ['test/support/strip-types.support.ts', 'test/support/each-file.support.ts'],
@@ -75,7 +97,7 @@ export default defineConfig({
     // More than two cores: tests of processes and databases wait for half of their time, for elections, deadlines and disks.
     // The slow ones wait even more.
     maxWorkers: process.env.CONCORDAT_TESTS === 'slow' ? 5 : 4,
-    execArgv: process.versions.node.startsWith('20.') ? NODE_20_FLAGS : [],
+    execArgv: [...(V8_FLAGS[Number.parseInt(process.versions.node, 10)] ?? [])],
     sequence: { sequencer: LongestFirst },
   },
 })

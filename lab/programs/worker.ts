@@ -1,4 +1,5 @@
 // The process in which applications run, one round at a time. See `Lane`.
+import module from 'node:module'
 import { inspect } from 'node:util'
 import type { Environment } from './application.ts'
 import type { AnyRound } from './families.ts'
@@ -7,6 +8,8 @@ import type { Round } from './program.ts'
 import type { RoundResult } from './round.ts'
 import type { ServiceRound } from './services/program.ts'
 
+/** Node.js 20 has no compile cache. */
+const cache = module as { flushCompileCache?(): void }
 const uncaught: Violation[] = []
 
 /** Loads only one family, because a worker starts for each mutant. */
@@ -22,7 +25,11 @@ process.on('uncaughtException', (error, origin) =>
 process.on('disconnect', () => process.exit())
 process.on('message', ({ round, environment }: { round: AnyRound; environment: Environment }) => {
   runRound(round, environment).then(
-    (result) => process.send!({ ...result, violations: [...uncaught.splice(0), ...result.violations] }),
+    (result) => {
+      // The lane kills this process, so Node would never write its cache.
+      cache.flushCompileCache?.()
+      process.send!({ ...result, violations: [...uncaught.splice(0), ...result.violations] })
+    },
     (error: unknown) => process.stderr.write(inspect(error), () => process.exit(1)),
   )
 })

@@ -1,6 +1,9 @@
 import { execFile, execFileSync } from 'node:child_process'
+import { copyFileSync, existsSync, mkdtempSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
+import { packageVersion } from '../../src/base/package-files.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
+import { runFolder } from '../support/run-folder.support.ts'
 
 /** Nothing of the npm that runs these tests may steer the npm of a user. */
 export const env: NodeJS.ProcessEnv = {
@@ -45,11 +48,17 @@ export function repository(folder: string): string {
   return git
 }
 
-/** The build of this checkout, as `npm pack` makes it, in `folder`. */
+/** The build of this checkout, as `npm pack` makes it, in `folder`. Packing takes seconds, so a run's tests share the result. */
 export function packed(folder: string): string {
   program()
-  const [{ filename }] = JSON.parse(
-    run(root, 'npm', 'pack', '--json', '--ignore-scripts', '--pack-destination', folder),
-  ) as [{ filename: string }]
-  return join(folder, filename)
+  const name = `concordat-${packageVersion()}.tgz`
+  const shared = join(runFolder(), name)
+  if (!existsSync(shared)) {
+    // Another worker must never read half of it.
+    const draft = mkdtempSync(join(runFolder(), 'pack-'))
+    run(root, 'npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', draft)
+    renameSync(join(draft, name), shared)
+  }
+  copyFileSync(shared, join(folder, name))
+  return join(folder, name)
 }

@@ -1,14 +1,13 @@
-import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import pg from 'pg'
 import { expect, test } from 'vitest'
 import { testEach } from '../../lab/support/base/tags.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { scratchFolder } from '../support/fixtures.support.ts'
-import { concordat, plainEnvironment, program, root } from '../support/program.support.ts'
+import { concordat, plainEnvironment, root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
+import { packed } from './installing.support.ts'
 import { Terminal } from './terminal.support.ts'
 
 // Follows docs/start.md as a reader does. A `sh` block is typed into a terminal, and a `text` block after it is its output.
@@ -96,14 +95,12 @@ function environment(folder: string): NodeJS.ProcessEnv {
 testEach(['linked', 'installed'], (parts) => (parts === 'linked' ? [] : ['slow']))(
   'docs/start.md: its commands and programs run from the packed package, and print what the page shows (the demo’s parts are %s)',
   async (parts) => {
-    program()
     const folder = scratchFolder()
     const env = environment(folder)
-    const pack = ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder]
-    const { stdout: tarball } = await promisify(execFile)('npm', pack, { cwd: root, env })
+    const tarball = packed(folder)
     const ports = await freePorts(3)
     const page = readFileSync(join(root, 'docs/start.md'), 'utf8')
-      .replaceAll('<git URL>', join(folder, tarball.trim()))
+      .replaceAll('<git URL>', tarball)
       .replace(/:740([123])\b/g, (_, node: string) => `:${ports[Number(node) - 1]}`)
 
     const project = join(folder, 'trips')

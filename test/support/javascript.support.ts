@@ -12,6 +12,9 @@ const NAVIGATOR = `import "data:text/javascript,globalThis.navigator ??= { userA
   '%3F',
 )
 
+/** Node writes its compile cache at a normal exit, which these processes never have. */
+const FLUSH = "process.getBuiltinModule('node:module').flushCompileCache?.()"
+
 const made = new Map<string, string>()
 
 /**
@@ -31,7 +34,7 @@ export function javascriptOf(program: string): string {
     format: 'esm',
     platform: 'node',
     packages: 'external',
-    banner: { js: NAVIGATOR },
+    banner: { js: `${NAVIGATOR}\n${FLUSH}` },
   })
   const target = join(FOLDER, relative(root, program).replace(/\.ts$/, '.mjs'))
   mkdirSync(dirname(target), { recursive: true })
