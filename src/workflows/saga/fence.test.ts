@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest'
+import { amount } from '../../../lab/support/base/extent.ts'
 import { useApplication } from '../../../lab/support/saga/application.ts'
 import { eachDriver } from '../../../lab/support/saga/ledgers.ts'
 import { Refused, type Saga } from './index.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 
-const SAGAS = 400
+const SAGAS = amount(200, 400)
 const CALLERS = 40
 
 eachDriver([])('the fence over $driver', ({ open }) => {
