@@ -1,13 +1,21 @@
 // The mutants are spread over several files, which run in parallel.
+
+import { mkdtempSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import type { AnyRound } from '../../lab/programs/families.ts'
 import type { Lane } from '../../lab/programs/lane.ts'
 import { allCellsMatching } from '../../lab/programs/matrix.ts'
 import { hunt, roundFor } from '../../lab/programs/mutants/hunt.ts'
 import type { AnyMutant, ProgramMutant } from '../../lab/programs/mutants/mutant.ts'
+import { SourceCopy } from '../../lab/programs/mutants/source-copy.ts'
 import { isScenarioHazard } from '../../lab/programs/scenarios/operations.ts'
-import { SEED } from '../../lab/support/base/extent.ts'
+import { amount, SEED } from '../../lab/support/base/extent.ts'
+import { runFolder } from '../support/run-folder.support.ts'
 import { OWN_BUILD, slowOn } from './programs.support.ts'
+
+/** A hunt tests the generator, and no fault of the product can fail it. The long run has all, and other runs a seeded sample. */
+const STRIDE = amount(8, 1)
 
 export const needsScenario = ({ hazard }: ProgramMutant): boolean => isScenarioHazard(hazard)
 
@@ -16,9 +24,11 @@ function tagsOf(mutants: readonly AnyMutant[]): string[] {
 }
 
 export function testHunts(lane: () => Lane, mutants: readonly AnyMutant[]): void {
-  for (const mutant of mutants) {
+  let copy: SourceCopy | undefined
+  for (const mutant of mutants.filter((_, index) => (index + SEED) % STRIDE === 0)) {
     test(`the generator finds ${mutant.name}`, { tags: tagsOf([mutant]) }, async () => {
-      expect(await hunt(mutant, lane(), SEED)).toContain(mutant.check)
+      copy ??= new SourceCopy(mkdtempSync(join(runFolder(), 'mutant-')))
+      expect(await hunt(mutant, copy, lane(), SEED)).toContain(mutant.check)
     })
   }
 }
