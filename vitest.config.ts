@@ -17,8 +17,8 @@ const source = (path: string): string => fileURLToPath(new URL(`src/exports/${pa
 const LOADED_BY_NODE = new RegExp(`^${root}(src|lab)/(?!operator/(gateway|cli)/).*(?<!\\.test)\\.ts$`)
 
 /**
- * A fifth of the tests' CPU time goes to V8's optimizing compiler, mostly for code that runs briefly. These flags save about a tenth.
- * Each version of V8 has its own, and an unknown one ends the process.
+ * These flags save up to a tenth of a worker's CPU time. Each version of V8 has its own, and an unknown one ends the process.
+ * On Node.js 26, delaying the optimizing compiler would disturb the tests that measure the heap.
  */
 const V8_FLAGS: Readonly<Record<string, readonly string[]>> = {
   20: [
@@ -29,8 +29,6 @@ const V8_FLAGS: Readonly<Record<string, readonly string[]>> = {
     '--no-memory-reducer',
   ],
   26: [
-    '--invocation-count-for-maglev=1500',
-    '--invocation-count-for-turbofan=20000',
     '--initial-old-space-size=512',
     '--min-semi-space-size=32',
     '--single-threaded-gc',

@@ -14,7 +14,7 @@ import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { runFolder } from '../support/run-folder.support.ts'
 import { OWN_BUILD, slowOn } from './programs.support.ts'
 
-/** A hunt tests the generator, and no fault of the product can fail it. The long run has all, and other runs a seeded sample. */
+/** A hunt tests the generator rather than the product. The long run has all, and other runs a seeded sample. */
 const STRIDE = amount(8, 1)
 
 export const needsScenario = ({ hazard }: ProgramMutant): boolean => isScenarioHazard(hazard)

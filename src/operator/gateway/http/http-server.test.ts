@@ -41,14 +41,16 @@ async function heapBytes(): Promise<number> {
 test('answered requests leave nothing in memory', { tags: ['slow'] }, async () => {
   const { ask } = await serve(() => json(200, {}))
   const REQUESTS = 5_000
-  const grownBytes: number[] = []
-  // The heap also grows while code is compiled, so the calmest round counts.
-  for (let round = 0; round < 4; round++) {
+  const BYTES_MAX = 15
+  const bytesPerRequest = async (): Promise<number> => {
     const before = await heapBytes()
     for (let i = 0; i < REQUESTS; i++) await ask()
-    grownBytes.push((await heapBytes()) - before)
+    return ((await heapBytes()) - before) / REQUESTS
   }
-  expect(Math.min(...grownBytes) / REQUESTS).toBeLessThan(15)
+  // The heap also grows while code is compiled. Only a leak makes it grow in every round.
+  let bytes = await bytesPerRequest()
+  for (let round = 1; round < 10 && bytes >= BYTES_MAX; round++) bytes = await bytesPerRequest()
+  expect(bytes).toBeLessThan(BYTES_MAX)
 })
 
 test('a request that only waits is answered when the server closes', async () => {
