@@ -240,6 +240,39 @@ export const SCENARIO_MUTANTS: readonly ProgramMutant[] = [
     ],
   },
   {
+    name: 'a Bluebird under another package name whose callback runs outside its transaction',
+    ...scenario(PG, 'bluebird', 'alias'),
+    check: 'surviving-write',
+    edits: [
+      edit(MODULES, '    examine((event as', "    if ((event as { id: string }).id === 'bluebird') examine((event as"),
+      edit(MODULES, 'examine(loaded?.exports)', "if (loaded?.id.includes('/bluebird/')) examine(loaded.exports)"),
+    ],
+  },
+  {
+    name: 'an unrelated module that is taken for Bluebird',
+    ...scenario(PG, 'bluebird', 'library-namesake'),
+    check: 'wrong-answer',
+    edits: [edit(BLUEBIRD, " && hasMethods(prototype, ['then'])", '')],
+  },
+  {
+    name: "an unrelated class that is taken for Bluebird's queue",
+    ...scenario(PG, 'bluebird', 'queue-namesake'),
+    check: 'wrong-answer',
+    edits: [edit(BLUEBIRD, ' && hasMethods(prototype, QUEUE_METHODS)', '')],
+  },
+  {
+    name: "an unrelated module that is taken for Bluebird's utilities",
+    ...scenario(PG, 'bluebird', 'util-namesake'),
+    check: 'wrong-answer',
+    edits: [edit(BLUEBIRD, "hasMethods(exported, ['contextBind'])", "has('contextBind')")],
+  },
+  {
+    name: 'a private copy of Bluebird 3.5 that causes no warning',
+    ...scenario(PG, 'bluebird', 'old-copy'),
+    check: 'missing-warning',
+    edits: [edit(BLUEBIRD, "!('_getContext' in library)", 'false')],
+  },
+  {
     name: 'a first callback of a private copy of Bluebird that runs outside its transaction',
     ...scenario(PG, 'bluebird', 'copy'),
     check: 'surviving-write',

@@ -1,6 +1,11 @@
 // Two transactions send their writes from callbacks of Bluebird, which runs both in one turn. Only the second commits.
+import { rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { runInThisContext } from 'node:vm'
 import type { Interpreter } from '../interpreter.ts'
+import { expectWarning } from '../process-warnings.ts'
 import type { Untyped } from '../stacks/client.ts'
 import { PlannedError } from '../trace.ts'
 import { fail, ignorePlanned, transact } from './libraries/calls.ts'
@@ -42,6 +47,28 @@ async function synchronous({ app }: Interpreter): Promise<Untyped> {
   await app.concordat.transaction(() => library.resolve().then())
   library.setScheduler((drain: () => void) => drain())
   return library
+}
+
+/** The manifest installs this version under another name. */
+const aliased = (): Untyped => load('bluebird-3.5')
+
+async function useOldCopy(interpreter: Interpreter): Promise<void> {
+  await interpreter.app.concordat.transaction(() => aliased().getNewLibraryCopy().resolve().then())
+  await expectWarning(interpreter, /first callbacks of a private copy/)
+}
+
+/** Loads an unrelated module whose exports have a name in common with a module of Bluebird. They must stay unchanged. */
+function namesake(source: string): Perform {
+  const shapeOf = (exported: Untyped): unknown =>
+    [exported, Object(exported.prototype)].map((each) => Reflect.ownKeys(each).map((key) => [key, typeof each[key]]))
+  return async (interpreter) => {
+    await interpreter.app.concordat.transaction(() => {})
+    const file = join(process.cwd(), `${crypto.randomUUID()}.cjs`)
+    writeFileSync(file, `module.exports = ${source}`)
+    const isUnchanged = isDeepStrictEqual(shapeOf(load(file)), shapeOf(runInThisContext(`(${source})`)))
+    rmSync(file)
+    interpreter.expect(isUnchanged, 'wrong-answer', `the exports ${source} have changed`)
+  }
 }
 
 /** As from envalid, the result throws for unknown properties. */
@@ -105,8 +132,13 @@ export const BLUEBIRD = {
   synchronous: through((write, _shared, library) => library.resolve().then(write), synchronous),
   disposer: through(inSecondDisposer),
   late: through(afterShared, loadedLate),
+  alias: through(afterShared, aliased),
   copy: through(afterShared, privateCopy),
   'copy-lazy': through(lazyAfterShared, privateCopy),
   'copy-coroutine': through(inCoroutine, privateCopy),
   'copy-first-coroutine': through(inFirstCoroutine, privateCopy),
+  'old-copy': useOldCopy,
+  'library-namesake': namesake('{ hasLongStackTraces() {} }'),
+  'queue-namesake': namesake('class { static firstLineError }'),
+  'util-namesake': namesake('{ errorObj: {}, contextBind: 1 }'),
 }
