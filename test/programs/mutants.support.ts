@@ -24,13 +24,19 @@ function tagsOf(mutants: readonly AnyMutant[]): string[] {
 }
 
 export function testHunts(lane: () => Lane, mutants: readonly AnyMutant[]): void {
-  let copy: SourceCopy | undefined
-  for (const mutant of mutants.filter((_, index) => (index + SEED) % STRIDE === 0)) {
+  let made: SourceCopy | undefined
+  const copy = (): SourceCopy => (made ??= new SourceCopy(mkdtempSync(join(runFolder(), 'mutant-'))))
+  const sample = mutants.filter((_, index) => (index + SEED) % STRIDE === 0)
+  for (const mutant of sample) {
     test(`the generator finds ${mutant.name}`, { tags: tagsOf([mutant]) }, async () => {
-      copy ??= new SourceCopy(mkdtempSync(join(runFolder(), 'mutant-')))
-      expect(await hunt(mutant, copy, lane(), SEED)).toContain(mutant.check)
+      expect(await hunt(mutant, copy(), lane(), SEED)).toContain(mutant.check)
     })
   }
+  // A broken copy, or an edit that stays in it, would seem to be every mutant.
+  const last = sample.at(-1)!
+  test('the copy of the source passes after the last mutant is removed', { tags: tagsOf([last]) }, () =>
+    expectPass(lane(), [last], copy().entry),
+  )
 }
 
 /** A scenario that fails without a mutant would seem to find it, and CI's sample of the matrix has no scenarios. */
@@ -41,14 +47,19 @@ export function testControls(lane: () => Lane, mutants: readonly ProgramMutant[]
     groups.set(key, [...(groups.get(key) ?? []), mutant])
   }
   for (const [key, group] of groups) {
-    test(`the programs that find the mutants of ${key} pass without them`, { tags: tagsOf(group) }, async () => {
-      const rounds = group.map((mutant) => roundFor(mutant, SEED))
-      // Several mutants may have the same programs.
-      const distinct = new Map(rounds.flatMap((round) => round.programs.map((each) => [JSON.stringify(each), each])))
-      const round = { ...rounds[0], programs: [...distinct.values()] } as AnyRound
-      const { violations, outcomes } = await lane().run(round, OWN_BUILD)
-      expect(violations).toEqual([])
-      expect(outcomes).toHaveLength(distinct.size)
-    })
+    test(`the programs that find the mutants of ${key} pass without them`, { tags: tagsOf(group) }, () =>
+      expectPass(lane(), group, OWN_BUILD.entry),
+    )
   }
+}
+
+/** Runs the programs that find `mutants`, which have the same set-up, against a product without them. */
+async function expectPass(lane: Lane, mutants: readonly AnyMutant[], entry: string): Promise<void> {
+  const rounds = mutants.map((mutant) => roundFor(mutant, SEED))
+  // Several mutants may have the same programs.
+  const distinct = new Map(rounds.flatMap((round) => round.programs.map((each) => [JSON.stringify(each), each])))
+  const round = { ...rounds[0], programs: [...distinct.values()] } as AnyRound
+  const { violations, outcomes } = await lane.run(round, { ...OWN_BUILD, entry })
+  expect(violations).toEqual([])
+  expect(outcomes).toHaveLength(distinct.size)
 }
