@@ -205,15 +205,15 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     for (const { working } of this.branches.filter(hasSession)) if (working !== undefined) yield working
   }
 
-  /** A statement that still runs in a branch of this process. */
+  /** A statement that still runs in a branch of this process. A stream counts only at the commit, because Knex closes it a tick after its reader. */
   get running(): Unawaited | undefined {
-    const busy = this.branches.find((branch) => hasSession(branch) && branch.isBusy)
+    const busy = this.branches.find((branch) => hasSession(branch) && branch.isBusy && !isOnlyStreaming(branch))
     return busy && { kind: 'running', participant: busy.record.participant }
   }
 
   /** Whether a statement runs in a branch of this process. */
   get isBusy(): boolean {
-    return this.running !== undefined
+    return this.branches.some((branch) => hasSession(branch) && branch.isBusy)
   }
 
   /** Whether a called service has not answered yet, so it may be waiting for a lock. */
@@ -350,4 +350,8 @@ function tooMany(): TooManyBranchesError {
   return new TooManyBranchesError(
     `a transaction has at most ${BRANCHES_MAX} branches; split the work, or enlist each database once`,
   )
+}
+
+function isOnlyStreaming(branch: Branch): boolean {
+  return branch instanceof DatabaseBranch && branch.session?.isOnlyStreaming === true
 }

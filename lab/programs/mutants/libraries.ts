@@ -141,6 +141,12 @@ const SQL_ORMS: readonly ProgramMutant[] = [
     edits: [edit(TYPEORM, 'permitRepeatedEnd(driver[key] as { end: Method })', '')],
   },
   {
+    name: 'an abort after a return from the loop over a stream of Knex',
+    ...scenario('mariadb/mysql2-callback/knex/deciding/on', 'knex-work', 'left-stream'),
+    check: 'needless-abort',
+    edits: [edit('src/client/active-transaction.ts', ' && !isOnlyStreaming(branch)', '')],
+  },
+  {
     name: 'a set-up hook that Kysely repeats after its transaction has committed',
     ...scenario('pg/kysely/deciding/on', 'kysely-work', 'onCreateConnection'),
     check: 'wrong-answer',

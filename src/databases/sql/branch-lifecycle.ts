@@ -73,6 +73,10 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     return this.#parts.queue.isBusy
   }
 
+  get isOnlyStreaming(): boolean {
+    return this.#parts.queue.isOnlyStreaming
+  }
+
   get sessionId(): string | undefined {
     return this.#parts.hasServerSessionId ? this.#connection.held?.id : undefined
   }

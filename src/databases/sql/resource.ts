@@ -166,6 +166,8 @@ export interface BranchSession<Session>
 export interface GatedSession {
   /** Whether a statement is running. */
   readonly isBusy: boolean
+  /** Whether streams are running, and nothing else. */
+  readonly isOnlyStreaming: boolean
   /** Accepts no more statements; later ones throw BranchEndedError. A service calls it long before `prepare`. */
   seal(): void
 }

@@ -115,6 +115,8 @@ export class StatementQueue {
   #isSending = false
   /** Statements that run or wait. */
   #pending = 0
+  /** Those of them that are streams after their turn. */
+  #streams = 0
   #statements = 0
   #answered = 0
   #savepoints = 0
@@ -153,6 +155,11 @@ export class StatementQueue {
   /** Whether a statement of the application is running, or waits for its turn. */
   get isBusy(): boolean {
     return this.#pending > 0
+  }
+
+  /** Whether streams are running, and nothing else. */
+  get isOnlyStreaming(): boolean {
+    return this.#streams > 0 && this.#streams === this.#pending
   }
 
   /** The number of the running statement, from 1. Undefined while none runs. */
@@ -287,7 +294,11 @@ export class StatementQueue {
   /** Counts a stream as running after its turn, until the returned function is called. */
   streaming(): () => void {
     this.#started()
-    return () => this.#finished()
+    this.#streams += 1
+    return () => {
+      this.#streams -= 1
+      this.#finished()
+    }
   }
 
   /**

@@ -1,5 +1,6 @@
 import type { Performers } from '../performers.ts'
 import { UNTESTED_MYSQL2, UNTESTED_PG } from './drivers.ts'
+import { KNEX_WORK } from './knex.ts'
 import { KYSELY_WORK } from './kysely.ts'
 import { LENIENT_METHOD, MISUSED_METHOD, NESTED_METHOD } from './methods.ts'
 import { MIKRO_ORM_SETUP } from './mikro-orm.ts'
@@ -23,6 +24,7 @@ export const LIBRARY_PERFORMERS: Performers<typeof LIBRARY_SCENARIOS> = {
   'prisma-work': PRISMA_WORK,
   'typeorm-work': TYPEORM_WORK,
   'sequelize-work': SEQUELIZE_WORK,
+  'knex-work': KNEX_WORK,
   'kysely-work': KYSELY_WORK,
   'mongoose-work': MONGOOSE_WORK,
   'mongodb-work': MONGODB_WORK,

@@ -36,6 +36,7 @@ export const LIBRARY_SCENARIOS = {
   'prisma-work': { isRequest: false, isPossible: uses('prisma'), forms: ['maxWait'] },
   'typeorm-work': { isRequest: false, isPossible: uses('typeorm'), forms: ['finder', 'saves'] },
   'sequelize-work': { isRequest: false, isPossible: uses('sequelize'), forms: ['findOrCreate', 'nested'] },
+  'knex-work': { isRequest: true, isPossible: uses('knex'), forms: ['left-stream'] },
   'kysely-work': { isRequest: false, isPossible: uses('kysely'), forms: ['onCreateConnection'] },
   'mongoose-work': { isRequest: true, isPossible: uses('mongoose'), forms: ['unmarked'] },
   'mongodb-work': { isRequest: true, isPossible: isMongodb, forms: ['parallel', 'waiting'] },
