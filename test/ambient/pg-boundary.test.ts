@@ -2,13 +2,15 @@ import { promisify } from 'node:util'
 import fc from 'fast-check'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
+import { deferred, type Gid, systemClock } from '../../src/base/index.ts'
 import { Concordat, currentTransaction, runNested, type Transaction } from '../../src/client/index.ts'
 import { kv } from '../../src/databases/kv/index.ts'
+import { LocalDatabase, postgresLocalDriver } from '../../src/databases/local/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside, splitStatements } from '../../src/databases/sql/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { inbox } from '../../src/exports/messages.ts'
+import { sendIn } from '../../src/workflows/sql-tables/table-sessions.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
@@ -361,6 +363,33 @@ test('RESET ALL is no escape, and hides none', async () => {
     await client.query('RESET ALL')
   }
   await expect(transaction(escaping)).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
+})
+
+test.for(['pg', 'js'] as const)(
+  "RESET ALL in a service's local transaction is no escape, and keeps its limits (%s)",
+  async (driver) => {
+    onTestFinished(() => world.clear())
+    const local = new LocalDatabase('shop', postgresLocalDriver(world[driver]().pool as never), systemClock)
+    const limits = await local.transact('local' as Gid, 60_000, async ({ client, run }) => {
+      const send = sendIn('postgres', await client())
+      await send('RESET ALL')
+      await send("INSERT INTO notes VALUES ('reset')")
+      return { kind: 'commit', value: [...(await run('SHOW lock_timeout'))] }
+    })
+    expect(limits).toEqual([{ lock_timeout: '1min' }])
+    expect(await world.notes('')).toEqual(['reset'])
+  },
+)
+
+test("RESET ALL in a service's local transaction hides no escape", async () => {
+  const local = new LocalDatabase('shop', postgresLocalDriver(open(true).pool), systemClock)
+  const escaping = local.transact('local' as Gid, 60_000, async ({ client }) => {
+    const sql = await client()
+    const submit = (connection: { query(text: string): void }): void => connection.query('COMMIT AND CHAIN')
+    sql.query(Object.assign(new pg.Query({} as never), { submit }))
+    return { kind: 'commit', value: await sql.query('RESET ALL') }
+  })
+  await expect(escaping).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
 })
 
 test('strict refuses a set-up statement that would replace a setting of the transaction', async () => {

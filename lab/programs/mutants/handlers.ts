@@ -139,4 +139,10 @@ export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
     check: 'surviving-write',
     edits: [edit(CALLS, '(key, sql), false)', '(key, sql), this.#parts.options.isStrict)')],
   },
+  {
+    name: "a RESET ALL in a service's handler that counts as an escape",
+    ...having('resetting-work'),
+    check: 'needless-escape',
+    edits: [edit('src/databases/local/local-database.ts', 'session.checks?.(gid, limitMs)', 'undefined')],
+  },
 ]

@@ -61,6 +61,8 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
       const abort = lazyAtFirst((sql) => sql.query(`delete from bookings where id = ${id}`))
       return { ...usual, work: (sql) => insert(sql, id), commit() {}, abort }
     }
+    case 'resetting-work':
+      return { ...usual, work: (sql) => sql.query('reset all').then(record) }
     case 'hot-commit': {
       const emit: Handler = (sql) => insert(sql, id).then(() => rxjs().connectable(rxjs().of(id)))
       const repeat: Handler = (sql) => insert(sql, id).then(() => insert(sql, newWrite('failed')))

@@ -82,6 +82,8 @@ export const HANDLER_FAULTS = [
   'lazy-abort',
   /** `commit` does its work and returns a hot Observable. */
   'hot-commit',
+  /** `work` sends RESET ALL, in the second database, which is always PostgreSQL. */
+  'resetting-work',
   /** Another service, which has a URL and votes in its response. */
   'early-vote',
   /** The same in an earlier release, which votes although the ticket of a joined handler forbids it. */

@@ -5,6 +5,7 @@ import {
   BranchEscapedError,
   type ErrorClassifier,
   ResourceUnavailableError,
+  type StatementChecks,
   StatementQueue,
   type StatementRules,
   type Syntax,
@@ -21,6 +22,8 @@ export interface LocalSession<Client> {
   readonly syntax?: Syntax
   /** Begins under READ COMMITTED, with time limits that the server enforces where it can. */
   begin(gid: Gid, limitMs: number): Promise<void>
+  /** Keeps what `begin` has set from being reset. Absent if no statement can reset it. */
+  checks?(gid: Gid, limitMs: number): StatementChecks
   /** Runs one statement of Concordat. */
   run(sql: string): Promise<Rows>
   /** Runs `last` and COMMIT, unless the transaction was replaced since it began. @throws BranchEscapedError */
@@ -115,6 +118,7 @@ export class LocalDatabase<Client> {
       rules: this.#driver.rules,
       syntax: session.syntax,
       clock: this.#clock,
+      checks: session.checks?.(gid, limitMs),
     })
     await this.#resultOf(session.begin(gid, limitMs))
     let end: LocalEnd<T>

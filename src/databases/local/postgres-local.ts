@@ -1,7 +1,14 @@
 import type { Gid } from '../../base/index.ts'
 import type { DriverSession, PostgresPool, PostgresSession } from '../postgres/index.ts'
-import { commitDurably, POSTGRES_ERRORS, POSTGRES_STATEMENTS, postgresDriver, sqlStateOf } from '../postgres/index.ts'
-import { BranchEscapedError } from '../sql/index.ts'
+import {
+  commitDurably,
+  MarkerKeeper,
+  POSTGRES_ERRORS,
+  POSTGRES_STATEMENTS,
+  postgresDriver,
+  sqlStateOf,
+} from '../postgres/index.ts'
+import { BranchEscapedError, POSTGRES_SYNTAX, type StatementChecks } from '../sql/index.ts'
 import type { LocalDriver, LocalSession, Rows } from './local-database.ts'
 
 /** Serialization failure, deadlock, lock timeout, statement timeout. */
@@ -29,6 +36,10 @@ class PostgresLocalSession<Client> implements LocalSession<Client> {
 
   async begin(gid: Gid, limitMs: number): Promise<void> {
     await this.held.run(`BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; ${settings(gid, limitMs)}`)
+  }
+
+  checks(gid: Gid, limitMs: number): StatementChecks {
+    return new MarkerKeeper(settings(gid, limitMs), POSTGRES_SYNTAX, this.held.run)
   }
 
   async run(sql: string): Promise<Rows> {

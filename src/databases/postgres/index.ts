@@ -1,5 +1,6 @@
 /** `concordat/postgres`: PostgreSQL databases as participants. */
 
+export { MarkerKeeper } from './branch/marker-keeper.ts'
 export type { DriverSession } from './driver.ts'
 export { POSTGRES_ERRORS, sqlStateOf } from './errors.ts'
 export { openPostgresUrl, postgresFromUrl, postgresInDoubtFromUrl } from './from-url.ts'

@@ -50,7 +50,7 @@ import { BranchStatements, countSlots } from './branch/branch-statements.ts'
 import { EagerWatch } from './branch/eager-watch.ts'
 import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
 import { MarkerKeeper } from './branch/marker-keeper.ts'
-import { Opening, openingSql } from './branch/opening.ts'
+import { markerSql, Opening, openingSql } from './branch/opening.ts'
 import { PostgresDecisions } from './decisions.ts'
 import { examinePostgres, examineWitness } from './doctor-checks.ts'
 import type { DriverSession, PostgresDriver } from './driver.ts'
@@ -370,7 +370,7 @@ export class PostgresResource<Client> implements Resource<Client> {
     const { plain, ordered, syntax, hasEagerServer } = this.#rules!
     const rules = ordering === undefined ? plain : ordered
     const eager = isStrict === true && hasEagerServer ? new EagerWatch(statements, syntax, held.run) : undefined
-    const checks = defers ? eager : new MarkerKeeper(gid, syntax, held.run, eager)
+    const checks = defers ? eager : new MarkerKeeper(markerSql(gid), syntax, held.run, eager)
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, isStrict })
     const foreignWrites = isStrict === true ? 'refused' : 'allowed'
     const branch = postgresBranch({

@@ -1,20 +1,19 @@
-import type { Gid } from '../../../base/index.ts'
 import { type StatementChecks, type StatementQueue, type Syntax, splitStatements } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
-import { markerSql } from './opening.ts'
 
 const MAY_RESET = /\breset\b/i
 const RESET_ALL = /^reset\s+all$/i
 
 /** `RESET ALL` clears a branch's marker, which would look like an escape. This checks the marker before it, and sets it again afterwards. */
 export class MarkerKeeper implements StatementChecks {
-  readonly #gid: Gid
+  readonly #markSql: string
   readonly #syntax: Syntax
   readonly #run: Run
   readonly #others: StatementChecks | undefined
 
-  constructor(gid: Gid, syntax: Syntax, run: Run, others: StatementChecks | undefined) {
-    this.#gid = gid
+  /** @param markSql sets the marker, and any other settings that the transaction needs */
+  constructor(markSql: string, syntax: Syntax, run: Run, others?: StatementChecks) {
+    this.#markSql = markSql
     this.#syntax = syntax
     this.#run = run
     this.#others = others
@@ -27,7 +26,7 @@ export class MarkerKeeper implements StatementChecks {
 
   after(queue: StatementQueue, commands: readonly string[], text: string | undefined): Promise<void> | undefined {
     if (!this.#resets(text)) return this.#others?.after(queue, commands, text)
-    return this.#run(markerSql(this.#gid)).then(() => this.#others?.after(queue, commands, text))
+    return this.#run(this.#markSql).then(() => this.#others?.after(queue, commands, text))
   }
 
   #resets(text = ''): boolean {
@@ -37,6 +36,6 @@ export class MarkerKeeper implements StatementChecks {
   /** In a failed transaction, the application's statement reports the error or rolls back to a savepoint. */
   async #check(queue: StatementQueue): Promise<void> {
     const shown = await this.#run('SHOW concordat.branch').catch(() => undefined)
-    if (shown !== undefined && Object.values(shown.rows[0] ?? {})[0] !== this.#gid) queue.escape()
+    if (shown !== undefined && Object.values(shown.rows[0] ?? {})[0] !== queue.gid) queue.escape()
   }
 }
