@@ -31,9 +31,12 @@ export function loadSync(url, context, nextLoad) {
 
 /** Fills the cache. Processes that start at the same time would otherwise each strip the same files. */
 export async function stripAll(folder) {
-  for (const file of readdirSync(folder, { recursive: true })) {
-    if (/(?<!\.test)\.ts$/.test(file)) await stripped(join(folder, file))
-  }
+  for (const file of sourcesIn(folder)) await stripped(join(folder, file))
+}
+
+/** @returns the relative paths of the TypeScript files below `folder`, without the tests */
+export function sourcesIn(folder) {
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((file) => /(?<!\.test)\.ts$/.test(file))
 }
 
 const moduleOf = (source) => ({ format: 'module', shortCircuit: true, source })

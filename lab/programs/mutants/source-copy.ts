@@ -1,7 +1,7 @@
-import { linkSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { stripped } from '../../../scripts/lib/strip-types.mjs'
+import { sourcesIn, stripped } from '../../../scripts/lib/strip-types.mjs'
 import { applyEdit } from '../../sim/mutants/mutant.ts'
 import type { AnyMutant } from './mutant.ts'
 
@@ -22,9 +22,7 @@ export class SourceCopy {
   /** @param entry a new folder in the repository, where the copy finds the packages */
   constructor(entry: string) {
     this.entry = entry
-    const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
-      .filter((file) => /(?<!\.test)\.ts$/.test(file))
-      .map((file) => `src/${file}`)
+    const files = sourcesIn(join(ROOT, 'src')).map((file) => `src/${file}`)
     for (const folder of new Set(files.map(dirname))) mkdirSync(join(entry, folder), { recursive: true })
     for (const file of [...files, 'package.json']) this.#link(file)
     for (const file of files.filter((each) => dirname(each) === 'src/exports'))
