@@ -5,7 +5,9 @@ import { setTimeout } from 'node:timers/promises'
 import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
+import knex from 'knex'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { SERIES } from '../../lab/programs/scenarios/streams/streams.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { eachProduct } from '../../lab/support/databases/products.ts'
 import { silentLogger } from '../../src/base/index.ts'
@@ -180,6 +182,39 @@ eachProduct((product) => {
 
     test('is called again if its work can be rolled back', async () => {
       await expectRetry(failingOnceAfter(await transport(joins, clean)))
+    })
+
+    /** Knex closes the driver's stream only in a later tick. */
+    const streaming = (end: (rows: AsyncIterator<unknown>) => unknown) => async () => {
+      await clean()
+      const db = knex({ client: 'mysql2', connectionPool: mail.pool.pool as never })
+      const rows = db.raw(SERIES).stream()[Symbol.asyncIterator]()
+      await rows.next()
+      await end(rows)
+    }
+
+    test('commits if it responds right after leaving a stream', async () => {
+      await transaction(
+        await transport(
+          joins,
+          streaming((rows) => rows.return!()),
+        ),
+      )
+      await until('the call has ended', () => joins.openCount === 0)
+      expect(await places.entries()).toEqual(['attempt 1'])
+    })
+
+    test('commits nothing if it responds while a stream has a reader', async () => {
+      await failure(
+        transaction(
+          await transport(
+            joins,
+            streaming(() => {}),
+          ),
+        ),
+      )
+      await until('the call has ended', () => joins.openCount === 0)
+      expect(await places.entries()).toEqual([])
     })
   })
 

@@ -275,6 +275,22 @@ const MUTANTS: readonly ServiceMutant[] = [
     edits: [edit(ADD_REPORT, 'await new Promise<void>((resolve) => process.nextTick(resolve))', '')],
   },
   {
+    name: 'a failed call because its handler has responded right after leaving a stream of Knex',
+    cell: 'mariadb/joined/node',
+    hazard: 'left-stream',
+    roundPrograms: 6,
+    check: 'needless-abort',
+    edits: [edit(JOINED, 'succeeded && this.isStreaming', 'false')],
+  },
+  {
+    name: 'a failed call because its route of Fastify has returned right after leaving a stream of Knex',
+    cell: 'mariadb/joined/fastify',
+    hazard: 'left-stream',
+    roundPrograms: 6,
+    check: 'needless-abort',
+    edits: [edit(MIDDLEWARE, 'joined?.isStreaming === false', 'joined !== undefined')],
+  },
+  {
     name: "a forwarded ticket whose work the service's own report hides",
     cell: FETCH,
     hazard: 'forwarded',

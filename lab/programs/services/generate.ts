@@ -66,7 +66,7 @@ export function generateServiceRound(
 }
 
 function isPossible(hazard: ServiceHazard, { cell, isStrict }: ServiceSetup): boolean {
-  if (hazard === 'trigger' || hazard.endsWith('-escape')) return cell.server !== 'postgres'
+  if (hazard === 'trigger' || hazard === 'left-stream' || hazard.endsWith('-escape')) return cell.server !== 'postgres'
   if (hazard === 'forwarded-unjoined') return !isStrict && cell.framework !== 'run'
   if ((hazard === 'early-hook' || hazard === 'late-copy') && !isStrict) return false
   return !isVariant(hazard) || (VARIANTS[hazard] as readonly Framework[]).includes(cell.framework)

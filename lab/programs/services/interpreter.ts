@@ -10,6 +10,7 @@ import { CLIENTS, StatusError } from './client.ts'
 import { Deadline } from './deadline.ts'
 import type { Deployment } from './deployment.ts'
 import type { Answer, Handler } from './frameworks.ts'
+import { leaveStream } from './left-stream.ts'
 import { nameDatabasesIn, serviceNameOf } from './participants.ts'
 import { onRelease } from './pool-listener.ts'
 import {
@@ -319,6 +320,7 @@ export class ServiceInterpreter {
     await this.#steps(body, scope, this.#deployment.currentTransaction()!)
     if (variant === 'pool-listener')
       await onRelease(this.#deployment.databases.b, () => this.#unobservedWrite(undefined))
+    if (variant === 'left-stream') await leaveStream(this.#deployment.databases.a)
     // A handler with Node's response ends its call at once, and a later statement is simply too late.
     const endsAtOnce = (VARIANTS.listener as readonly string[]).includes(framework)
     if (variant === 'forgotten') void this.#unobservedWrite(scope, endsAtOnce ? 0 : ORM_PROMISES)

@@ -42,6 +42,8 @@ export const VARIANTS = {
   unreadable: WITH_RESPONSE,
   /** The handler does not await its last write. */
   forgotten: ALL,
+  /** The handler responds right after it has left the loop over a stream of Knex. Only in MySQL and MariaDB. */
+  'left-stream': ALL,
   /** The handler returns an iterator that writes. */
   lazy: ['run'],
   /** The handler calls `send()` without returning the reply, so Fastify sends a second response. */

@@ -161,6 +161,11 @@ export class JoinedTransaction {
     return this.branches.some(mayRevealEscape)
   }
 
+  /** Whether a stream is running. If its reader has just left, Knex closes it only in the next tick, for which `answer` waits. */
+  get isStreaming(): boolean {
+    return this.branches.some(({ session }) => session?.isOnlyStreaming === true)
+  }
+
   /** The branches in which statements may run, for the detection of deadlocks. */
   working(): Generator<WorkingBranch> {
     return this.#tx.working()
@@ -211,6 +216,7 @@ export class JoinedTransaction {
 
   /** As `seal`. Never rejects. @returns the headers for the answer */
   async answer(succeeded: boolean): Promise<ReadonlyMap<string, string>> {
+    if (succeeded && this.isStreaming) await new Promise<void>((resolve) => process.nextTick(resolve))
     this.seal(succeeded)
     for (let awaited: unknown; awaited !== this.#revealing; await awaited) awaited = this.#revealing
     return this.headers(succeeded)

@@ -83,8 +83,9 @@ export function fastifyJoining(admission: CallAdmission): FastifyJoining {
     })
     instance.addHook('onSend', async ({ raw }, reply, payload) => {
       const joined = admission.joinedBy(raw)
-      // Fastify applies the status and the headers of a `Response` after this hook.
-      joined?.seal((payload instanceof Response ? payload.status : reply.statusCode) < FAILED_STATUS)
+      // Fastify applies the status and the headers of a `Response` after this hook. With a running stream, `reportIn` seals the call.
+      if (joined?.isStreaming === false)
+        joined.seal((payload instanceof Response ? payload.status : reply.statusCode) < FAILED_STATUS)
       // This hook must not wait: until the response has ended, Fastify goes on to the handler of a request that another hook has refused.
       if (joined !== undefined) reportIn(reply.raw, joined)
       return payload
