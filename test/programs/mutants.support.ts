@@ -26,7 +26,8 @@ function tagsOf(mutants: readonly AnyMutant[]): string[] {
 export function testHunts(lane: () => Lane, mutants: readonly AnyMutant[]): void {
   let made: SourceCopy | undefined
   const copy = (): SourceCopy => (made ??= new SourceCopy(mkdtempSync(join(runFolder(), 'mutant-'))))
-  const sample = mutants.filter((_, index) => (index + SEED) % STRIDE === 0)
+  // The sample of a short list could be empty.
+  const sample = mutants.filter((_, index) => mutants.length < STRIDE || (index + SEED) % STRIDE === 0)
   for (const mutant of sample) {
     test(`the generator finds ${mutant.name}`, { tags: tagsOf([mutant]) }, async () => {
       expect(await hunt(mutant, copy(), lane(), SEED)).toContain(mutant.check)
