@@ -381,6 +381,19 @@ test.for(['pg', 'js'] as const)(
   },
 )
 
+test.for(['RESET ALL', "SET app.tenant = 'other'"])(
+  "%s in a service's local transaction does not reach the pool's next user",
+  async (text) => {
+    const { pool } = open(true, { max: 1 }, (client) => void client.query("SET app.tenant = 'usual'"))
+    const local = new LocalDatabase('shop', postgresLocalDriver(pool), systemClock)
+    await local.transact('local' as Gid, 60_000, async ({ client }) => ({
+      kind: 'commit',
+      value: await (await client()).query(text),
+    }))
+    expect((await pool.query('SHOW app.tenant')).rows).toEqual([{ 'app.tenant': 'usual' }])
+  },
+)
+
 test("RESET ALL in a service's local transaction hides no escape", async () => {
   const local = new LocalDatabase('shop', postgresLocalDriver(open(true).pool), systemClock)
   const escaping = local.transact('local' as Gid, 60_000, async ({ client }) => {

@@ -145,4 +145,10 @@ export const HANDLER_MUTANTS: readonly ServiceMutant[] = [
     check: 'needless-escape',
     edits: [edit('src/databases/local/local-database.ts', 'session.checks?.(gid, limitMs)', 'undefined')],
   },
+  {
+    name: "a setting of a service's handler that stays in the pool",
+    ...having('setting-work'),
+    check: 'needless-abort',
+    edits: [edit('src/databases/local/local-database.ts', 'this.work?.changesSession === true', 'false')],
+  },
 ]

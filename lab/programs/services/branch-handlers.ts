@@ -10,6 +10,8 @@ export type NewWrite = (state: 'done' | 'failed') => number
 
 type Handler = BranchHandlers['work']
 
+const SET_ONCE = "select 1 / (current_setting('app.seen', true) is distinct from 'yes')::int; set app.seen = 'yes'"
+
 export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewWrite): BranchHandlers {
   const id = newWrite('done')
   let isRecorded = false
@@ -63,6 +65,8 @@ export function handlersOf({ side, fault }: Enlist, scope: Scope, newWrite: NewW
     }
     case 'resetting-work':
       return { ...usual, work: (sql) => sql.query('reset all').then(record) }
+    case 'setting-work':
+      return { ...usual, work: (sql) => sql.query(SET_ONCE).then(record) }
     case 'hot-commit': {
       const emit: Handler = (sql) => insert(sql, id).then(() => rxjs().connectable(rxjs().of(id)))
       const repeat: Handler = (sql) => insert(sql, id).then(() => insert(sql, newWrite('failed')))

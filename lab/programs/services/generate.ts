@@ -179,7 +179,7 @@ class ServiceGenerator {
       escapes(fault) ? this.#cell.server !== 'postgres' : fault !== 'lazy-work' || this.#isStrict,
     )
     const fault = this.#random.pick([undefined, ...faults.filter((each) => !votesEarly(each))])
-    if (fault === 'resetting-work') return { kind: 'enlist', side: 'b', fault }
+    if (fault === 'resetting-work' || fault === 'setting-work') return { kind: 'enlist', side: 'b', fault }
     return { kind: 'enlist', side: escapes(fault) ? 'a' : this.#random.pick(SIDES), fault }
   }
 

@@ -86,6 +86,8 @@ export const HANDLER_FAULTS = [
   'hot-commit',
   /** `work` sends RESET ALL, in the second database, which is always PostgreSQL. */
   'resetting-work',
+  /** `work` changes a setting of its session there, and fails if an earlier handler's change has stayed. */
+  'setting-work',
   /** Another service, which has a URL and votes in its response. */
   'early-vote',
   /** The same in an earlier release, which votes although the ticket of a joined handler forbids it. */

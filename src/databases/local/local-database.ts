@@ -120,6 +120,7 @@ export class LocalDatabase<Client> {
       clock: this.#clock,
       checks: session.checks?.(gid, limitMs),
     })
+    lease.work = queue.work
     await this.#resultOf(session.begin(gid, limitMs))
     let end: LocalEnd<T>
     try {
@@ -180,6 +181,8 @@ export class LocalDatabase<Client> {
 /** A session that is returned exactly once: when its work ends, or at the timeout. */
 class HeldSession<Client> {
   readonly session: LocalSession<Client>
+  /** What the application has done in it. The pool's next user must not find its settings, locks and temporary tables. */
+  work: StatementQueue['work'] | undefined
   #isReturned = false
 
   constructor(session: LocalSession<Client>) {
@@ -187,7 +190,7 @@ class HeldSession<Client> {
   }
 
   release(): void {
-    if (this.session.held.lost !== undefined) return this.discard()
+    if (this.session.held.lost !== undefined || this.work?.changesSession === true) return this.discard()
     if (!this.#isReturned) this.session.held.release()
     this.#isReturned = true
   }
