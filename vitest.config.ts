@@ -1,10 +1,10 @@
 import { rmSync } from 'node:fs'
-import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { ResultsReporter } from './lab/results/reporter.ts'
-import { NEEDS } from './scripts/lib/needs.mjs'
-import { TURNS } from './scripts/lib/turns.mjs'
+import { NEEDS } from './scripts/lib/needs.ts'
+import { COMPILE_CACHE } from './scripts/lib/prepare.ts'
+import { TURNS } from './scripts/lib/turns.ts'
 import { LongestFirst } from './test/support/sequence.support.ts'
 
 const root = fileURLToPath(new URL('.', import.meta.url)).replace(/[^\w/]/g, '\\$&')
@@ -68,11 +68,11 @@ export default defineConfig({
       NODE_EXTRA_CA_CERTS: '',
       CONCORDAT_NPM_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '',
       // Tests start thousands of processes, and this saves a quarter of each start. Node.js 20 ignores it.
-      NODE_COMPILE_CACHE: join(runFolder, 'compiled'),
+      NODE_COMPILE_CACHE: COMPILE_CACHE,
       CONCORDAT_RUN_FOLDER: runFolder,
     },
     server: { deps: { external: [LOADED_BY_NODE] } },
-    setupFiles: ['test/support/strip-types.support.ts', 'test/support/each-file.support.ts'],
+    setupFiles: ['test/support/each-file.support.ts'],
     include: ['{src,lab,test}/**/*.test.ts'],
     tags: [
       { name: 'slow', description: '`npm test` leaves it to `npm run test:slow`' },

@@ -2,7 +2,7 @@
 // `send` of pg-boss on the connection of its transaction. Neither side runs a consumer. The sides take turns as in peers.ts, and each pair of
 // slices gives one ratio.
 
-import { installedPackages } from '../scripts/lib/packages.mjs'
+import { installedPackages } from '../scripts/lib/packages.ts'
 import { openAccounts } from './lib/accounts.ts'
 import { startLoad } from './lib/load.ts'
 import {

@@ -7,7 +7,7 @@
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { installedPackages } from '../scripts/lib/packages.mjs'
+import { installedPackages } from '../scripts/lib/packages.ts'
 import { openAccountsIn } from './lib/accounts.ts'
 import { withCpu } from './lib/cpu.ts'
 import { type Load, startLoad } from './lib/load.ts'

@@ -14,7 +14,7 @@
 //   audit must fail for a weakened build whose branches do not name their deciding database.
 // - `shard-deadlocks`: two replicas each lock an account and then update the other's. The time runs until both transactions have ended.
 
-import { RELEASE_NEEDS } from '../scripts/lib/releases.mjs'
+import { RELEASE_NEEDS } from '../scripts/lib/releases.ts'
 import { count, interval, ms, progress, type Report, report, table } from './lib/report.ts'
 import { inRun, type Run } from './lib/run.ts'
 import { spread } from './lib/statistics.ts'

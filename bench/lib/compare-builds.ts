@@ -1,7 +1,7 @@
 // Measures the transfer rates of several builds, in interleaved rounds on the same servers.
 import { mkdtempSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { previousReleaseFolder, RELEASE_NEEDS } from '../../scripts/lib/releases.mjs'
+import { previousReleaseFolder, RELEASE_NEEDS } from '../../scripts/lib/releases.ts'
 import type * as buildsLoad from '../builds-load.ts'
 import type { Mode } from '../builds-load.ts'
 import { openAccountsIn } from './accounts.ts'

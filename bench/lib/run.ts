@@ -49,8 +49,6 @@ export async function inRun<T>(options: Omit<Run, 'defer'>, work: (run: Run) => 
  */
 export const APPLICATION_FLAGS = [
   '--no-memory-reducer',
-  '--import',
-  new URL('../../scripts/lib/typescript.mjs', import.meta.url).href,
 ]
 
 /**

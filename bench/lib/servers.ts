@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import postgresJs from 'postgres'
 import { freeAddresses } from '../../lab/support/fleet/processes.ts'
-import * as needs from '../../scripts/lib/needs.mjs'
+import * as needs from '../../scripts/lib/needs.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Coordinators, type CoordinatorsPlan } from '../../src/demo/local-fleet/index.ts'
 import { root } from './built.ts'

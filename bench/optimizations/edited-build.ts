@@ -1,7 +1,7 @@
 import { cpSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { applyEdit, type Edit } from '../../lab/sim/mutants/mutant.ts'
-import { buildBundles } from '../../scripts/lib/bundles.mjs'
+import { buildBundles } from '../../scripts/lib/bundles.ts'
 import { root } from '../lib/built.ts'
 
 /** Builds a copy of this clone's source with edits. @returns its path, which is in `parent` */

@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { PACKAGE_FILES, previousReleaseFolder } from '../../scripts/lib/releases.mjs'
+import { PACKAGE_FILES, previousReleaseFolder } from '../../scripts/lib/releases.ts'
 import { root } from '../lib/built.ts'
 import type { Run } from '../lib/run.ts'
 import { type Audit, audit } from './audit.ts'

@@ -1,5 +1,5 @@
 /* The commit protocol: one transaction over two databases, and up to three logs that are lost, copied or restored.
- * docs/internals/models.md lists the abstractions and bounds; checks.mjs lists the searches and their expected results. */
+ * docs/internals/models.md lists the abstractions and bounds; checks.ts lists the searches and their expected results. */
 
 #include "options.pml"
 #include "state.pml"

@@ -20,7 +20,6 @@ export interface Target extends Omit<Environment, 'urls'> {
 /** The entry points of this clone's build. */
 export const OWN_ENTRY = fileURLToPath(new URL('../../entry', import.meta.url))
 
-const LOADER = new URL('../../scripts/lib/typescript.mjs', import.meta.url).href
 const INNODB = {
   innodb_flush_log_at_trx_commit: '0',
   innodb_doublewrite: '0',
@@ -111,7 +110,7 @@ export class Lane {
     // Detached, so that Ctrl-C does not look like a crash. It exits when this process does.
     const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), {
       cwd: this.#directory,
-      execArgv: ['--import', LOADER, '--no-warnings', '--min-semi-space-size=16', ...flags],
+      execArgv: ['--no-warnings', '--min-semi-space-size=16', ...flags],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       detached: true,
     })

@@ -1,5 +1,5 @@
 export interface Failure {
-  /** The part that `scripts/test.mjs` ran, if it started Vitest. */
+  /** The part that `scripts/test.ts` ran, if it started Vitest. */
   readonly part: string | undefined
   readonly seed: number
   readonly file: string

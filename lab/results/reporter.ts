@@ -1,6 +1,6 @@
 import type { Reporter, TestCase, TestModule, TestSuite } from 'vitest/node'
-import { NEEDS } from '../../scripts/lib/needs.mjs'
-import { otherTurns } from '../../scripts/lib/turns.mjs'
+import { NEEDS } from '../../scripts/lib/needs.ts'
+import { otherTurns } from '../../scripts/lib/turns.ts'
 import { SEED } from '../support/base/extent.ts'
 import { repeatCommand } from './repeat-command.ts'
 import { type Result, writeResults } from './results.ts'

@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { modelOptions, readReport } from '../../scripts/lib/spin.mjs'
+import { modelOptions, readReport } from '../../scripts/lib/spin.ts'
 import { describeEvent, type Trace } from './trace.ts'
 import { type Window, windowsOf } from './windows.ts'
 

@@ -1,6 +1,6 @@
 // etcd's server for the test suites.
-import { unpackedProgram, unpackPackage } from './debian.mjs'
-import { unstableApt } from './unstable.mjs'
+import { unpackedProgram, unpackPackage } from './debian.ts'
+import { unstableApt } from './unstable.ts'
 
 const PROGRAM = 'usr/bin/etcd'
 

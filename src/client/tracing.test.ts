@@ -5,7 +5,7 @@ import {
   InMemorySpanExporter,
   type ReadableSpan,
   SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base'
+} from '@opentelemetry/sdk-trace'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'

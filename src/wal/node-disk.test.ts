@@ -176,7 +176,7 @@ function startWriter(directory: string): ChildProcess {
     next(); next(); next()
   `
   const cwd = fileURLToPath(new URL('../..', import.meta.url))
-  return spawn(process.execPath, ['--import', './scripts/lib/typescript.mjs', '--input-type=module', '-e', code], {
+  return spawn(process.execPath, ['--input-type=module', '-e', code], {
     cwd,
     stdio: ['ignore', 'pipe', 'inherit'],
   })

@@ -6,7 +6,7 @@ const source = (path: string): string => JSON.stringify(new URL(`../../src/${pat
 
 /** Runs `code` as an application that ends when Node finds nothing more to do. */
 async function run(code: string): Promise<{ readonly lines: readonly string[]; readonly exitCode: unknown }> {
-  const application = TestProcess.node(['--import', './scripts/lib/typescript.mjs', '--input-type=module', '-e', code])
+  const application = TestProcess.node(['--input-type=module', '-e', code])
   const exitCode = await application.ended
   return { lines: application.stdout.trim().split('\n'), exitCode }
 }

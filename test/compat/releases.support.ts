@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { previousReleaseFolder } from '../../scripts/lib/releases.mjs'
+import { previousReleaseFolder } from '../../scripts/lib/releases.ts'
 import { program, root } from '../support/program.support.ts'
 
 /** `current` is the build of the working tree. */

@@ -16,7 +16,7 @@ const NEEDS = { tags: ['slow', 'mariadb'] }
 async function evidence(exitCode: number, ...args: readonly string[]) {
   program()
   const out = testFolder()
-  const main = ['--import', './scripts/lib/typescript.mjs', 'lab/evidence/main.ts']
+  const main = ['lab/evidence/main.ts']
   const smallest = ['--minutes=0', '--rate=20', `--seed=${SEED}`, '--json', `--out=${out}`]
   const stdout = await TestProcess.node([...main, ...smallest, ...args], {
     env: { ...env, TMPDIR: fastFolder() },

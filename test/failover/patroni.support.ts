@@ -1,7 +1,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import pg from 'pg'
-import { programOf } from '../../scripts/lib/needs.mjs'
+import { programOf } from '../../scripts/lib/needs.ts'
 import { DatabaseProcess } from '../../src/demo/local-databases/database-process.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { chownRecursive, serverAccount } from '../../src/demo/local-databases/server-account.ts'

@@ -4,7 +4,7 @@ import { copyFileSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { amount } from '../../lab/support/base/extent.ts'
-import { SHUTDOWN } from '../../scripts/lib/kernel.mjs'
+import { SHUTDOWN } from '../../scripts/lib/kernel.ts'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'

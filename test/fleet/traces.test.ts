@@ -14,7 +14,7 @@ import {
   ParentBasedSampler,
   SamplingDecision,
   SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base'
+} from '@opentelemetry/sdk-trace'
 import pg from 'pg'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type BranchId, makeGid } from '../../src/base/index.ts'

@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { expect, onTestFinished } from 'vitest'
-import { programOf } from '../../scripts/lib/needs.mjs'
+import { programOf } from '../../scripts/lib/needs.ts'
 import { atEndOfFile } from '../support/end-of-file.support.ts'
 
 /**

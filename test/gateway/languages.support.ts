@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { programOf } from '../../scripts/lib/needs.mjs'
+import { programOf } from '../../scripts/lib/needs.ts'
 import { root } from '../support/program.support.ts'
 
 const examples = join(root, 'examples/http-transactions')

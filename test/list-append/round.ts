@@ -29,8 +29,6 @@ export interface Round {
 const APPLICATIONS = 2
 const path = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url))
 const APPLICATION = [
-  '--import',
-  new URL('../../scripts/lib/typescript.mjs', import.meta.url).href,
   path('application.ts'),
 ]
 

@@ -1,14 +1,14 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { CHECKS } from '../../lab/models/checks.mjs'
-import { isExpected, modelOptions, readReport } from '../../scripts/lib/spin.mjs'
+import { CHECKS } from '../../lab/models/checks.ts'
+import { isExpected, modelOptions, readReport } from '../../scripts/lib/spin.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-const RUNNER = join(root, 'scripts/models.mjs')
+const RUNNER = join(root, 'scripts/models.ts')
 const HOUR_MS = 3_600_000
 
 async function expectResults(checks: typeof CHECKS, ...args: readonly string[]): Promise<void> {

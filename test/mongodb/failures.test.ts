@@ -14,7 +14,7 @@ const path = (relative: string): string => fileURLToPath(new URL(relative, impor
 
 /** Runs an application that books the id 1, and is killed with SIGKILL at `point`. */
 async function dieAt(point: string, { ordersUrl, hotelsUrl }: Shop): Promise<void> {
-  const program = ['--import', path('../../scripts/lib/typescript.mjs'), path('application.support.ts')]
+  const program = [path('application.support.ts')]
   const child = spawn(process.execPath, [...program, ordersUrl, hotelsUrl, point], { stdio: 'inherit' })
   onTestFinished(() => void child.kill('SIGKILL'))
   expect(await once(child, 'exit')).toEqual([null, 'SIGKILL'])

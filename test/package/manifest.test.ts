@@ -1,7 +1,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { installedPackages } from '../../scripts/lib/packages.mjs'
+import { installedPackages } from '../../scripts/lib/packages.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { attempt, env, packed, succeed } from './installing.support.ts'

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { PREVIOUS_RELEASE } from '../../scripts/lib/releases.mjs'
+import { PREVIOUS_RELEASE } from '../../scripts/lib/releases.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
-import { programOf } from '../../scripts/lib/needs.mjs'
+import { programOf } from '../../scripts/lib/needs.ts'
 import { DatabaseProcess } from '../../src/demo/local-databases/database-process.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { workspace } from '../../src/demo/local-databases/workspace.ts'

@@ -1,5 +1,5 @@
 /* A deciding database: one transaction with two other databases, and decision tables that fail over, or are copied or restored.
- * docs/internals/models.md lists the abstractions and bounds; checks.mjs lists the searches and their expected results. */
+ * docs/internals/models.md lists the abstractions and bounds; checks.ts lists the searches and their expected results. */
 
 #include "options.pml"
 #include "state.pml"

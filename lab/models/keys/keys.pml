@@ -1,5 +1,5 @@
 /* Idempotency keys: three calls with one key, whose home is database 0. The commit protocol is atomic here, as the other models show.
- * docs/internals/models.md lists the abstractions and bounds; checks.mjs lists the searches and their expected results. */
+ * docs/internals/models.md lists the abstractions and bounds; checks.ts lists the searches and their expected results. */
 
 #include "options.pml"
 

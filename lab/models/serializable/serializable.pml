@@ -1,5 +1,5 @@
 /* The level `globally serializable`: two transactions, and two databases with one row each. The commit protocol is atomic here.
- * docs/internals/models.md lists the abstractions and bounds; checks.mjs lists the searches and their expected results. */
+ * docs/internals/models.md lists the abstractions and bounds; checks.ts lists the searches and their expected results. */
 
 #include "options.pml"
 

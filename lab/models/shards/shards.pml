@@ -1,5 +1,5 @@
 /* Several deciding databases: one transaction that chooses one of two shards, beside replicas that have a single deciding database.
- * docs/internals/models.md lists the abstractions and bounds; checks.mjs lists the searches and their expected results. */
+ * docs/internals/models.md lists the abstractions and bounds; checks.ts lists the searches and their expected results. */
 
 #include "options.pml"
 #include "state.pml"

@@ -18,7 +18,7 @@ export class WorkerPool {
   readonly #workers: ChildProcess[]
 
   /**
-   * @param execArgv Node's flags for the workers. Default: those of this process, with the loader that runs TypeScript
+   * @param execArgv Node's flags for the workers. Default: those of this process
    */
   constructor(size = availableParallelism(), execArgv: readonly string[] = process.execArgv) {
     this.#workers = Array.from({ length: size }, () => fork(PROGRAM, { execArgv: [...execArgv, YOUNG_SPACE] }))

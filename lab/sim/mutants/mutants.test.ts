@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { CHECKS } from '../../models/checks.mjs'
+import { CHECKS } from '../../models/checks.ts'
 import { applyEdit, MUTANTS } from './index.ts'
 
 const root = new URL('../../../', import.meta.url)

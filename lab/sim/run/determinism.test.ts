@@ -25,7 +25,7 @@ test('one seed decides everything: twice the same run, and different seeds diffe
 })
 
 test('other processes come to the same, whatever ran in them before', { tags: ['slow'] }, async () => {
-  const pool = new WorkerPool(1, ['--import', './scripts/lib/typescript.mjs'])
+  const pool = new WorkerPool(1, [])
   const waiting = SEEDS.toReversed()
   try {
     await pool.run(

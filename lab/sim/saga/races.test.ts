@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
-import { previousReleaseFolder } from '../../../scripts/lib/releases.mjs'
+import { previousReleaseFolder } from '../../../scripts/lib/releases.ts'
 import { amount, seeds } from '../../support/base/extent.ts'
 import { generateProgram, type Part, type ProgramKind, type RaceProgram } from './race-program.ts'
 import { CURRENT, replayEverywhere, type SagaRelease } from './race-replays.ts'

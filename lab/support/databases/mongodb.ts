@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { type Document, MongoClient } from 'mongodb'
-import { programOf } from '../../../scripts/lib/needs.mjs'
+import { programOf } from '../../../scripts/lib/needs.ts'
 import { DatabaseProcess, type ServerCommand } from '../../../src/demo/local-databases/database-process.ts'
 import { freePorts } from '../../../src/demo/local-databases/index.ts'
 import { enterWorkspace, leaveWorkspace } from '../../../src/demo/local-databases/workspace.ts'

@@ -127,7 +127,7 @@ test('servers and their folder go when the process that started them is killed w
     `import { startPostgres } from ${JSON.stringify(index)}\n` +
       `const server = await startPostgres()\nconsole.log(JSON.stringify({ pid: server.pid }))\nsetInterval(() => {}, 1000)\n`,
   )
-  const parent = spawn(process.execPath, ['--import', './scripts/lib/typescript.mjs', script], {
+  const parent = spawn(process.execPath, [script], {
     cwd: fileURLToPath(new URL('../../..', import.meta.url)),
     env: { ...process.env, TMPDIR: folder },
     stdio: ['ignore', 'pipe', 'inherit'],

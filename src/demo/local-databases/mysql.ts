@@ -11,7 +11,7 @@ import { folderFromTemplate } from './templates.ts'
 /** Names MySQL's server program where it is not on PATH. */
 const PROGRAM_VARIABLE = 'CONCORDAT_MYSQLD'
 /** How to install MySQL without changing system packages. */
-export const MYSQL_INSTALL_HINT = 'node scripts/needs.mjs mysql'
+export const MYSQL_INSTALL_HINT = 'node scripts/needs.ts mysql'
 
 const DATABASE = 'app'
 /** A small redo log: these servers are many, and short-lived. MySQL 8.0.29 lacks the option, which `loose` allows. */

@@ -7,7 +7,7 @@ import { listedBranch } from './service-protocol.ts'
 
 const file = new URL('../../../docs/reference/http-services.openapi.json', import.meta.url)
 
-test('the committed OpenAPI document is the one that the schemas give (else: node --import tsx scripts/openapi.mjs)', () => {
+test('the committed OpenAPI document is the one that the schemas give (else: node --import tsx scripts/openapi.ts)', () => {
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual(serviceOpenApi())
 })
 

@@ -1,7 +1,7 @@
 import { slug } from 'github-slugger'
 import { defineConfig } from 'vitepress'
-import { PAGES, SITE } from '../places.mjs'
-import { sidebar } from '../sidebar.mjs'
+import { PAGES, SITE } from '../places.ts'
+import { sidebar } from '../sidebar.ts'
 
 /** Makes VitePress read the Markdown as GitHub does. */
 function likeGitHub({ renderer: { rules } }) {

@@ -60,7 +60,7 @@ test('a process that dies behind a message dies when that has left, and does not
   writeFileSync(file, 'kv.vote.sent')
   const { stdout, signal } = spawnSync(
     process.execPath,
-    ['--import', './scripts/lib/typescript.mjs', '--input-type=module', '--eval', SENDER],
+    ['--input-type=module', '--eval', SENDER],
     {
       env: { ...process.env, CONCORDAT_FAILPOINT_FILE: file, CONCORDAT_FAILPOINT_CONSENT: 'this-process-may-die' },
       encoding: 'utf8',

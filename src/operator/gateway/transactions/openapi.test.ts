@@ -4,7 +4,7 @@ import { gatewayOpenApi } from './openapi.ts'
 
 const file = new URL('../../../../docs/reference/http.openapi.json', import.meta.url)
 
-test('the committed OpenAPI document is the one that the schemas give (else: node --import tsx scripts/openapi.mjs)', () => {
+test('the committed OpenAPI document is the one that the schemas give (else: node --import tsx scripts/openapi.ts)', () => {
   expect(JSON.parse(readFileSync(file, 'utf8'))).toEqual(gatewayOpenApi())
 })
 

@@ -1,8 +1,0 @@
-import { handOverTo } from './lib/hand-over.mjs'
-import { ensureBuilt, ensureInstalled, requireNode } from './lib/prepare.mjs'
-
-requireNode()
-ensureInstalled()
-ensureBuilt()
-
-handOverTo('bench/main.ts')

@@ -1,0 +1,40 @@
+// The message brokers that the outbox is tested with, and their clients.
+import { existsSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { CACHE } from './cache.ts'
+import { hasProgram, installPackages } from './debian.ts'
+import { root } from './prepare.ts'
+import { run } from './unstable.ts'
+
+export const BROKER_CLIENTS = {
+  amqplib: '2.4.6',
+  '@platformatic/kafka': '2.20.0',
+  '@nats-io/jetstream': '3.5.0',
+  '@nats-io/transport-node': '3.5.0',
+  bullmq: '6.9.14',
+  ioredis: '6.2.0',
+  kafkajs: '2.2.4',
+  // It has no server of its own.
+  'pg-boss': '12.45.0',
+}
+
+const KAFKA = join(CACHE, 'kafka')
+
+/** The class path of Kafka's server if it was fetched before. */
+export function fetchedKafka() {
+  return existsSync(KAFKA) && hasProgram('java') ? join(KAFKA, '*') : undefined
+}
+
+/** Kafka's server comes from Maven Central. */
+export function fetchKafka() {
+  if (!hasProgram('java') || !hasProgram('mvn')) installPackages(['default-jre-headless', 'maven'])
+  const draft = `${KAFKA}.${process.pid}`
+  try {
+    const goal = ['dependency:copy-dependencies', '-DincludeScope=runtime', `-DoutputDirectory=${draft}`]
+    run('mvn', ['-q', '-B', '-f', join(root, 'test/messages/brokers'), ...goal])
+    rmSync(KAFKA, { recursive: true, force: true })
+    renameSync(draft, KAFKA)
+  } finally {
+    rmSync(draft, { recursive: true, force: true })
+  }
+}

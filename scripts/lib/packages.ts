@@ -1,0 +1,44 @@
+// Packages that only some commands need, such as the clients of message brokers: they are installed when such a command runs, beside
+// the project's own ones.
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { root } from './prepare.ts'
+
+const STAMP = 'installed'
+
+export function packagesFolder(name) {
+  return join(root, 'node_modules/.cache/concordat', name)
+}
+
+/** Whether `installedPackages` has installed these versions. */
+export function hasPackages(name, versions) {
+  const stamp = join(packagesFolder(name), STAMP)
+  return existsSync(stamp) && readFileSync(stamp, 'utf8') === manifestOf(versions)
+}
+
+function manifestOf(versions) {
+  return `${JSON.stringify({ private: true, dependencies: versions }, null, 2)}\n`
+}
+
+/**
+ * Installs packages of these versions, unless it was done before.
+ *
+ * @param name of their folder
+ * @param versions by package
+ * @param env npm's environment
+ * @returns their folder: `createRequire(join(folder, 'package.json'))` finds them
+ * @throws when npm fails
+ */
+export function installedPackages(name, versions, env = process.env) {
+  const folder = packagesFolder(name)
+  if (hasPackages(name, versions)) return folder
+  console.error(`concordat: installing ${Object.keys(versions).join(', ')} …`)
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, 'package.json'), manifestOf(versions))
+  const args = ['install', '--prefix', folder, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']
+  const { status } = spawnSync('npm', args, { cwd: folder, env, stdio: ['ignore', 2, 2] })
+  if (status !== 0) throw new Error(`npm install failed in ${folder}`)
+  writeFileSync(join(folder, STAMP), manifestOf(versions))
+  return folder
+}

@@ -1,2 +1,0 @@
-export function stripped(file: string | URL): Promise<string>
-export function sourcesIn(folder: string): string[]

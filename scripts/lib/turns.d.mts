@@ -1,2 +1,0 @@
-export const TURNS: readonly string[]
-export function otherTurns(turn?: string): string[]
