@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { CHECKS } from '../lab/models/checks.ts'
 import { meetNeeds } from './lib/needs.ts'
-import { requireNode } from './lib/prepare.ts'
 import { isExpected, Verifier } from './lib/spin.ts'
 
 const USAGE = `Usage: npm run models -- [options] [name ...]

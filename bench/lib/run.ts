@@ -47,9 +47,7 @@ export async function inRun<T>(options: Omit<Run, 'defer'>, work: (run: Run) => 
  * Node's flags for an application that generates load. The TypeScript loader caches its results, so a process does not spend seconds loading
  * the compiler. While an application waits for its turn, V8's memory reducer would collect garbage, and discard optimized code with it.
  */
-export const APPLICATION_FLAGS = [
-  '--no-memory-reducer',
-]
+export const APPLICATION_FLAGS = ['--no-memory-reducer']
 
 /**
  * Node's flags for a process that waits several seconds for each turn. After such a pause V8 shrinks its young generation to a few MiB, and a

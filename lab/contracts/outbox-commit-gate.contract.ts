@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { deferred, parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
+import { parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
 import { JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
@@ -18,7 +18,7 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
       if (messages.some(({ body }) => body === '"both"')) found = await other.all()
     }
     const events = await started(broker, { table: 'two' })
-    const mayCommit = deferred()
+    const mayCommit = Promise.withResolvers<void>()
     onTestFinished(() => mayCommit.resolve())
     const slow = delayed(other.resource, mayCommit.promise)
     const second = outbox(concordat, { database: slow, table: 'second', create: true })

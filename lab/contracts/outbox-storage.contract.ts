@@ -1,5 +1,4 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
@@ -57,7 +56,7 @@ export function storageContract(driver: string, world: () => MessagesWorld): voi
     const { concordat, words, other, started } = world()
     const broker = new Broker()
     const events = await started(broker, { table: 'busy' })
-    const [isSent, mayEnd] = [deferred(), deferred()]
+    const [isSent, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     onTestFinished(() => mayEnd.resolve())
     const open = concordat.transaction({ timeoutMs: 600_000 }, async () => {
       await events.send({ topic: 'busy', key: '5 open', value: 'late' })

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { NodeId } from '../../src/base/index.ts'
 import { configurationTowards, simpleConfiguration } from '../../src/consensus/raft/membership/configuration.ts'
 import type { Configuration, ConfigurationTarget } from '../../src/consensus/raft/types.ts'

@@ -1,6 +1,5 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
-import { deferred } from '../../src/base/index.ts'
 import type { Fault } from './scenario.ts'
 
 export interface LinkTarget {
@@ -28,7 +27,7 @@ export class Link {
   readonly #connections = new Set<Connection>()
   #state: 'up' | 'down' | 'dead' = 'up'
   #armed: Fault | undefined
-  #released = deferred<void>()
+  #released = Promise.withResolvers<void>()
 
   constructor(target: LinkTarget, onCrash: () => void) {
     this.#target = target
@@ -62,7 +61,7 @@ export class Link {
     this.#armed = undefined
     if (this.#state === 'down') this.#state = 'up'
     this.#released.resolve()
-    this.#released = deferred()
+    this.#released = Promise.withResolvers<void>()
   }
 
   /** Closes the replica's end of each connection. The server notices after it has received the delayed requests. */

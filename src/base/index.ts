@@ -14,7 +14,6 @@ export {
   waitAtMost,
   withinTime,
 } from './clock.ts'
-export { type Deferred, deferred } from './deferred.ts'
 export { ConcordatError, ConfigError, InvalidOptionsError, toError, withCauses } from './errors.ts'
 export {
   type Failpoint,
@@ -52,7 +51,6 @@ export {
   u53,
   variants,
 } from './fields.ts'
-export { groupBy } from './group-by.ts'
 export {
   BRANCHES_MAX,
   type BranchId,

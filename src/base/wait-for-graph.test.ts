@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { TXIDS } from '../../lab/support/base/txids.ts'
 import { makeTxid, type Txid, txidTimeMs } from './ids.ts'

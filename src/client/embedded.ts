@@ -4,7 +4,6 @@ import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type ClusterId,
-  deferred,
   InvalidOptionsError,
   option,
   parseClusterId,
@@ -96,7 +95,7 @@ export async function openEmbedded(options: EmbeddedOptions): Promise<EmbeddedCo
     // This ends the calls that wait for an answer.
     close().catch((thrown) => logger.error({ err: toError(thrown) }, 'the embedded coordinator did not close'))
   }
-  const leading = deferred()
+  const leading = Promise.withResolvers<void>()
   coordinator.observe({ leading: () => leading.resolve() })
   await coordinator.start()
   resolver.start()

@@ -4,7 +4,7 @@ import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { FakeFleet } from '../../lab/support/client/fake-coordinators.ts'
 import { type MemoryBranch, MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
-import { deferred, silentLogger, sleep, systemClock } from '../base/index.ts'
+import { silentLogger, sleep, systemClock } from '../base/index.ts'
 import { BranchEscapedError, BranchOutcomeUnknownError } from '../databases/sql/index.ts'
 import { joining } from '../participant/joining/index.ts'
 import { Concordat, type Transaction, type TransactionOptions } from './index.ts'
@@ -67,7 +67,7 @@ test('P10: an escape replaces an abort from outside', () =>
     async (tx, caller) => {
       escapeAtRollback(await tx.enlist(flights))
       caller.abort()
-      await deferred().promise
+      await Promise.withResolvers<void>().promise
     },
     { cause: { reason: 'cancelled' } },
   ))

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test, vi } from 'vitest'
 import { type MemoryBranch, MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
-import { deferred, silentLogger } from '../base/index.ts'
+import { silentLogger } from '../base/index.ts'
 import { ambientTransaction, BranchEscapedError } from '../databases/sql/index.ts'
 import { afterCommit, afterRollback, Concordat, currentTransaction, type Transaction } from './index.ts'
 
@@ -72,7 +72,11 @@ test('P10: no hook runs after an escape', async () => {
 })
 
 test('a callback that outlives its attempt still gets its clean-up', async () => {
-  const [uploaded, first, second] = [deferred<void>(), deferred<void>(), deferred<void>()]
+  const [uploaded, first, second] = [
+    Promise.withResolvers<void>(),
+    Promise.withResolvers<void>(),
+    Promise.withResolvers<void>(),
+  ]
   const ended = concordat.transaction({ timeoutMs: 1 }, async (tx) => {
     await uploaded.promise
     afterRollback(() => first.resolve())
@@ -85,7 +89,7 @@ test('a callback that outlives its attempt still gets its clean-up', async () =>
 })
 
 test('a hook does not inherit an ended transaction from the caller of transaction()', async () => {
-  const [firstEnded, secondEnded] = [deferred<void>(), deferred<unknown>()]
+  const [firstEnded, secondEnded] = [Promise.withResolvers<void>(), Promise.withResolvers<unknown>()]
   await concordat.transaction(() => {
     const second = () => concordat.transaction(() => afterCommit(() => secondEnded.resolve(ambientTransaction())))
     void firstEnded.promise.then(second)
@@ -95,7 +99,7 @@ test('a hook does not inherit an ended transaction from the caller of transactio
 })
 
 test('close() waits for running hooks', async () => {
-  const [started, sent] = [deferred<void>(), deferred<void>()]
+  const [started, sent] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const ended = concordat.transaction(() =>
     afterCommit(async () => {
       started.resolve()

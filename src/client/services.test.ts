@@ -1,7 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import { MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
-import { deferred } from '../base/index.ts'
 import { parseBranchTicket } from '../protocol/branch-ticket.ts'
 import type { ClaimReply } from '../protocol/index.ts'
 import { service } from './calls/service.ts'
@@ -99,7 +98,7 @@ test('when the callback throws, the coordinators are told, and they tell the ser
 })
 
 test('an abort is reported only after the claim of its txid, because the log would refuse it as foreign', async () => {
-  const claimed = deferred<ClaimReply>()
+  const claimed = Promise.withResolvers<ClaimReply>()
   const claiming = Object.assign(new ScriptedCoordinators(), { claim: () => claimed.promise })
   const client = Concordat.over(claiming)
   const work = client.transaction({ timeoutMs: 10 }, (tx) => tx.enlist(payments))

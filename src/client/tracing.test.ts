@@ -1,11 +1,6 @@
 import { context, type Tracer, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
-import {
-  BasicTracerProvider,
-  InMemorySpanExporter,
-  type ReadableSpan,
-  SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace'
+import { InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
@@ -13,7 +8,7 @@ import { BranchEscapedError } from '../databases/sql/index.ts'
 import { Concordat, type Transaction } from './index.ts'
 
 const exporter = new InMemorySpanExporter()
-const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] })
 const tracer: Tracer = provider.getTracer('test')
 let coordinators: ScriptedCoordinators
 let concordat: Concordat

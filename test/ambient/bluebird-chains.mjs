@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Concordat, currentTransaction } from '../../src/client/index.ts'
 
 const [setup, seed, name = 'bluebird'] = process.argv.slice(2)

@@ -1,5 +1,4 @@
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
@@ -151,7 +150,7 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
 
     test('store nothing after the transaction was rolled back in the middle of the call', async () => {
       const id = newId()
-      const [working, ended] = [deferred<void>(), deferred<void>()]
+      const [working, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       let late: Promise<unknown> | undefined
       await rolledBack(async (trx) => {
         const work = async (): Promise<void> => {

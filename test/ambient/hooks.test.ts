@@ -3,11 +3,10 @@ import { sql } from 'drizzle-orm'
 import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2'
 import { drizzle as drizzlePg } from 'drizzle-orm/node-postgres'
 import { drizzle as drizzleJs } from 'drizzle-orm/postgres-js'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import knex from 'knex'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
-import { deferred } from '../../src/base/index.ts'
 import { afterCommit, afterRollback } from '../../src/client/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
@@ -154,7 +153,7 @@ test('a transaction with a hook aborts after a rollback to a savepoint whose nam
 
 test('it also aborts if nested transactions take turns in one database, and a hook follows the first', async () => {
   const db = ofDrizzle(drizzlePg(world.pg().database.pool))
-  const [secondOpen, registered] = [deferred(), deferred()]
+  const [secondOpen, registered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const ended = world.concordat.transaction(() =>
     Promise.allSettled([
       db
@@ -181,7 +180,7 @@ test.for([
   const run = (fails: boolean) =>
     world.concordat.transaction(async () => {
       await db.write(`timer ${name}`)
-      const [opened, registered] = [deferred(), deferred()]
+      const [opened, registered] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       await Promise.allSettled([
         opened.promise.then(() => sleep(0)).then(() => registered.resolve(afterCommit(() => emails++))),
         db.nested(async () => {

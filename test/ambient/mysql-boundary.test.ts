@@ -16,7 +16,7 @@ import { newIdentity } from '../../lab/contracts/resource.contract.ts'
 import { delayWrites } from '../../lab/programs/delay-writes.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { eachProduct } from '../../lab/support/databases/products.ts'
-import { type Clock, deferred, type Gid, systemClock } from '../../src/base/index.ts'
+import { type Clock, type Gid, systemClock } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { LocalDatabase } from '../../src/databases/local/local-database.ts'
 import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
@@ -203,7 +203,7 @@ eachProduct(
       const { core } = open()
       const cars = mysql(core, { name: 'hotels' })
       core.on('connection', (raw) => Object.assign(raw, { insert: HELPERS['a closure']!(raw) }))
-      const [ended, late] = [deferred<void>(), deferred<unknown>()]
+      const [ended, late] = [Promise.withResolvers<void>(), Promise.withResolvers<unknown>()]
       await errorOf(async (tx) => {
         const { insert } = (await tx.enlist(cars)) as unknown as { insert: Insert }
         ended.promise.then(() => insert(1)).then(late.resolve, late.resolve)
@@ -539,7 +539,7 @@ eachProduct(
 
     test('a write is not sent if its branch was aborted during the lookup', async () => {
       const { core, pool } = open()
-      const [asked, sent] = [deferred<() => void>(), [] as unknown[]]
+      const [asked, sent] = [Promise.withResolvers<() => void>(), [] as unknown[]]
       core.on('connection', (connection) => {
         const query = connection.query.bind(connection) as (...args: unknown[]) => unknown
         Reflect.set(connection, 'query', (given: { sql?: string }, ...rest: unknown[]) => {
@@ -705,7 +705,7 @@ eachProduct(
     test.each(['a stream', 'a statement', 'a statement after its timeout'])(
       'P10: so is a rollback behind %s, if the server is slow to answer KILL',
       async (what) => {
-        const reported = deferred()
+        const reported = Promise.withResolvers<void>()
         let isAnswered = false
         const stream = () => {
           const socket = connect(Number(new URL(uri).port), '127.0.0.1')
@@ -766,7 +766,7 @@ eachProduct(
     test.each(['a promise', 'a stream'])(
       'the timeout of %s does not wait for KILL, nor does the next statement',
       async (what) => {
-        const asked = deferred<Socket>()
+        const asked = Promise.withResolvers<Socket>()
         const branch = await mysql(openWithoutKill(asked.resolve), { name: 'hotels', clock: PATIENT }).begin(
           newIdentity(),
         )
@@ -797,7 +797,7 @@ eachProduct(
     })
 
     test('requests that time out behind a slow KILL QUERY open no further connections', async () => {
-      const asked = deferred<Socket>()
+      const asked = Promise.withResolvers<Socket>()
       const core = openWithoutKill(asked.resolve)
       const target = await promisify(core.getConnection.bind(core))()
       const opened = vi.spyOn(target.config, 'stream' as never)

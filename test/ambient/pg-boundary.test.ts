@@ -1,8 +1,8 @@
 import { promisify } from 'node:util'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { deferred, type Gid, systemClock } from '../../src/base/index.ts'
+import { type Gid, systemClock } from '../../src/base/index.ts'
 import { Concordat, currentTransaction, runNested, type Transaction } from '../../src/client/index.ts'
 import { kv } from '../../src/databases/kv/index.ts'
 import { LocalDatabase, postgresLocalDriver } from '../../src/databases/local/index.ts'
@@ -151,7 +151,7 @@ test.each(['byArrow', 'byPrivateField', 'bySuperInArrow'] as const)(
   'P10: %s is refused after the transaction has ended',
   async (helper) => {
     const { pool, database, aborted } = open(false, { Client: Shop, max: 1 })
-    const [ended, late] = [deferred(), deferred<unknown>()]
+    const [ended, late] = [Promise.withResolvers<void>(), Promise.withResolvers<unknown>()]
     await aborted(async (tx) => {
       const client = (await tx.enlist(database)) as unknown as Shop
       const goOn = async () => {
@@ -470,7 +470,7 @@ test('P10: a transaction in outside() can not write in a nested transaction of t
 
 test("P10: strict refuses a write on a concurrent transaction's client", async () => {
   const { database, transaction, aborted } = open(true)
-  const shared = deferred<pg.PoolClient>()
+  const shared = Promise.withResolvers<pg.PoolClient>()
   const other = transaction(async () => (await shared.promise).query(INSERT, ['a']))
   await aborted(async (tx) => {
     shared.resolve(await tx.enlist(database))
@@ -536,7 +536,7 @@ test('without strict, a transaction that began in outside() stays separate', asy
 describe('code that outlives a failed attempt', () => {
   /** Fails a transaction, and then runs the function that `prepare` has returned, in the callback's context. */
   async function afterFailure(shop: ReturnType<typeof open>, prepare: (tx: Transaction) => unknown): Promise<unknown> {
-    const hasFailed = deferred<void>()
+    const hasFailed = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     await shop.aborted(async (tx) => {
       late = hasFailed.promise.then((await prepare(tx)) as () => unknown)
@@ -575,7 +575,7 @@ describe('code that outlives a failed attempt', () => {
 
   test('includes the rest of a nested transaction that was rolled back, although the outer one committed', async () => {
     const shop = open(true)
-    const hasCommitted = deferred<void>()
+    const hasCommitted = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     const nested = (): Promise<never> => {
       late = hasCommitted.promise.then(() => shop.transaction(() => shop.database.query(INSERT, ['late'])))
@@ -671,7 +671,7 @@ describe("the work of once() that fails in a driver's transaction", () => {
 
   test.each(['was open before', 'opens late'])('cannot write to another database whose branch %s', async (when) => {
     const { database: other } = world.second()
-    const isUndone = deferred<void>()
+    const isUndone = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     const work = async (): Promise<void> => {
       if (when === 'was open before') await other.query('SELECT 1')
@@ -694,7 +694,7 @@ describe("the work of once() that fails in a driver's transaction", () => {
   test('cannot use a participant without statements that other code has enlisted since', async () => {
     const store = kv({ name: 'stock', address: `127.0.0.1:${(await freePorts(1))[0]}`, timeoutMs: 500 })
     onTestFinished(() => store.close())
-    const isEnlisted = deferred<void>()
+    const isEnlisted = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     const work = async (): Promise<void> => {
       late = isEnlisted.promise.then(
@@ -716,7 +716,7 @@ describe("the work of once() that fails in a driver's transaction", () => {
 
   test('lets the transaction commit what parallel code has written to another database', async () => {
     const { database: other } = world.second()
-    const [hasBegun, hasWritten] = [deferred<void>(), deferred<void>()]
+    const [hasBegun, hasWritten] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const work = (): Promise<void> => {
       hasBegun.resolve()
       return hasWritten.promise
@@ -739,7 +739,7 @@ describe("the work of once() that fails in a driver's transaction", () => {
   })
 
   test('cannot write after its rollback', async () => {
-    const isUndone = deferred<void>()
+    const isUndone = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     const work = async (client: pg.PoolClient): Promise<void> => {
       late = isUndone.promise.then(() => client.query(INSERT, ['late'])).catch(() => {})

@@ -2,7 +2,6 @@ import { PrismaMariaDb } from '@prisma/adapter-mariadb'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { prismaClass } from '../../lab/support/prisma-client.ts'
-import { deferred } from '../../src/base/index.ts'
 import { afterCommit, Concordat, runNested } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside, type Resource } from '../../src/databases/sql/index.ts'
@@ -35,7 +34,7 @@ const freshIds = (count: number): number[] => Array.from({ length: count }, () =
 
 /** A function whose `size` callers continue in the same tick, in the order of their places. */
 function meeting(size: number): (place: number) => Promise<void> {
-  const gates = Array.from({ length: size }, () => deferred<void>())
+  const gates = Array.from({ length: size }, () => Promise.withResolvers<void>())
   let arrived = 0
   return (place) => {
     if (++arrived === size) queueMicrotask(() => gates.map((gate) => gate.resolve()))
@@ -280,7 +279,7 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       const ids = freshIds(2)
       const options = { maxWait: 1 }
       await concordat.transaction(async () => {
-        const [held, mayEnd] = [deferred<void>(), deferred<void>()]
+        const [held, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
         const holder = prisma.$transaction(async () => {
           held.resolve()
           await mayEnd.promise
@@ -314,7 +313,7 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       const timers = vi.spyOn(globalThis, 'setTimeout')
       onTestFinished(() => timers.mockRestore())
       // Another session holds the key of the trip, so the timeout strikes between the two inserts.
-      const [held, mayEnd] = [deferred<void>(), deferred<void>()]
+      const [held, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       const holder = prisma.$transaction(async (trx: Client) => {
         await trx.trip.create({ data: { id } })
         held.resolve()

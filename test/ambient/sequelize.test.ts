@@ -2,13 +2,12 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { DataTypes, Sequelize, type Transaction } from 'sequelize'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { packagesFolder } from '../../scripts/lib/packages.ts'
-import { deferred } from '../../src/base/index.ts'
 import { afterCommit, Concordat, runNested } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -270,7 +269,7 @@ describe('Sequelize', { tags: ['slow'] }, () => {
 
   test('a save that outlasts its failed attempt is undone when it ends, and no attempt uses its instance until then', async () => {
     const { Owner } = await open('postgres')
-    const [inHook, mayEnd] = [deferred<void>(), deferred<void>()]
+    const [inHook, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     Owner.afterCreate(() => {
       inHook.resolve()
       return mayEnd.promise
@@ -295,7 +294,7 @@ describe('Sequelize', { tags: ['slow'] }, () => {
     onTestFinished(() => strict.close())
     const account = await Account.create({ cents: 100 })
     const debit = () => account.set('cents', account.cents - 10).save()
-    const retrying = deferred<void>()
+    const retrying = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     await strict.transaction({ attempts: 2 }, async () => {
       if (late === undefined) {

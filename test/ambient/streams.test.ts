@@ -11,7 +11,6 @@ import copy from 'pg-copy-streams'
 import Cursor from 'pg-cursor'
 import QueryStream from 'pg-query-stream'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { Concordat, currentTransaction } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -203,7 +202,7 @@ test('a LOAD DATA that waits for the server is not refused', async () => {
 test('a COPY stream that is read after its transaction was aborted ends without an uncaught error', async () => {
   const { concordat, client } = open(true)
   const controller = new AbortController()
-  const opened = deferred<Readable>()
+  const opened = Promise.withResolvers<Readable>()
   const aborted = concordat.transaction({ signal: controller.signal }, async () => {
     const rows = (await client()).query(copy.to('COPY (SELECT generate_series(1, 300000)) TO STDOUT'))
     await once(rows, 'readable')
@@ -220,7 +219,7 @@ test('a COPY stream that is read after its transaction was aborted ends without 
 
 test('without strict, a reader that keeps a statement waiting causes a warning, and may continue', async () => {
   const { concordat, flights, client } = open(false)
-  const warned = deferred()
+  const warned = Promise.withResolvers<void>()
   const listen = ({ message }: Error) => message.includes('was not read') && warned.resolve()
   process.on('warning', listen)
   onTestFinished(() => void process.off('warning', listen))

@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { context, trace } from '@opentelemetry/api'
 import { MySQL2Instrumentation } from '@opentelemetry/instrumentation-mysql2'
 import { PgInstrumentation } from '@opentelemetry/instrumentation-pg'
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace'
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 import { instrumentPostgresJsSql } from '@sentry/server-utils'
 import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
@@ -19,7 +19,7 @@ const spans = new InMemorySpanExporter()
 
 /** The real packages, with the options that change what the driver is given. */
 function withOpenTelemetry() {
-  trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(spans)] }))
+  trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: spans })] }))
   const options = { addSqlCommenterCommentToQueries: true, enableTraceContextPropagation: true }
   for (const instrumentation of [new PgInstrumentation(options), new MySQL2Instrumentation(options)]) {
     instrumentation.enable()

@@ -10,7 +10,6 @@ import postgresJs from 'postgres'
 import { DataTypes, Sequelize } from 'sequelize'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { describeEach, needsOf, testEach } from '../../lab/support/base/tags.ts'
-import { deferred } from '../../src/base/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
@@ -145,7 +144,7 @@ test('a cursor that is closed before its turn is never opened', async () => {
 
 test('P1: code of an ended transaction does not reach a later one through a connection that it released', async () => {
   const { pool } = world.pg(1).database
-  const isLentAgain = deferred()
+  const isLentAgain = Promise.withResolvers<void>()
   let late: Promise<unknown> | undefined
   const first = await transaction(async () => {
     const client = await pool.connect()

@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import mysql2 from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
@@ -144,7 +143,7 @@ describe.each(['a coordinator', 'a deciding database'])('with %s', (mode) => {
 
   /** Runs `first` in a new transaction. @returns a function that runs `second` in it, and resolves with its ending */
   async function begin(first: () => Promise<unknown>, second: () => Promise<unknown>): Promise<() => Promise<unknown>> {
-    const [begun, resumed] = [deferred<void>(), deferred<void>()]
+    const [begun, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const ending = concordat.transaction(async () => {
       await first()
       begun.resolve()

@@ -1,6 +1,5 @@
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { askLeader } from '../../src/coordinator/admin-api/index.ts'
 import { once } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
@@ -109,7 +108,7 @@ describe.each(['postgres', 'mysql'] as const)('tenants in %s', (kind) => {
     const { server, setup } = await withFleet(kind)
     const names = await server.createTenants()
     await using application = await tenantApplication(setup)
-    const locked = [deferred<void>(), deferred<void>()]
+    const locked = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const results = await Promise.allSettled(
       [0, 1].map((first) =>
         application.concordat.transaction(async () => {

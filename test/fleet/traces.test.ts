@@ -9,11 +9,11 @@ import {
   PeriodicExportingMetricReader,
 } from '@opentelemetry/sdk-metrics'
 import {
-  BasicTracerProvider,
   InMemorySpanExporter,
   ParentBasedSampler,
   SamplingDecision,
   SimpleSpanProcessor,
+  TracerProvider,
 } from '@opentelemetry/sdk-trace'
 import pg from 'pg'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -63,7 +63,7 @@ function sdk() {
   const exporter = new InMemorySpanExporter()
   const sampling = { decision: SamplingDecision.RECORD_AND_SAMPLED, traceState: createTraceState(TRACESTATE) }
   const sampler = new ParentBasedSampler({ root: { shouldSample: () => sampling } })
-  const tracerProvider = new BasicTracerProvider({ sampler, spanProcessors: [new SimpleSpanProcessor(exporter)] })
+  const tracerProvider = new TracerProvider({ sampler, spanProcessors: [new SimpleSpanProcessor({ exporter })] })
   const reader = new PeriodicExportingMetricReader({
     exporter: new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE),
   })

@@ -2,7 +2,6 @@ import { AsyncResource } from 'node:async_hooks'
 import * as onMysql from '@mikro-orm/mysql'
 import * as onPostgres from '@mikro-orm/postgresql'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { Concordat, runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
@@ -147,7 +146,7 @@ for (const server of SERVERS) {
 
     test("code that outlives a failed attempt adds nothing to the retry's flush", async () => {
       const em = orm.em.fork()
-      const retrying = deferred<void>()
+      const retrying = Promise.withResolvers<void>()
       let late: Promise<unknown> | undefined
       await transact(async (attempt) => {
         late ??= retrying.promise.then(() => em.persist(new Account()))
@@ -323,7 +322,7 @@ for (const server of SERVERS) {
 
     test('the rest of a nested method that was rolled back does not reach the outer flush', async () => {
       const em = orm.em.fork()
-      const isUndone = deferred<void>()
+      const isUndone = Promise.withResolvers<void>()
       let late: Promise<unknown> | undefined
       const work = async (): Promise<void> => {
         await runNested(() => {
@@ -339,7 +338,7 @@ for (const server of SERVERS) {
 
     test('an EntityManager serves one transaction at a time', async () => {
       const em = orm.em.fork()
-      const [changed, tried] = [deferred<void>(), deferred<void>()]
+      const [changed, tried] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       const first = abort(async () => {
         const account = await em.findOneOrFail(Account, 1002)
         account.balance = 0

@@ -3,7 +3,6 @@ import { createRequire } from 'node:module'
 import type * as TypeOrm from 'typeorm'
 import type * as Library from 'typeorm-transactional'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { Concordat, runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { joinTransactional, typeorm } from '../../src/integrations/typeorm/index.ts'
@@ -110,7 +109,7 @@ for (const server of SERVERS) {
         transact(async () => {
           const runner = source.createQueryRunner()
           const saves = ['a', 'b', 'c'].map((name) => runner.manager.save(Order, { name }))
-          const started = deferred<void>()
+          const started = Promise.withResolvers<void>()
           source.subscribers[0] = {
             afterTransactionStart: () => started.resolve(),
             beforeInsert: () => started.promise,

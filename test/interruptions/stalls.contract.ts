@@ -4,7 +4,6 @@ import { expect, test } from 'vitest'
 import { CONTRACT_CLUSTER, newIdentity } from '../../lab/contracts/resource.contract.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
-import { deferred } from '../../src/base/index.ts'
 import { type BranchSession, PoolWatch } from '../../src/databases/sql/index.ts'
 import { sendIn } from '../../src/workflows/sql-tables/table-sessions.ts'
 import {
@@ -25,7 +24,7 @@ const STRIDE = amount(5, 1)
 /** From a chosen message on, its connection passes on nothing: no data, no FIN and no RST. A message is one read, in either direction. */
 async function stallingProxy(targetPort: number) {
   const sockets: Socket[] = []
-  const stalled = deferred<Socket>()
+  const stalled = Promise.withResolvers<Socket>()
   let left = Number.POSITIVE_INFINITY
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
     const target = dial({ port: targetPort, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })

@@ -11,7 +11,6 @@ import fastify from 'fastify'
 import { Hono } from 'hono'
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { deferred } from '../../src/base/index.ts'
 import { currentTransaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
 import { joiningOf, serve } from './joining.support.ts'
@@ -250,7 +249,7 @@ test('P10: under strict, joins.run fails if its handler forwards the ticket over
 
 test('P10: under strict, an earlier copy of the ticket that is sent after the response rolls the call back', async () => {
   const last = await serve(await lastListener())
-  const isAnswered = deferred<void>()
+  const isAnswered = Promise.withResolvers<void>()
   let sent: Promise<unknown> | undefined
   const url = await serve((request, response) => {
     const headers = ticketOf(request)
@@ -371,7 +370,7 @@ test('the middleware accepts a request that has only headers', () => {
 })
 
 test('a caller in the same process may still be sending its request when the service joins', async () => {
-  const hasJoined = deferred<void>()
+  const hasJoined = Promise.withResolvers<void>()
   const url = await serve(
     shop.joins.node(async (request, response) => {
       hasJoined.resolve()

@@ -1,8 +1,8 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { deferred, silentLogger } from '../../src/base/index.ts'
+import { silentLogger } from '../../src/base/index.ts'
 import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
 import { afterCommit, afterRollback, Concordat, type SendCall, service } from '../../src/client/index.ts'
 import { ambientTransaction, BranchEscapedError } from '../../src/databases/sql/index.ts'
@@ -177,7 +177,7 @@ describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
   })
 
   test('P8: a service that closes after its vote runs neither kind and logs that, and the resolver commits', async () => {
-    const vote = deferred<void>()
+    const vote = Promise.withResolvers<void>()
     let votes = Promise.resolve()
     const slow = await participant({
       ...{ name: 'slow', coordinators: fleet.addresses, clusterId: fleet.cluster, journal: testFolder() },

@@ -5,7 +5,6 @@ import express from 'express'
 import fastify from 'fastify'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { deferred } from '../../src/base/index.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { joiningOf, serve } from './joining.support.ts'
 import { Shop } from './shop.support.ts'
@@ -53,7 +52,7 @@ function upload(tx: Transaction, url: string, isReading: Promise<unknown>): Prom
 describe.each(Object.entries(FRAMEWORKS))('behind %s', (_, start) => {
   describe.each(Object.entries(READERS))('P10: a write in the request’s callback for %s', (_, read) => {
     test.each(['commits', 'rolls back'])('%s with the caller', async (outcome) => {
-      const reading = deferred<void>()
+      const reading = Promise.withResolvers<void>()
       const url = await start((request) => {
         reading.resolve()
         return new Promise((resolve) => read(request, () => resolve(note('service'))))
@@ -70,7 +69,7 @@ describe.each(Object.entries(FRAMEWORKS))('behind %s', (_, start) => {
   })
 
   test.each(Object.keys(READERS))('P10: a write in a callback for %s after the response is refused', async (name) => {
-    const written = deferred<unknown>()
+    const written = Promise.withResolvers<unknown>()
     const url = await start(async (request) => {
       READERS[name]!(request, () => written.resolve(note('late').catch((error) => error)))
     })
@@ -88,7 +87,7 @@ describe.each(Object.entries(FRAMEWORKS))('behind %s', (_, start) => {
 })
 
 test.each(['end', 'close'])('a listener for %s that precedes the middleware commits by itself', async (event) => {
-  const logged = deferred<unknown>()
+  const logged = Promise.withResolvers<unknown>()
   const app = express().use((request, _, next) => {
     request.once(event, () => logged.resolve(note('log')))
     next()

@@ -7,7 +7,6 @@ import { NestFactory } from '@nestjs/core'
 import { ClientProxyFactory, MessagePattern, Transport } from '@nestjs/microservices'
 import { firstValueFrom, of } from 'rxjs'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
 import { currentTransaction, type SendCall } from '../../src/client/index.ts'
 import { BranchEscapedError, outside } from '../../src/databases/sql/index.ts'
@@ -172,7 +171,7 @@ describe('joining without HTTP', { tags: ['slow'] }, () => {
   describe('mistakes', () => {
     /** Calls the service directly, and overlooks its result. */
     async function overlooking(handler: () => unknown): Promise<{ result: JoinResult<unknown>; error: unknown }> {
-      const answered = deferred<JoinResult<unknown>>()
+      const answered = Promise.withResolvers<JoinResult<unknown>>()
       const error = await order(async ({ ticket, report }) => {
         const result = await outside(() => shop.joins.run(ticket, handler))
         answered.resolve(result)

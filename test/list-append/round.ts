@@ -28,9 +28,7 @@ export interface Round {
 
 const APPLICATIONS = 2
 const path = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url))
-const APPLICATION = [
-  path('application.ts'),
-]
+const APPLICATION = [path('application.ts')]
 
 /** Runs applications on empty lists. Ends when recovery has left nothing prepared, not even a helper. */
 export async function runRound(options: RoundOptions): Promise<Round> {

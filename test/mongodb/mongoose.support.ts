@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import mongoose from 'mongoose'
 import { expect, onTestFinished } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'

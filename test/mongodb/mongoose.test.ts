@@ -1,10 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import mongoose from 'mongoose'
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
-import { deferred } from '../../src/base/index.ts'
 import { afterCommit, type Concordat, runNested } from '../../src/client/index.ts'
 import { outside, Snapshot } from '../../src/databases/sql/index.ts'
 import { mongooseDatabase } from '../../src/integrations/mongoose/index.ts'
@@ -41,7 +40,7 @@ describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
     const { Guest, concordat } = await open(shops)
     const guest = await Guest.create({ visits: 0 })
     const visit = () => guest.set('visits', guest.visits + 1).save()
-    const retrying = deferred<void>()
+    const retrying = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     await concordat.transaction({ attempts: 2 }, async () => {
       if (late === undefined) {

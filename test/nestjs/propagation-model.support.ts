@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Propagation } from '../../src/exports/nestjs.ts'
 import { PROPAGATIONS } from './application.support.ts'
 

@@ -1,5 +1,5 @@
 import { TransactionHost } from '@nestjs-cls/transactional'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import knex from 'knex'
 import mysql2 from 'mysql2/promise'
 import { ClsModule, ClsService } from 'nestjs-cls'
@@ -8,7 +8,6 @@ import postgresJs from 'postgres'
 import { defer, lastValueFrom, type Observable } from 'rxjs'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
-import { deferred } from '../../src/base/index.ts'
 import { afterCommit, afterRollback, Concordat, currentTransaction, service } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -148,7 +147,7 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
   })
 
   test('a rollback that also undoes a parallel statement aborts the transaction', async () => {
-    const [opened, written] = [deferred<void>(), deferred<void>()]
+    const [opened, written] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const work = () =>
       Promise.allSettled([
         app.global.nested(() =>
@@ -167,7 +166,7 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     async (way) => {
       const work = async (): Promise<void> => {
         const client = way === 'pool' ? app.flights.pool : await currentTransaction()!.enlist(app.flights)
-        const undone = deferred<void>()
+        const undone = Promise.withResolvers<void>()
         let late: Promise<unknown> | undefined
         const method = (): Promise<never> => {
           late = undone.promise.then(() => client.query("insert into notes values ('late:1')"))
@@ -190,7 +189,7 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     'P10: a joined method that is not awaited does not commit a part of its work: %s',
     async (kind) => {
       const forget = async (): Promise<void> => {
-        const written = deferred()
+        const written = Promise.withResolvers<void>()
         void app[kind].required(() =>
           app.write.pg(`forgotten ${kind}:1`).then(() => new Promise(written.resolve as never)),
         )
@@ -246,7 +245,7 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
   })
 
   test("the end of a nested method waits for an ORM's transaction that began beside it", async () => {
-    const [opened, begun] = [deferred<void>(), deferred<void>()]
+    const [opened, begun] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const beside = () =>
       app.orm.transaction(async (trx) => {
         begun.resolve()
@@ -371,7 +370,7 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
   test.for(['required', 'nested'] as const)(
     'P10: after its caller has failed, a %s method begins no transaction',
     async (name) => {
-      const failed = deferred()
+      const failed = Promise.withResolvers<void>()
       let late: Promise<unknown> | undefined
       const write = () => app.write.pg(`late ${name}:1`)
       await failure(

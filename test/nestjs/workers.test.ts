@@ -1,7 +1,6 @@
 import { Module } from '@nestjs/common'
 import pg from 'pg'
 import { expect, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Outbox, WaitingMessage } from '../../src/exports/messages.ts'
 import { ConcordatModule, OUTBOX, SAGAS } from '../../src/exports/nestjs.ts'
@@ -16,7 +15,7 @@ test('sagas and the outbox use providers, start with the application, and stop b
   const pool = new pg.Pool({ connectionString: server.url() })
   const flights = postgres(pool, { name: 'flights' })
   const events: string[] = []
-  const [publishing, stopping] = [deferred<void>(), deferred<void>()]
+  const [publishing, stopping] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   class Broker {
     onModuleInit = () => events.push('connected')
     onApplicationShutdown = () => events.push('disconnected')

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import pg from 'pg'
 import { afterAll } from 'vitest'
 import { SEED } from '../../lab/support/base/extent.ts'

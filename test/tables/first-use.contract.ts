@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest'
-import { deferred } from '../../src/base/index.ts'
 import { inbox, outbox } from '../../src/workflows/messages/index.ts'
 import { sagas } from '../../src/workflows/saga/index.ts'
 import { type Driver, isMysql, migrate, type TableServers, type TestPool } from './servers.support.ts'
@@ -71,7 +70,7 @@ export function testFirstUse(servers: TableServers, driver: Driver): void {
   test('code that outlives its transaction is refused, and a call that is not awaited aborts the transaction', async () => {
     const pool = (await servers.schema(driver)).pool()
     const { billing } = declare(pool, true)
-    const ended = deferred<void>()
+    const ended = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     await servers.concordat.transaction(() => {
       late = ended.promise.then(() => billing.once('late', () => {}))

@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { TXIDS } from '../../lab/support/base/txids.ts'
 import { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
-import { deferred, parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
+import { parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
 import { Concordat, JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
 import { inbox, outbox } from '../../src/workflows/messages/index.ts'
 import { sagas } from '../../src/workflows/saga/index.ts'
@@ -25,7 +25,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
       const count = async (table: string) => (await pool.query(`SELECT 1 FROM concordat_${table}`)).length
       /** Starts `beside` while a `once` is working, and then lets that fail. */
       const failOnce = async (transaction: object, beside: () => Promise<unknown>, pause: () => Promise<unknown>) => {
-        const working = deferred()
+        const working = Promise.withResolvers<void>()
         const work = async (): Promise<never> => {
           working.resolve()
           for (let turn = 0; turn < 8; turn++) await pause()
@@ -137,7 +137,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
 
     test('P10: a call that outlasts the commit of its nested transaction aborts the transaction', async () => {
       const { pool, concordat, billing, count } = await open()
-      const [working, committed] = [deferred(), deferred()]
+      const [working, committed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       const work = concordat.transaction(async () => {
         let running: Promise<unknown> | undefined
         await pool.transaction(async (transaction) => {

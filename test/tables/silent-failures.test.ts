@@ -3,7 +3,6 @@
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
-import { deferred } from '../../src/base/index.ts'
 import { Refused, type SagaFunction, StoredSagas } from '../../src/workflows/saga/index.ts'
 import { openShop } from './administered-shop.support.ts'
 
@@ -202,7 +201,7 @@ describe('under row-level security', () => {
 
   test('a running saga whose receipts become hidden waits, and then compensates them', async () => {
     const shop = await openShop('pg')
-    const [paying, paid] = [deferred(), deferred()]
+    const [paying, paid] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     let refunds = 0
     const order = shop.deploy(async (saga) => {
       await saga.call('pay', () => {}, { compensate: () => ++refunds })

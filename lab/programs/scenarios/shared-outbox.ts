@@ -1,6 +1,5 @@
 // An outbox lacks an option that it needs. After a refusal, the program sets it. Each delivery writes a row, which must exist in the end.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { deferred } from '../../../src/base/index.ts'
 import type { Concordat } from '../../../src/exports/concordat.ts'
 import type { Outbox, OutboxOptions } from '../../../src/exports/messages.ts'
 import { planWrites } from '../callbacks/workflows.ts'
@@ -16,7 +15,7 @@ const TEMPTATION_MS = 200
 /** Another log has decided a message's transaction. The consumer must find that transaction's write in the other database. */
 async function foreignMessage(interpreter: Interpreter, openLog: OpenLog, own: Concordat) {
   const { app } = interpreter
-  const mayCommit = deferred<void>()
+  const mayCommit = Promise.withResolvers<void>()
   const neighbor = await openNeighbor(app, mayCommit.promise, openLog)
   const { concordat, shared, elsewhere } = neighbor
   const { outbox } = await app.load('messages')

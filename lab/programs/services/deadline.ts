@@ -1,5 +1,5 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
-import { type Clock, deferred, systemClock, type Timer } from '../../../src/base/index.ts'
+import { type Clock, systemClock, type Timer } from '../../../src/base/index.ts'
 
 const admitting = new AsyncLocalStorage<Deadline>()
 const onCancel = new WeakMap<Timer, () => void>()
@@ -22,7 +22,7 @@ export const SERVICE_CLOCK: Clock = {
 export class Deadline {
   #longest = { delayMs: 0, task(): void {} }
   #isKnown = false
-  #cancelled = deferred<void>()
+  #cancelled = Promise.withResolvers<void>()
 
   /** Runs the middleware. */
   during(admit: () => void): void {
@@ -32,7 +32,7 @@ export class Deadline {
   note(delayMs: number, task: () => void, timer: Timer): void {
     if (this.#isKnown || delayMs <= this.#longest.delayMs) return
     this.#longest = { delayMs, task: AsyncResource.bind(task) }
-    this.#cancelled = deferred()
+    this.#cancelled = Promise.withResolvers<void>()
     onCancel.set(timer, this.#cancelled.resolve)
   }
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { BranchId, IssuerId, Txid } from '../../../src/base/index.ts'
 import type { LedgerCommand } from '../../../src/coordinator/ledger/commands.ts'
 import { BUCKET_SPAN_MS } from '../../../src/coordinator/ledger/outcome-table.ts'

@@ -1,4 +1,4 @@
-import { deferred, Prng, parseClusterId, parseNodeId } from '../../../src/base/index.ts'
+import { Prng, parseClusterId, parseNodeId } from '../../../src/base/index.ts'
 import type { WalFailedError } from '../../../src/wal/errors.ts'
 import type { Position } from '../../../src/wal/format.ts'
 import type { WalIdentity } from '../../../src/wal/segment.ts'
@@ -71,7 +71,7 @@ export class TextLog {
 
   /** As append, with the positions. */
   place(...strings: string[]): { positions: readonly Position[]; done: Promise<void> } {
-    const { promise: done, resolve, reject } = deferred()
+    const { promise: done, resolve, reject } = Promise.withResolvers<void>()
     const onDurable = (): void => {
       this.durable.push(...strings)
       resolve()

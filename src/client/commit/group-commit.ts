@@ -1,4 +1,4 @@
-import { type Clock, deferred, type Timer } from '../../base/index.ts'
+import type { Clock, Timer } from '../../base/index.ts'
 
 /** With fewer other transactions in PREPARE, waiting for them saves too little. */
 const SIBLINGS_MIN = 2
@@ -51,7 +51,7 @@ export class GroupCommit {
   #open(prepareMs: number): Group | undefined {
     const waitMs = Math.min(WAIT_MS_MAX, Math.ceil(prepareMs))
     if (waitMs === 0 || this.#preparing < SIBLINGS_MIN) return undefined
-    const { promise, resolve } = deferred()
+    const { promise, resolve } = Promise.withResolvers<void>()
     return { promise, resolve, timer: this.#clock.after(waitMs, () => this.#release()) }
   }
 

@@ -1,4 +1,4 @@
-import { type ClusterId, deferred, type Txid, waitAtMost } from '../../base/index.ts'
+import { type ClusterId, type Txid, waitAtMost } from '../../base/index.ts'
 import { type AnyResource, type DecisionRow, DecisionTablesError } from '../../databases/sql/index.ts'
 import { tenantOf } from '../tenants/tenant.ts'
 import { DECIDING_CLUSTER, namedClusterOf } from './clusters.ts'
@@ -81,7 +81,7 @@ export class Deciders {
    * @throws the error of a database that may have the row
    */
   async findRow(txid: Txid, patienceMs?: number): Promise<FoundRow | undefined> {
-    const [found, answered] = [deferred<FoundRow>(), deferred<void>()]
+    const [found, answered] = [Promise.withResolvers<FoundRow>(), Promise.withResolvers<void>()]
     const errors: unknown[] = []
     const read = async (decider: Decider): Promise<void> => {
       const row = await decider.single.read(txid)

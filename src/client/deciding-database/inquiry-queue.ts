@@ -1,4 +1,4 @@
-import { type Deferred, deferred, type Txid, toError } from '../../base/index.ts'
+import { type Txid, toError } from '../../base/index.ts'
 import type { Inquirer } from './deciders.ts'
 import type { Verdict } from './decisions.ts'
 
@@ -8,7 +8,7 @@ const [CONCURRENCY_MIN, CONCURRENCY_MAX] = [4, 16]
 /** `wasAsked` is false if it was given up because another inquiry failed. */
 export type Answer = { readonly verdict: Verdict } | { readonly error: Error; readonly wasAsked: boolean }
 
-interface Inquiry extends Deferred<Answer> {
+interface Inquiry extends PromiseWithResolvers<Answer> {
   readonly txid: Txid
   readonly attempts: number
 }
@@ -38,7 +38,7 @@ export class InquiryQueue {
   ask(txid: Txid, attempts: number): Promise<Answer> {
     const known = this.#inquiries.get(txid)
     if (known !== undefined) return known.promise
-    const inquiry = { ...deferred<Answer>(), txid, attempts }
+    const inquiry = { ...Promise.withResolvers<Answer>(), txid, attempts }
     this.#inquiries.set(txid, inquiry)
     this.#waiting.splice(this.#waiting.findLastIndex((other) => other.attempts <= attempts) + 1, 0, inquiry)
     // After the caller has added the rest of its listing.

@@ -1,4 +1,4 @@
-import { type ClusterId, groupBy } from '../../base/index.ts'
+import type { ClusterId } from '../../base/index.ts'
 import {
   type AnyResource,
   type ListOptions,
@@ -112,7 +112,7 @@ export class Servers {
       const target = database.server?.target
       return target === undefined ? database : JSON.stringify([database.kind, target.address, target.user])
     }
-    for (const members of groupBy(settings.resources, keyOf).values()) this.#add(members)
+    for (const members of Map.groupBy(settings.resources, keyOf).values()) this.#add(members)
   }
 
   /** The server of a database in `resources`. */

@@ -1,4 +1,4 @@
-import { awake, type Clock, deferred, sleep, type Txid, waitAtMost } from '../../base/index.ts'
+import { awake, type Clock, sleep, type Txid, waitAtMost } from '../../base/index.ts'
 import { detached, isRetryable, parseNames, type StoredKey } from '../../databases/sql/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { DEFAULTS } from '../defaults.ts'
@@ -58,7 +58,7 @@ export class KeyedCalls {
     const { home, id } = request
     const { timeoutMs, signal } = options
     const dueMs = clock.monotonicMs() + timeoutMs
-    const [earlier, ended] = [home.queues.get(id), deferred<void>()]
+    const [earlier, ended] = [home.queues.get(id), Promise.withResolvers<void>()]
     const queue = earlier?.then(() => ended.promise) ?? ended.promise
     home.queues.set(id, queue)
     void queue.then(() => home.queues.get(id) === queue && home.queues.delete(id))

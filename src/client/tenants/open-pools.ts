@@ -1,4 +1,4 @@
-import { type Clock, deferred, type Timer } from '../../base/index.ts'
+import type { Clock, Timer } from '../../base/index.ts'
 import { type AnyResource, detached, ResourceExhaustedError } from '../../databases/sql/index.ts'
 import { type BudgetedPool, type Holder, nextStep } from './pool-budget.ts'
 
@@ -77,7 +77,7 @@ export class OpenPools {
    */
   async lease(pool: TenantPool, holder: Holder, ticket: number, signal: AbortSignal): Promise<Lease | undefined> {
     if (pool.state === 'closing') return undefined
-    const { promise, resolve, reject } = deferred<Lease | undefined>()
+    const { promise, resolve, reject } = Promise.withResolvers<Lease | undefined>()
     const request = { holder, pool, ticket, resolve, reject }
     const giveUp = (): void => {
       this.#refuse(request, 'the wait for one was ended', signal.reason)

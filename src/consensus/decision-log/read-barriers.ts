@@ -1,16 +1,16 @@
-import { type Deferred, deferred, type NodeId } from '../../base/index.ts'
+import type { NodeId } from '../../base/index.ts'
 import type { ReadId } from '../raft/index.ts'
 import { NotLeaderError } from './errors.ts'
 
 /** Waiting linearizable reads. Those of one turn share one ReadIndex request, and one promise. */
 export class ReadBarriers {
-  #arriving: Deferred<void> | undefined
-  readonly #asked = new Map<ReadId, Deferred<void>>()
+  #arriving: PromiseWithResolvers<void> | undefined
+  readonly #asked = new Map<ReadId, PromiseWithResolvers<void>>()
   #lastReadId = 0
 
   /** Joins the next batch. */
   add(): Promise<void> {
-    this.#arriving ??= deferred()
+    this.#arriving ??= Promise.withResolvers<void>()
     return this.#arriving.promise
   }
 

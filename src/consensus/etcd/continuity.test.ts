@@ -12,7 +12,6 @@ import {
   TestNode,
 } from '../../../lab/support/etcd/restored-etcd.ts'
 import { eventually } from '../../../lab/support/replica/replica-group.ts'
-import { deferred } from '../../base/index.ts'
 import { EtcdClient } from './client/client.ts'
 import { GrpcError, GrpcStatus } from './client/grpc-error.ts'
 import type { EtcdTransaction } from './client/messages.ts'
@@ -114,7 +113,7 @@ describe('after etcd was restored', { tags: ['etcd'] }, () => {
     const { original, restored } = await fork()
     await lead(original, ['lost'])
     const leader = await lead(restored, ['other'])
-    const watching = deferred()
+    const watching = Promise.withResolvers<void>()
     vi.spyOn(EtcdClient.prototype, 'watch').mockImplementation((range, ...handlers) => {
       vi.spyOn(EtcdClient.prototype, 'transact').mockImplementation((request) =>
         transact.call(restored.client, request),
@@ -166,7 +165,7 @@ describe('after etcd was restored', { tags: ['etcd'] }, () => {
     const proxy = await startProxy(original)
     const leader = await lead(proxy, ['shared'], { snapshotBatches: 2 })
     let restored = piecesBefore === 0 ? await original.copy() : undefined
-    const switched = deferred()
+    const switched = Promise.withResolvers<void>()
     let writes = 0
     vi.spyOn(EtcdClient.prototype, 'transact').mockImplementation(async function (this: EtcdClient, request) {
       if (request.success[0]!.key.startsWith(keys.snapshot)) {

@@ -1,4 +1,4 @@
-import { type Clock, deferred, sleep } from '../../base/index.ts'
+import { type Clock, sleep } from '../../base/index.ts'
 import type { EtcdClient } from './client/client.ts'
 import { GrpcError } from './client/grpc-error.ts'
 import type { Compare, EtcdTransaction, KeyValue, Operation, TransactionResult } from './client/messages.ts'
@@ -37,7 +37,7 @@ export class FencedLeadership {
   readonly #keyValue: string
   /** Appends and snapshots are two sequences of writes. This holds the last confirmed put of each. */
   readonly #lastPuts = new Map<'append' | 'snapshot', Compare>()
-  readonly #end = deferred<string>()
+  readonly #end = Promise.withResolvers<string>()
   /** Resolves with the reason when the leadership ends. */
   readonly ended = this.#end.promise
   #isOver = false

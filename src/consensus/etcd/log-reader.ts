@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { assert, CodecError, deferred, toError } from '../../base/index.ts'
+import { assert, CodecError, toError } from '../../base/index.ts'
 import type { Entry } from '../../protocol/index.ts'
 import type { EtcdClient } from './client/client.ts'
 import { GrpcError, GrpcStatus } from './client/grpc-error.ts'
@@ -110,7 +110,7 @@ export class EtcdLogReader {
    */
   async follow(from: LogView, onLeader: (leader: KnownLeader) => void, signal: AbortSignal): Promise<WatchEnd> {
     const { client, keys, whenRoom } = this.#parts
-    const { promise, resolve, reject } = deferred<WatchEnd>()
+    const { promise, resolve, reject } = Promise.withResolvers<WatchEnd>()
     const end = (why: WatchEnd | Error): void => {
       watch.close()
       signal.removeEventListener('abort', stop)

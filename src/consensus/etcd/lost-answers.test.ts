@@ -5,7 +5,7 @@ import { amount } from '../../../lab/support/base/extent.ts'
 import { openClient, openLog, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { eventually } from '../../../lab/support/replica/replica-group.ts'
-import { deferred, Prng, sleep, systemClock } from '../../base/index.ts'
+import { Prng, sleep, systemClock } from '../../base/index.ts'
 import { EtcdClient } from './client/client.ts'
 import type { EtcdLog } from './etcd-log.ts'
 import { Keys } from './keys.ts'
@@ -124,7 +124,7 @@ test('a late answer from before an election does not end the leadership', { tags
   const log = openLog(1, { endpoints, prefix })
   const recorder = new Recorder()
   const { transact } = EtcdClient.prototype
-  const looked = deferred()
+  const looked = Promise.withResolvers<void>()
   let looks = 0
   onTestFinished(() => void vi.restoreAllMocks())
   onTestFinished(() => log.close())

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest'
 import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import { deferred, silentLogger } from '../../base/index.ts'
+import { silentLogger } from '../../base/index.ts'
 import { MemberList } from '../decision-log/member-list.ts'
 import { Keys } from './keys.ts'
 import { EtcdSnapshotTaker, LiveBatches } from './snapshot-taker.ts'
 
 test('a snapshot that falls due while another one is written follows it, even if nothing more is applied', async () => {
   const live = new LiveBatches()
-  const written = deferred()
+  const written = Promise.withResolvers<void>()
   const state = { next: () => undefined, close: () => {} }
   let index = 0
   const taker = new EtcdSnapshotTaker({

@@ -1,4 +1,4 @@
-import { type Deferred, deferred, type NodeId, type Timer } from '../../base/index.ts'
+import type { NodeId, Timer } from '../../base/index.ts'
 import { NotLeaderError, TransferFailedError } from '../decision-log/index.ts'
 import type { RaftEffect } from '../raft/index.ts'
 import type { FleetHealth } from './health/fleet-health.ts'
@@ -18,7 +18,7 @@ export interface LeadershipTransferOptions extends Pick<NodeContext, 'nodeId' | 
 interface Pending {
   /** Undefined: the core chooses the most up-to-date voter. */
   readonly target: NodeId | undefined
-  readonly leader: Deferred<NodeId>
+  readonly leader: PromiseWithResolvers<NodeId>
   /** A timeout that runs from the time when this node stops leading until it knows the new leader. */
   timer?: Timer
 }
@@ -53,7 +53,7 @@ export class LeadershipTransfer {
       if (!isSame) throw new TransferFailedError('busy')
       return await pending.leader.promise
     }
-    const begun: Pending = { target, leader: deferred() }
+    const begun: Pending = { target, leader: Promise.withResolvers<NodeId>() }
     this.#pending = begun
     enqueue({ kind: 'transferLeadership', to: target })
     return await begun.leader.promise
@@ -120,7 +120,7 @@ export class LeadershipTransfer {
     this.#take()?.reject(error)
   }
 
-  #take(): Deferred<NodeId> | undefined {
+  #take(): PromiseWithResolvers<NodeId> | undefined {
     const pending = this.#pending
     this.#pending = undefined
     if (pending?.timer !== undefined) this.#options.clock.cancel(pending.timer)

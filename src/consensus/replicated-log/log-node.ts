@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { resolve } from 'node:path'
-import { deferred, type NodeId, sleep, systemClock } from '../../base/index.ts'
+import { type NodeId, sleep, systemClock } from '../../base/index.ts'
 import { type Network, tcpNetwork } from '../../protocol/wire/index.ts'
 import { nodeDisk } from '../../wal/index.ts'
 import { NodeNotMemberError, NodeRemovedError } from '../decision-log/index.ts'
@@ -55,7 +55,7 @@ export class LogNode {
 
   /** Opens the directory and the port. */
   static async open(options: CheckedLogOptions, machine: CheckedMachine): Promise<LogNode> {
-    const { promise: failed, resolve: fail } = deferred<Error>()
+    const { promise: failed, resolve: fail } = Promise.withResolvers<Error>()
     const network = tcpNetwork(options.tls)
     const { nodeId, clusterId, members, join, data, tls, electionTimeoutMs, snapshotEntries, logger } = options
     const replica = await Replica.open({

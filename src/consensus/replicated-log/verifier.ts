@@ -1,4 +1,4 @@
-import { type Clock, deferred, type Logger, type Timer, toError } from '../../base/index.ts'
+import { type Clock, type Logger, type Timer, toError } from '../../base/index.ts'
 import { LogDivergedError, LogUnavailableError, StateMachineError } from './errors.ts'
 import { decodeLogValue, encodeLogValue } from './value-codec.ts'
 
@@ -39,7 +39,7 @@ interface Check {
   readonly nodes: readonly number[]
   readonly digests: Map<number, string>
   readonly timer: Timer
-  readonly finding: ReturnType<typeof deferred<Finding>>
+  readonly finding: ReturnType<typeof Promise.withResolvers<Finding>>
 }
 
 /** Compares the states of the nodes, and reports when they differ or cannot be stored. */
@@ -89,7 +89,7 @@ export class Verifier {
   #begin(index: number, nodes: readonly number[], timeoutMs: number): void {
     const { node, clock } = this.#options
     const timer = clock.after(timeoutMs, () => this.#conclude(index))
-    const check = { nodes, digests: new Map(), timer, finding: deferred<Finding>() }
+    const check = { nodes, digests: new Map(), timer, finding: Promise.withResolvers<Finding>() }
     this.#checks.set(index, check)
     const startMs = clock.monotonicMs()
     try {

@@ -1,4 +1,4 @@
-import { type Clock, deferred, waitAtMost } from '../../base/index.ts'
+import { type Clock, waitAtMost } from '../../base/index.ts'
 import type { ClaimReply, CoordinatorClient, Refusal, Reply, WaitListener } from '../../protocol/index.ts'
 import { refusal } from '../../protocol/index.ts'
 import type { DeadlockDetector, WaitSource } from '../deadlock/index.ts'
@@ -79,7 +79,7 @@ async function repeat<Answer extends Reply | ClaimReply>(
  * have replaced.
  */
 async function pause(coordinator: Coordinator, clock: Clock): Promise<void> {
-  const { promise, resolve } = deferred()
+  const { promise, resolve } = Promise.withResolvers<void>()
   const unobserve = coordinator.observe({ leading: () => resolve() })
   await waitAtMost(clock, PAUSE_MS, promise)
   unobserve()

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { START_MS, txidOf } from '../../../lab/support/ledger/fixtures.ts'
 import { makeTxid, Prng, type Txid } from '../../base/index.ts'

@@ -1,4 +1,4 @@
-import { type BranchId, type Deferred, deferred, type Txid } from '../../base/index.ts'
+import type { BranchId, Txid } from '../../base/index.ts'
 import type { BranchRecord, DeadlockVictim, Reply } from '../../protocol/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
 import type { Connection, Hello, Message } from '../../protocol/wire/index.ts'
@@ -28,7 +28,7 @@ export class ParticipantSession extends ServerSession implements WaitSource {
   readonly name: string
   readonly #services: ParticipantServices
   /** The answer to the pending `askInDoubt` request, whose id is `#lastRequestId`. */
-  #inDoubtReply: Deferred<HeldBranches> | undefined
+  #inDoubtReply: PromiseWithResolvers<HeldBranches> | undefined
   #lastRequestId = 0
 
   constructor(connection: Connection, services: ParticipantServices) {
@@ -56,7 +56,7 @@ export class ParticipantSession extends ServerSession implements WaitSource {
   async inDoubt(): Promise<HeldBranches> {
     if (this.#inDoubtReply !== undefined) return this.#inDoubtReply.promise
     if (!this.connection.send({ kind: 'askInDoubt', requestId: ++this.#lastRequestId })) throw new Error(CANNOT_ASK)
-    this.#inDoubtReply = deferred()
+    this.#inDoubtReply = Promise.withResolvers<HeldBranches>()
     return this.#inDoubtReply.promise
   }
 

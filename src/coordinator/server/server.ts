@@ -1,4 +1,4 @@
-import { ConfigError, deferred, isLoopback, type Logger, type NodeId, sleep, truncate } from '../../base/index.ts'
+import { ConfigError, isLoopback, type Logger, type NodeId, sleep, truncate } from '../../base/index.ts'
 import type { FleetLog, StopReason } from '../../consensus/decision-log/index.ts'
 import { resourceFromUrl } from '../../databases/from-url.ts'
 import type { Resource } from '../../databases/sql/index.ts'
@@ -236,7 +236,7 @@ export class CoordinatorServer {
     const tls = tlsOptionsOf(config, logger)
     const seams = chooseSeams(given, tls)
     const endpoint = listenEndpoint(config, given.network === undefined)
-    const { promise: failed, resolve: fail } = deferred<Error>()
+    const { promise: failed, resolve: fail } = Promise.withResolvers<Error>()
     const services = openHttpServices(config, seams)
     const resources = seams.resources ?? (await openResources(config.resources))
     const replica = await openLog(config, seams, {

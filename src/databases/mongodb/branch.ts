@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises'
-import { deferred, type Gid, sleep, systemClock, waitAtMost } from '../../base/index.ts'
+import { type Gid, sleep, systemClock, waitAtMost } from '../../base/index.ts'
 import {
   BranchAbortedError,
   BranchEndedError,
@@ -74,7 +74,7 @@ export class MongodbBranch<Session extends MongoSessionShape> implements BranchS
     this.session = guardedSession(this.#own, { admit: () => this.#admit(), poison: (error) => this.#poison(error) })
     this.#gate = new FirstCommandGate(this.session)
     const started: CommandListener = () => {
-      const answered = deferred<void>()
+      const answered = Promise.withResolvers<void>()
       this.#running.add(answered.promise)
       return (failure) => {
         if (failure !== undefined) this.#poison(failure)

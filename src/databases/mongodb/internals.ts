@@ -1,5 +1,4 @@
 // The private members of the mongodb driver that Concordat uses, except for the `owner` of a guarded session.
-import { deferred } from '../../base/index.ts'
 import { type Method, mayUseInternals } from '../sql/index.ts'
 import type { MongoClientShape, MongoSessionShape } from './driver.ts'
 
@@ -32,7 +31,7 @@ export class FirstCommandGate {
   }
 
   async #start<T>(send: () => Promise<T>): Promise<T> {
-    const answered = deferred<void>()
+    const answered = Promise.withResolvers<void>()
     this.#state = answered.promise
     try {
       const reply = await send()

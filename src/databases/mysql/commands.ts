@@ -1,7 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
 import { inspect } from 'node:util'
-import { deferred } from '../../base/index.ts'
 import type { Call, StatementGate } from '../sql/index.ts'
 import { BranchEndedError, callbackOf, type Method, withCallback } from '../sql/index.ts'
 import { isQueryObject, swapCallback } from './internals.ts'
@@ -184,7 +183,7 @@ class CallbackCall {
   }
 
   async #read(core: CoreConnectionShape): Promise<readonly OkPacket[]> {
-    const { promise, resolve, reject } = deferred<readonly OkPacket[]>()
+    const { promise, resolve, reject } = Promise.withResolvers<readonly OkPacket[]>()
     const packets: OkPacket[] = []
     const pending = this.#command instanceof PendingCommand ? this.#command : undefined
     // The driver reports a lost connection to callbacks, but not to streams, which would never end.

@@ -1,4 +1,3 @@
-import { groupBy } from '../../base/index.ts'
 import { type Blocked, type BlockedSession, blocked, type LockedTable } from '../sql/index.ts'
 
 /** Identifies a locked object: the columns of pg_locks before `virtualtransaction`, joined. */
@@ -48,7 +47,7 @@ const CONFLICTS: readonly (readonly number[])[] = [
 
 /** What each prepared transaction blocks, by xid. */
 export function blockedBy(held: readonly PreparedLock[], waiters: readonly Waiter[]): ReadonlyMap<string, Blocked> {
-  const byXid = groupBy(held, ({ xid }) => xid)
+  const byXid = Map.groupBy(held, ({ xid }) => xid)
   return new Map([...byXid].map(([xid, own]) => [xid, blocked(sessionsBehind(own, waiters), lockedTables(own))]))
 }
 

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import { deferred, type Gid } from '../../base/index.ts'
+import type { Gid } from '../../base/index.ts'
 import { BranchLifecycle } from './branch-lifecycle.ts'
 import type { BranchSteps } from './branch-steps.ts'
 import type { PooledSession } from './pooled-session.ts'
@@ -33,12 +33,15 @@ function branchOf(
 
 /** Prepares a branch whose connection is lost, and whose next session never answers. */
 function prepareLost(clock: VirtualClock, held: PooledSession, next: Promise<PooledSession>) {
-  const steps = { prepare: () => Promise.reject(new Error('connection lost')), find: () => deferred().promise }
+  const steps = {
+    prepare: () => Promise.reject(new Error('connection lost')),
+    find: () => Promise.withResolvers<void>().promise,
+  }
   return branchOf(clock, held, next, steps).prepare()
 }
 
 test('a copy of a branch has its session, as a resource that wraps another one needs', () => {
-  const branch = branchOf(new VirtualClock(), session(), deferred<PooledSession>().promise, {})
+  const branch = branchOf(new VirtualClock(), session(), Promise.withResolvers<PooledSession>().promise, {})
   const copy = { ...branch }
   expect(copy.session).toBeDefined()
   expect(copy.session).toBe(branch.session)
@@ -46,7 +49,7 @@ test('a copy of a branch has its session, as a resource that wraps another one n
 
 test('P7, P8: a lost PREPARE stays unknown while the pool has no session, and one that comes late goes back', async () => {
   const [clock, held, late] = [new VirtualClock(), session(), session()]
-  const acquired = deferred<PooledSession>()
+  const acquired = Promise.withResolvers<PooledSession>()
   const vote = prepareLost(clock, held, acquired.promise)
   await settle()
   await clock.advance(5_000)
@@ -72,7 +75,8 @@ test.each(['commit', 'abort'] as const)(
     const [clock, silent, next] = [new VirtualClock(), session(), session()]
     const branch = branchOf(clock, silent, Promise.resolve(next), {
       prepare: async () => ({ kind: 'commit' }),
-      finish: async (used: PooledSession) => (used === silent ? deferred().promise : { kind: 'done' }),
+      finish: async (used: PooledSession) =>
+        used === silent ? Promise.withResolvers<void>().promise : { kind: 'done' },
     })
     await branch.prepare()
     const first = branch[end]().catch((error: unknown) => error)
@@ -87,8 +91,8 @@ test.each(['commit', 'abort'] as const)(
 
 test('P8: a session that never answers a rollback is closed', async () => {
   const [clock, silent] = [new VirtualClock(), session()]
-  const ended = branchOf(clock, silent, deferred<PooledSession>().promise, {
-    rollBack: () => deferred().promise,
+  const ended = branchOf(clock, silent, Promise.withResolvers<PooledSession>().promise, {
+    rollBack: () => Promise.withResolvers<void>().promise,
   }).abort()
   await settle()
   await clock.advance(30_000)
@@ -104,8 +108,12 @@ test.each([
   async (_, isAccepted, limitMs) => {
     const clock = new VirtualClock()
     const silent = { ...session(), interrupt: vi.fn(async () => isAccepted) }
-    const statement = { text: 'update seats set free = 0', send: () => deferred().promise, commandsOf: () => [] }
-    const ended = branchOf(clock, silent, deferred<PooledSession>().promise, {}, (queue) =>
+    const statement = {
+      text: 'update seats set free = 0',
+      send: () => Promise.withResolvers<void>().promise,
+      commandsOf: () => [],
+    }
+    const ended = branchOf(clock, silent, Promise.withResolvers<PooledSession>().promise, {}, (queue) =>
       queue.run(statement),
     ).abort()
     await settle()
@@ -120,8 +128,8 @@ test.each([
 
 test('P8: a session that never answers a one-phase commit is closed 30 s after its caller stopped waiting', async () => {
   const [clock, silent] = [new VirtualClock(), session()]
-  const branch = branchOf(clock, silent, deferred<PooledSession>().promise, {
-    commitOnePhase: () => deferred().promise,
+  const branch = branchOf(clock, silent, Promise.withResolvers<PooledSession>().promise, {
+    commitOnePhase: () => Promise.withResolvers<void>().promise,
   })
   const ended = branch.commitOnePhase(60_000).catch((error: unknown) => error)
   await settle()
@@ -133,7 +141,7 @@ test('P8: a session that never answers a one-phase commit is closed 30 s after i
 })
 
 test('P8: after a one-phase commit with an unknown outcome, neither a commit nor an abort reports success', async () => {
-  const branch = branchOf(new VirtualClock(), session(), deferred<PooledSession>().promise, {
+  const branch = branchOf(new VirtualClock(), session(), Promise.withResolvers<PooledSession>().promise, {
     commitOnePhase: () => Promise.reject(new Error('connection lost')),
   })
   await expect(branch.commitOnePhase()).rejects.toMatchObject({ code: 'BRANCH_OUTCOME_UNKNOWN' })
@@ -145,7 +153,7 @@ test('a listener of the pool that throws does not turn a commit into a failure',
   const held = session()
   held.release.mockImplementation(() => JSON.parse('{'))
   const warning = vi.spyOn(process, 'emitWarning').mockImplementationOnce(() => {})
-  await branchOf(new VirtualClock(), held, deferred<PooledSession>().promise, {
+  await branchOf(new VirtualClock(), held, Promise.withResolvers<PooledSession>().promise, {
     commitOnePhase: async () => {},
   }).commitOnePhase()
   expect(warning).toHaveBeenCalledOnce()
@@ -153,9 +161,9 @@ test('a listener of the pool that throws does not turn a commit into a failure',
 
 test('a session that is handed over during phase two does not return to its pool', async () => {
   const held = session()
-  const branch = branchOf(new VirtualClock(), held, deferred<PooledSession>().promise, {
+  const branch = branchOf(new VirtualClock(), held, Promise.withResolvers<PooledSession>().promise, {
     prepare: async () => ({ kind: 'commit' }),
-    finish: () => deferred().promise,
+    finish: () => Promise.withResolvers<void>().promise,
   })
   await branch.prepare()
   void branch.commit()

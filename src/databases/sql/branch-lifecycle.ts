@@ -2,7 +2,6 @@ import {
   assert,
   type ClusterId,
   ConcordatError,
-  deferred,
   type Gid,
   makeGid,
   parseGid,
@@ -156,7 +155,7 @@ export class BranchLifecycle<Client, Session extends PooledSession>
     if ('pending' in state) return state.pending.promise
     if ('vote' in state) return Promise.resolve(state.vote)
     if (state.kind !== 'open') return Promise.resolve({ kind: 'abort', cause: new BranchEndedError(this.gid) })
-    const pending = deferred<PrepareResult>()
+    const pending = Promise.withResolvers<PrepareResult>()
     this.#apply({ kind: 'prepare', pending })
     this.#connection.prepare().then(
       (value) => this.#conclude({ kind: 'done', value }),

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { successors, transitions } from '../../../lab/support/base/transitions.ts'
-import { deferred } from '../../base/index.ts'
 import { type BranchEvent, type BranchState, nextBranchState } from './branch-state.ts'
 
 const cause = new Error('failed')
@@ -10,10 +9,10 @@ const votes = [
   { kind: 'abort', cause },
   { kind: 'unknown', cause },
 ] as const
-const result = deferred<never>().promise
+const result = Promise.withResolvers<never>().promise
 const events: readonly BranchEvent[] = [
   { kind: 'insert', insert: result },
-  { kind: 'prepare', pending: deferred() },
+  { kind: 'prepare', pending: Promise.withResolvers() },
   { kind: 'finish', verb: 'COMMIT', result },
   { kind: 'finish', verb: 'ROLLBACK', result },
   ...votes.map((vote): BranchEvent => ({ kind: 'vote', vote })),

@@ -1,4 +1,4 @@
-import { assert, type Deferred, unreachable } from '../../base/index.ts'
+import { assert, unreachable } from '../../base/index.ts'
 import type { PhaseTwoVerb } from './branch-steps.ts'
 import type { SettleResult } from './prepared-branches.ts'
 import type { PrepareResult } from './resource.ts'
@@ -17,7 +17,7 @@ export type BranchState =
   | { readonly kind: 'open' }
   | { readonly kind: 'inserting'; readonly insert: Promise<unknown> }
   /** `concluding`: PREPARE was answered or abandoned. A rollback or a lookup may be needed before the vote. */
-  | { readonly kind: 'preparing' | 'concluding'; readonly pending: Deferred<PrepareResult> }
+  | { readonly kind: 'preparing' | 'concluding'; readonly pending: PromiseWithResolvers<PrepareResult> }
   /** It is prepared, or may be. */
   | { readonly kind: 'inDoubt'; readonly vote: PrepareResult }
   /** It voted read-only or abort, so it has no phase two. */
@@ -34,7 +34,7 @@ export type BranchState =
 
 export type BranchEvent =
   | { readonly kind: 'insert'; readonly insert: Promise<unknown> }
-  | { readonly kind: 'prepare'; readonly pending: Deferred<PrepareResult> }
+  | { readonly kind: 'prepare'; readonly pending: PromiseWithResolvers<PrepareResult> }
   | { readonly kind: 'vote'; readonly vote: PrepareResult }
   | { readonly kind: 'finish'; readonly verb: PhaseTwoVerb; readonly result: Promise<SettleResult> }
   | { readonly kind: 'commitOnePhase' | 'rollBack' }

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { makeTxid, Prng, parseTxid, type Txid } from '../../base/index.ts'
 import { SessionAllocator, type SharedPool } from './session-allocator.ts'

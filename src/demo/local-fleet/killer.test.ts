@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest'
-import { deferred } from '../../base/index.ts'
 import { Killer, type Victim } from './killer.ts'
 
 class NotingVictim implements Victim {
@@ -49,7 +48,7 @@ test('stop starts a victim whose time to restart has not come', async () => {
 
 test('a victim that does not start again ends the killing, and the error names it', async () => {
   const victim = Object.assign(new NotingVictim(), { start: () => Promise.reject(new Error('its port is taken')) })
-  const failed = deferred<Error>()
+  const failed = Promise.withResolvers<Error>()
   const killer = new Killer({ victims: [victim], onFailure: failed.resolve })
   killer.startLater(victim, 0, () => {})
   expect((await failed.promise).message).toBe('could not restart store: its port is taken')

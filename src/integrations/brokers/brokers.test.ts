@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { WaitingMessage } from '../../workflows/messages/index.ts'
 import { pgBossIn, toBullMq, toKafka, toNats, toRabbitMq } from './index.ts'

@@ -1,4 +1,4 @@
-import { type ClusterId, groupBy, parseGid, systemClock, type Txid, toError } from '../../base/index.ts'
+import { type ClusterId, parseGid, systemClock, type Txid, toError } from '../../base/index.ts'
 import { DECIDING_CLUSTER, namedClusterOf } from '../../client/index.ts'
 import { type Knowledge, untilOrphanMs } from '../../protocol/index.ts'
 import type { Deciders, OperatorVerdict, Subject, Usages } from './deciders.ts'
@@ -40,7 +40,7 @@ export async function judgeBranches(
       judged.set(each, known.get(txid)!)
     }
   }
-  const clusters = [...groupBy(listed, ({ gid }) => parseGid(gid)!.cluster)]
+  const clusters = [...Map.groupBy(listed, ({ gid }) => parseGid(gid)!.cluster)]
   await Promise.all(clusters.map((each) => judgeCluster(each).catch((thrown) => errors.push(toError(thrown)))))
   return { branches: listed.map((each) => withVerdict(each, judged.get(each)!)), errors }
 }

@@ -1,4 +1,4 @@
-import { type ClusterId, groupBy, type Txid, toError } from '../../base/index.ts'
+import { type ClusterId, type Txid, toError } from '../../base/index.ts'
 import {
   type ComparedDatabase,
   type Comparison,
@@ -56,7 +56,7 @@ export async function findLostCommits(
       advance(batch.length)
     }
   }
-  await Promise.all([...groupBy(databases, ({ server }) => server).values()].map(compareServer))
+  await Promise.all([...Map.groupBy(databases, ({ server }) => server).values()].map(compareServer))
   return found
 }
 

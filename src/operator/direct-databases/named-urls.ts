@@ -1,4 +1,4 @@
-import { ConfigError, groupBy } from '../../base/index.ts'
+import { ConfigError } from '../../base/index.ts'
 import { databaseLocationOf, readDatabaseUrl } from '../../coordinator/config/index.ts'
 
 /** A database from the command line. No message may repeat its URL, which may contain a password. */
@@ -62,7 +62,7 @@ export function groupByServer<Named extends Pick<NamedUrl, 'url'>>(databases: re
     const { host, searchParams } = new URL(url)
     return JSON.stringify([addressOf(url), host, searchParams.get('host'), searchParams.get('port')])
   }
-  return [...groupBy(databases, keyOf).values()]
+  return [...Map.groupBy(databases, keyOf).values()]
 }
 
 /** `host:port` */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { deferred, systemClock } from '../../base/index.ts'
+import { systemClock } from '../../base/index.ts'
 import { OpenDatabases } from './open-databases.ts'
 
 function server(count: number) {
@@ -36,7 +36,7 @@ test('no more than max databases are open, and none is closed while it is used',
 
 test('a server that hangs costs one timeout, and is asked again after a pause', async () => {
   const { state, pools, databases } = server(20)
-  const [begun, timeout] = [deferred(), deferred()]
+  const [begun, timeout] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const hang = (): Promise<void> => {
     if (state.opened === 3) begun.resolve()
     return timeout.promise

@@ -1,4 +1,4 @@
-import { groupBy, listSome } from '../../base/index.ts'
+import { listSome } from '../../base/index.ts'
 import type { Finding } from './finding.ts'
 
 /** The findings about one database. Their subjects end with its name. */
@@ -17,17 +17,17 @@ const OF_SERVER = /^(slots|clock|preparedTransactions)/
 
 /** Orders the findings by server. Those that several databases of a large server share become one. */
 export function condense(all: readonly DatabaseFindings[]): readonly Finding[] {
-  return [...groupBy(all, ({ database }) => database.server)].flatMap(([{ address, isLarge }, own]) => {
+  return [...Map.groupBy(all, ({ database }) => database.server)].flatMap(([{ address, isLarge }, own]) => {
     if (!isLarge) return own.flatMap(({ findings }) => findings)
     const found = own.flatMap(({ database, findings }) => findings.map((finding) => ({ database, finding })))
-    const merged = [...groupBy(found, keyOf).values()].map((same): Finding => {
+    const merged = [...Map.groupBy(found, keyOf).values()].map((same): Finding => {
       const { database, finding } = same[0]!
       if (same.length === 1) return finding
       const names = listSome(same.map(({ database: { name, tenant = name } }) => tenant))
       const subject = `${finding.subject.slice(0, -database.name.length)}${names} on ${address}`
       return { ...finding, subject, databases: same.map((each) => each.database.name) }
     })
-    return [...groupBy(merged, ({ subject }) => subject).values()].flat()
+    return [...Map.groupBy(merged, ({ subject }) => subject).values()].flat()
   })
 }
 

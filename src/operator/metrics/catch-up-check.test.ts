@@ -1,13 +1,12 @@
 import { expect, test, vi } from 'vitest'
 import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import { type Deferred, deferred } from '../../base/index.ts'
 import { CatchUpCheck } from './catch-up-check.ts'
 
 test('a coordinator has caught up only while its last linearizable read succeeded and began recently', async () => {
   const clock = new VirtualClock()
-  let read: Deferred<void> = deferred()
+  let read: PromiseWithResolvers<void> = Promise.withResolvers<void>()
   const readBarrier = (): Promise<void> => {
-    read = deferred()
+    read = Promise.withResolvers<void>()
     return read.promise
   }
   const check = new CatchUpCheck({ readBarrier, version: () => undefined }, clock)

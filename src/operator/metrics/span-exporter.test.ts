@@ -3,7 +3,7 @@ import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'nod
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { deferred, silentLogger, systemClock } from '../../base/index.ts'
+import { silentLogger, systemClock } from '../../base/index.ts'
 import { SpanExporter } from './span-exporter.ts'
 
 const SPAN = { name: 'span', traceId: '1', spanId: '2', parentId: undefined, fromMs: 1, toMs: 2, attributes: {} }
@@ -39,7 +39,7 @@ async function exporting(
 }
 
 test('an exporter that closes while the collector takes earlier spans sends the last ones too', async () => {
-  const mayAnswer = deferred()
+  const mayAnswer = Promise.withResolvers<void>()
   const { exporter, requests } = await exporting((response) => mayAnswer.promise.then(() => response.end()))
   exporter.write({ ...SPAN, name: 'first' })
   await expect.poll(() => requests).toHaveLength(1)

@@ -5,9 +5,8 @@ import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
-import { deferred } from '../../base/index.ts'
 import { delayResponse } from './delay-response.ts'
 
 type Handler = (response: ServerResponse) => unknown
@@ -94,7 +93,7 @@ test('a delayed response has the same headers and body as a plain one, and its h
 
 test('nothing is sent before the wait has ended, and a header that it adds arrives', async () => {
   const bytes = await responseOf((response) => {
-    const { promise, resolve } = deferred<void>()
+    const { promise, resolve } = Promise.withResolvers<void>()
     const { writeHead } = response
     let report = 'early'
     response.writeHead = (status: number) => Reflect.apply(writeHead, response, [status, { report }])

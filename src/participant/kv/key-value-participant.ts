@@ -2,7 +2,6 @@ import { resolve } from 'node:path'
 import {
   awake,
   ConcordatError,
-  deferred,
   parseClusterId,
   parseNodeId,
   sleep,
@@ -113,7 +112,7 @@ export class KeyValueParticipant {
     const endpoint = new ConnectedEndpoint({ ...options, cluster, logger }, seams)
     const clusterId = parseClusterId(cluster)
     const directory = resolve(options.data)
-    const { promise: failed, resolve: onFailure } = deferred<Error>()
+    const { promise: failed, resolve: onFailure } = Promise.withResolvers<Error>()
     await claimDirectory(disk, directory, name)
     const store = await seams.openStore?.(`${directory}/data`)
     const machine = { clock, disk, defer, random: () => randomIdBytes(seams), store, segmentBytesMax }

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path'
-import { awake, deferred, parseClusterId, withPoints } from '../../base/index.ts'
+import { awake, parseClusterId, withPoints } from '../../base/index.ts'
 import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
 import { JOURNAL_POINTS } from '../crash-points.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
@@ -94,7 +94,7 @@ export async function openInstance<Sql>(
   const { clock, disk, later, journal: tuning } = seams
   const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency, isStrict: strict }
   const shared = { name: instance.name, clusterId: parseClusterId(cluster), clock, logger }
-  const { promise: failed, resolve: fail } = deferred<Error>()
+  const { promise: failed, resolve: fail } = Promise.withResolvers<Error>()
   const openLocal = async (directory: string): Promise<LocalJournal> => {
     const location = { directory: resolve(directory), clusterId: shared.clusterId, disk }
     const seed = { clock, defer: later, random: () => randomIdBytes(seams), endedMax: options.endedMax }

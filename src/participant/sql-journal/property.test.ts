@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ContractInstance, gidOf, newTxid } from '../../../lab/contracts/journal.contract.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { anyMessage, arbitraries } from '../../../lab/support/wire/arbitraries.ts'
 import { type BranchId, ByteWriter, CodecError, InvariantError, makeTxid, parseClusterId } from '../../base/index.ts'

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { deferred, toError } from '../../base/index.ts'
+import { toError } from '../../base/index.ts'
 import type { DirectoryLease } from '../disk.ts'
 import { type HolderFile, lastHeartbeat } from './holder-file.ts'
 
@@ -17,7 +17,7 @@ export class RenewedLease implements DirectoryLease {
   readonly #renew: () => Promise<Error | undefined>
   readonly #validMs: number
   readonly #timer: NodeJS.Timeout
-  readonly #lost = deferred<Error>()
+  readonly #lost = Promise.withResolvers<Error>()
   #loss: Error | undefined
   #renewal: Promise<void> | undefined
   #renewedMs = Number.NEGATIVE_INFINITY

@@ -14,7 +14,7 @@ import { describeEach, tagsOf } from '../../../lab/support/base/tags.ts'
 import { TXIDS } from '../../../lab/support/base/txids.ts'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
 import { Broker, type MessagesWorld, type Words } from '../../../lab/support/messages/messages.ts'
-import { deferred, parseBranchId, parseClusterId } from '../../base/index.ts'
+import { parseBranchId, parseClusterId } from '../../base/index.ts'
 import { Concordat, JoinedTransaction, JoinedWork } from '../../client/index.ts'
 import { mysql } from '../../databases/mysql/index.ts'
 import { postgres } from '../../databases/postgres/index.ts'
@@ -401,7 +401,7 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
 
     test('a transaction that does not await the work of a message does not note it as done', async () => {
       const hasty = inbox(concordat, { database: words.resource, name: 'hasty', create: true })
-      const [begun, ended] = [deferred(), deferred()]
+      const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
       const batch = concordat.transaction(async () => {
         void hasty.once('1', () => {
           begun.resolve()

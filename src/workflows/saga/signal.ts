@@ -1,9 +1,7 @@
-import { deferred } from '../../base/index.ts'
-
 /** A one-shot latch. */
 export class Signal {
   isFired = false
-  readonly #firing = deferred<void>()
+  readonly #firing = Promise.withResolvers<void>()
   readonly fired = this.#firing.promise
   readonly fire = (): void => {
     this.isFired = true

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { type Deferred, deferred, systemClock, withinTime } from '../../base/index.ts'
+import { systemClock, withinTime } from '../../base/index.ts'
 import type { WriteWatch } from '../../client/index.ts'
 import type { Send, StatementQueue } from '../../databases/sql/index.ts'
 import { ambience, NESTED_WAIT_MS, NestedTransactionOpenError } from '../../databases/sql/index.ts'
@@ -29,7 +29,7 @@ interface Scope extends SavepointPlace {
   readonly outer: Scope | undefined
   /** `outside()` and `transaction()` change this value, and thereby leave the scope. */
   readonly ambience: unknown
-  readonly ended: Deferred<void>
+  readonly ended: PromiseWithResolvers<void>
   readonly name: string
   /** `undone` follows `failed` when a branch sends the rollback, which still undoes the statements that were queued before it. */
   state: 'open' | 'released' | 'failed' | 'undone'
@@ -79,7 +79,14 @@ export function inSavepoint<T>(
   const { around } = place
   const name = `concordat_work_${enclosing().length + 1}`
   const outer = scopes.getStore()
-  const scope: Scope = { ...place, name, outer, ambience: ambience(), ended: deferred(), state: 'open' }
+  const scope: Scope = {
+    ...place,
+    name,
+    outer,
+    ambience: ambience(),
+    ended: Promise.withResolvers<void>(),
+    state: 'open',
+  }
   around?.writes.listeners.add(noteWrite)
   const run = async (): Promise<T> => {
     occupants.set(level, scope)

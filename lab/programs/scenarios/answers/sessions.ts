@@ -1,5 +1,4 @@
 // The privileges, the temporary tables, the locks and the loss of a branch's session.
-import { deferred } from '../../../../src/base/index.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import { expectWarning } from '../../process-warnings.ts'
 import { SIDES } from '../../program.ts'
@@ -78,7 +77,7 @@ function temporary(interpreter: Interpreter): Promise<void> {
 function guard(...statements: readonly string[]): (interpreter: Interpreter) => Promise<void> {
   return (interpreter) => {
     const rival = interpreter.app.databases[SIDE].original
-    const [deciding, checked] = [deferred<void>(), deferred<void>()]
+    const [deciding, checked] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     let isArmed = false
     const delay = async (): Promise<void> => {
       if (!isArmed) return

@@ -4,7 +4,6 @@ import { createRequire } from 'node:module'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { programOf } from '../../../../scripts/lib/needs.ts'
-import { deferred } from '../../../../src/base/index.ts'
 import type { Step } from '../../../../src/client/tracing.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import { SIDES } from '../../program.ts'
@@ -41,7 +40,7 @@ function native(interpreter: Interpreter): Promise<void> {
   types.setTypeParser(BOOLEAN, (text: string) => text)
   const createPool = (url: string): Untyped =>
     new pg.native.Pool({ connectionString: url, nativeConnectionString: url, types }).on('error', () => {})
-  const [decided, resumed] = [deferred<void>(), deferred<void>()]
+  const [decided, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const delay = (): Promise<void> => {
     decided.resolve()
     return resumed.promise

@@ -1,6 +1,5 @@
 // Methods of NestJS with `@GlobalTransaction()`.
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { deferred } from '../../../../src/base/index.ts'
 import { planWrites } from '../../callbacks/workflows.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
 import { expectWarning } from '../../process-warnings.ts'
@@ -12,7 +11,7 @@ import { fail, ignorePlanned, write } from './calls.ts'
 async function beside(interpreter: Interpreter, context: Context): Promise<void> {
   const { databases, nestedMethod } = interpreter.app
   const { orm, pool } = databases[SIDE]
-  const [written, begun] = [deferred<void>(), deferred<void>()]
+  const [written, begun] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   const method = nestedMethod(async () => {
     await write(interpreter, pool, context)
     written.resolve()
@@ -61,7 +60,7 @@ async function lostSavepoint(interpreter: Interpreter, context: Context): Promis
   const { pool } = databases[SIDE]
   permitAbort(context)
   await pool.sql('savepoint earlier')
-  const begun = deferred<void>()
+  const begun = Promise.withResolvers<void>()
   const released = begun.promise.then(() => pool.sql('release savepoint earlier'))
   context.attempt!.mustAbort ??= 'the loss of the savepoint of a nested method'
   await nestedMethod(async () => {

@@ -1,4 +1,3 @@
-import { deferred } from '../../../../src/base/index.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import { BLANK, type Untyped } from '../../stacks/client.ts'
 import { type Reply, replied } from '../../trace.ts'
@@ -21,7 +20,7 @@ async function waiting(interpreter: Interpreter): Promise<void> {
   // Then no operation waits.
   if (setup.cell.internals === 'off') return
   const { pool } = databases[SIDE]
-  const sent = deferred<void>()
+  const sent = Promise.withResolvers<void>()
   const onCommand = ({ command }: Untyped): void => void (command.insert === 'bookings' && sent.resolve())
   let operations: Promise<unknown> | undefined
   pool.root.on('commandStarted', onCommand)

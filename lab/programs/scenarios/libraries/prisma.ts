@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { deferred } from '../../../../src/base/index.ts'
 import { borrowAll } from '../../frames.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
 import { expectWarning } from '../../process-warnings.ts'
@@ -17,7 +16,7 @@ const HOLD_MS = 20
 /** A transaction of Prisma waits for the branch's session, which another one holds for longer than its `maxWait`. */
 async function maxWait(interpreter: Interpreter, context: Context): Promise<void> {
   const prisma = interpreter.app.databases[SIDE].orm.handle
-  const held = deferred<void>()
+  const held = Promise.withResolvers<void>()
   const holder = prisma.$transaction(async () => {
     held.resolve()
     await sleep(HOLD_MS)

@@ -1,4 +1,3 @@
-import { deferred } from '../../../../src/base/index.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
 import { countWarnings } from '../../process-warnings.ts'
 import { fromCallback, type Untyped } from '../../stacks/client.ts'
@@ -62,7 +61,7 @@ async function openSource({ app }: Interpreter): Promise<Untyped> {
 async function finder(interpreter: Interpreter, context: Context): Promise<void> {
   await interpreter.app.databases[SIDE].orm.transaction!(async (outer) => {
     await write(interpreter, outer, context)
-    const opened = deferred<void>()
+    const opened = Promise.withResolvers<void>()
     const found = opened.promise.then(() => outer.handle.findBy('Booking', { id: -1 }))
     await outer.transaction!(async () => {
       opened.resolve()

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
-import { type ClusterId, deferred, makeGid, type Txid } from '../../../../src/base/index.ts'
+import { type ClusterId, makeGid, type Txid } from '../../../../src/base/index.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { SLOW } from '../../stacks/client.ts'
@@ -75,7 +75,7 @@ function missed(interpreter: Interpreter): Promise<void> {
 
 /** KILL is held back until a statement has timed out, and the next one has failed. */
 function afterTimeout(interpreter: Interpreter): Promise<void> {
-  const failed = deferred<void>()
+  const failed = Promise.withResolvers<void>()
   return withReplica(interpreter.app, { hold: { text: KILL, delay: () => failed.promise } }, (replica) => {
     const { pool } = replica.databases[SIDE]
     return escaping(

@@ -1,4 +1,3 @@
-import { deferred } from '../../../../src/base/index.ts'
 import type { Concordat } from '../../../../src/exports/concordat.ts'
 import type { Interpreter } from '../../interpreter.ts'
 import type { Untyped } from '../../stacks/client.ts'
@@ -27,7 +26,7 @@ function inOracleMode(interpreter: Interpreter): Promise<void> {
 /** No process publishes. The message commits after a check has read the empty table, and before that check has ended. */
 function commitDuringCheck(interpreter: Interpreter): Promise<void> {
   const { app } = interpreter
-  const warned = deferred<boolean>()
+  const warned = Promise.withResolvers<boolean>()
   const logger = {
     ...app.logger,
     warn: (_: object, text: string) => void (text.includes('publish') && warned.resolve(true)),
@@ -37,7 +36,7 @@ function commitDuringCheck(interpreter: Interpreter): Promise<void> {
   const check = new HeldResponse((request) => isSent && request.includes('unpublished_outbox'))
   const send = (concordat: Concordat, database: Untyped): Promise<void> =>
     withOutbox(app, { concordat, database, name: 'unpublished', logger }, async (outbox) => {
-      const mayCommit = deferred<void>()
+      const mayCommit = Promise.withResolvers<void>()
       const committed = concordat.transaction(async () => {
         const id = await outbox.send({ topic: 'orders', value: null })
         isSent = true

@@ -1,6 +1,5 @@
 // A call of an outbox or an inbox is stored whole or not at all, whatever a concurrent savepoint does.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { deferred } from '../../../../src/base/index.ts'
 import type { Message, Outbox } from '../../../../src/exports/messages.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
 import type { Client } from '../../stacks/client.ts'
@@ -42,7 +41,7 @@ function ignorePlanned(error: unknown): void {
 async function batch(interpreter: Interpreter, context: Context): Promise<void> {
   const { databases, setup } = interpreter.app
   if (!setup.isStrict) permitAbort(context)
-  const opened = deferred<void>()
+  const opened = Promise.withResolvers<void>()
   const sent = interpreter.track(opened.promise.then(() => trySendAll(interpreter, context)))
   const work = (client: Client): Promise<never> => {
     opened.resolve()
@@ -69,7 +68,7 @@ async function besideOnce(interpreter: Interpreter, context: Context): Promise<v
     replied((reply) =>
       databases[SIDE].orm.transaction!(async (client) => {
         const options = { transaction: client.handle }
-        const working = deferred<void>()
+        const working = Promise.withResolvers<void>()
         const work = (): Promise<never> => {
           working.resolve()
           return failSlowly(client, ROUND_TRIPS)
@@ -88,7 +87,7 @@ async function besideOnce(interpreter: Interpreter, context: Context): Promise<v
 async function outlastingOnce(interpreter: Interpreter, context: Context): Promise<void> {
   const { databases, inboxes } = interpreter.app
   permitAbort(context)
-  const [written, committed] = [deferred<void>(), deferred<void>()]
+  const [written, committed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   let once: Promise<unknown> | undefined
   const start = (client: Client): Promise<void> => {
     const work = async (): Promise<never> => {
@@ -111,7 +110,7 @@ function besideFailedOnce(interpreter: Interpreter): Promise<void> {
   const { app } = interpreter
   const send = async (outbox: Outbox, client: Client): Promise<string> => {
     const options = { transaction: client.handle }
-    const failed = deferred<void>()
+    const failed = Promise.withResolvers<void>()
     const work = async (): Promise<never> => {
       await client.sql('select 1 / 0').then(undefined, () => failed.resolve())
       await sleep(BLOCKED_MS)

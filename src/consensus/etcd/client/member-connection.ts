@@ -1,4 +1,4 @@
-import { type Clock, deferred, type Timer } from '../../../base/index.ts'
+import type { Clock, Timer } from '../../../base/index.ts'
 import type { TlsOptions } from '../../../protocol/wire/index.ts'
 import { type AdaptiveTimeout, TIMEOUT_MS_MAX } from './adaptive-timeout.ts'
 import { type CallKind, GrpcConnection, type GrpcStreamHandlers, type ResponseStream } from './grpc-connection.ts'
@@ -45,7 +45,7 @@ export class MemberConnection {
 
   /** @throws GrpcError */
   call(path: string, request: Buffer, { kind, timeoutMs, onAnswer }: GrpcCallOptions): Promise<Buffer> {
-    const { promise, resolve, reject } = deferred<Buffer>()
+    const { promise, resolve, reject } = Promise.withResolvers<Buffer>()
     const sentAtMs = this.#clock.monotonicMs()
     const stopTimer = timeoutMs === undefined ? this.#startTimer() : undefined
     this.#callers.add(reject)

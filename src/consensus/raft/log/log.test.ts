@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { at, entriesOf, recoveredLog, term } from '../../../../lab/raft/one-node.ts'
 import { emptyRecoveredState } from '../../../../lab/raft/recovered-state.ts'

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { configurations, ids } from '../../../../lab/raft/configurations.ts'
 import { CodecError } from '../../../base/index.ts'

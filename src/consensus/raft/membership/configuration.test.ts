@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { changes, ids, NODES, subsetsOf } from '../../../../lab/raft/configurations.ts'
 import type { NodeId } from '../../../base/index.ts'

@@ -1,4 +1,4 @@
-import { assert, type Clock, deferred, systemClock } from '../../../base/index.ts'
+import { assert, type Clock, systemClock } from '../../../base/index.ts'
 import { type Entry, type LogIndex, NO_INDEX, NO_TERM } from '../../../protocol/index.ts'
 import type { Endpoint } from '../../../protocol/wire/index.ts'
 import { type Disk, setAsideDamagedLog, surveyLog, UNFINISHED, WalDamagedError } from '../../../wal/index.ts'
@@ -118,7 +118,7 @@ async function rewrite(
 ): Promise<void> {
   if (copy !== undefined) await setAside(options, report, log.bootstrap)
   const { clusterId, nodeId, last } = report
-  const { promise: failed, reject: fail } = deferred<never>()
+  const { promise: failed, reject: fail } = Promise.withResolvers<never>()
   failed.catch(() => undefined)
   const { disk, directory, clock = systemClock } = options
   const mayRebuild = report.doubtful || copy !== undefined

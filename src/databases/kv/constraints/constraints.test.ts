@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { findViolation, type KeyWrite, type Rule, uniqueChanges } from './constraints.ts'
 import { type KvValue, sameValue } from './value.ts'

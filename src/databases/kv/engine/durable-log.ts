@@ -1,4 +1,4 @@
-import { assert, deferred } from '../../../base/index.ts'
+import { assert } from '../../../base/index.ts'
 import { type Position, Wal, WalClosedError, WalFailedError, type WalOptions } from '../../../wal/index.ts'
 import { rangeSpan } from '../locks/index.ts'
 import { CommittedData } from './committed-data.ts'
@@ -122,7 +122,7 @@ export class DurableLog {
     readonly durable: Promise<void>
   } {
     const encoded = records.map(encodeKvRecord)
-    const { promise: durable, resolve, reject } = deferred()
+    const { promise: durable, resolve, reject } = Promise.withResolvers<void>()
     // Some callers ignore this promise. onFailure reports the error in any case.
     durable.catch(() => undefined)
     // A record that contradicts the state throws here, before it is written.

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { CodecError, makeTxid, type Txid } from '../../../base/index.ts'
 import { decodeAnswer, decodeRequest, encodeAnswer, encodeRequest } from './codec.ts'

@@ -1,14 +1,4 @@
-import {
-  type Clock,
-  type Deferred,
-  deferred,
-  silentLogger,
-  systemClock,
-  toError,
-  waitAtMost,
-  warn,
-  withinTime,
-} from '../../../base/index.ts'
+import { type Clock, silentLogger, systemClock, toError, waitAtMost, warn, withinTime } from '../../../base/index.ts'
 import {
   CALL_MS_MAX,
   CANCEL_MS_MAX,
@@ -57,7 +47,7 @@ export function pgDriver<Client>(pool: PgPoolShape, clock = systemClock): Postgr
  * listener and crash the process.
  */
 function acquire<Client>(pool: PgPoolShape, clock: Clock, replaced = 0): Promise<PgSession<Client>> {
-  let request: Deferred<PgSession<Client>> | undefined = deferred()
+  let request: PromiseWithResolvers<PgSession<Client>> | undefined = Promise.withResolvers()
   const { promise } = request
   try {
     pool.connect((error, client) => {
@@ -107,7 +97,7 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 
   /** Answers `request` when the session is in no transaction. P10: our COMMIT must not commit what an earlier user has abandoned. */
-  whenClean({ resolve, reject }: Deferred<PgSession<Client>>, replaced: number): void {
+  whenClean({ resolve, reject }: PromiseWithResolvers<PgSession<Client>>, replaced: number): void {
     const { tracker, mayBeInTransaction } = this.#watch
     if (!mayBeInTransaction) return resolve(this)
     const isAbandoned = tracker.isOpen === true

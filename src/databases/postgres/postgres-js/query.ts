@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { assert, type Deferred, deferred, type Txid } from '../../../base/index.ts'
+import { assert, type Txid } from '../../../base/index.ts'
 import {
   type AmbientTransaction,
   ambientTransaction,
@@ -33,7 +33,7 @@ type State =
   | { readonly kind: 'outside' }
   | { readonly kind: 'routed'; readonly route: Route }
   | { readonly kind: 'started'; readonly route: Route; readonly result: Promise<unknown> }
-  | { readonly kind: 'batched'; readonly result: Deferred<unknown> }
+  | { readonly kind: 'batched'; readonly result: PromiseWithResolvers<unknown> }
 
 /** The code of the driver's error for a part of a batch that has run before. */
 const BATCH_EXECUTED = 'BATCH_EXECUTED'
@@ -229,7 +229,7 @@ export class RecordedQuery {
   #joinBatch(): void {
     if (this.#state.kind === 'started')
       throw Object.assign(new Error('An item of the batch has already run'), { code: BATCH_EXECUTED })
-    const result = deferred<unknown>()
+    const result = Promise.withResolvers<unknown>()
     result.promise.catch(() => {})
     // Outside of a transaction, the driver answers.
     Promise.prototype.then.call(this.query, result.resolve, result.reject)

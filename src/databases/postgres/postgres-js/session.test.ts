@@ -1,6 +1,5 @@
 import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { deferred } from '../../../base/index.ts'
 import { LocalServers } from '../../../demo/local-databases/index.ts'
 import { postgresJsDriver } from './driver.ts'
 
@@ -15,7 +14,7 @@ afterAll(() => servers.close())
 test.for(['release', 'discard', 'run'] as const)(
   'a session that loses its connection before its first statement does not damage the pool: %s',
   async (next) => {
-    const closed = deferred()
+    const closed = Promise.withResolvers<void>()
     const admin = postgres(url, { max: 1 })
     const sql = postgres(url, { max: 1, backoff: () => 0, onclose: () => closed.resolve() })
     onTestFinished(async () => void (await Promise.all([admin.end(), sql.end({ timeout: 0 })])))
@@ -41,7 +40,7 @@ describe.each([
   test.for(['a session', 'the pool', 'a session that is older than the driver'] as const)(
     'of %s, the next session gets its connection',
     async (sender) => {
-      let closed = deferred()
+      let closed = Promise.withResolvers<void>()
       const sql = postgres(url, { max: 1, backoff: () => 0, onclose: () => closed.resolve() })
       onTestFinished(() => sql.end({ timeout: 0 }))
       if (sender.includes('older')) await sql`select`
@@ -49,7 +48,7 @@ describe.each([
       for (let round = 0; round < 3; round++) {
         const session = await driver.acquire()
         expect((await session.run('select 7 as n')).rows).toHaveLength(1)
-        closed = deferred()
+        closed = Promise.withResolvers<void>()
         if (sender === 'the pool') session.release()
         await expect(sender === 'the pool' ? sql.unsafe(fatal) : session.run(fatal)).rejects.toThrow()
         session.discard()

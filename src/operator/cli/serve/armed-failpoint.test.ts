@@ -58,14 +58,10 @@ setTimeout(() => process.stdout.write(' and more'), 500)
 test('a process that dies behind a message dies when that has left, and does nothing else', () => {
   const file = orderFile()
   writeFileSync(file, 'kv.vote.sent')
-  const { stdout, signal } = spawnSync(
-    process.execPath,
-    ['--input-type=module', '--eval', SENDER],
-    {
-      env: { ...process.env, CONCORDAT_FAILPOINT_FILE: file, CONCORDAT_FAILPOINT_CONSENT: 'this-process-may-die' },
-      encoding: 'utf8',
-    },
-  )
+  const { stdout, signal } = spawnSync(process.execPath, ['--input-type=module', '--eval', SENDER], {
+    env: { ...process.env, CONCORDAT_FAILPOINT_FILE: file, CONCORDAT_FAILPOINT_CONSENT: 'this-process-may-die' },
+    encoding: 'utf8',
+  })
   expect(signal).toBe('SIGKILL')
   expect(stdout).toBe('the message')
 })

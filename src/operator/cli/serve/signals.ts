@@ -1,5 +1,4 @@
 import type { Logger } from 'pino'
-import { deferred } from '../../../base/index.ts'
 import { exitCodeOf } from '../exit-code.ts'
 import { printError } from '../output.ts'
 
@@ -20,7 +19,7 @@ export class StopRequests {
   readonly #request: (why: string) => void
 
   constructor() {
-    const [first, urgent] = [deferred<string>(), deferred()]
+    const [first, urgent] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()]
     this.first = first.promise
     this.urgent = urgent.promise
     let requests = 0

@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import v8 from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test } from 'vitest'
-import { deferred, silentLogger, systemClock } from '../../../base/index.ts'
+import { silentLogger, systemClock } from '../../../base/index.ts'
 import { Authorizer } from '../../../coordinator/access/index.ts'
 import { HttpAccessControl } from './access-control.ts'
 import { HttpServer } from './http-server.ts'
@@ -54,7 +54,7 @@ test('answered requests leave nothing in memory', { tags: ['slow'] }, async () =
 })
 
 test('a request that only waits is answered when the server closes', async () => {
-  const waiting = deferred()
+  const waiting = Promise.withResolvers<void>()
   const { server, ask } = await serve(async ({ signal }) => {
     waiting.resolve()
     await once(signal, 'abort')
@@ -68,7 +68,7 @@ test('a request that only waits is answered when the server closes', async () =>
 
 test('a caller that hangs up in the middle of its body is no failure of the gateway', async () => {
   const errors: string[] = []
-  const answered = deferred<number>()
+  const answered = Promise.withResolvers<number>()
   const server = new HttpServer({
     accessControl: new HttpAccessControl(new Authorizer({}), new SignInStore(systemClock, 'cookie'), []),
     routes: [{ method: 'POST', path: '/', action: undefined, handle: () => json(200, {}) }],

@@ -1,5 +1,5 @@
 import type { Logger } from '../../../base/index.ts'
-import { type Clock, type Deferred, deferred, sleep, toError, waitAtMost } from '../../../base/index.ts'
+import { type Clock, sleep, toError, waitAtMost } from '../../../base/index.ts'
 import { UnsafeCallError } from '../../../databases/sql/index.ts'
 import { headOf, type RowHead, type WaitingRow } from '../storage/rows.ts'
 import type { OtherBranches, Uncommitted } from './other-branches.ts'
@@ -27,7 +27,7 @@ const COMPLETE_MAX = 10_000
 interface Wait {
   readonly txid: string | undefined
   readonly numbers: Set<number>
-  readonly ended: Deferred<void>
+  readonly ended: PromiseWithResolvers<void>
   isOver: boolean
 }
 
@@ -127,7 +127,7 @@ export class CommitGate {
   }
 
   #begin(txid: string | undefined, ask: Uncommitted): Wait {
-    const wait = { txid, numbers: new Set<number>(), ended: deferred(), isOver: false }
+    const wait = { txid, numbers: new Set<number>(), ended: Promise.withResolvers<void>(), isOver: false }
     void this.#poll(wait, ask)
     return wait
   }

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { settle, VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
 import { Publishing } from '../../../../lab/support/messages/publishing.ts'
-import { deferred, silentLogger } from '../../../base/index.ts'
+import { silentLogger } from '../../../base/index.ts'
 import { BEAT_MS } from '../../sql-tables/index.ts'
 import { OutboxTable } from '../storage/outbox-table.ts'
 import { otherBranches } from './other-branches.ts'
@@ -17,12 +17,12 @@ test('a start that ends after close() leaves no timer', async () => {
 test('each close() waits for the batch, and no renewal takes the lease again afterwards', async () => {
   const publishing = new Publishing()
   const { clock, meta, publisher } = publishing
-  const confirmed = deferred()
+  const confirmed = Promise.withResolvers<void>()
   publishing.broker = () => confirmed.promise
   publishing.store({})
   publisher.start()
   await settle()
-  const renewed = deferred<boolean>()
+  const renewed = Promise.withResolvers<boolean>()
   meta.lease.mockReturnValueOnce(renewed.promise)
   await clock.advance(BEAT_MS)
   const closed = vi.fn()
@@ -37,7 +37,7 @@ test('each close() waits for the batch, and no renewal takes the lease again aft
 
 test('a statement without an answer stops the publisher for 30 s, and takes only one session of the pool', async () => {
   const clock = new VirtualClock()
-  const late = deferred<object>()
+  const late = Promise.withResolvers<object>()
   const empty = { rows: [], rowCount: 0 }
   const pool = { query: vi.fn(async (): Promise<object> => empty).mockReturnValueOnce(late.promise) }
   const branch = { query: vi.fn(async () => empty) }

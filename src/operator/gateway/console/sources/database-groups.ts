@@ -1,4 +1,4 @@
-import { type Clock, deferred, listSome, toError } from '../../../../base/index.ts'
+import { type Clock, listSome, toError } from '../../../../base/index.ts'
 import {
   type FoundTable,
   findApplicationTables,
@@ -131,7 +131,7 @@ function onDemand(
   const session: UrlDatabase['session'] = () =>
     new Promise((resolve, reject) => {
       const lend = async (pool: UrlDatabase): Promise<void> => {
-        const [own, released] = [await pool.session(), deferred()]
+        const [own, released] = [await pool.session(), Promise.withResolvers<void>()]
         resolve({ ...own, release: () => released.resolve() })
         await released.promise
         own.release()
