@@ -76,6 +76,7 @@ export default defineConfig({
     include: ['{src,lab,test}/**/*.test.ts'],
     tags: [
       { name: 'slow', description: '`npm test` leaves it to `npm run test:slow`' },
+      { name: 'long', description: 'only `npm run test:long` runs it' },
       ...TURNS.map((name) => ({ name, description: 'CI runs it on every fourth commit' })),
       ...needs.map(([name, { what }]) => ({
         name,
