@@ -71,7 +71,7 @@ async function compareIn(
     const [name = '', ...settings] = build.split(',')
     const { node: execPath, ...variables } = Object.fromEntries(settings.map((each) => each.split(/=(.*)/s)))
     const dataDir = mkdtempSync(join(run.directory, 'embedded-'))
-    const options = { path: await pathOf(name), mode, urls, sessions, coordinators, dataDir }
+    const options = { path: pathOf(name), mode, urls, sessions, coordinators, dataDir }
     const program = { execPath, env: { ...process.env, ...variables } }
     loads.push(await startLoad<typeof buildsLoad>(run, 'builds-load.ts', options, LONG_WAIT_FLAGS, program))
   }
@@ -97,10 +97,10 @@ function callersMaxOf({ levels }: Comparison): number {
   return Math.max(WARM_UP_CALLERS, ...levels)
 }
 
-async function pathOf(name: string): Promise<string> {
+function pathOf(name: string): string {
   if (name !== 'previous') return resolve(root, name)
-  const release = RELEASE_NEEDS['previous-release']!
-  if (!release.isMet()) await release.install?.()
+  const release = RELEASE_NEEDS['previous-release']
+  if (!release.isMet()) release.install()
   return previousReleaseFolder
 }
 

@@ -2,7 +2,7 @@
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { PACKAGE_FILES, previousReleaseFolder } from '../../scripts/lib/releases.ts'
+import { previousReleaseFolder } from '../../scripts/lib/releases.ts'
 import { root } from '../lib/built.ts'
 import type { Run } from '../lib/run.ts'
 import { type Audit, audit } from './audit.ts'
@@ -49,7 +49,7 @@ export function weakenedBuild(run: Run): string {
   mkdirSync(join(root, '.tmp'), { recursive: true })
   const folder = mkdtempSync(join(root, '.tmp/weakened-'))
   run.defer(() => rmSync(folder, { recursive: true, force: true }))
-  for (const path of PACKAGE_FILES)
+  for (const path of ['bin', 'dist/exports', 'package.json'])
     cpSync(join(root, path), join(folder, path), { recursive: true, filter: (file) => !file.endsWith('.map') })
   const parts = readdirSync(join(folder, 'bin/parts')).map((name) => join(folder, 'bin/parts', name))
   const file = parts.find((each) => CHOICE_OF_CLUSTER.test(readFileSync(each, 'utf8')))

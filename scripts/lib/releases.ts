@@ -1,57 +1,49 @@
 // Builds the previous release from the git history, for the upgrade tests in `test/compat`.
 import { spawnSync } from 'node:child_process'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { CACHE } from './cache.ts'
 import { root } from './prepare.ts'
 
 /** The commit of the latest release. Update it after each release. */
-export const PREVIOUS_RELEASE = '31a9d6f2'
+export const PREVIOUS_RELEASE = '8e823145'
 
-/** The built package. It is below `node_modules`, so it finds the database drivers. */
-export const previousReleaseFolder = join(root, 'node_modules/.cache/concordat', `release-${PREVIOUS_RELEASE}`)
-
-/** What the build reads. */
-const SOURCES = ['entry', 'scripts', 'src', 'package.json', 'tsconfig.json', 'tsconfig.build.json']
-/** What the command and the entry points load. */
-export const PACKAGE_FILES = ['entry', 'bin', 'dist/exports', 'dist/if-this-file-is-missing', 'package.json']
+/** The built package, with the libraries of its own lock file. It is outside the repository, so it cannot load today's. */
+export const previousReleaseFolder = join(CACHE, `release-${PREVIOUS_RELEASE}`)
 
 export const RELEASE_NEEDS = {
   'previous-release': {
     what: `a build of the previous release (${PREVIOUS_RELEASE})`,
-    isMet: () => existsSync(previousReleaseFolder),
+    isMet: (): boolean => existsSync(previousReleaseFolder),
     install: buildPreviousRelease,
-    hint: 'It is built from the git history, so it needs git, tar and a full clone',
+    hint: "It is built from the git history, so it needs git, tar, a full clone and npm's registry",
   },
 }
 
-function buildPreviousRelease() {
+/** The folder appears atomically, so an interrupted build never counts as installed. */
+function buildPreviousRelease(): void {
   requireCommit()
-  // Not in the cache folder, because esbuild ignores a `tsconfig.json` below `node_modules`.
-  const checkout = mkdtempSync(join(tmpdir(), 'concordat-release-'))
+  const draft = `${previousReleaseFolder}.${process.pid}`
   try {
-    run('git', ['archive', '--output', join(checkout, 'sources.tar'), PREVIOUS_RELEASE, ...SOURCES], root)
-    run('tar', ['-xf', 'sources.tar'], checkout)
-    symlinkSync(join(root, 'node_modules'), join(checkout, 'node_modules'), 'junction')
-    markVersion(checkout)
-    run(process.execPath, ['scripts/build.ts'], checkout)
-    copyToCache(checkout)
+    mkdirSync(draft, { recursive: true })
+    run('git', ['archive', '--output', join(draft, 'sources.tar'), PREVIOUS_RELEASE], root)
+    run('tar', ['-xf', 'sources.tar'], draft)
+    rmSync(join(draft, 'sources.tar'))
+    // The root has the build tools and the drivers. Only the release's own tests need its workspaces.
+    run(
+      'npm',
+      ['ci', '--workspaces=false', '--include=dev', '--ignore-scripts', '--prefer-offline', '--no-audit'],
+      draft,
+    )
+    markVersion(draft)
+    run('npm', ['run', 'build'], draft)
+    if (!existsSync(previousReleaseFolder)) renameSync(draft, previousReleaseFolder)
   } finally {
-    rmSync(checkout, { recursive: true, force: true })
+    rmSync(draft, { recursive: true, force: true })
   }
 }
 
-function requireCommit() {
+function requireCommit(): void {
   if (spawnSync('git', ['cat-file', '-e', `${PREVIOUS_RELEASE}^{commit}`], { cwd: root }).status === 0) return
   const isShallow = run('git', ['rev-parse', '--is-shallow-repository'], root) === 'true'
   throw new Error(
@@ -62,26 +54,14 @@ function requireCommit() {
 }
 
 /** Appends the commit to the version, so that tests can tell the builds apart before the next version is set. */
-function markVersion(checkout) {
+function markVersion(checkout: string): void {
   const file = join(checkout, 'package.json')
-  const manifest = JSON.parse(readFileSync(file, 'utf8'))
+  const manifest = JSON.parse(readFileSync(file, 'utf8')) as { readonly version: string }
   writeFileSync(file, JSON.stringify({ ...manifest, version: `${manifest.version}+${PREVIOUS_RELEASE}` }, null, 2))
 }
 
-/** The folder appears atomically, so an interrupted build never counts as installed. */
-function copyToCache(checkout) {
-  const draft = `${previousReleaseFolder}.${process.pid}`
-  try {
-    mkdirSync(draft, { recursive: true })
-    for (const path of PACKAGE_FILES) cpSync(join(checkout, path), join(draft, path), { recursive: true })
-    if (!existsSync(previousReleaseFolder)) renameSync(draft, previousReleaseFolder)
-  } finally {
-    rmSync(draft, { recursive: true, force: true })
-  }
-}
-
 /** @returns the command's stdout */
-function run(command, args, cwd) {
+function run(command: string, args: readonly string[], cwd: string): string {
   const { status, stdout, stderr, error } = spawnSync(command, args, { cwd, encoding: 'utf8' })
   if (status === 0) return stdout.trim()
   throw new Error(`\`${command} ${args.join(' ')}\` failed: ${error?.message ?? `${stdout}${stderr}`.trim()}`)

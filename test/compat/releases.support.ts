@@ -22,6 +22,6 @@ export function buildOf(release: Release): Build {
   // Throws if the current build is older than its sources.
   program()
   const folder = release === 'previous' ? previousReleaseFolder : root
-  const { version, bin } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
-  return { folder, command: join(folder, bin.concordat), version }
+  const { version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
+  return { folder, command: join(folder, 'bin/cli/main.js'), version }
 }

@@ -41,18 +41,17 @@ test('a confirmation sees the same winner in every replay, although no step foll
 test('generated races have the same winners wherever the saga is interrupted', () =>
   expectSameWinners(generated(amount(40, 2_000), 'any'), CURRENT, CURRENT))
 
-// The previous release does not agree with itself on other programs than these.
 describe('during an upgrade or a rollback', { tags: ['previous-release'] }, () => {
   async function previous(): Promise<SagaRelease> {
-    const { sagas, Refused } = await import(pathToFileURL(join(previousReleaseFolder, 'entry/saga.js')).href)
+    const { sagas, Refused } = await import(pathToFileURL(join(previousReleaseFolder, 'dist/exports/saga.js')).href)
     // The package does not export the class, whose constructor takes the simulated journal.
     const { constructor: Sagas } = sagas({ transaction() {} }, { journal: { kind: 'postgres', begin() {} } })
     return { Sagas, Refused }
   }
 
   test('races that the previous release has run keep their winners', async () =>
-    expectSameWinners([...EARLY_EVENTS, ...generated(amount(8, 300), 'simultaneous')], await previous(), CURRENT))
+    expectSameWinners([...EARLY_EVENTS, ...generated(amount(8, 300), 'any')], await previous(), CURRENT))
 
   test('the previous release replays races with the winners that this one has recorded', async () =>
-    expectSameWinners([...EARLY_EVENTS, ...generated(amount(8, 300), 'simultaneous')], CURRENT, await previous()))
+    expectSameWinners([...EARLY_EVENTS, ...generated(amount(8, 300), 'any')], CURRENT, await previous()))
 })
