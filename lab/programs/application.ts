@@ -85,8 +85,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
   const resources = SIDES.map((side) => databases[side].resource)
   const warnedAbout = new Set<string | undefined>()
   const warn = ({ txid }: { readonly txid?: string }): void => void warnedAbout.add(txid)
-  // Builds that predate `strict` refuse the option.
-  const options = { logger: { ...logger, warn }, timeoutMs: patienceMs, ...(setup.isStrict && { strict: true }) }
+  const options = { logger: { ...logger, warn }, timeoutMs: patienceMs, strict: setup.isStrict }
   const fleet = cell.mode === 'fleet' ? await startFleet(setup, environment) : undefined
   const concordat = await {
     deciding: () =>

@@ -67,7 +67,7 @@ const MONGODB_HAZARDS: readonly Hazard[] = [
 
 /** These are generated only if `Focus.only` names them, so a campaign gives each short rounds of its own. */
 export const ISOLATED_HAZARDS: readonly Hazard[] = [
-  // postgres.js 3 can hang by itself if a connection closes just as it is written to.
+  // It needs an application that has not run a transaction yet.
   'idle',
   // Concordat waits only two seconds for the end of the stream, which a busy machine may exceed.
   'unread',
@@ -138,16 +138,16 @@ function isPossible(
     case 'original':
       return hasOriginalPool(orm)
     case 'release':
-      return hasOriginalPool(orm) && !driver.startsWith('postgres')
+      return hasOriginalPool(orm) && driver !== 'postgres-js'
     case 'cursor-callback':
-      return isStrict && driver.startsWith('postgres')
+      return isStrict && driver === 'postgres-js'
     case 'late-handle':
-      return driver.startsWith('postgres') || orm === 'prisma' || (orm === 'typeorm' && isStrict)
+      return driver === 'postgres-js' || orm === 'prisma' || (orm === 'typeorm' && isStrict)
     case 'premade':
-      return driver.startsWith('postgres') || orm === 'prisma'
+      return driver === 'postgres-js' || orm === 'prisma'
     case 'unsent':
     case 'sibling':
-      return driver.startsWith('postgres')
+      return driver === 'postgres-js'
     case 'close-callback':
       return driver === 'pg'
     case 'non-transactional':
@@ -199,7 +199,7 @@ function isPossible(
     case 'namesake':
       return isStrict && server !== 'postgres'
     case 'parser':
-      return isStrict && driver !== 'postgres3'
+      return isStrict
     case 'detached':
       return isStrict && orm === 'mikro-orm'
     case 'missing':

@@ -1,7 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { fastFolder } from '../support/base/fast-folder.ts'
 import { LocalMongodb } from '../support/databases/mongodb.ts'
@@ -12,13 +11,10 @@ import type { Server, SqlServer } from './matrix.ts'
 import type { RoundResult } from './round.ts'
 
 /** The build under test, and how long to wait for it. */
-export interface Target extends Omit<Environment, 'urls'> {
-  /** For V8, in the worker of this build. */
-  readonly flags?: readonly string[]
-}
+export type Target = Omit<Environment, 'urls'>
 
 /** The entry points of this clone's build. */
-export const OWN_ENTRY = fileURLToPath(new URL('../../entry', import.meta.url))
+export const OWN_ENTRY = join(import.meta.dirname, '../../dist/exports')
 
 const INNODB = {
   innodb_flush_log_at_trx_commit: '0',
@@ -68,7 +64,7 @@ export class Lane {
     if ('hasNeighbor' in round.setup && round.setup.hasNeighbor) this.#neighbor ??= await START.postgres(this.#servers)
     if (this.#worker?.entry !== target.entry) await this.stopWorker()
     this.#assertOpen()
-    this.#worker ??= this.#startWorker(target)
+    this.#worker ??= this.#startWorker(target.entry)
     const { child, exited } = this.#worker
     // For an endless loop, which the worker cannot report itself.
     const timer = setTimeout(() => child.kill('SIGKILL'), 60_000 + 5 * target.patienceMs)
@@ -106,11 +102,11 @@ export class Lane {
     return this.#started.get(kind)!
   }
 
-  #startWorker({ entry, flags = [] }: Target): Worker {
+  #startWorker(entry: string): Worker {
     // Detached, so that Ctrl-C does not look like a crash. It exits when this process does.
-    const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), {
+    const child = fork(join(import.meta.dirname, 'worker.ts'), {
       cwd: this.#directory,
-      execArgv: ['--no-warnings', '--min-semi-space-size=16', ...flags],
+      execArgv: ['--no-warnings', '--min-semi-space-size=16'],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       detached: true,
     })

@@ -72,8 +72,8 @@ function planOf(flags: Flags): Plan {
   const hazards = [...new Set(matching.flatMap(hazardsOf))]
   if (only?.some((hazard) => !hazards.includes(hazard))) throw new Error(`--only takes ${hazards.join(', ')}`)
   const cells = matching.filter((cell) => only?.some((hazard) => hazardsOf(cell).includes(hazard)) ?? true)
-  const entry = flags.build === undefined ? OWN_ENTRY : resolve(process.env.INIT_CWD ?? '', flags.build, 'entry')
-  if (!existsSync(join(entry, '../dist/exports'))) throw new Error(`${join(entry, '..')} is not a built clone`)
+  const entry = flags.build === undefined ? OWN_ENTRY : resolve(process.env.INIT_CWD ?? '', flags.build, 'dist/exports')
+  if (!existsSync(entry)) throw new Error(`${join(entry, '../..')} is not a built clone`)
   const count = integer(flags, 'count', 1)
   const usualIsolated = only === undefined ? Math.floor(count / PROGRAMS_PER_ISOLATED_ROUND) : 0
   return {

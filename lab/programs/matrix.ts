@@ -1,6 +1,6 @@
 export type SqlServer = 'postgres' | 'mariadb' | 'mysql'
 export type Server = SqlServer | 'mongodb'
-export type DriverName = 'pg' | 'postgres3' | 'postgres4' | 'mysql2-promise' | 'mysql2-callback' | 'mongodb'
+export type DriverName = 'pg' | 'postgres-js' | 'mysql2-promise' | 'mysql2-callback' | 'mongodb'
 export type OrmName =
   'no-orm' | 'drizzle' | 'kysely' | 'knex' | 'typeorm' | 'mikro-orm' | 'sequelize' | 'prisma' | 'mongoose'
 
@@ -42,8 +42,7 @@ function stacks(servers: readonly Server[], driver: DriverName, orms: readonly O
 
 export const STACKS: readonly Stack[] = [
   ...stacks(['postgres'], 'pg', ['drizzle', 'kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize', 'prisma']),
-  ...stacks(['postgres'], 'postgres3', ['drizzle']),
-  ...stacks(['postgres'], 'postgres4', ['drizzle']),
+  ...stacks(['postgres'], 'postgres-js', ['drizzle']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-promise', ['drizzle', 'prisma']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-callback', ['kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize']),
   ...stacks(['mongodb'], 'mongodb', ['mongoose']),

@@ -1,5 +1,5 @@
 // The process in which applications run, one round at a time. See `Lane`.
-import module from 'node:module'
+import { flushCompileCache } from 'node:module'
 import { inspect } from 'node:util'
 import type { Environment } from './application.ts'
 import type { AnyRound } from './families.ts'
@@ -8,11 +8,9 @@ import type { Round } from './program.ts'
 import type { RoundResult } from './round.ts'
 import type { ServiceRound } from './services/program.ts'
 
-/** Node.js 20 has no compile cache. */
-const cache = module as { flushCompileCache?(): void }
 const uncaught: Violation[] = []
 
-/** Loads only one family, because a worker starts for each mutant. */
+/** Loads only the family that the round needs. */
 async function runRound(round: AnyRound, environment: Environment): Promise<RoundResult> {
   return 'framework' in round.setup.cell
     ? (await import('./services/round.ts')).runServiceRound(round as ServiceRound, environment)
@@ -27,7 +25,7 @@ process.on('message', ({ round, environment }: { round: AnyRound; environment: E
   runRound(round, environment).then(
     (result) => {
       // The lane kills this process, so Node would never write its cache.
-      cache.flushCompileCache?.()
+      flushCompileCache()
       process.send!({ ...result, violations: [...uncaught.splice(0), ...result.violations] })
     },
     (error: unknown) => process.stderr.write(inspect(error), () => process.exit(1)),

@@ -1,6 +1,5 @@
 import { test } from 'vitest'
 import { type Cell, cellsMatching, cellsOf, SERVICE_CELLS, STACKS, type Stack } from '../../lab/programs/matrix.ts'
-import { MUTANTS } from '../../lab/programs/mutants/mutants.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { testEach } from '../../lab/support/base/tags.ts'
 import { expectP10, slowOn, useLane } from './programs.support.ts'
@@ -28,25 +27,14 @@ for (const server of ['postgres', SEED % 12 < 6 ? 'mariadb' : 'mysql']) {
 }
 
 // The other hazards of `ISOLATED_HAZARDS` would run into time limits on a busy machine.
-for (const hazard of ['lookup', 'saga', 'key-value', 'at-once'] as const) {
-  const cell = cellsMatching(MUTANTS.find((mutant) => mutant.hazard === hazard)!.cell)[0]!
+for (const [hazard, filter] of [
+  ['lookup', 'mariadb'],
+  ['saga', 'pg'],
+  ['key-value', 'pg/fleet'],
+  ['at-once', 'pg'],
+] as const) {
+  const cell = cellsMatching(filter)[0]!
   test(`P10 holds for the hazard ${hazard}`, { tags: slowOn(cell.server) }, () =>
     expectP10(lane(), [cell], amount(10, 100), { only: [hazard], isStrict: true }),
-  )
-}
-
-// A sample of the whole matrix has no scenarios.
-for (const [hazard, filter, count] of [
-  ['transactional', 'pg/typeorm', 20],
-  ['lenient', 'pg/no-orm', 6],
-  ['custom-pool', 'pg/no-orm', 8],
-  ['shared-outbox', 'pg/no-orm', 3],
-  ['minified', 'pg/no-orm', 1],
-  ['outliving', 'mongodb/no-orm', 6],
-] as const) {
-  const cells = cellsMatching(filter)
-  const cell = cells[SEED % cells.length]!
-  test(`P10 holds for the scenario ${hazard}`, { tags: slowOn(cell.server) }, () =>
-    expectP10(lane(), [cell], amount(count, 10 * count), { only: [hazard], isStrict: hazard !== 'lenient' }),
   )
 }

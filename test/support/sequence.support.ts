@@ -4,9 +4,7 @@ import { root } from './program.support.ts'
 
 /** Files that take far longer than their size suggests. */
 const FIRST = [
-  'test/programs/mutants.test.ts',
-  'test/programs/scenario-mutants.test.ts',
-  'test/programs/stream-mutants.test.ts',
+  'test/programs/',
   'src/workflows/saga/crash-testing/every-crash.test.ts',
   'src/consensus/raft/random-schedule.test.ts',
   'lab/sim/saga/scenes.test.ts',

@@ -70,9 +70,7 @@ function inSetting(isJoined: boolean, use: (interpreter: Interpreter, setting: S
     await use(interpreter, { run, listener, readerPool: pools[0], expire, close: () => services[0].close() })
     await concordat.close()
     await Promise.all(services.map((service) => service.close()))
-    // A pool waits for its connections, which a mutant may keep.
-    for (const pool of pools) void pool.end()
-    await Promise.all([stop(), listener.end()])
+    await Promise.all([stop(), listener.end(), ...pools.map((pool) => pool.end())])
   }
 }
 

@@ -30,7 +30,7 @@ export const VARIANTS = {
   relayed: WITH_MIDDLEWARE,
   /** The route continues from a listener of the request, as it does behind a body parser such as multer. */
   listener: WITH_REQUEST,
-  /** A listener of `close` writes after the response. On Node.js 20, the callback of `pipeline()` is one. */
+  /** A listener of `close` writes after the response. */
   'late-listener': WITH_REQUEST,
   /** A listener that precedes the middleware writes, which must commit by itself. */
   'access-log': WITH_REQUEST,

@@ -3,7 +3,6 @@ import { bracket, type Client, type Connection, type Driver, type Untyped, type 
 import type { Joined, Joining } from './integration.ts'
 import { joinMikroOrm } from './mikro-orm.ts'
 import { ORMS } from './orms.ts'
-import { postgresJs } from './postgres-js.ts'
 import { openPrisma } from './prisma.ts'
 import { joinTypeOrm } from './typeorm.ts'
 
@@ -21,8 +20,7 @@ export interface Database {
 
 const DRIVERS: Readonly<Record<Exclude<DriverName, 'mongodb'>, () => Promise<Driver>>> = {
   pg: async () => (await import('./pg.ts')).PG,
-  postgres3: async () => postgresJs((await import('postgres')).default),
-  postgres4: async () => postgresJs((await import('postgres-4')).default),
+  'postgres-js': async () => (await import('./postgres-js.ts')).POSTGRES_JS,
   'mysql2-promise': async () => (await import('./mysql2.ts')).mysqlDriver(true),
   'mysql2-callback': async () => (await import('./mysql2.ts')).mysqlDriver(false),
 }

@@ -1,19 +1,17 @@
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import postgres from 'postgres'
 import type { Style, UnsentForm } from '../program.ts'
 import { type Client, CURSOR_SQL, type Driver, insertSql, type Row, type Untyped } from './client.ts'
 import { addHelpers, insertByHelper, whileWrapped } from './patches.ts'
 
-/** @param postgres the default export of version 3 or 4 */
-export function postgresJs(postgres: Untyped): Driver {
-  return {
-    createPool: (url, size) => addHelpers(postgres(url, { max: size, backoff: () => 0, onnotice() {} }), insertPlainly),
-    endPool: (sql) => sql.end({ timeout: 0 }),
-    connect: (sql) => sql.reserve(),
-    ofPool: (sql) => clientOf(sql, 'begin'),
-    ofConnection: (sql) => clientOf(sql, undefined),
-  }
+export const POSTGRES_JS: Driver = {
+  createPool: (url, size) => addHelpers(postgres(url, { max: size, backoff: () => 0, onnotice() {} }), insertPlainly),
+  endPool: (sql) => sql.end({ timeout: 0 }),
+  connect: (sql) => sql.reserve(),
+  ofPool: (sql) => clientOf(sql, 'begin'),
+  ofConnection: (sql) => clientOf(sql, undefined),
 }
 
 function clientOf(sql: Untyped, nest: 'begin' | 'savepoint' | undefined): Client {

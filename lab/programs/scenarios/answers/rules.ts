@@ -11,7 +11,7 @@ export const ANSWER_SCENARIOS = {
   /** The server ends every session of a pool during a query. */
   fatal: {
     isRequest: true,
-    isPossible: ({ driver, orm }) => driver === 'postgres3' && orm === 'no-orm',
+    isPossible: ({ driver, orm }) => driver === 'postgres-js' && orm === 'no-orm',
     forms: ['terminated', 'other'],
   },
   /** A branch's session has few privileges, or temporary tables. */

@@ -41,5 +41,4 @@ export const MIKRO_ORM_SETUP = {
   version,
   entity: without('props', (orm) => orm.getMetadata('Seat')),
   context: without('getContext', (orm) => orm.em),
-  knex: without('destroyRawConnection', (orm) => orm.em.getConnection().getKnex().client),
 }

@@ -2,7 +2,7 @@ import type { Interpreter } from '../../interpreter.ts'
 import { BLANK, type Untyped } from '../../stacks/client.ts'
 import { type Reply, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
-import { fail, ignorePlanned, transact } from './calls.ts'
+import { fail, ignorePlanned } from './calls.ts'
 
 const FIRST_OPERATIONS = 8
 
@@ -12,27 +12,6 @@ async function parallel(interpreter: Interpreter): Promise<void> {
   await replied((reply) =>
     concordat.transaction({ attempts: 1 }, () => Promise.all(insertInParallel(interpreter, reply))),
   ).catch((error) => setup.cell.internals === 'off' || Promise.reject(error))
-}
-
-/** The transaction fails while its other operations wait for the first one. The client must serve the next transaction. */
-async function waiting(interpreter: Interpreter): Promise<void> {
-  const { concordat, databases, setup } = interpreter.app
-  // Then no operation waits.
-  if (setup.cell.internals === 'off') return
-  const { pool } = databases[SIDE]
-  const sent = Promise.withResolvers<void>()
-  const onCommand = ({ command }: Untyped): void => void (command.insert === 'bookings' && sent.resolve())
-  let operations: Promise<unknown> | undefined
-  pool.root.on('commandStarted', onCommand)
-  await concordat
-    .transaction({ attempts: 1 }, () => {
-      operations = Promise.allSettled(insertInParallel(interpreter, { state: 'failed' }))
-      return sent.promise.then(fail)
-    })
-    .catch(ignorePlanned)
-    .finally(() => pool.root.off('commandStarted', onCommand))
-  await operations
-  await transact(interpreter, (row) => pool.insert(row, 'query'))
 }
 
 function insertInParallel(interpreter: Interpreter, reply: Reply): Promise<void>[] {
@@ -63,5 +42,5 @@ async function aborted(interpreter: Interpreter): Promise<void> {
   await booking.save()
 }
 
-export const MONGODB_WORK = { parallel, waiting }
+export const MONGODB_WORK = { parallel }
 export const MONGOOSE_CLIENT = { aborted }

@@ -22,12 +22,12 @@ export const LIBRARY_SCENARIOS = {
   'mikro-orm-setup': {
     isRequest: true,
     isPossible: uses('mikro-orm'),
-    forms: ['version', 'entity', 'context', 'knex'],
+    forms: ['version', 'entity', 'context'],
   },
   'mongoose-setup': { isRequest: true, isPossible: uses('mongoose'), forms: ['document', 'opening'] },
   /** A client without `protectPrisma()` shares an adapter or a pool with a protected one. */
   'prisma-setup': { isRequest: true, isPossible: uses('prisma'), forms: ['adapter', 'pool'] },
-  /** Released programs use Prisma without `protectPrisma()`. */
+  /** Without `strict`, Prisma works without `protectPrisma()`. */
   'lenient-prisma': {
     isRequest: true,
     isPossible: ({ driver, orm }, isStrict) => !isStrict && driver === 'pg' && orm === 'prisma',
@@ -39,7 +39,7 @@ export const LIBRARY_SCENARIOS = {
   'knex-work': { isRequest: true, isPossible: uses('knex'), forms: ['left-stream'] },
   'kysely-work': { isRequest: false, isPossible: uses('kysely'), forms: ['onCreateConnection'] },
   'mongoose-work': { isRequest: true, isPossible: uses('mongoose'), forms: ['unmarked'] },
-  'mongodb-work': { isRequest: true, isPossible: isMongodb, forms: ['parallel', 'waiting'] },
+  'mongodb-work': { isRequest: true, isPossible: isMongodb, forms: ['parallel'] },
   /** Only the client is a participant. Mongoose must use the same copy of the driver. */
   'mongoose-client': { isRequest: true, isPossible: isMongodb, forms: ['aborted'] },
   /** A nested method of NestJS meets the application's own transactions and savepoints. */

@@ -1,6 +1,5 @@
-// A pool of postgres.js has few connections, so each transaction depends on how the previous sessions have ended.
-import { createRequire } from 'node:module'
-import { setTimeout as sleep } from 'node:timers/promises'
+// A pool of postgres.js has one connection, so each transaction depends on how the previous sessions have ended.
+import postgres from 'postgres'
 import type { Concordat } from '../../../../src/exports/concordat.ts'
 import { CuttingProxy } from '../../../contracts/cutting-proxy.contract.ts'
 import type { Interpreter } from '../../interpreter.ts'
@@ -20,35 +19,22 @@ interface Setting {
   readonly nextClose: () => Promise<void>
 }
 
-interface Preparation {
-  /** Those of the driver. By default, the pool has one connection. */
-  readonly options?: object
-  /** Replaces the application's copy of the driver. */
-  readonly load?: () => Untyped
-  readonly beforeWrapping?: (proxy: CuttingProxy, original: Untyped) => unknown
-  readonly afterWrapping?: (original: Untyped) => unknown
-}
-
 function withPool(
   work: (setting: Setting, interpreter: Interpreter) => Promise<unknown>,
-  { options, load, beforeWrapping, afterWrapping }: Preparation = {},
+  beforeWrapping?: (proxy: CuttingProxy) => unknown,
 ): Perform {
   return async (interpreter) => {
     const { app } = interpreter
-    const isVersion3 = app.setup.stacks[SIDE].driver === 'postgres3'
-    const postgres: Untyped = load?.() ?? (await (isVersion3 ? import('postgres') : import('postgres-4'))).default
     const url = new URL(app.environment.urls[SIDE])
     const proxy = await CuttingProxy.start(Number(url.port))
     url.port = String(proxy.port)
     let onClose = (): void => {}
     const nextClose = (): Promise<void> => new Promise((resolve) => (onClose = resolve))
-    const defaults = { max: 1, backoff: () => 0, onnotice() {}, onclose: () => onClose() }
-    const original = postgres(url.href, { ...defaults, ...options })
-    await beforeWrapping?.(proxy, original)
+    const original = postgres(url.href, { max: 1, backoff: () => 0, onnotice() {}, onclose: () => onClose() })
+    await beforeWrapping?.(proxy)
     const database = (await app.load('postgres')).postgres(original, { name: SIDE })
     const sql = database.pool
     try {
-      await afterWrapping?.(original)
       await withConcordat(app, { decideIn: database }, (concordat) => {
         const book = ({ id, who }: Row): Promise<unknown> =>
           concordat.transaction({ attempts: 1 }, async () => sql`insert into bookings values (${id}, ${who})`)
@@ -67,9 +53,10 @@ function bookNew({ book }: Setting, interpreter: Interpreter): Promise<void> {
 
 export const LOST_CONNECTIONS = {
   /** The driver's own first query gets no answer. */
-  types: withPool((setting, interpreter) => bookNew(setting, interpreter).catch(() => bookNew(setting, interpreter)), {
-    beforeWrapping: (proxy) => proxy.cutAt('pg_catalog.pg_type', 'answer'),
-  }),
+  types: withPool(
+    (setting, interpreter) => bookNew(setting, interpreter).catch(() => bookNew(setting, interpreter)),
+    (proxy) => proxy.cutAt('pg_catalog.pg_type', 'answer'),
+  ),
   /** The server's host falls silent while the driver waits for the description of a statement. */
   silent: withPool(async (setting, interpreter) => {
     const { concordat, sql, proxy } = setting
@@ -119,42 +106,5 @@ export const LOST_CONNECTIONS = {
     await bookNew(setting, interpreter)
     await setting.original.end()
     await setting.book(interpreter.newRow(SIDE, { state: 'failed' }, {})).catch(() => {})
-  }),
-}
-
-/** Hangs if the pool has lost one of its two connections. */
-async function useBoth(setting: Setting, interpreter: Interpreter): Promise<void> {
-  for (const session of await Promise.all([setting.original.reserve(), setting.original.reserve()])) session.release()
-  await bookNew(setting, interpreter)
-}
-
-function onBoth(original: Untyped, text: string): Promise<unknown> {
-  return Promise.allSettled([original.unsafe(text), original.unsafe(text)])
-}
-
-/** One connection is released just when the server has refused to open the other. @param heldMs how long the first was in use */
-async function releaseAtRefusal(original: Untyped, heldMs: number): Promise<void> {
-  const first = await original.reserve()
-  await sleep(heldMs)
-  original.options.connection.statement_timeout = 'invalid'
-  await original.reserve().catch(() => {})
-  delete original.options.connection.statement_timeout
-  first.release()
-}
-
-export const REJECTED_RESERVATIONS = {
-  /** The server ends both sessions during a query. They were opened before the pool was wrapped. */
-  older: withPool(useBoth, {
-    options: { max: 2 },
-    // Concordat already watches every pool of the ES module.
-    load: () => createRequire(import.meta.url)('postgres'),
-    beforeWrapping: (_, original) => onBoth(original, 'select'),
-    afterWrapping: (original) => onBoth(original, 'select pg_terminate_backend(pg_backend_pid())'),
-  }),
-  refused: withPool(useBoth, { options: { max: 2 }, afterWrapping: (original) => releaseAtRefusal(original, 0) }),
-  /** The released connection has outlived its `max_lifetime`. */
-  expired: withPool(useBoth, {
-    options: { max: 2, max_lifetime: 1 },
-    afterWrapping: (original) => releaseAtRefusal(original, 1_000),
   }),
 }

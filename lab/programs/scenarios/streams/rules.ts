@@ -3,7 +3,7 @@ import type { Rule } from '../rule.ts'
 
 const usesPg = ({ driver }: Stack): boolean => driver === 'pg'
 const usesMysql2 = ({ driver }: Stack): boolean => driver.startsWith('mysql2')
-const usesPostgresJs = ({ driver }: Stack): boolean => driver.startsWith('postgres')
+const usesPostgresJs = ({ driver }: Stack): boolean => driver === 'postgres-js'
 
 export const STREAM_SCENARIOS = {
   /** A stream waits for a statement that waits for the stream. Without `strict`, that ends only with the timeout. */
@@ -17,9 +17,9 @@ export const STREAM_SCENARIOS = {
     isPossible: (stack, isStrict) => isStrict && usesMysql2(stack),
     forms: ['stream', 'load', 'pause', 'idle-pause'],
   },
-  'postgres4-stall': {
+  'postgres-js-stall': {
     isRequest: false,
-    isPossible: ({ driver }, isStrict) => isStrict && driver === 'postgres4',
+    isPossible: (stack, isStrict) => isStrict && usesPostgresJs(stack),
     forms: ['loop', 'full-buffer'],
   },
   'stall-warning': { isRequest: false, isPossible: (stack, isStrict) => !isStrict && usesPg(stack), forms: ['cursor'] },
@@ -30,7 +30,6 @@ export const STREAM_SCENARIOS = {
   'cursor-loop': { isRequest: false, isPossible: usesPostgresJs, forms: ['iterator', 'callback'] },
   /** A transaction fails while its session accepts no rollback. */
   'pg-unready': { isRequest: false, isPossible: usesPg, forms: ['copy-to', 'rows'] },
-  'postgres3-unready': { isRequest: false, isPossible: ({ driver }) => driver === 'postgres3', forms: ['copy-to'] },
   /** Only the rollback reveals that a trigger's write has escaped. */
   'slow-rollback': { isRequest: false, isPossible: usesMysql2, forms: ['closed-stream', 'timeout'] },
   'slow-kill': {
@@ -51,11 +50,5 @@ export const STREAM_SCENARIOS = {
     isRequest: true,
     isPossible: (stack) => usesPostgresJs(stack) && stack.orm === 'no-orm',
     forms: ['types', 'silent', 'replaced', 'idle', 'ended'],
-  },
-  /** Version 3 keeps a rejected `reserve()` in its queue. */
-  'rejected-reserve': {
-    isRequest: true,
-    isPossible: ({ driver, orm }) => driver === 'postgres3' && orm === 'no-orm',
-    forms: ['older', 'refused', 'expired'],
   },
 } as const satisfies Record<string, Rule>

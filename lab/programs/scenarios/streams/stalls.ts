@@ -11,7 +11,7 @@ import { COPY_TO, lineOf, load, openCopy, openCursor, openQueryStream, SERIES } 
 /** Long enough for the server to fill the socket's buffer. */
 const BUSY_MS = 100
 const BUFFER_BYTES = getDefaultHighWaterMark(false)
-/** The default of Node.js 20. One packet cannot fill the larger buffer of later versions. */
+/** One packet cannot fill a buffer of the default size. */
 const SMALL_BUFFER_BYTES = 16 * 1024
 
 const stalling = (work: InBranch): Perform => failing('a stalled stream', work)
@@ -61,7 +61,7 @@ export const MYSQL2_STALLS = {
   }),
 }
 
-export const POSTGRES4_STALLS = {
+export const POSTGRES_JS_STALLS = {
   loop: stalling(async ({ client, write }) => {
     for await (const _ of await client.unsafe(COPY_TO).readable()) await write()
   }),

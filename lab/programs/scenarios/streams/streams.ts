@@ -1,4 +1,4 @@
-// The streams of the drivers. Their packages are loaded on demand, because a worker starts for each mutant.
+// The streams of the drivers. Their packages are loaded on demand.
 import { Readable } from 'node:stream'
 import { fromCallback, type Row, type Untyped } from '../../stacks/client.ts'
 

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { PlannedError } from '../../trace.ts'
 import { failing, inBranch } from './branch.ts'
-import { COPY_TO, openCopy } from './streams.ts'
+import { openCopy } from './streams.ts'
 
 export const PG_UNREADY = {
   /** The stream's reader resumes only after the abort. */
@@ -21,11 +21,4 @@ export const PG_UNREADY = {
   rows: failing('a failed statement', ({ client }) =>
     client.query({ text: 'select 1 / $1::int', values: [0], rows: 100 }),
   ),
-}
-
-export const POSTGRES3_UNREADY = {
-  /** The driver refuses the write, and then queues the rollback. */
-  'copy-to': failing('a statement during a COPY', async ({ client, write }) => {
-    for await (const _ of await client.unsafe(COPY_TO).readable()) await write()
-  }),
 }
