@@ -198,7 +198,6 @@ for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open
       expect(await orm.who(late)).toBeUndefined()
     })
 
-    // Last: postgres.js 3 reports the end of a session to its next user too.
     describe('errors', { tags }, () => testOrmErrors(() => ({ concordat: world.concordat, orm, freshId })))
   })
 }

@@ -5,12 +5,10 @@ import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout } from 'node:timers/promises'
 import { drizzle } from 'drizzle-orm/postgres-js'
-import postgresJs3 from 'postgres'
-import postgresJs4 from 'postgres-4'
+import postgresJs from 'postgres'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
-import { packageVersion } from '../../lab/support/base/package-version.ts'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { versionOfSql } from '../../src/databases/postgres/postgres-js/version.ts'
@@ -32,8 +30,8 @@ const REFUSED = { code: 'BRANCH_STATEMENT_REFUSED' }
 const UNSAFE = { code: 'UNSAFE_CALL' }
 const transaction = <T>(work: () => Promise<T>): Promise<T> => world.concordat.transaction(work)
 
-function open(driver: unknown, options: object = {}) {
-  const pool = (driver as typeof postgresJs4)(world.secondUrl, { max: 1, onnotice: () => {}, ...options })
+function open(options: object = {}, driver = postgresJs) {
+  const pool = driver(world.secondUrl, { max: 1, onnotice: () => {}, ...options })
   onTestFinished(() => pool.end({ timeout: 1 }))
   const database = postgres(pool, { name: 'payments' })
   return { database, pool, sql: database.sql }
@@ -49,14 +47,11 @@ async function notesOf(work: () => Promise<unknown>): Promise<readonly string[]>
   return (await world.notes('')).filter((note) => note !== 'other')
 }
 
-describe.each([
-  [3, postgresJs3],
-  [4, postgresJs4],
-])('postgres.js %i', (_version, driver) => {
+describe('the wrapped function', () => {
   test('P10: a handle sends nothing after its own rollback, or that of an outer one', async () => {
-    const { sql } = open(driver)
-    const handles: postgresJs4.TransactionSql[] = []
-    const failing = async (handle: postgresJs4.TransactionSql) => {
+    const { sql } = open()
+    const handles: postgresJs.TransactionSql[] = []
+    const failing = async (handle: postgresJs.TransactionSql) => {
       await handle.savepoint(async (inner) => handles.push(handle, inner))
       throw new Error('no upgrade')
     }
@@ -78,7 +73,7 @@ describe.each([
   })
 
   test('tags, texts, files, fragments and nested transactions commit with the transaction, or not at all', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const notes = await notesOf(async () => {
       await sql`INSERT INTO notes VALUES (${'a'})`
       await sql.unsafe('INSERT INTO notes VALUES ($1)', ['b'])
@@ -100,7 +95,7 @@ describe.each([
     }
 
     test('sends a query again that was made before the transaction, but none that the failed attempt made', async () => {
-      const { sql } = open(driver)
+      const { sql } = open()
       const writes = [sql`INSERT INTO notes VALUES ('before')`]
       await failingOnce(() => {
         writes.push(sql`INSERT INTO notes VALUES (${`inside ${writes.length}`})`)
@@ -110,12 +105,12 @@ describe.each([
     })
 
     test('refuses such a query if it is tied to its first execution', async () => {
-      const write = open(driver).sql`INSERT INTO notes VALUES ('a') RETURNING what`
+      const write = open().sql`INSERT INTO notes VALUES ('a') RETURNING what`
       await expect(failingOnce(() => write.forEach(() => {}))).rejects.toMatchObject(UNSAFE)
     })
 
     test('refuses such a query if it may have committed', async () => {
-      const { sql } = open(driver)
+      const { sql } = open()
       const write = sql`INSERT INTO notes VALUES ('a')`
       const escaping = transaction(async () => {
         await write
@@ -128,7 +123,7 @@ describe.each([
   })
 
   test('a query that is made in one outside() joins a transaction that begins in another, as in a saga', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     await outside(async () => {
       const write = sql`INSERT INTO notes VALUES ('a')`
       const step = outside(() => transaction(() => write.then(() => Promise.reject(new Error('sold out')))))
@@ -138,7 +133,7 @@ describe.each([
   })
 
   test('a write that is never awaited aborts the transaction', async () => {
-    const { sql, database } = open(driver)
+    const { sql, database } = open()
     for (const forget of [
       async () => void sql`INSERT INTO notes VALUES ('a')`,
       async () => void sql`WITH given AS (SELECT ${'a'}) INSERT INTO notes SELECT * FROM given`,
@@ -151,7 +146,7 @@ describe.each([
   })
 
   test('P10: the rollback of a savepoint that undoes parallel work aborts the transaction', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const inParallel = (divisors: number[]) =>
       sql.begin((outer) =>
         Promise.allSettled(
@@ -170,7 +165,7 @@ describe.each([
   })
 
   test.each([4, 5])('for await reads all %i rows of a cursor', async (count) => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const notes = await notesOf(async () => {
       let read = 0
       for await (const rows of sql`SELECT generate_series(1, ${count}::int)`.cursor(2)) read += rows.length
@@ -180,7 +175,7 @@ describe.each([
   })
 
   test('a transaction may end right after a break out of a cursor', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const notes = await notesOf(async () => {
       await sql`INSERT INTO notes VALUES ('a')`
       for await (const [row] of sql`SELECT generate_series(1, 9) AS n`.cursor()) if (row!.n === 3) break
@@ -189,7 +184,7 @@ describe.each([
   })
 
   test('an error in the middle of a cursor reaches its loop', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const reading = transaction(async () => {
       for await (const rows of sql`SELECT 1 / (3 - n) FROM generate_series(1, 9) n`.cursor())
         expect(rows).toHaveLength(1)
@@ -198,7 +193,7 @@ describe.each([
   })
 
   test.each(['cursor', 'forEach'] as const)('the callback of %s works in the transaction', async (method) => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const { database: flights } = world.pg()
     const notes = await notesOf(async () => {
       const writes: Promise<unknown>[] = []
@@ -209,7 +204,7 @@ describe.each([
   })
 
   test('a cursor ends when its callback has worked through the last rows', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const { database: flights } = world.pg()
     const notes = await notesOf(() =>
       sql`SELECT generate_series(1, 3) AS n`.cursor(2, async ([row]) => {
@@ -223,13 +218,13 @@ describe.each([
   })
 
   test.each([1, 2])("an error of a cursor's callback aborts the transaction, with %i rows at a time", async (rows) => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const reading = transaction(() => sql`SELECT 1`.cursor(rows, () => expect.unreachable('no such seat')))
     await expect(reading).rejects.toThrow('no such seat')
   })
 
   test("P10: a cursor's callback and its loop work in the cursor's own branch", async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const notes = await notesOf(async () => {
       await sql`SELECT generate_series(1, ${9}::int) AS n;`.cursor(async ([row]) => {
         for await (const [values] of sql.unsafe("SELECT 'into ' || $1::int", [row!.n]).values().cursor())
@@ -245,13 +240,13 @@ describe.each([
   })
 
   test('a cursor that is not read to its end aborts the transaction', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const leaving = transaction(() => sql`SELECT generate_series(1, 9)`.cursor()[Symbol.asyncIterator]().next())
     await expect(leaving).rejects.toMatchObject({ reason: 'notAwaited' })
   })
 
   test('P10: the listeners and callbacks of a COPY stream work in the transaction', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const { database: flights } = world.pg()
     const notes = await notesOf(async () => {
       const noted = (what: string, listen: (listener: () => void) => void) =>
@@ -268,20 +263,20 @@ describe.each([
   })
 
   test('a statement inside the loop over a COPY fails, and the branch releases its locks', async () => {
-    const { sql } = open(driver)
-    // Version 3 refuses the statement, and version 4 queues it.
+    const { sql } = open()
+    // The driver queues the statement.
     const failing = world.concordat.transaction({ timeoutMs: 2_000 }, async () => {
       await sql`INSERT INTO notes VALUES ('a')`
       for await (const _ of await sql`COPY (SELECT generate_series(1, 300000)) TO STDOUT`.readable())
         await sql`SELECT 1`
     })
-    await expect(failing).rejects.toMatchObject({ code: expect.stringMatching(/COPY_IN_PROGRESS|TXN_ABORTED/) })
+    await expect(failing).rejects.toMatchObject({ code: 'TXN_ABORTED' })
     // Less than the 30 seconds after which any rollback is given up.
-    await open(driver).pool.unsafe("SET LOCAL lock_timeout = '20s'; TRUNCATE notes")
+    await open().pool.unsafe("SET LOCAL lock_timeout = '20s'; TRUNCATE notes")
   })
 
   test('P10: a COMMIT is refused however the query was built', async () => {
-    const { sql, pool } = open(driver)
+    const { sql, pool } = open()
     const write = "INSERT INTO notes VALUES ('a')"
     for (const ending of [
       () => sql.unsafe(`${write}; COMMIT`),
@@ -297,7 +292,7 @@ describe.each([
   test.each(['COMMIT; BEGIN', 'ROLLBACK AND CHAIN', 'COMMIT; SELECT 1 / 0', 'COMMIT; BEGIN; SELECT 1 / 0'])(
     'P10: nothing is sent after a %s that the scan could not see',
     async (ending) => {
-      const { sql } = open(driver)
+      const { sql } = open()
       const escaping = transaction(async () => {
         await sql`SET LOCAL standard_conforming_strings = off`
         await sql.unsafe(`SELECT '\\''; ${ending}; SET LOCAL a.b = 1 --'`).catch(() => {})
@@ -309,7 +304,7 @@ describe.each([
   )
 
   test("an escape in a cursor's callback does not name the cursor's database", async () => {
-    const { sql, pool } = open(driver, { max: 2 })
+    const { sql, pool } = open({ max: 2 })
     const other = postgres(pool, { name: 'other' }).sql
     const escaping = transaction(() =>
       sql`SELECT 1`.cursor(async () => {
@@ -321,13 +316,13 @@ describe.each([
   })
 
   test('a string with several statements may roll back to a savepoint', async () => {
-    const { sql } = open(driver, { transform: driver.camel })
+    const { sql } = open({ transform: postgresJs.camel })
     const text = "SAVEPOINT s; INSERT INTO notes VALUES ('a'); ROLLBACK TO s; INSERT INTO notes VALUES ('end')"
     expect(await notesOf(() => sql.unsafe(text))).toEqual(['end'])
   })
 
   test('P10: replaced members and helper methods stay in the transaction, and in their function', async () => {
-    const { database, sql } = open(driver)
+    const { database, sql } = open()
     const use = async (given: object, what: string) => {
       const { unsafe } = given as typeof sql
       const extended = Object.assign(given as typeof sql, {
@@ -350,7 +345,7 @@ describe.each([
   })
 
   test('P10: a wrapper of the original function may change a query and await it', async () => {
-    const { sql, pool } = open(driver)
+    const { sql, pool } = open()
     const { unsafe } = pool
     const counts: number[] = []
     const logging = (text: string) => {
@@ -364,7 +359,7 @@ describe.each([
   })
 
   test.each(['', '; SELECT 1 / 0'])('P10: work that a reserved session abandoned is rolled back%s', async (rest) => {
-    const { database, sql, pool } = open(driver)
+    const { database, sql, pool } = open()
     const abandon = async () => {
       const session = await pool.reserve()
       await session.unsafe(`BEGIN; INSERT INTO notes VALUES ('abandoned')${rest}`).catch(() => {})
@@ -380,7 +375,7 @@ describe.each([
   })
 
   test('P10: a transaction that was begun on a pool of one connection is neither joined nor ended', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const write = () => transaction(() => sql`INSERT INTO notes VALUES ('a')`)
     await sql.unsafe("BEGIN; INSERT INTO notes VALUES ('manual')")
     await expect(write()).rejects.toThrow('end that first')
@@ -391,7 +386,7 @@ describe.each([
   })
 
   test('P10: strict refuses the original function, and a session from before the transaction', async () => {
-    const { pool } = open(driver, { max: 2 })
+    const { pool } = open({ max: 2 })
     const write = "INSERT INTO notes VALUES ('a')"
     const session = await pool.reserve()
     for (const use of [
@@ -410,7 +405,7 @@ describe.each([
   })
 
   test('P10: a transaction of the driver or of Drizzle that began earlier is refused', async () => {
-    const { sql } = open(driver, { max: 2 })
+    const { sql } = open({ max: 2 })
     const write = "INSERT INTO notes VALUES ('a')"
     const session = await sql.reserve()
     for (const around of [
@@ -428,7 +423,7 @@ describe.each([
   })
 
   test('a pool may be wrapped again, also through a proxy or through its wrapper', async () => {
-    const { sql, pool } = open(driver, { max: 2 })
+    const { sql, pool } = open({ max: 2 })
     const proxied = postgres(new Proxy(pool, {}), { name: 'proxied' })
     const twice = postgres(sql, { name: 'twice' })
     const notes = await notesOf(async () => {
@@ -439,7 +434,7 @@ describe.each([
   })
 
   test('P7: a reserve() of the application that waits while an abort closes the connection gets a new one', async () => {
-    const { database, sql } = open(driver)
+    const { database, sql } = open()
     const branch = await database.begin(newIdentity())
     const reserving = sql.reserve()
     await branch.session`SELECT generate_series(1, 9)`.cursor()[Symbol.asyncIterator]().next()
@@ -450,19 +445,19 @@ describe.each([
   })
 
   test('after end(), recovery opens no connection that would keep the process alive', async () => {
-    const { database, pool } = open(driver)
+    const { database, pool } = open()
     await pool.end()
     await expect(database.inDoubt.list('shop' as never)).rejects.toThrow(/ended/i)
   })
 
   test('the version of the driver is found, although it is an ES module', () => {
-    const { pool } = open(driver)
-    expect(versionOfSql(pool as never, pool``.constructor)).toMatch('batch' in pool ? /^4\./ : /^3\./)
+    const { pool } = open()
+    expect(versionOfSql(pool as never, pool``.constructor)).toMatch(/^4\./)
     expect(versionOfSql(pool as never, class Bundled {})).toBeUndefined()
   })
 
   test('P7: an abort frees the session of a loop over a cursor', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const stop = new AbortController()
     const looping = world.concordat.transaction({ signal: stop.signal }, async () => {
       await sql`INSERT INTO notes VALUES ('a')`
@@ -478,7 +473,7 @@ describe.each([
   test.each([true, false])(
     'P7: a COPY that is left open aborts, and frees its session (thrown: %s)',
     async (throws) => {
-      const { sql } = open(driver)
+      const { sql } = open()
       const { database: flights } = world.pg()
       const copying = transaction(async () => {
         await flights.query("INSERT INTO notes VALUES ('other')")
@@ -493,13 +488,13 @@ describe.each([
   )
 
   test('notify is refused in nested transactions and reserved sessions, too', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     await expect(transaction(() => sql.begin((inner) => inner.notify('c', 'x')))).rejects.toMatchObject(REFUSED)
     await expect(transaction(async () => (await sql.reserve()).notify('c', 'x'))).rejects.toMatchObject(REFUSED)
   })
 
   test('a branch judges the fragments of a statement, too', async () => {
-    const { database } = open(driver)
+    const { database } = open()
     const ending = await database.begin(newIdentity())
     await expect(ending.session`${ending.session`COMMIT`}`).rejects.toMatchObject(REFUSED)
     await ending.abort()
@@ -510,7 +505,7 @@ describe.each([
   })
 
   test('P1: a large object is written in the branch, beside other statements', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const count = async () => (await sql`SELECT FROM pg_largeobject_metadata`).length
     const before = await count()
     const notes = await notesOf(async () => {
@@ -523,7 +518,7 @@ describe.each([
   })
 
   test('P1: begin and reserve of a reserved session stay in the branch', async () => {
-    const { sql } = open(driver, { max: 2 })
+    const { sql } = open({ max: 2 })
     const notes = await notesOf(async () => {
       const reserved = (await sql.reserve()) as unknown as typeof sql
       await reserved.begin((sql) => sql`INSERT INTO notes VALUES ('begun')`)
@@ -533,9 +528,9 @@ describe.each([
   })
 
   test('as with the driver alone, an error that is caught inside begin or savepoint rolls that back and is thrown again', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const notes = await notesOf(async () => {
-      const ignoring = (sql: postgresJs4.TransactionSql) => sql`SELECT 1 / 0`.catch(() => {})
+      const ignoring = (sql: postgresJs.TransactionSql) => sql`SELECT 1 / 0`.catch(() => {})
       await expect(sql.begin(ignoring)).rejects.toMatchObject({ code: '22012' })
       await sql.begin(async (sql) => {
         expect('savepoint' in sql).toBe(true)
@@ -547,7 +542,7 @@ describe.each([
   })
 
   test('a query that is cancelled while it waits for its turn holds up no other', async () => {
-    const { sql } = open(driver)
+    const { sql } = open()
     const notes = await notesOf(async () => {
       const running = sql`INSERT INTO notes VALUES ('running')`.execute()
       const waiting = sql`INSERT INTO notes VALUES ('cancelled')`.execute()
@@ -559,13 +554,13 @@ describe.each([
   })
 
   test("the pool's own types are at hand", async () => {
-    const { sql } = open(driver, { types: { half: { to: 701, from: [], serialize: (n: number) => `${n / 2}` } } })
+    const { sql } = open({ types: { half: { to: 701, from: [], serialize: (n: number) => `${n / 2}` } } })
     const { half } = sql.typed as unknown as { half: (n: number) => number }
     expect([...(await transaction(() => sql`SELECT ${half(3)} AS n`))]).toEqual([{ n: 1.5 }])
   })
 
   test('the pool gets its place back when a statement fails after its branch has given up on it', async () => {
-    const { database, sql } = open(driver)
+    const { database, sql } = open()
     const branch = await database.begin(newIdentity())
     const sleeping = branch.session`SELECT pg_sleep(600)`.catch(() => {})
     const ofSleeper = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
@@ -577,10 +572,10 @@ describe.each([
   })
 })
 
-describe('what only postgres.js 4 has', () => {
+describe('streams, batches and signals', () => {
   test('under strict, a statement waits behind a COPY only while that is read', { tags: ['slow'] }, async () => {
     const copying = (work: (rows: Readable, send: () => Promise<unknown>) => Promise<unknown>, count = 300_000) => {
-      const { sql } = open(postgresJs4)
+      const { sql } = open()
       const copy = `COPY (SELECT repeat('x', 20) FROM generate_series(1, ${count})) TO STDOUT`
       return strict.transaction({ timeoutMs: 600_000 }, async () =>
         work(await sql.unsafe(copy).readable(), async () => sql`SELECT 1`),
@@ -601,7 +596,7 @@ describe('what only postgres.js 4 has', () => {
   test('under strict, a statement is refused behind a COPY whose first packet fills the buffer', {
     tags: ['slow'],
   }, async () => {
-    const { sql } = open(postgresJs4)
+    const { sql } = open()
     const unread = strict.transaction({ timeoutMs: 600_000 }, async () => {
       await sql`SELECT 1`
       // A blocked event loop lets the server's packets accumulate.
@@ -617,7 +612,7 @@ describe('what only postgres.js 4 has', () => {
   })
 
   test('a batch and joined fragments are part of the transaction', async () => {
-    const { sql } = open(postgresJs4)
+    const { sql } = open()
     const notes = await notesOf(async () => {
       await sql.batch([sql`INSERT INTO notes VALUES ('a')`, sql`INSERT INTO notes VALUES (${'b'})`])
       await sql` `.join([sql`INSERT INTO notes `, sql`VALUES ('c')`])
@@ -626,10 +621,10 @@ describe('what only postgres.js 4 has', () => {
   })
 
   test('each part of a batch runs once and gets its result, in a transaction and outside', async () => {
-    const { sql, pool } = open(postgresJs4)
+    const { sql, pool } = open()
     const run = async () => {
       const parts = [sql`SELECT 1`.values(), pool`SELECT 2`.values()]
-      const results = await sql.batch(parts as unknown as postgresJs4.PendingQuery<postgresJs4.Row[]>[])
+      const results = await sql.batch(parts as unknown as postgresJs.PendingQuery<postgresJs.Row[]>[])
       expect(results.flat(2)).toEqual([1, 2])
       for (const [index, part] of parts.entries()) expect(await part).toBe(results[index])
       const sent = sql`SELECT 3`
@@ -641,24 +636,24 @@ describe('what only postgres.js 4 has', () => {
 
   test('a driver whose queries have an unknown shape works, except under strict', async () => {
     const changed = (...args: [string]) =>
-      new Proxy(postgresJs4(...args), {
+      new Proxy(postgresJs(...args), {
         apply: (sql, _self, given) => Object.assign(Reflect.apply(sql, undefined, given), { tagged: 1 }),
       })
-    const { sql, pool } = open(changed)
+    const { sql, pool } = open({}, changed as never)
     expect(await notesOf(() => sql`INSERT INTO notes ${sql`VALUES (${'a'})`}`)).toEqual(['a'])
     await expect(transaction(() => sql`SELECT ${pool`1`}`)).rejects.toMatchObject(UNSAFE)
     await expect(strict.transaction(() => sql`SELECT 1`)).rejects.toMatchObject(UNSAFE)
   })
 
   test.each(['COMMIT', 'BEGIN', 'ROLLBACK'])('a batch with %s in it is not sent', async (word) => {
-    const { sql } = open(postgresJs4)
+    const { sql } = open()
     const ending = transaction(() => sql.batch([sql`INSERT INTO notes VALUES ('a')`, sql.unsafe(word)]))
     await expect(ending).rejects.toMatchObject(REFUSED)
     expect(await world.notes('')).toEqual([])
   })
 
   test('work does not commit after rollback(), even if the refusal is caught', async () => {
-    const { sql } = open(postgresJs4)
+    const { sql } = open()
     const undoing = transaction(() =>
       sql.begin(async (inner) => {
         await inner`INSERT INTO notes VALUES ('a')`
@@ -670,7 +665,7 @@ describe('what only postgres.js 4 has', () => {
   })
 
   test('the end of a using block closes neither the branch nor the pool', async () => {
-    const { sql } = open(postgresJs4)
+    const { sql } = open()
     const notes = await notesOf(async () => {
       const session = await sql.reserve().signal(new AbortController().signal)
       await session`INSERT INTO notes VALUES ('a')`
@@ -681,7 +676,7 @@ describe('what only postgres.js 4 has', () => {
   })
 
   test('outside of a transaction, a signal still ends the wait for a connection', async () => {
-    const { sql } = open(postgresJs4)
+    const { sql } = open()
     await expect(sql.reserve().signal(AbortSignal.abort())).rejects.toMatchObject({ code: '57014' })
     await expect(sql.begin(() => {}).signal(AbortSignal.abort())).rejects.toMatchObject({ code: '57014' })
   })
@@ -689,7 +684,7 @@ describe('what only postgres.js 4 has', () => {
   test('P7: an abort frees the place of a connection that no longer answers', async () => {
     const proxy = await CuttingProxy.start(Number(new URL(world.secondUrl).port))
     onTestFinished(() => proxy.close())
-    const { database, sql } = open(postgresJs4, { port: proxy.port, cancel_timeout: 0.1 })
+    const { database, sql } = open({ port: proxy.port, cancel_timeout: 0.1 })
     const branch = await database.begin(newIdentity())
     proxy.stallAt('silence')
     const silent = branch.session`SELECT 'silence'`.catch(() => {})
@@ -699,7 +694,7 @@ describe('what only postgres.js 4 has', () => {
   })
 
   test('a PREPARE that runs into query_timeout leaves no session behind', async () => {
-    const { database, sql } = open(postgresJs4)
+    const { database, sql } = open()
     await sql.unsafe(`CREATE TABLE slow (n int);
       CREATE FUNCTION nap() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';
       CREATE CONSTRAINT TRIGGER nap AFTER INSERT ON slow INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION nap()`)
@@ -712,19 +707,3 @@ describe('what only postgres.js 4 has', () => {
     expect(await notesOf(() => sql`INSERT INTO notes VALUES ('a')`)).toEqual(['a'])
   })
 })
-
-// With the newest versions, `postgres` is version 4, which does not send this query.
-if (packageVersion('postgres').startsWith('3.'))
-  test('postgres.js 3 survives a connection that closes while it reads the array types', async () => {
-    const proxy = await CuttingProxy.start(Number(new URL(world.secondUrl).port))
-    onTestFinished(() => proxy.close())
-    const unhandled: unknown[] = []
-    const note = (reason: unknown) => void unhandled.push(reason)
-    process.on('unhandledRejection', note)
-    onTestFinished(() => void process.off('unhandledRejection', note))
-    let closes = 0
-    const { sql } = open(postgresJs3, { port: proxy.port, onclose: () => closes++ })
-    proxy.cutAt('pg_catalog.pg_type', 'answer')
-    const [row] = await transaction(async () => sql`SELECT ARRAY[1, 2] AS numbers`)
-    expect({ row, closes, unhandled }).toEqual({ row: { numbers: [1, 2] }, closes: 1, unhandled: [] })
-  })

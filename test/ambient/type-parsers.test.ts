@@ -27,7 +27,7 @@ const PG: Record<string, Form> = {
 const FORMS: Partial<Record<Driver, Record<string, Form>>> = {
   pg: { ...PG, 'a query': { read: (db, text, parse) => db.query({ text, ...types(parse) }) } },
   'pg.native': PG,
-  'postgres.js 4': {
+  'postgres.js': {
     'a query': { read: (db, sql, parse) => db.sql.unsafe(sql).parsers({ [FLOAT4]: parse }) },
     'a column': { read: (db, sql, parse) => db.sql.unsafe(sql).parsers(() => parse) },
   },

@@ -146,7 +146,7 @@ export function cancelContract(servers: Servers): void {
     test('an abort stops a waiting statement behind PgBouncer', { tags: ['pgbouncer'] }, async () => {
       const shop = await servers.shop(driver)
       const canStop = driver !== 'pg.native' || (await checksConnections(shop))
-      const own = driver.startsWith('postgres.js') ? { prepare: false } : {}
+      const own = driver === 'postgres.js' ? { prepare: false } : {}
       await expectStopped(shop, connect(driver, await startPgBouncer(shop.url, 2), { own }), canStop)
     })
 

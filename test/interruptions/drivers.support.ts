@@ -5,7 +5,6 @@ import { setTimeout } from 'node:timers/promises'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
-import postgresJs4 from 'postgres-4'
 import { expect, onTestFinished } from 'vitest'
 import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
 import type { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
@@ -17,7 +16,7 @@ import { postgres } from '../../src/databases/postgres/index.ts'
 import type { BranchSession, Resource } from '../../src/databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 
-export const POSTGRES_DRIVERS = ['pg', 'pg.native', 'postgres.js', 'postgres.js 4'] as const
+export const POSTGRES_DRIVERS = ['pg', 'pg.native', 'postgres.js'] as const
 export const DRIVERS = [...POSTGRES_DRIVERS, 'MariaDB', 'MySQL'] as const
 export type Driver = (typeof DRIVERS)[number]
 
@@ -101,8 +100,7 @@ function open(driver: Driver, url: string, { max = 2, hasTls, own, ...rest }: Po
     }
   }
   if (isPostgres(driver)) {
-    const make = (driver === 'postgres.js' ? postgresJs : postgresJs4) as typeof postgresJs
-    const pool = make(url, { max, onnotice: () => {}, backoff: () => 0, ...tls, ...own })
+    const pool = postgresJs(url, { max, onnotice: () => {}, backoff: () => 0, ...tls, ...own })
     const resource = postgres(pool, options)
     return {
       resource,

@@ -56,7 +56,7 @@ export function ownStatementsContract(servers: Servers): void {
     })
   })
 
-  eachOf(['pg.native', 'postgres.js', 'postgres.js 4'])('%s', (driver) => {
+  eachOf(['pg.native', 'postgres.js'])('%s', (driver) => {
     test('P1: whatever the application’s parsers return, a commit row is read as one, or not at all', async () => {
       const shop = await servers.shop(driver)
       const { txid } = newIdentity()

@@ -94,7 +94,7 @@ async function work(driver: Driver, { resource, send }: Database, clock: Virtual
   await (await write(first + 1)).abort()
 
   const changing = await write(first + 2)
-  if (driver.startsWith('postgres.js'))
+  if (driver === 'postgres.js')
     await inTime(changing, send(changing, "SELECT set_config('a.b', $1::int::text, false)", 1))
   await commit(first + 2, changing)
 
@@ -114,7 +114,7 @@ async function work(driver: Driver, { resource, send }: Database, clock: Virtual
 async function stallAt(message: number, driver: Driver, shop: Shop, told: Told): Promise<boolean> {
   const proxy = await stallingProxy(shop.port)
   const clock = new VirtualClock(Date.now())
-  const own = driver === 'postgres.js 4' ? { cancel_timeout: 0.2 } : {}
+  const own = driver === 'postgres.js' ? { cancel_timeout: 0.2 } : {}
   const database = connect(driver, withPort(shop.url, proxy.port), { max: 1, clock, witness: true, own })
   // The drivers limit the time to connect themselves.
   await database.query('SELECT 1')

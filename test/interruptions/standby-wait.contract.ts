@@ -217,7 +217,7 @@ export function standbyWaitContract(servers: Servers): void {
       const database = connect(driver, shop.url, {
         clock,
         max: 1,
-        own: driver === 'postgres.js 4' ? { cancel_timeout: 0.2 } : {},
+        own: driver === 'postgres.js' ? { cancel_timeout: 0.2 } : {},
       })
       const standby = standbyOf(shop)
       const branch = await written(database)
@@ -235,7 +235,7 @@ export function standbyWaitContract(servers: Servers): void {
       tags: ['pgbouncer'],
     }, async () => {
       const shop = await servers.shop(driver)
-      const own = driver.startsWith('postgres.js') ? { prepare: false } : {}
+      const own = driver === 'postgres.js' ? { prepare: false } : {}
       const database = connect(driver, await startPgBouncer(shop.url, 2), { own })
       const standby = standbyOf(shop)
       const branch = await written(database)

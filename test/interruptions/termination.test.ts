@@ -60,8 +60,7 @@ async function proxy(edit: (chunk: Buffer) => Buffer | 'cut'): Promise<string> {
 }
 
 eachOf(POSTGRES_DRIVERS)('%s', (driver) => {
-  const seesOrder =
-    driver === 'postgres.js' || (driver !== 'pg.native' && process.env.CONCORDAT_DRIVER_INTERNALS !== 'off')
+  const seesOrder = driver !== 'pg.native' && process.env.CONCORDAT_DRIVER_INTERNALS !== 'off'
 
   test(`a termination before the commit is ${seesOrder ? '' : 'not '}recognized`, async () => {
     const [admin, relay] = [await administrator(), await Relay.before(url())]
@@ -100,7 +99,7 @@ eachOf(POSTGRES_DRIVERS)('%s', (driver) => {
   })
 })
 
-eachOf(['pg', 'postgres.js', 'postgres.js 4'])('%s', (driver) => {
+eachOf(['pg', 'postgres.js'])('%s', (driver) => {
   test('while terminations race with commits, no recognized one has committed', async () => {
     const admin = await administrator()
     const terminated = [0]

@@ -5,8 +5,8 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import type { Clock } from '../../base/index.ts'
 import { CALL_MS_MAX } from '../sql/index.ts'
 
-// The drivers' own requests are of no use: that of `pg` ignores TLS, that of postgres.js 3 ends the process if it fails, and version 4
-// closes its socket at once, after which PgBouncer drops the request.
+// The drivers' own requests are of no use: that of `pg` ignores TLS, and before 4.4 postgres.js closes its socket at once, after which
+// PgBouncer drops the request.
 
 const CANCEL_REQUEST = 80_877_102
 const SSL_REQUEST = 80_877_103

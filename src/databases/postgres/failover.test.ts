@@ -1,6 +1,5 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
-import postgresJs4 from 'postgres-4'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
 import { standbyOf } from '../../../lab/support/databases/standby.ts'
@@ -85,8 +84,7 @@ test.each([
 
 test.each([
   ['pg', () => new pg.Pool({ connectionString: server.url(), max: 1 }).on('error', () => {})],
-  ['postgres.js 3', () => postgresJs(server.url(), { max: 1 })],
-  ['postgres.js 4', () => postgresJs4(server.url(), { max: 1 })],
+  ['postgres.js', () => postgresJs(server.url(), { max: 1 })],
 ])('a pool of %s that outlives a failover records the position of the new server', async (_driver, open) => {
   await sql('DROP TABLE IF EXISTS t; CREATE TABLE t (n int)')
   const data = (await sql("SELECT current_setting('data_directory') AS data")).rows[0].data

@@ -3,9 +3,7 @@ import { DriverMissingError, pgClientIn } from '../sql/index.ts'
 import type { PostgresDriver } from './driver.ts'
 import { pgDriver } from './pg/driver.ts'
 import type { PgPoolShape } from './pg/shapes.ts'
-import { type PostgresOptions, PostgresResource } from './postgres.ts'
-import { postgresJsDriver } from './postgres-js/driver.ts'
-import type { JsSqlShape } from './postgres-js/shapes.ts'
+import { type PostgresOptions, PostgresResource, postgresDriver } from './postgres.ts'
 import { APPLICATION_NAME } from './privileges.ts'
 
 /** Enough for a resolver. Applications can't use up its sessions, because the pool is its own. */
@@ -74,7 +72,7 @@ async function openPostgresJs(url: string, database: string | undefined): Promis
     connection: { application_name: APPLICATION_NAME },
     onnotice: () => {},
   })
-  return { driver: postgresJsDriver(sql as unknown as JsSqlShape), close: () => sql.end({ timeout: 1 }) }
+  return { driver: postgresDriver(sql), close: () => sql.end({ timeout: 1 }) }
 }
 
 function noDriver(): never {

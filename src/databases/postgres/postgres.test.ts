@@ -1,6 +1,5 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
-import postgresJs4 from 'postgres-4'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { CuttingProxy } from '../../../lab/contracts/cutting-proxy.contract.ts'
 import {
@@ -9,7 +8,6 @@ import {
   newIdentity,
   resourceContract,
 } from '../../../lab/contracts/resource.contract.ts'
-import { packageVersion } from '../../../lab/support/base/package-version.ts'
 import { makeGid, parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import {
@@ -79,11 +77,10 @@ async function pgWorld(pool: pg.Pool): Promise<ContractWorld<pg.PoolClient>> {
 
 resourceContract('postgres over pg', () => pgWorld(quietPool(server.url())))
 resourceContract('postgres over pg in pipeline mode', () => pgWorld(quietPool(server.url(), { pipeline: true })))
-resourceContract('postgres over postgres.js', () => jsWorld(postgresJs))
-resourceContract('postgres over postgres.js 4', () => jsWorld(postgresJs4 as unknown as typeof postgresJs))
+resourceContract('postgres over postgres.js', jsWorld)
 
-async function jsWorld(open: typeof postgresJs): Promise<ContractWorld<postgresJs.ReservedSql>> {
-  const sql = open(server.url(), { max: 5, onnotice: () => {} })
+async function jsWorld(): Promise<ContractWorld<postgresJs.ReservedSql>> {
+  const sql = postgresJs(server.url(), { max: 5, onnotice: () => {} })
   const resolver = await postgresInDoubtFromUrl(server.url(), { name: 'resolver' })
   return {
     resource: postgres(sql, { name: 'test' }),
@@ -135,11 +132,11 @@ test('over postgres.js, who waits for a session gets one, also when the connecti
   await sql.end({ timeout: 1 })
 })
 
-if (packageVersion('postgres').startsWith('3.'))
-  test('a postgres.js 3 pool whose sessions can not be had is refused', () => {
-    const sql = postgresJs(server.url(), { fetch_types: false })
-    expect(() => postgres(sql, { name: 'test' })).toThrow(/fetch_types/)
-  })
+test('postgres.js 3 is refused by its members, because a bundle hides its version', () => {
+  const { unsafe, file, reserve, begin, end, options } = postgresJs(server.url())
+  const earlier = Object.assign(() => {}, { unsafe, file, reserve, begin, end, options })
+  expect(() => postgres(earlier, { name: 'test' })).toThrow(/postgres\.js 4\.1 or later.*npm install postgres@4/)
+})
 
 describe('PostgreSQL', () => {
   let pool: pg.Pool

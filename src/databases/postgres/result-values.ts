@@ -78,14 +78,12 @@ export function namedRows(
 ): PostgresResult['rows'] {
   const columns = result.columns ?? []
   const names = columns.map(({ name }) => name)
-  // flatMap skips holes: when a server ends a session in the middle of a response, the driver leaves some in the next
-  // session's first result.
-  return result.flatMap((row) => {
+  return Array.from(result, (row) => {
     const values = columns.map(({ type }, index) =>
       parserOf === undefined ? postgresValue(type, row[index]) : reparsed(type, row[index], parserOf(type)),
     )
-    if (rename === undefined) return [Object.fromEntries(names.map((name, index) => [name, values[index]]))]
-    return [new Proxy({}, { get: (_row, name) => values[names.indexOf(rename(String(name)))] })]
+    if (rename === undefined) return Object.fromEntries(names.map((name, index) => [name, values[index]]))
+    return new Proxy({}, { get: (_row, name) => values[names.indexOf(rename(String(name)))] })
   })
 }
 

@@ -13,7 +13,7 @@ interface Kind {
 }
 
 const NEEDED: Readonly<Record<Database, string>> = {
-  postgres: 'a pg Pool (new pg.Pool()), the sql function of postgres.js 3.4 or newer, or a Sequelize 6 instance',
+  postgres: 'a pg Pool (new pg.Pool()), the sql function of postgres.js 4.1 or later, or a Sequelize 6 instance',
   mysql: 'a mysql2 pool (mysql2.createPool(), also for MariaDB), or a Sequelize 6 instance',
 }
 
@@ -34,11 +34,15 @@ const KINDS: readonly Kind[] = [
   { name: 'a PGlite database', members: ['dumpDataDir'] },
   { name: 'a pg Client, which is one connection', members: ['escapeLiteral', 'connect'] },
   { name: 'a pg Pool', members: ['connect', 'idleCount'], serves: 'postgres' },
-  { name: 'a postgres.js function', members: ['unsafe', 'reserve'], serves: 'postgres' },
+  // Recognized by its members, so that a bundled one is refused too. Its pool loses connections and reservations.
   {
-    name: 'a postgres.js function without reserve(): a session, a transaction, or a version before 3.4',
-    members: ['unsafe'],
+    name: 'the sql function of an earlier postgres.js',
+    members: ['unsafe', 'options', 'end'],
+    lacks: 'batch',
+    advice: 'Run "npm install postgres@4".',
   },
+  { name: 'a postgres.js function', members: ['unsafe', 'reserve'], serves: 'postgres' },
+  { name: 'a postgres.js function without reserve(): a session or a transaction', members: ['unsafe'] },
   { name: 'a pool of the package mariadb', members: ['getConnection', 'taskQueueSize'] },
   { name: 'a PoolCluster, whose connections lead to several servers', members: ['getConnection', 'add', 'of'] },
   {

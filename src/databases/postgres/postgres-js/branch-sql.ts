@@ -1,14 +1,10 @@
 import { Readable, Stream, Writable } from 'node:stream'
 import type { AmbientTransaction, Call, Method, StatementQueue } from '../../sql/index.ts'
-import { bindCallback, keepContext, POSTGRES_SYNTAX, splitStatements } from '../../sql/index.ts'
+import { bindCallback, keepContext } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
 import { mayHideEnd } from '../statement-rules.ts'
-import { resumeAfter } from './internals.ts'
-import { isVersion3, type JsQueryShape, type JsReservedShape } from './shapes.ts'
+import type { JsQueryShape, JsReservedShape } from './shapes.ts'
 import { watchCopy } from './stalled-copy.ts'
-
-/** The code of the driver's error for a statement during a COPY. */
-const COPY_IN_PROGRESS = 'COPY_IN_PROGRESS'
 
 const SEVERAL = /;\s*\S/
 const MAY_END = /\b(?:commit|end|abort|rollback|prepare)\b/i
@@ -54,21 +50,12 @@ export class BranchSql {
         this.#copy = inThisContext(result)
         this.queue.work.hasStreamed = true
       }
-      if (result instanceof Readable) {
-        if (isVersion3(this.sql)) resumeAfter(result)
-        else watchCopy(result, this.queue)
-      }
+      if (result instanceof Readable) watchCopy(result, this.queue)
       return result
     } finally {
       if (!(result instanceof Stream)) this.running = undefined
       if (SEVERAL.test(text) && MAY_END.test(text)) await this.#assertInBranch(text, result instanceof Stream)
     }
-  }
-
-  /** Early releases of version 3.4 would queue a statement forever. Later ones throw this error themselves. */
-  assertNotCopying(): void {
-    if (this.#copy instanceof Writable && this.#copy.writable)
-      throw Object.assign(new Error('a COPY is still open'), { code: COPY_IN_PROGRESS })
   }
 
   /** Lets a COPY end that the application has left open. */
@@ -77,7 +64,7 @@ export class BranchSql {
     else if (this.#copy instanceof Readable) this.#copy.unpipe().resume()
   }
 
-  /** The driver reports no transaction status, and not all command tags of a string. So the server is asked for the branch's marker. */
+  /** The driver reports no transaction status, and no command tags of a string that fails. So the server is asked for the branch's marker. */
   async #assertInBranch(text: string, isCopying: boolean): Promise<void> {
     const reply = isCopying ? undefined : await this.#run('SHOW concordat.branch').catch(() => undefined)
     // The server does not answer during a COPY or after an error.
@@ -97,14 +84,10 @@ function inThisContext(stream: Stream): Stream {
   return stream.on('error', () => {})
 }
 
-export function commandsOf(result: unknown, text = ''): readonly string[] {
+export function commandsOf(result: unknown): readonly string[] {
   if (!Array.isArray(result)) return []
   const results = ('command' in result ? [result] : result) as readonly { readonly command?: unknown }[]
-  const tags = results.map(({ command }) => (CURSOR_COMMANDS.has(String(command)) ? 'SELECT' : String(command)))
-  const statements = SEVERAL.test(text) ? splitStatements(text, POSTGRES_SYNTAX) : []
-  if (statements.length <= tags.length) return tags
-  // In version 3, a statement without rows overwrites the tag before it.
-  return statements.map((statement) => /^\w*/.exec(statement)![0].toUpperCase())
+  return results.map(({ command }) => (CURSOR_COMMANDS.has(String(command)) ? 'SELECT' : String(command)))
 }
 
 export async function sendText({ sql }: BranchSql, text: string): Promise<unknown> {

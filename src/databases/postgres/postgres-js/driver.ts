@@ -2,20 +2,17 @@ import { systemClock } from '../../../base/index.ts'
 import { DriverMissingError, unsupportedPool } from '../../sql/index.ts'
 import type { PostgresDriver } from '../driver.ts'
 import { assertNoPoolTransaction } from './abandoned-work.ts'
-import { internalsOf } from './internals.ts'
 import { OWN_SESSION, RawSqlWatch } from './raw-pool.ts'
-import { JsReservations } from './reservations.ts'
 import { JsSession } from './session.ts'
-import { isVersion3, type JsFunction, type JsSqlShape, type JsTransform } from './shapes.ts'
+import type { JsFunction, JsSqlShape, JsTransform } from './shapes.ts'
 
 /** Adapts a `sql` function of the `postgres` package (postgres.js). */
 export function postgresJsDriver<Client>(sql: JsSqlShape, clock = systemClock): PostgresDriver<Client> {
-  const reservations = JsReservations.of(sql)
-  const { tracker } = RawSqlWatch.of(sql)
+  const { tracker, reserve } = RawSqlWatch.of(sql)
   return {
     async acquire() {
       if (tracker.isOpen === true) await assertNoPoolTransaction(sql as unknown as JsFunction, tracker)
-      return new JsSession<Client>(Object.assign(await reservations.take(), { [OWN_SESSION]: true }), sql, clock)
+      return new JsSession<Client>(Object.assign(await reserve(), { [OWN_SESSION]: true }), sql, clock)
     },
   }
 }
@@ -24,14 +21,6 @@ export function postgresJsDriver<Client>(sql: JsSqlShape, clock = systemClock): 
 export function assertReservable(sql: unknown): asserts sql is JsSqlShape {
   const { options } = sql as Partial<JsSqlShape>
   if (options === undefined) throw unsupportedPool('postgres', 'something else')
-  if (options.fetch_types === false && isVersion3(sql as object))
-    throw new DriverMissingError(
-      'this postgres.js pool was made with fetch_types: false, and then sql.reserve() can wait forever (porsager/postgres issue 1219); leave that option out',
-    )
-  if (typeof sql === 'function' && isVersion3(sql) && !internalsOf(sql).hasKnownShape)
-    throw new DriverMissingError(
-      'the queries of this postgres.js 3 have an unknown shape, so Concordat could not detect a lost connection; use an unmodified 3.4 release, or version 4',
-    )
   if (!preservesArrays(options.transform?.row?.from))
     throw new DriverMissingError(
       'this postgres.js pool has a function transform.row that can not take rows as lists, as sql`…`.values() gives them, and concordat reads its own rows so; let it return lists as they are, or use a pool without it',

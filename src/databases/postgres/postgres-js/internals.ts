@@ -1,23 +1,19 @@
 /**
- * All use of the private members of postgres.js, together with connection.ts and rejected-reserve.ts. A query reaches its branch without them.
+ * All use of the private members of postgres.js, together with connection.ts. A query reaches its branch without them.
  *
  * Only in tested versions (`isTested`):
- * - Version 4: closing a session's connection without asking the server first.
- * - Version 3: the application's line in the stack of an error outside of transactions.
+ * - Closing a session's connection without asking the server first.
+ * - Seeing that the server terminated a session before its commit.
  *
  * Wherever the shape is known, because the public API has no equivalent:
- * - Version 3: detecting and surviving lost connections. With another shape, Concordat refuses to start.
  * - Cancelling a statement, seeing warnings, and closing a silent connection. With another shape, only the server is asked to close it.
- * - Version 4: seeing that an idle session was lost. With another shape, the next statement fails with an unknown outcome.
+ * - Seeing that an idle session was lost. With another shape, the next statement fails with an unknown outcome.
  * - Seeing the queries of the original function. With another shape it warns, and `strict` refuses the wrapped function.
  * - Reading a fragment of the original function. With another shape it refuses the query.
  * - Opening a large object in a branch. If the driver works differently, it refuses the call.
  */
-import type { Readable } from 'node:stream'
 import { DriverMissingError, type Method, mayUseInternals, type UsedSession } from '../../sql/index.ts'
-import { isRefusal, sqlStateOf } from '../errors.ts'
-import { reclaimFromRejected } from './rejected-reserve.ts'
-import type { JsFunction, JsQueryShape, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
+import type { JsFunction, JsQueryShape, Modifier, QuerySource, Source } from './shapes.ts'
 import { versionOfSql } from './version.ts'
 
 interface Query extends Record<'handler' | 'handle' | 'resolve' | 'reject', Method> {
@@ -28,9 +24,6 @@ interface Query extends Record<'handler' | 'handle' | 'resolve' | 'reject', Meth
   readonly executed: boolean
   readonly isRaw?: boolean | 'values'
   readonly state?: { readonly pid?: number | null } | null
-  /** Version 3. */
-  readonly origin?: string
-  /** Version 4, as are the following. */
   readonly parts?: readonly object[]
   readonly untransformed?: boolean
   readonly ownParsers?: object | null
@@ -43,7 +36,6 @@ interface Internals {
 
 /** Shared, because the driver caches each template. */
 const NO_TEXT = Object.assign([''], { raw: [''] })
-const ARRAY_TYPES = /^\s+select b\.oid, b\.typarray\s+from pg_catalog\.pg_type a\s/
 
 const pools = new WeakMap<object, Internals>()
 const patched = new WeakSet<object>()
@@ -52,15 +44,15 @@ const listeners = new WeakMap<object, (query: object) => void>()
 
 /** Examines a pool, once. */
 export function internalsOf(pool: object): Internals {
-  if (!pools.has(pool)) {
-    const sample = typeof pool === 'function' ? (pool(NO_TEXT) as object) : {}
-    const hasKnownShape = isKnown(sample)
-    if (hasKnownShape) patch(sample.constructor.prototype as Query)
-    const isTested =
-      hasKnownShape && mayUseInternals(versionOfSql(pool as JsFunction, sample.constructor), [3, 4, 4], [4, 3, 4])
-    pools.set(pool, { hasKnownShape, isTested })
-  }
-  return pools.get(pool)!
+  return pools.getOrInsertComputed(pool, examine)
+}
+
+function examine(pool: object): Internals {
+  const sample = typeof pool === 'function' ? (pool(NO_TEXT) as object) : {}
+  if (!isKnown(sample)) return { hasKnownShape: false, isTested: false }
+  patch(sample.constructor.prototype as Query)
+  const version = versionOfSql(pool as JsFunction, sample.constructor)
+  return { hasKnownShape: true, isTested: mayUseInternals(version, [4, 3, 4]) }
 }
 
 function isKnown(value: object): value is Query {
@@ -76,23 +68,8 @@ function patch(prototype: Query): void {
   const { handle } = prototype
   prototype.handle = function (this: Query) {
     if (!this.executed) listeners.get(this.handler)?.(this)
-    // Version 3 reads the array types on each new connection, and handles no failure of that query. If `reserve()` has opened the
-    // connection, its loss would end the process. The query finds no types instead, and the next connection reads them again.
-    if (!this.tagged && 'origin' in this && ARRAY_TYPES.test(this.strings[0] ?? '')) {
-      const { reject } = this
-      this.reject = (error) => (isRefusal(error) ? reject(error) : this.resolve([]))
-      Object.assign(this.options, { onexecute: reclaimFromRejected })
-    }
     return handle.call(this)
   }
-}
-
-/**
- * Version 3 keeps the error with which a server ended a session during a query, and rejects the next `reserve()` of that connection with
- * it. A refusal of a new session belongs to no query.
- */
-export function isStaleError(error: unknown): boolean {
-  return sqlStateOf(error) !== undefined && 'query' in (error as object)
 }
 
 /** Calls `listener` with each query of `sql`, one microtask before the driver sends it. */
@@ -126,32 +103,17 @@ export function answerWith(started: object, answer: () => Promise<unknown>): voi
 /** Calls `ended` when the driver answers a query. */
 export function onAnswer(query: object, ended: () => void): void {
   for (const key of ['resolve', 'reject'] as const) {
-    let method = (query as Query)[key]
-    // In version 3, `for await` over a cursor replaces both methods at each step.
-    const set = (next: Method): void => {
-      method = (answer) => {
-        ended()
-        next.call(query, answer)
-      }
+    const method = (query as Query)[key]
+    ;(query as Query)[key] = (answer) => {
+      ended()
+      method.call(query, answer)
     }
-    set(method)
-    Object.defineProperty(query, key, { configurable: true, get: () => method, set })
   }
 }
 
 export function sessionOf(query: object): UsedSession | undefined {
   const { state } = query as Query
   return state ? { id: state.pid?.toString() } : undefined
-}
-
-/** The stack of the code that made a tagged query of version 3. */
-export function originOf(query: object): string | undefined {
-  return (query as Query).origin || undefined
-}
-
-/** Version 3 appends a query's origin to its errors, but looks only as deep into the stack as a direct call needs. */
-export function setOrigin(query: object, site: Error): void {
-  if ('origin' in query) Object.defineProperty(query, 'origin', { get: () => site.stack, configurable: true })
 }
 
 /** How the original function made a query or a helper. Undefined for other values. */
@@ -206,25 +168,4 @@ export function openLargeObject(pool: object, scope: object, args: readonly unkn
   } finally {
     sql.begin = begin
   }
-}
-
-/** Version 3 reads the option `onclose` each time that a connection closes. */
-export function onConnectionClosed(pool: JsSqlShape, listener: () => void): void {
-  const options = pool.options as { onclose?: Method }
-  const { onclose } = options
-  options.onclose = (...args) => {
-    onclose?.(...args)
-    listener()
-  }
-}
-
-/** If the last rows of a COPY fill its stream's buffer, version 3 leaves the socket paused, and the next statement would hang. */
-export function resumeAfter(copy: Readable): void {
-  copy.once('end', () => {
-    try {
-      copy._read(0)
-    } catch {
-      // The connection has closed.
-    }
-  })
 }

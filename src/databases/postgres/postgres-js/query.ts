@@ -14,7 +14,7 @@ import {
   usualSite,
 } from '../../sql/index.ts'
 import type { BranchSql, Route } from './branch-sql.ts'
-import { answerWith, hasStarted, internalsOf, modifiersOf, setOrigin } from './internals.ts'
+import { answerWith, hasStarted, modifiersOf } from './internals.ts'
 import { inCallerContext } from './parser-context.ts'
 import { setSource, textOf } from './query-text.ts'
 import type { JsFunction, JsQueryShape, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
@@ -82,7 +82,7 @@ export class RecordedQuery {
     this.pool = pool
     this.router = router
     this.#source = source
-    if (source.kind === 'template') keepOrigin(query, source.strings, pool)
+    if (source.kind === 'template') origins.getOrInsertComputed(source.strings, callSite)
     for (const part of this.#parts()) part.#joinBatch()
     const route = router()
     if (route === 'outside') this.#state = { kind: 'madeOutside', around: surroundingTxid() }
@@ -171,7 +171,6 @@ export class RecordedQuery {
     }
     const send = (branch: BranchSql): unknown => {
       if (this.#isCancelled || this.modifiers.some(isAborted)) return undefined
-      branch.assertNotCopying()
       this.#sent = make(branch)
       return branch.send(this.#modified(this.#sent), text)
     }
@@ -192,7 +191,7 @@ export class RecordedQuery {
     const source = this.#source
     assert(source.kind !== 'file', 'a file is read before its turn')
     if (source.kind === 'text') return sql.unsafe(prefix + source.text, source.values, source.options)
-    if (source.kind === 'batch') return sql.batch!(this.#parts().map((part) => part.#modified(part.remake(sql))))
+    if (source.kind === 'batch') return sql.batch(this.#parts().map((part) => part.#modified(part.remake(sql))))
     if (source.kind === 'template' && prefix === '') return sql(source.strings, ...source.values)
     return sql`${sql.unsafe(prefix)}${this.query}`
   }
@@ -272,9 +271,4 @@ function mustBeSent(source: QuerySource): boolean {
 
 function isAborted([method, [signal]]: Modifier): boolean {
   return method === 'signal' && (signal as AbortSignal | undefined)?.aborted === true
-}
-
-function keepOrigin(query: object, strings: object, pool: JsSqlShape): void {
-  if (!origins.has(strings)) origins.set(strings, callSite())
-  if (internalsOf(pool).isTested) setOrigin(query, origins.get(strings)!)
 }

@@ -14,11 +14,10 @@ import {
   usualSite,
   warnOnce,
 } from '../../sql/index.ts'
-import { answerWith, internalsOf, onAnswer, onQuery, originOf, sessionOf } from './internals.ts'
+import { answerWith, internalsOf, onAnswer, onQuery, sessionOf } from './internals.ts'
 import { RecordedQuery } from './query.ts'
 import { knownSource } from './query-text.ts'
-import { JsReservations } from './reservations.ts'
-import { isTemplate, type JsFunction, type JsSqlShape } from './shapes.ts'
+import { isTemplate, type JsFunction, type JsReservedShape, type JsSqlShape } from './shapes.ts'
 
 type RawSql = JsFunction & Record<'begin' | 'reserve', Method> & Omit<JsSqlShape, 'reserve'>
 
@@ -32,7 +31,7 @@ interface Taking {
 export const OWN_SESSION = Symbol.for('concordat.postgresJsSession.1')
 
 const watches = new WeakMap<object, RawSqlWatch>()
-/** Call sites of untagged queries. Version 3 records those of tagged ones itself. */
+/** Call sites of untagged queries. Nothing shows where a tagged one is made. */
 const sites = new WeakMap<object, Error>()
 
 /**
@@ -46,12 +45,13 @@ export class RawSqlWatch {
   observer: PoolWatch | undefined
   /** Follows the pool's own statements, if it has only one connection. */
   readonly tracker = new TransactionTracker()
+  /** The original method. Concordat's own calls must not count as raw uses. */
+  readonly reserve: () => Promise<JsReservedShape>
   readonly #sql: RawSql
-  /** Set during the driver's `begin`, because version 3 sends its BEGIN as a query of the pool. */
-  #taking: Taking | undefined
 
   private constructor(sql: RawSql) {
     this.#sql = sql
+    this.reserve = sql.reserve.bind(sql)
     // The adapter accepts pools that are not functions. Those create no queries to watch.
     if (typeof sql !== 'function') return
     if (!internalsOf(sql).hasKnownShape)
@@ -60,8 +60,6 @@ export class RawSqlWatch {
       )
     onQuery(sql, (query) => this.#sentByPool(query))
     const { unsafe, file, begin } = sql
-    // An abort may close a connection, and version 3 would lose the application's waiting `reserve()` then.
-    const reservations = JsReservations.of(sql)
     sql.unsafe = (...args) => withSite(unsafe.apply(sql, args))
     sql.file = (...args) => withSite(file.apply(sql, args))
     sql.begin = (...args) =>
@@ -76,7 +74,7 @@ export class RawSqlWatch {
       })
     sql.reserve = () =>
       this.#take((taking) => {
-        const reserving = reservations.take()
+        const reserving = this.reserve()
         reserving.catch(() => taking.use?.end())
         return withMethodsOf(
           reserving,
@@ -87,12 +85,10 @@ export class RawSqlWatch {
 
   /** Watches the pool from now on. */
   static of(sql: object): RawSqlWatch {
-    if (!watches.has(sql)) watches.set(sql, new RawSqlWatch(sql as RawSql))
-    return watches.get(sql)!
+    return watches.getOrInsertComputed(sql, () => new RawSqlWatch(sql as RawSql))
   }
 
   #sentByPool(query: object): void {
-    if (this.#taking !== undefined) return this.#taking.use?.runsIn(() => sessionOf(query))
     // If a wrapper of the original function awaits a query for the wrapped one, that has yet to record it.
     if (ambientTransaction() !== undefined) queueMicrotask(() => this.#check(query))
     else this.#check(query)
@@ -105,7 +101,7 @@ export class RawSqlWatch {
       const refusal = refuseRawPool(this.resource)
       if (refusal !== undefined) return answerWith(query, () => Promise.reject(refusal))
       // By now the application's frames have left the stack.
-      const use = rawUse(this.resource, originOf(query) ?? sites.get(query)?.stack)
+      const use = rawUse(this.resource, sites.get(query)?.stack)
       use?.runsIn(() => sessionOf(query))
       if (use !== undefined) onAnswer(query, () => use.end())
     }
@@ -125,16 +121,8 @@ export class RawSqlWatch {
     const refusal = resource === undefined ? undefined : refuseRawPool(resource)
     if (refusal !== undefined) return uncancellable(Promise.reject(refusal))
     const taking = { use: resource === undefined ? undefined : rawUse(resource), txid: ambientTransaction()?.txid }
-    const request = (): Promise<unknown> => {
-      this.#taking = taking
-      try {
-        return take(taking)
-      } finally {
-        this.#taking = undefined
-      }
-    }
     const hold = this.observer?.beforeUse()
-    return hold === undefined ? request() : uncancellable(hold.then(request))
+    return hold === undefined ? take(taking) : uncancellable(hold.then(() => take(taking)))
   }
 
   /** Wraps the callback among `args` so that its `sql` is watched, also in savepoints. */
@@ -160,12 +148,8 @@ export class RawSqlWatch {
     tracker.pool = this.observer?.open
     setTracker(session, tracker)
     this.#watchSession(session, tracker, taking)
-    let isReleased = false
     for (const key of ['release', Symbol.dispose]) {
       replace(session, key, (release) => {
-        // Version 3 would hand out the connection again, although a branch may have it by now.
-        if (isReleased) return
-        isReleased = true
         tracker.end()
         taking.use?.end()
         release()
@@ -179,9 +163,7 @@ export class RawSqlWatch {
     onQuery(session, (query) => {
       if (OWN_SESSION in session) return
       const text = sentText(query)
-      // Version 3 undoes a savepoint with a query of its scope.
-      const mayRefuse = this.resource !== undefined && !text.startsWith('rollback to "')
-      const refusal = mayRefuse ? checkRawStatement(this.resource!, tracker, text) : undefined
+      const refusal = this.resource === undefined ? undefined : checkRawStatement(this.resource, tracker, text)
       if (refusal !== undefined) return answerWith(query, () => Promise.reject(refusal))
       tracker.note(text)
       this.#follow(query)
@@ -205,7 +187,7 @@ function withSite<Query extends object>(query: Query): Query {
   return query
 }
 
-/** Version 4 gives its promises the methods `cancel` and `signal`. */
+/** The driver gives its promises the methods `cancel` and `signal`. */
 function withMethodsOf(original: object, promise: Promise<unknown>): Promise<unknown> {
   const { cancel, signal } = original as Partial<Record<'cancel' | 'signal', Method>>
   return signal === undefined

@@ -1,5 +1,5 @@
 import postgres from 'postgres'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { LocalServers } from '../../../demo/local-databases/index.ts'
 import { postgresJsDriver } from './driver.ts'
 
@@ -10,7 +10,6 @@ beforeAll(async () => {
 })
 afterAll(() => servers.close())
 
-// Version 3 ends the process if a query is written to a closed connection.
 test.for(['release', 'discard', 'run'] as const)(
   'a session that loses its connection before its first statement does not damage the pool: %s',
   async (next) => {
@@ -31,29 +30,3 @@ test.for(['release', 'discard', 'run'] as const)(
     fresh.release()
   },
 )
-
-// Version 3 keeps the last error of a session, and rejects the `reserve()` that reopens its connection with it.
-describe.each([
-  ['a termination', 'select pg_terminate_backend(pg_backend_pid())'],
-  ['another fatal error', 'set exit_on_error = on; select 1 / 0'],
-])('after %s during a query', (_, fatal) => {
-  test.for(['a session', 'the pool', 'a session that is older than the driver'] as const)(
-    'of %s, the next session gets its connection',
-    async (sender) => {
-      let closed = Promise.withResolvers<void>()
-      const sql = postgres(url, { max: 1, backoff: () => 0, onclose: () => closed.resolve() })
-      onTestFinished(() => sql.end({ timeout: 0 }))
-      if (sender.includes('older')) await sql`select`
-      const driver = postgresJsDriver(sql as never)
-      for (let round = 0; round < 3; round++) {
-        const session = await driver.acquire()
-        expect((await session.run('select 7 as n')).rows).toHaveLength(1)
-        closed = Promise.withResolvers<void>()
-        if (sender === 'the pool') session.release()
-        await expect(sender === 'the pool' ? sql.unsafe(fatal) : session.run(fatal)).rejects.toThrow()
-        session.discard()
-        await closed.promise
-      }
-    },
-  )
-})

@@ -14,11 +14,10 @@ import { PostgresSettings } from '../local-settings.ts'
 import { type JsListResult, namedRows } from '../result-values.ts'
 import { behindGuard, runFirst } from './abandoned-work.ts'
 import { BranchSql, sendText } from './branch-sql.ts'
-import { connectionOf, type JsConnection } from './connection.ts'
+import { JsConnection } from './connection.ts'
 import { guardSql } from './guarded-sql.ts'
 import { internalsOf } from './internals.ts'
-import { JsReservations } from './reservations.ts'
-import { isVersion3, type JsQueryShape, type JsReservedShape, type JsSqlShape } from './shapes.ts'
+import type { JsQueryShape, JsReservedShape, JsSqlShape } from './shapes.ts'
 
 /** DISCARD ALL without DEALLOCATE, because the driver keeps using its prepared statements. */
 const RENEW =
@@ -29,11 +28,7 @@ const TERMINATE = 'SELECT pg_terminate_backend(pg_backend_pid())'
 
 const TERMINATE_MS_MAX = 1_000
 
-/**
- * A reserved session of postgres.js. After its connection has closed, version 3 leaves the reserved function usable,
- * and may have given the reopened connection to another caller. So a loss must be noticed at once, and nothing may be
- * sent afterwards.
- */
+/** A reserved session of postgres.js. */
 export class JsSession<Client> implements DriverSession<Client> {
   readonly canCancel = true
   readonly #sql: JsReservedShape
@@ -53,8 +48,7 @@ export class JsSession<Client> implements DriverSession<Client> {
     this.#clock = clock
     this.#sql = sql
     this.#pool = pool
-    this.#connection = connectionOf(sql, pool, (error) => this.#lose(error))
-    if (isVersion3(sql)) process.nextTick(() => this.#watchIfUnused())
+    this.#connection = new JsConnection(sql, pool)
   }
 
   get id(): string | undefined {
@@ -66,11 +60,11 @@ export class JsSession<Client> implements DriverSession<Client> {
   }
 
   get lost(): Error | undefined {
-    return this.#lost ?? this.#connection.closedBy()
+    return this.#lost ?? this.#connection.closedBy
   }
 
   get cancelledWaits(): number | undefined {
-    return this.#connection.cancelledWaits()
+    return this.#connection.cancelledWaits
   }
 
   lend(queue: StatementQueue): Lendable {
@@ -121,41 +115,31 @@ export class JsSession<Client> implements DriverSession<Client> {
 
   #giveBack(): void {
     this.#state = 'returned'
-    this.#connection.unwatch()
-    JsReservations.of(this.#pool).release(this.#sql)
+    this.#sql.release()
   }
 
-  /** Only a query reveals the connection. Without one its loss would go unnoticed, and the next write to it would end the process. */
-  #watchIfUnused(): void {
-    if (this.#state === 'unused') this.#connection.query(';').catch((error: Error) => this.#lose(error))
-  }
-
-  /** Both versions take a closed connection back by themselves. */
   async #cancelAndClose(): Promise<void> {
     const running = [this.#branch?.running, this.#unanswered?.query, this.#first].filter((query) => query !== undefined)
     const target = running.length > 0 && mayCancel(this.#unanswered?.text) ? this.#connection.cancelTarget() : undefined
-    // Version 3 would pass a partial answer on to its next socket.
     if (target !== undefined)
       await waitAtMost(this.#clock, CANCEL_MS_MAX, Promise.allSettled([requestCancel(target, this.#clock), ...running]))
-    if (isVersion3(this.#sql)) return void this.#connection.close()
     if (!(internalsOf(this.#pool).isTested && this.#connection.close())) await this.#closeThroughServer()
     this.#sql.release()
   }
 
-  /** For version 4. It closes a connection that does not answer a cancelled query within its `cancel_timeout`. */
+  /** The driver closes a connection that does not answer a cancelled query within its `cancel_timeout`. */
   async #closeThroughServer(): Promise<void> {
     this.#branch?.endCopy()
     await this.#terminate(TERMINATE)
     // The server may answer before it exits, and the pool must not hand out the connection meanwhile.
     await this.#terminate(TERMINATE)
     // Behind a statement that waits for its description, the driver has sent neither.
-    if (this.#connection.closedBy() === undefined) this.#connection.close()
+    if (this.#connection.closedBy === undefined) this.#connection.close()
   }
 
   async #terminate(text: string): Promise<void> {
     try {
-      const query = this.#sql.unsafe(text)
-      await (query.signal?.(AbortSignal.timeout(TERMINATE_MS_MAX)) ?? query)
+      await this.#sql.unsafe(text).signal(AbortSignal.timeout(TERMINATE_MS_MAX))
     } catch (error) {
       // The statement before it failed, so the server accepts only the end of the transaction.
       if (sqlStateOf(error) === '25P02') await this.#terminate(`ROLLBACK; ${TERMINATE}`)
@@ -168,15 +152,13 @@ export class JsSession<Client> implements DriverSession<Client> {
     const hasValues = Boolean(transform?.row?.from)
     let query: JsQueryShape | undefined
     try {
-      this.#branch?.assertNotCopying()
       query = this.#connection.query(text)
       this.#unanswered = { query, text }
       // If the application transforms whole rows, values pass unchanged, but bytes do not.
       const result = await (hasValues ? query.values() : query.raw())
-      this.#connection.assertWatched()
       const results = isList(result) ? result : [result as JsResult]
       const [first] = results
-      this.#backend = backendOf(results.at(-1)?.state)
+      this.#backend = results.at(-1)?.state ?? undefined
       const parserOf = (type: number) => (text: string) => {
         const value = parsers?.[type] === undefined ? text : parsers[type](text)
         return transform?.value?.from === undefined ? value : transform.value.from(value, { name: '', type })
@@ -201,26 +183,13 @@ export class JsSession<Client> implements DriverSession<Client> {
 
 interface JsResult extends JsListResult {
   readonly command?: string
-  /** The state of the connection that delivered the result. */
-  readonly state?: BackendKey
+  /** Of the connection that delivered the result. */
+  readonly state?: BackendKey | null
 }
 
-/** A pid alone may repeat, as after the restart of a container. */
+/** One object for each connection. A pid alone may repeat, as after the restart of a container. */
 interface BackendKey {
-  readonly pid?: number | null
-  readonly secret?: unknown
-}
-
-const backends = new WeakMap<BackendKey, BackendKey>()
-
-/** A stable copy, because version 3 overwrites the state when it reconnects. */
-function backendOf(state: BackendKey | undefined): BackendKey | undefined {
-  if (!state) return undefined
-  const known = backends.get(state)
-  if (known !== undefined && known.pid === state.pid && known.secret === state.secret) return known
-  const backend = { ...state }
-  backends.set(state, backend)
-  return backend
+  readonly pid?: number
 }
 
 /** A string of several statements has a plain list of results. */

@@ -5,7 +5,6 @@ export interface JsSqlShape {
   readonly options: {
     /** The maximum number of connections. */
     readonly max: number
-    readonly fetch_types?: boolean
     readonly host?: readonly string[]
     readonly port?: readonly number[]
     readonly path?: string | false
@@ -34,8 +33,7 @@ export interface JsFunction {
   (...args: unknown[]): JsQueryShape
   unsafe(text: string, values?: readonly unknown[], options?: object): JsQueryShape
   file(...args: unknown[]): JsQueryShape
-  /** In version 4. */
-  batch?(queries: readonly object[]): JsQueryShape
+  batch(queries: readonly object[]): JsQueryShape
 }
 
 /** A session from the pool. */
@@ -50,8 +48,7 @@ export interface JsQueryShape extends Promise<unknown> {
   /** Returns rows of values, parsed by the pool's parsers. */
   values(): this
   cancel(): unknown
-  /** In version 4. */
-  signal?(signal: AbortSignal): this
+  signal(signal: AbortSignal): this
 }
 
 /** The call that made a query. */
@@ -74,12 +71,4 @@ export type Modifier = readonly [method: string, args: readonly unknown[]]
 /** Whether the first argument of a call is the strings of a tagged template. */
 export function isTemplate(first: unknown): boolean {
   return Array.isArray((first as { readonly raw?: unknown } | null | undefined)?.raw)
-}
-
-/**
- * Version 4 has a new pool, which needs none of our precautions for lost connections.
- * @param sql a pool or a session
- */
-export function isVersion3(sql: object): boolean {
-  return !('batch' in sql)
 }

@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream'
 import { intercept, type StatementQueue, StreamWatch } from '../../sql/index.ts'
 
-/** Watches a `COPY TO`, behind which version 4 queues later statements. Call it during the turn of its statement. */
+/** Watches a `COPY TO`, behind which the driver queues later statements. Call it during the turn of its statement. */
 export function watchCopy(rows: Readable, queue: StatementQueue): void {
   const turn = queue.underWay!
   // With an empty buffer, the stream waits for the server.

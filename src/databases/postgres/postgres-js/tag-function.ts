@@ -34,7 +34,7 @@ export function tagged(sql: JsFunction, pool: JsSqlShape, router: QueryRouter, m
   }
   for (const key of Object.keys(members))
     Object.defineProperty(tag, key, Object.getOwnPropertyDescriptor(members, key)!)
-  return Object.assign(tag, { unsafe, file }, sql.batch && { batch }) as unknown as JsFunction
+  return Object.assign(tag, { unsafe, file, batch }) as unknown as JsFunction
 }
 
 /** The application may have replaced a method of the original function with one that returns something else. */

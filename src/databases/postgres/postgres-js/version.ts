@@ -4,7 +4,7 @@ import { callSite } from '../../sql/index.ts'
 import type { JsFunction } from './shapes.ts'
 
 /** Captures the folder of the source, and that of the package. */
-const ENTRY_FRAME = /^ +at (?:.*? \()?((.*?[\\/])(?:cjs[\\/])?src[\\/])index\.js:\d+:\d+\)?$/m
+const ENTRY_FRAME = /^ +at (?:.*? \()?((.*?[\\/])src[\\/])index\.js:\d+:\d+\)?$/m
 
 /**
  * The version of the package that made `sql`; undefined in a bundle. Node.js has no list of loaded ES modules, and resolving the name
