@@ -64,7 +64,7 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
   const concordat =
     mode === 'embedded'
       ? // Earlier builds know only this name of `data`.
-        await Concordat.embedded({ ...strict, dataDir, resources })
+        await Concordat.embedded({ ...strict, data: dataDir, resources })
       : new Concordat(
           mode === 'fleet' ? { ...strict, coordinators } : { ...strict, decideIn: left, resources, create: true },
         )

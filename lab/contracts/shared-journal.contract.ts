@@ -253,7 +253,7 @@ export function sharedJournalContract<Pool, Sql>(database: SharedWorld<Pool, Sql
   })
 
   test('a handler that hangs gives its locks back when its time is over, and another instance goes on', async () => {
-    const world = worldOf(8, { localMs: 1_000 })
+    const world = worldOf(8, { timeoutMs: 1_000 })
     const one = await ContractInstance.start<Sql>(world)
     const two = await ContractInstance.start<Sql>(world)
     const txid = newTxid()
@@ -265,7 +265,7 @@ export function sharedJournalContract<Pool, Sql>(database: SharedWorld<Pool, Sql
   })
 
   test('P8: a session that falls silent at its COMMIT: no instance guesses, and another one goes on when it is over', async () => {
-    const world = worldOf(8, { localMs: 1_000 })
+    const world = worldOf(8, { timeoutMs: 1_000 })
     const one = await ContractInstance.start<Sql>(world)
     const two = await ContractInstance.start<Sql>(world)
     const txid = newTxid()
@@ -396,7 +396,7 @@ export function sharedJournalContract<Pool, Sql>(database: SharedWorld<Pool, Sql
       }),
     )
     await expect.poll(() => finish).toBeDefined()
-    const starting = ContractInstance.start<Sql>(worldOf(8, { create: true, localMs: 2_000 }))
+    const starting = ContractInstance.start<Sql>(worldOf(8, { create: true, timeoutMs: 2_000 }))
     await starting.finally(() => finish?.())
     await working
   })

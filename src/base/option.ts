@@ -36,41 +36,6 @@ export function object<Declared extends Checks>(
   }
 }
 
-/**
- * As `object`, but also accepts deprecated names. An option that is given under both names must have the same value.
- *
- * @param aliases maps each deprecated name to the current one
- */
-export function objectWithAliases<Declared extends Checks>(
-  aliases: Readonly<Record<string, keyof Declared & string>>,
-  declared: Declared,
-): (value: unknown) => Checked<Declared> {
-  return (value) => {
-    const given: Record<string, unknown> = Object(value)
-    // The message about an unknown option does not suggest a deprecated name.
-    const used = Object.entries(aliases).filter(([alias]) => alias in given)
-    const checks: Record<string, Check<unknown>> = { ...declared }
-    for (const [alias, name] of used) {
-      checks[alias] = passedOn()
-      if (given[alias] === undefined) continue
-      if (Object.hasOwn(given, name) && given[name] !== undefined && given[name] !== given[alias])
-        throw new InvalidOptionsError(
-          alias,
-          `left out, because ${name} replaces it and has another value`,
-          given[alias],
-        )
-      checks[name] = () => declared[name]!(given[alias], alias)
-    }
-    const checked: Record<string, unknown> = object(checks)(value)
-    for (const [alias] of used) delete checked[alias]
-    return checked as Checked<Declared>
-  }
-}
-
-/** The type of a deprecated option that used to be required. As `string | undefined`, it would break the programs that read it. */
-// biome-ignore lint/suspicious/noExplicitAny: see above
-export type FormerlyRequired = any
-
 /** @throws InvalidOptionsError unless `value` is an object whose keys are all in `names` */
 function checkKeys(value: unknown, names: readonly string[], key?: string): void {
   if (typeof value !== 'object' || value === null) throw new InvalidOptionsError(key ?? 'options', 'an object', value)
@@ -160,6 +125,3 @@ export function clusterId(expected: string): Check<ClusterId> {
     }
   }
 }
-
-/** For `objectWithAliases`. */
-export const CLUSTER_ALIAS = { clusterId: 'cluster' } as const

@@ -29,16 +29,12 @@ import { Tenants } from './tenants/tenants.ts'
 
 /** Options of a coordinator inside this process. */
 export interface EmbeddedOptions extends CommonOptions {
-  /** Required. The directory of the log; created if it is missing. It must outlive the process, and never be copied or shared. */
-  readonly data?: string
-  /** @deprecated use `data` */
-  readonly dataDir?: option.FormerlyRequired
+  /** The directory of the log; created if it is missing. It must outlive the process, and never be copied or shared. */
+  readonly data: string
   /**
    * Part of the name of this coordinator's branches in the databases. Default: a random id that is kept in `data`.
    */
   readonly cluster?: string
-  /** @deprecated use `cluster` */
-  readonly clusterId?: string
   /** All databases that transactions use, and at most one `Tenants`. The coordinator ends the branches that an earlier run left prepared there. */
   readonly resources?: readonly (Resource<unknown> | Tenants)[]
 }
@@ -155,7 +151,7 @@ interface EmbeddedCoordinator extends CoordinatorClient {
   readonly databases: readonly Resource<unknown>[]
 }
 
-const check = option.objectWithAliases({ ...option.CLUSTER_ALIAS, dataDir: 'data' }, {
+const check = option.object({
   ...COMMON_OPTIONS,
   data: option.directory,
   cluster: checkClusterId,
@@ -163,7 +159,7 @@ const check = option.objectWithAliases({ ...option.CLUSTER_ALIAS, dataDir: 'data
     option.rule<NonNullable<EmbeddedOptions['resources']>>('an array of resources', Array.isArray),
     [],
   ),
-} satisfies option.ChecksOf<Omit<EmbeddedOptions, 'dataDir' | 'clusterId'>>)
+} satisfies option.ChecksOf<EmbeddedOptions>)
 
 /** Reads the directory's cluster id, or creates one. It is durable before a branch can carry it. */
 async function ownClusterId(directory: string): Promise<ClusterId> {

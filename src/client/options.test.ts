@@ -9,7 +9,7 @@ test.each([
   [{ coordinators: ['a:1', 'b:99999'] }, 'coordinators[1]', '"b:99999"'],
   [{ coordinators: ['a:1'], timeoutMs: 0 }, 'timeoutMs', 'from 1 to 86400000'],
   [{ coordinators: ['a:1'], decisionTimeoutMs: 1.5 }, 'decisionTimeoutMs', '1.5'],
-  [{ coordinators: ['a:1'], clusterId: 'under_score' }, 'clusterId', 'letters, digits or hyphens'],
+  [{ coordinators: ['a:1'], cluster: 'under_score' }, 'cluster', 'letters, digits or hyphens'],
   [{ coordinators: ['a:1'], name: '' }, 'name', '1 to 100 characters'],
   [{ coordinators: ['a:1'], tls: true }, 'tls', 'an object'],
   [{ coordinators: ['a:1'], logger: { info() {} } }, 'logger', 'debug, info, warn and error'],

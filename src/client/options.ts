@@ -65,8 +65,6 @@ export interface ConcordatOptions extends CommonOptions {
    * without any coordinator. Otherwise the first transaction needs a coordinator that sends the id.
    */
   readonly cluster?: string
-  /** @deprecated use `cluster` */
-  readonly clusterId?: string
 }
 
 /** Options of `Concordat.outcome`. */
@@ -100,7 +98,8 @@ const oneOf = <Level>(levels: readonly Level[]) =>
 const level = oneOf<IsolationLevel>(ISOLATION_LEVELS)
 const commonLevel = oneOf([...ISOLATION_LEVELS, GLOBALLY_SERIALIZABLE] as const)
 
-const outcomeOptions = option.object({
+/** @throws InvalidOptionsError */
+export const checkOutcome = option.object({
   timeoutMs: option.withDefault(timeout, DEFAULTS.outcomeTimeoutMs),
   waitMs: option.withDefault(option.milliseconds(0, DEFAULTS.timeoutMsMax), 0),
   presumeAbort: option.withDefault(
@@ -110,11 +109,6 @@ const outcomeOptions = option.object({
     'ifPrepared',
   ),
 } satisfies option.ChecksOf<OutcomeOptions>)
-
-/** Ignores unknown keys, as earlier releases do. @throws InvalidOptionsError */
-export function checkOutcome({ timeoutMs, waitMs, presumeAbort }: OutcomeOptions): CheckedOutcomeOptions {
-  return outcomeOptions({ timeoutMs, waitMs, presumeAbort })
-}
 
 export const COMMON_OPTIONS = {
   strict: option.withDefault(option.flag, false),
@@ -143,7 +137,7 @@ export const checkClusterId = option.optional(
   option.clusterId('1 to 12 letters, digits or hyphens, for example "trips"'),
 )
 
-const fleetOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
+const fleetOptions = option.object({
   ...COMMON_OPTIONS,
   coordinators: checkAddresses,
   tls: option.optional(
@@ -164,7 +158,7 @@ const fleetOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
     'client',
   ),
   cluster: checkClusterId,
-} satisfies option.ChecksOf<Omit<ConcordatOptions, 'clusterId'>>)
+} satisfies option.ChecksOf<ConcordatOptions>)
 
 const TRANSACTION_OPTIONS = {
   timeoutMs: option.optional(timeout),

@@ -31,7 +31,7 @@ export {
   RequestRefusedError,
   type ResolveReport,
   type Service,
-  ServiceBranch,
+  type ServiceBranch,
   service,
   Tenants,
   type TenantsOptions,
@@ -55,28 +55,3 @@ export {
   KeyTableError,
   outside,
 } from '../databases/sql/index.ts'
-
-// Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
-
-export {
-  /** @deprecated `new Concordat({ coordinators })` parses addresses itself */
-  parseAddress,
-} from '../base/index.ts'
-export {
-  /** @deprecated for Concordat's own tests */
-  type ConcordatSeams,
-  /** @deprecated internal to `concordat/participant` */
-  connectParticipant as openParticipantPort,
-  /** @deprecated internal to `concordat/joining` */
-  type JoinedResource,
-  /** @deprecated internal to `concordat/joining` */
-  JoinedTransaction,
-  /** @deprecated internal to `concordat/joining` */
-  JoinedWork,
-  /** @deprecated internal to detection */
-  LockWaitReporter as WaitWatch,
-  /** @deprecated internal to `concordat/participant` */
-  type ParticipantOrder,
-  /** @deprecated internal to `Concordat` */
-  RemoteCoordinators,
-} from '../client/index.ts'

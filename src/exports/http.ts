@@ -26,4 +26,4 @@ export {
   WrongTicketError,
 } from '../participant/service/index.ts'
 export type { ServiceCredentials } from '../protocol/http/index.ts'
-export { BRANCH_HEADER, type BranchTicket } from '../protocol/index.ts'
+export type { BranchTicket } from '../protocol/index.ts'

@@ -3,7 +3,7 @@
 export type { Carried, SendCall, ServiceCall, Transaction } from '../client/index.ts'
 export {
   type JoinHandler,
-  Joining,
+  type Joining,
   type JoiningOptions,
   JoinRefusedError,
   type JoinResult,

@@ -5,12 +5,4 @@ export {
   type MysqlPool,
   type MysqlSession,
   mysql,
-  mysqlFromUrl,
-} from '../databases/mysql/index.ts'
-
-// Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
-
-export {
-  /** @deprecated internal to the coordinators */
-  mysqlInDoubtFromUrl,
 } from '../databases/mysql/index.ts'

@@ -6,7 +6,7 @@ export {
   BranchOverError,
   JournalUnusableError,
   type KeyValueLimits,
-  KeyValueParticipant,
+  type KeyValueParticipant,
   type KeyValueParticipantOptions,
   KvNameChangedError,
   keyValueParticipant,
@@ -22,19 +22,4 @@ export {
   type SqlJournalOptions,
   WrongTicketError,
 } from '../participant/index.ts'
-export { BRANCH_HEADER, type BranchTicket } from '../protocol/index.ts'
-
-// Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
-
-export {
-  /** @deprecated for Concordat's own tests */
-  type InstanceSeams,
-  /** @deprecated for Concordat's own tests */
-  type KeyValueSeams,
-  /** @deprecated internal to `concordat participant kv` */
-  type KvConfig,
-  /** @deprecated internal to `concordat participant kv` */
-  kvConfigSchema,
-  /** @deprecated internal to `concordat participant kv` */
-  optionsOf,
-} from '../participant/index.ts'
+export type { BranchTicket } from '../protocol/index.ts'

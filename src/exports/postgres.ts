@@ -7,10 +7,3 @@ export {
   postgres,
   postgresFromUrl,
 } from '../databases/postgres/index.ts'
-
-// Deprecated: internals that earlier releases exported by accident. They stay because programs may import them.
-
-export {
-  /** @deprecated internal to the coordinators */
-  postgresInDoubtFromUrl,
-} from '../databases/postgres/index.ts'

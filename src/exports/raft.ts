@@ -19,10 +19,3 @@ export {
   StateMachineError,
   type Verification,
 } from '../consensus/replicated-log/index.ts'
-
-// Deprecated: earlier names. They stay because programs may import them.
-
-export type {
-  /** @deprecated use `RequestOptions` */
-  RequestOptions as CallOptions,
-} from '../consensus/replicated-log/index.ts'

@@ -35,18 +35,3 @@ export {
   type StrandedSagas,
   sagas,
 } from '../workflows/saga/index.ts'
-
-// Deprecated: earlier names. They stay because programs may import them.
-
-export {
-  /** @deprecated import it from `concordat/testing` */
-  type CrashCheck,
-  /** @deprecated import it from `concordat/testing` */
-  type CrashedSaga,
-  /** @deprecated import it from `concordat/testing` */
-  type EveryCrashOptions,
-  /** @deprecated import it from `concordat/testing` */
-  everyCrash,
-  /** @deprecated use `StepCallOptions` */
-  type StepCallOptions as CallOptions,
-} from '../workflows/saga/index.ts'

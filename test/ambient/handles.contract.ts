@@ -80,7 +80,7 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
       ;({ concordat, transaction } = setting())
       events = outbox(concordat, { database, create: true })
       billing = inbox(concordat, { database, name: 'billing', create: true })
-      all = sagas(concordat, { journal: database, create: true })
+      all = sagas(concordat, { database, create: true })
       trip = define()
     })
 

@@ -58,7 +58,7 @@ const second = postgres(sql, { name: 'second' })
 const eastPool = urls.east && mysql2.createPool({ uri: urls.east, connectionLimit: 2 })
 const east = eastPool && mysql(eastPool.promise(), { name: 'east' })
 
-const concordat = await Concordat.embedded({ dataDir, resources: [first, second, ...(east ? [east] : [])] })
+const concordat = await Concordat.embedded({ data: dataDir, resources: [first, second, ...(east ? [east] : [])] })
 const named = { name: 'noted', text: 'select what from notes where what = $1', values: [key] }
 
 async function book() {

@@ -31,7 +31,7 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-function connect(token: string, more: { readonly clusterId?: string } = {}) {
+function connect(token: string, more: { readonly cluster?: string } = {}) {
   const warnings: string[] = []
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) }
   const client = new Concordat({ coordinators: addresses, token, logger, ...more })
@@ -39,7 +39,7 @@ function connect(token: string, more: { readonly clusterId?: string } = {}) {
   return { client, warnings }
 }
 
-test.each([{}, { clusterId: 'trips' }])('a client (%j) with a wrong token is refused without waiting', async (more) => {
+test.each([{}, { cluster: 'trips' }])('a client (%j) with a wrong token is refused without waiting', async (more) => {
   const { client, warnings } = connect('wrong', more)
   await expect(client.ping({ timeoutMs })).rejects.toMatchObject(DENIED)
   await expect(client.outcome(newTxid(), { timeoutMs })).rejects.toThrow(/token that is not in access\.tokens/)

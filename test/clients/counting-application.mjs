@@ -67,7 +67,7 @@ const resources = pools.map((pool, index) => postgres(pool, { name: ['left', 'ri
 const [left] = resources
 const result = {
   fleet: await lowestCounts(new Concordat({ coordinators }), ...resources),
-  embedded: await lowestCounts(await Concordat.embedded({ dataDir, resources }), ...resources),
+  embedded: await lowestCounts(await Concordat.embedded({ data: dataDir, resources }), ...resources),
   oneDatabase: await lowestCounts(new Concordat({ decideIn: left, resources: [left] }), left),
   deciding: await lowestCounts(new Concordat({ decideIn: left, resources, create: true }), ...resources),
 }

@@ -159,7 +159,7 @@ test('a user who may not run XA RECOVER is reported, although no branch is seen'
 test('an embedded coordinator without a logger says once that its user may not end a branch', async () => {
   const app = await servers.deployment('pg')
   const [before, user] = [await newUser(app), await newUser(app)]
-  const options = { dataDir: testFolder(), clusterId: 'mine' }
+  const options = { data: testFolder(), cluster: 'mine' }
   const old = connect('pg', before.urls.hotelsUrl, 'hotels')
   const first = await Concordat.embedded({ ...options, resources: [old.resource] })
   const txid = await first.transaction(async (tx) => tx.txid)

@@ -9,7 +9,7 @@ export interface TenantSetup {
   readonly kind: 'postgres' | 'mysql'
   readonly port: number
   readonly user: string
-  readonly decider: { readonly coordinators: readonly string[] } | { readonly dataDir: string }
+  readonly decider: { readonly coordinators: readonly string[] } | { readonly data: string }
   readonly witness?: true
   readonly hasServers?: false
 }
@@ -30,7 +30,7 @@ export async function tenantApplication(setup: TenantSetup) {
   const tenants = new Tenants({ servers, connectionsMax: 20, open: (name) => openDatabase(setup, name) })
   const common = { timeoutMs: 120_000 }
   const concordat =
-    'dataDir' in setup.decider
+    'data' in setup.decider
       ? await Concordat.embedded({ ...common, ...setup.decider, resources: [tenants] })
       : new Concordat({ ...common, ...setup.decider })
   const run = (name: string, sql: string) => tenants.use(name, (database) => database.query(sql))

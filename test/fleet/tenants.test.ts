@@ -191,7 +191,7 @@ describe('tenants in PostgreSQL', { tags: ['slow'] }, () => {
   test('an embedded coordinator ends the branches that its last run left in tenants', async () => {
     const server = await started.postgres()
     const names = await server.createTenants()
-    const setup = { ...server.place, decider: { dataDir: testFolder() } }
+    const setup = { ...server.place, decider: { data: testFolder() } }
     const recover = async (point: string) => {
       await crash(setup, names, point)
       await using _application = await tenantApplication(setup)

@@ -103,7 +103,7 @@ test('one trace leads from the application through the leader to services and st
     const work = () => own.tracerProvider.getTracer('test').startSpan(name).end()
     return {
       name,
-      clusterId: fleet.cluster,
+      cluster: fleet.cluster,
       journal: join(fleet.directory, name),
       prepare: work,
       commit: work,

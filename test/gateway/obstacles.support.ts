@@ -26,7 +26,7 @@ export async function stageObstacles() {
   const clusterId = asCluster(fleet.cluster)
   const stubborn = (name: string) => {
     const commit = () => Promise.reject(new Error('out of order'))
-    return { name, clusterId, journal: join(fleet.directory, name), prepare() {}, abort() {}, commit }
+    return { name, cluster: clusterId, journal: join(fleet.directory, name), prepare() {}, abort() {}, commit }
   }
   const savings = await httpParticipant({ ...stubborn('savings'), credentials: 'none' })
   fleet.beforeClose(() => savings.close())

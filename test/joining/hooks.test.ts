@@ -180,7 +180,7 @@ describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
     const vote = Promise.withResolvers<void>()
     let votes = Promise.resolve()
     const slow = await participant({
-      ...{ name: 'slow', coordinators: fleet.addresses, clusterId: fleet.cluster, journal: testFolder() },
+      ...{ name: 'slow', coordinators: fleet.addresses, cluster: fleet.cluster, journal: testFolder() },
       ...{ prepare: () => votes, commit() {}, abort() {} },
     })
     onTestFinished(() => slow.close())

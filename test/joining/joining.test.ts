@@ -200,7 +200,7 @@ describe('a called service that fails', () => {
     const calls: string[] = []
     const said = (what: string) => () => void calls.push(what)
     const [prepare, commit, abort] = [said('prepare'), said('commit'), said('abort')]
-    const who = { name: 'payments', coordinators: fleet.addresses, clusterId: fleet.cluster, journal: '/journal' }
+    const who = { name: 'payments', coordinators: fleet.addresses, cluster: fleet.cluster, journal: '/journal' }
     const payments = await participant({ ...who, prepare, commit, abort }, { disk: new MemoryDisk() })
     onTestFinished(() => payments.close())
     const refusing = await noting(async (tx) => {

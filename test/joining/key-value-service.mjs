@@ -11,7 +11,7 @@ const pool = new pg.Pool({ connectionString: url, max: 12 })
 pool.on('error', () => {})
 const stock = postgres(pool, { name: 'stock' })
 const accounts = kv(participant)
-const joins = await joining({ coordinators, clusterId: cluster, resources: [stock] })
+const joins = await joining({ coordinators, cluster, resources: [stock] })
 
 // Knows nothing of transactions.
 async function pay(key, amount) {

@@ -9,7 +9,7 @@ const { coordinators, cluster, url, port } = JSON.parse(process.argv[2])
 const pool = new pg.Pool({ connectionString: url, max: 12 })
 pool.on('error', () => {})
 const far = postgres(pool, { name: 'far' })
-const joins = await joining({ coordinators, clusterId: cluster, resources: [far] })
+const joins = await joining({ coordinators, cluster, resources: [far] })
 const server = createServer(
   joins.node(async (request, response) => {
     try {

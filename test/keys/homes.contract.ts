@@ -71,7 +71,7 @@ export function testHomes(servers: Servers): void {
       { name: 'hotels', kind: 'postgres' as const, url: shop.hotelsPlace.url },
     ]
     const fleet = await Fleet.start({ size: 1, config: { resources, participants: ['accounts'] } })
-    const member = { coordinators: [...fleet.addresses], clusterId: fleet.cluster }
+    const member = { coordinators: [...fleet.addresses], cluster: fleet.cluster }
     const listen = `127.0.0.1:${(await freePorts(1))[0]}`
     const accounts = await keyValueParticipant({ ...member, name: 'accounts', data: testFolder(), listen })
     const joins = await joining({ ...member, resources: [hotels.resource] })

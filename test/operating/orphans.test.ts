@@ -192,10 +192,10 @@ test('P9: a copy of an embedded directory does not judge what the original began
 
 test('an embedded directory can be recovered, and its coordinator then works without an operator', async () => {
   const { all: resources, book } = databases()
-  const options = { dataDir: join(testFolder(), 'data'), clusterId: 'shop', resources }
+  const options = { data: join(testFolder(), 'data'), cluster: 'shop', resources }
   const original = await Concordat.embedded(options)
   await book(original, 'Gus').finally(() => original.close())
-  const recover = ['recover', '--data', options.dataDir, '--force-new-cluster', '--yes-lose-data', 'shop']
+  const recover = ['recover', '--data', options.data, '--force-new-cluster', '--yes-lose-data', 'shop']
   expect(await command(recover)).toMatchObject({ code: 0 })
   await using recovered = await Concordat.embedded(options)
   const txid = await book(recovered, 'Gil')

@@ -22,7 +22,6 @@ const ENTRIES = readdirSync(join(root, 'src/exports')).map((file) => join(root, 
 describe('the doc comments of the public API', { tags: ['slow'] }, () => {
   let ts: typeof import('typescript')
   let sources: Program
-  /** The exports that are not deprecated. */
   let api: readonly TsSymbol[]
   /** Those that are not exported only as types. */
   let values: readonly TsSymbol[]
@@ -33,7 +32,7 @@ describe('the doc comments of the public API', { tags: ['slow'] }, () => {
     const checker = sources.getTypeChecker()
     const exported = ENTRIES.flatMap((entry) =>
       checker.getExportsOfModule(checker.getSymbolAtLocation(sources.getSourceFile(entry)!)!),
-    ).filter(({ declarations }) => !declarations![0]!.getFullText().includes('@deprecated'))
+    )
     api = [...new Set(exported.map((alias) => checker.getAliasedSymbol(alias)))]
     values = exported
       .filter(({ declarations }) => !ts.isTypeOnlyImportOrExportDeclaration(declarations![0]!))

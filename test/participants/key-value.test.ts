@@ -285,7 +285,7 @@ test('a participant in the application’s own process takes part without a port
   const options = {
     name: 'own',
     coordinators: fleet.addresses,
-    clusterId: fleet.cluster,
+    cluster: fleet.cluster,
     data: join(fleet.directory, 'own'),
   }
   const own = await keyValueParticipant(options)

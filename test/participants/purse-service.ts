@@ -38,7 +38,7 @@ const purse = await participant({
   name,
   coordinators,
   cluster: clusterId,
-  journal: postgresJournal(pool, { create: true, localMs: 5_000 }),
+  journal: postgresJournal(pool, { create: true, timeoutMs: 5_000 }),
   async prepare({ gid }, sql) {
     const [entry] = (await sql.query('SELECT amount FROM entries WHERE gid = $1', [gid])).rows
     if (sign < 0) await sql.query('UPDATE purse SET money = money - $1', [entry.amount])

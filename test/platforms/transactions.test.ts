@@ -52,7 +52,7 @@ for (const platform of PLATFORMS) {
 
     test('an embedded coordinator commits the branches that its killed predecessor left prepared', async () => {
       const trips = await Trips.start(platform)
-      trips.decideWith('await Concordat.embedded', "dataDir: './data', resources: [flights, hotels]")
+      trips.decideWith('await Concordat.embedded', "data: './data', resources: [flights, hotels]")
       await trips.crashBeforeCommit(['Ann', '1', '101'])
       expect(await trips.state()).toEqual({ ...booked(), prepared: 2 })
       // Bob's insert waits for the lock on Ann's room.

@@ -47,4 +47,4 @@ const open = async (connectionString, name) => {
 export const flights = await open(FLIGHTS, 'flights')
 const hotels = HOTELS === undefined ? undefined : await open(HOTELS, 'hotels')
 export const resources = [flights, hotels].filter((database) => database !== undefined)
-export const concordat = await Concordat.embedded({ dataDir: DATA, resources })
+export const concordat = await Concordat.embedded({ data: DATA, resources })

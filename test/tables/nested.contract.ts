@@ -38,7 +38,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
 
     test('P10: calls beside a nested rollback are stored if and only if the transaction commits', async () => {
       const { pool, concordat, events, billing, count } = await open()
-      const trips = sagas(concordat, { journal: pool.database, create: true })
+      const trips = sagas(concordat, { database: pool.database, create: true })
       const trip = trips.define('trip', (_saga, _input: number) => {})
       await trips.open()
       const calls: Record<string, (id: string) => Promise<unknown>> = {
@@ -108,7 +108,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
 
     test('a joined service records its txid through the handle', async () => {
       const { pool, events, count } = await open()
-      const trip = sagas(servers.concordat, { journal: pool.database, create: true }).define('trip', ignore)
+      const trip = sagas(servers.concordat, { database: pool.database, create: true }).define('trip', ignore)
       const work = new JoinedWork(new VirtualClock(), () => 0, silentLogger)
       const finisher = work.finisher({ ack: ignore, abort: async () => {} } as never)
       const joined = new JoinedTransaction({

@@ -29,7 +29,7 @@ test('under mutual TLS a participant works for clients with a certificate of the
     return store
   }
   await using application = new Concordat({ coordinators: fleet.addresses, tls })
-  const [store, other] = [storeOf({ tls, timeoutMs: 120_000 }), storeOf({ tls, clusterId: 'else' })]
+  const [store, other] = [storeOf({ tls, timeoutMs: 120_000 }), storeOf({ tls, cluster: 'else' })]
   await application.transaction(async (tx) => (await tx.enlist(store)).put('a', 1))
   expect(await store.get('a')).toBe(1)
   await expect(other.get('a')).rejects.toThrow('WRONG_CLUSTER')

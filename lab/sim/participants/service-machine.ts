@@ -79,7 +79,7 @@ async function open(
 ): Promise<RunningProgram> {
   const { name, clusterId, url, coordinators, instance, database } = options
   const by = `${name}-${instance}`
-  const shared = { name, clusterId, journal: JOURNAL, ...handlersOf(options, process) }
+  const shared = { name, cluster: clusterId, journal: JOURNAL, ...handlersOf(options, process) }
   const seams: Partial<InstanceSeams> = {
     clock: process.clock,
     disk,

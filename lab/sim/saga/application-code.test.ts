@@ -135,7 +135,7 @@ test('a function that awaits only an event runs once while it waits', async () =
 
 test.each<[string, (saga: Saga) => Promise<unknown>, string]>([
   ['a call, past the deadline', (saga) => saga.call('offer', () => Promise.reject(new Error('busy'))), 'compensated'],
-  ['a late event', (saga) => saga.event('reply', { withinMs: 10 }), 'diverged'],
+  ['a late event', (saga) => saga.event('reply', { timeoutMs: 10 }), 'diverged'],
   ['an invalid step', (saga) => saga.step('a#b', () => {}), 'diverged'],
 ])('a loop that catches every error of %s is cut off', async (_, request, state) => {
   let undone = 0

@@ -74,7 +74,7 @@ export class CodeWorld extends ApplicationWorld {
     this.#processes.push(process)
     const sagas = new (this.#options.Sagas ?? Sagas)(
       concordat,
-      { journal: resources[0], logger: quiet, concurrency },
+      { database: resources[0], logger: quiet, concurrency },
       { clock: process.clock, random, journal },
     )
     const add: CodeApplication['add'] = async (tx, word) =>

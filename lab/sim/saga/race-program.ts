@@ -106,7 +106,7 @@ export async function runProgram(program: RaceProgram, saga: Saga, around: Surro
       case 'tcc':
         return saga.tcc(id, { try: work(part), confirm: followUp, cancel: followUp })
       case 'event':
-        return saga.event(part.event, part.mayFail ? { withinMs: ms } : {})
+        return saga.event(part.event, part.mayFail ? { timeoutMs: ms } : {})
       case 'sleep':
         return saga.sleep(ms, id)
       case 'value':

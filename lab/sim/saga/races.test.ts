@@ -45,7 +45,7 @@ describe('during an upgrade or a rollback', { tags: ['previous-release'] }, () =
   async function previous(): Promise<SagaRelease> {
     const { sagas, Refused } = await import(pathToFileURL(join(previousReleaseFolder, 'dist/exports/saga.js')).href)
     // The package does not export the class, whose constructor takes the simulated journal.
-    const { constructor: Sagas } = sagas({ transaction() {} }, { journal: { kind: 'postgres', begin() {} } })
+    const { constructor: Sagas } = sagas({ transaction() {} }, { database: { kind: 'postgres', begin() {} } })
     return { Sagas, Refused }
   }
 

@@ -82,7 +82,11 @@ export class SagaWorld extends ApplicationWorld {
     this.#resources.set(process, resources)
     const journal = new SimJournal(concordat, journalDatabase, () => this.world.nowMs)
     const onPoint = (point: SagaPoint): Promise<void> | void => this.onPoint(point, process)
-    const sagas = new Sagas(concordat, { journal: journalDatabase, logger: quiet }, { clock, random, journal, onPoint })
+    const sagas = new Sagas(
+      concordat,
+      { database: journalDatabase, logger: quiet },
+      { clock, random, journal, onPoint },
+    )
     const saga = sagas.define(NAME, (each) => {
       this.#processes.set(each, process)
       return this.#generated.run(each, this.plan)

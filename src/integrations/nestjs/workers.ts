@@ -51,7 +51,7 @@ export class Workers implements OnApplicationBootstrap, OnModuleDestroy {
 
   async sagas(concordat: Concordat, { decideIn, create }: Defaults, given: Partial<SagasOptions>): Promise<Sagas> {
     const { sagas } = await import('../../workflows/saga/index.ts')
-    const made = sagas(concordat, { database: given.journal ?? decideIn, create, ...given } as SagasOptions)
+    const made = sagas(concordat, { database: decideIn, create, ...given } as SagasOptions)
     // First, because a step that is about to end may still send messages.
     this.#workers.unshift(made)
     return made

@@ -27,10 +27,10 @@ export interface HttpParticipantOptions<Sql = undefined> extends InstanceOptions
   readonly credentials: ServiceCredentials
 }
 
-const checkOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
+const checkOptions = option.object({
   ...INSTANCE_OPTIONS,
   credentials: option.passedOn(),
-} satisfies option.ChecksOf<Omit<HttpParticipantOptions, 'clusterId'>>)
+} satisfies option.ChecksOf<HttpParticipantOptions>)
 
 /** Below the coordinators' timeout of 5 s, so that they get the answer "not yet" instead of none. */
 const WAIT_MS = 4_000

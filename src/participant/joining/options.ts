@@ -7,10 +7,8 @@ import { JOINED_RESOURCE_CHARACTERS_MAX } from '../../protocol/index.ts'
 export interface JoiningOptions extends Pick<ConcordatOptions, 'strict' | 'interceptRejections'> {
   /** `host:port` of some or all coordinators, as an array or a comma-separated string. The others are discovered. */
   readonly coordinators: ConcordatOptions['coordinators']
-  /** Required. The fleet's cluster id. Calls inside transactions of another fleet are refused. */
-  readonly cluster?: string
-  /** @deprecated use `cluster` */
-  readonly clusterId?: option.FormerlyRequired
+  /** The fleet's cluster id. Calls inside transactions of another fleet are refused. */
+  readonly cluster: string
   /**
    * The databases that handlers may enlist, 1 to 16. Use the names of the coordinators' configuration, so that the
    * resolver can settle branches that this process leaves behind; at most 44 characters of `A-Z a-z 0-9 . _ -`.
@@ -47,7 +45,7 @@ const RESOURCES_MAX = 16
 const RESOURCE_NAME = /^[A-Za-z0-9._-]+$/
 
 /** @throws InvalidOptionsError */
-export const checkJoiningOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
+export const checkJoiningOptions = option.object({
   coordinators: option.passedOn(),
   cluster: option.ownCluster,
   resources: checkResources,
@@ -59,7 +57,7 @@ export const checkJoiningOptions = option.objectWithAliases(option.CLUSTER_ALIAS
   openMax: option.withDefault(option.whole(1, 100_000), JOINING_DEFAULTS.openMax),
   closeTimeoutMs: option.withDefault(option.whole(1, DAY_MS), JOINING_DEFAULTS.closeTimeoutMs),
   logger: option.passedOn(),
-} satisfies option.ChecksOf<Omit<JoiningOptions, 'clusterId'>>)
+} satisfies option.ChecksOf<JoiningOptions>)
 
 function checkResources(resources: unknown): void {
   if (!Array.isArray(resources) || resources.length === 0 || resources.length > RESOURCES_MAX) {

@@ -14,7 +14,7 @@ test('when all clocks were a day ahead for hours and are set right, work goes on
   let aheadMs = 0
   clock.wallMs = () => startMs + clock.monotonicMs() + aheadMs
   const disk = new MemoryDisk()
-  const options = { name: 'accounts', coordinators: 'nowhere:1', clusterId: 'trips', data: '/kv', keepMs: 3_600_000 }
+  const options = { name: 'accounts', coordinators: 'nowhere:1', cluster: 'trips', data: '/kv', keepMs: 3_600_000 }
   const seams = { clock, disk, network: memoryNetwork({ clock }), later: queueMicrotask }
   const participant = await keyValueParticipant(options, { ...seams, openStore: () => DiskStore.open(disk) })
   const pay = async (): Promise<void> => {

@@ -39,7 +39,7 @@ test('a short configuration is filled with the defaults, and its options are acc
   const variable = good.replace('[127.0.0.1:7400]', `\${COORDINATORS:-10.0.0.1:7400, 10.0.0.2:7400}`)
   expect(load(variable).coordinators).toEqual(['10.0.0.1:7400', '10.0.0.2:7400'])
   const options = optionsOf(config)
-  expect(options).toMatchObject({ clusterId: 'trips', listen: '127.0.0.1:7500', limits: { lockTimeoutMs: 10_000 } })
+  expect(options).toMatchObject({ cluster: 'trips', listen: '127.0.0.1:7500', limits: { lockTimeoutMs: 10_000 } })
   expect(() => checkKeyValueOptions(options)).not.toThrow()
 })
 

@@ -76,10 +76,10 @@ export function optionsOf(
   config: KvConfig,
   read: (key: string, file: string) => string = (_, file) => readFileSync(file, 'utf8'),
 ): KeyValueParticipantOptions {
-  const { cluster: clusterId, log: _log, traces: _traces, tls, token, ...others } = config
+  const { log: _log, traces: _traces, tls, token, ...others } = config
   const rest = { ...others, ...(token !== undefined && { token }) }
-  if (tls === undefined) return { ...rest, clusterId }
+  if (tls === undefined) return rest
   const { key, cert, ca } = tls
   const pem = { key: read('key', key), cert: read('cert', cert), ...(ca !== undefined && { ca: read('ca', ca) }) }
-  return { ...rest, clusterId, tls: pem }
+  return { ...rest, tls: pem }
 }

@@ -29,10 +29,8 @@ export interface KeyValueParticipantOptions {
   readonly name: string
   /** `host:port` of some or all coordinators, as an array or a comma-separated string. The others are discovered. */
   readonly coordinators: ConcordatOptions['coordinators']
-  /** Required. The fleet's cluster id. The data belongs to it. */
-  readonly cluster?: string
-  /** @deprecated use `cluster` */
-  readonly clusterId?: option.FormerlyRequired
+  /** The fleet's cluster id. The data belongs to it. */
+  readonly cluster: string
   /** Its own directory for log and data, on a durable disk, the same after each restart. */
   readonly data: string
   /** `host:port` for applications; without TLS on loopback only. Default: no port, only `store` in this process. */
@@ -78,7 +76,7 @@ const limits = option.object({
   callBytesMax: positive('callBytesMax'),
 } satisfies option.ChecksOf<KeyValueLimits>)
 
-const storeOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
+const storeOptions = option.object({
   name: option.participantName,
   coordinators: option.passedOn(),
   cluster: option.ownCluster,
@@ -90,7 +88,7 @@ const storeOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
   limits: option.withDefault(limits, limits({})),
   keepMs: positive('keepMs'),
   logger: option.withDefault(option.passedOn<Logger>(), silentLogger),
-} satisfies option.ChecksOf<Omit<KeyValueParticipantOptions, 'clusterId'>>)
+} satisfies option.ChecksOf<KeyValueParticipantOptions>)
 
 /** The options with their defaults. */
 export type CheckedKeyValueOptions = Omit<ReturnType<typeof storeOptions>, 'listen'> & {

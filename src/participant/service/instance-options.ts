@@ -12,10 +12,8 @@ export interface InstanceOptions<Sql = undefined> extends ServiceHandlers<Sql> {
    * _ -`.
    */
   readonly name: string
-  /** Required. The fleet's cluster id. A journal belongs to one fleet. */
-  readonly cluster?: string
-  /** @deprecated use `cluster` */
-  readonly clusterId?: option.FormerlyRequired
+  /** The fleet's cluster id. A journal belongs to one fleet. */
+  readonly cluster: string
   /**
    * Where votes are stored. Either the path of this instance's own directory, on a durable disk and the same after each
    * restart. Or `postgresJournal(pool)` or `mysqlJournal(pool)`: a table in the service's own database, shared by all
@@ -50,7 +48,7 @@ export const INSTANCE_OPTIONS = {
   prepare: option.callback(),
   commit: option.callback(),
   abort: option.callback(),
-} satisfies option.ChecksOf<Omit<InstanceOptions, 'clusterId'>>
+} satisfies option.ChecksOf<InstanceOptions>
 
 export type CheckedInstanceOptions = option.Checked<typeof INSTANCE_OPTIONS>
 

@@ -61,9 +61,9 @@ export function participant<Sql = undefined>(
   return awake(seams.clock, () => Participant.start(options, seams))
 }
 
-const checkOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
+const checkOptions = option.object({
   ...INSTANCE_OPTIONS,
   coordinators: option.passedOn(),
   tls: option.passedOn(),
   token: option.passedOn(),
-} satisfies option.ChecksOf<Omit<ParticipantOptions, 'clusterId'>>)
+} satisfies option.ChecksOf<ParticipantOptions>)

@@ -30,14 +30,10 @@ export interface SqlJournalOptions {
    * transaction.
    */
   readonly timeoutMs?: number
-  /** @deprecated use `timeoutMs` */
-  readonly localMs?: number
   /**
    * How long to remember ended branches, in ms, at least one hour. Longer transactions are refused. Default one day.
    */
   readonly keepMs?: number
-  /** @deprecated use `keepMs` */
-  readonly rememberMs?: number
 }
 
 /** The tables of a service's journal are missing or unsuitable. Nothing was changed. */
@@ -106,11 +102,11 @@ export function mysqlJournal<Pool extends MysqlPool>(
   return serviceJournal(mysqlDialect, mysqlLocalDriver(pool), checked)
 }
 
-const checkOptions = option.objectWithAliases({ localMs: 'timeoutMs', rememberMs: 'keepMs' }, {
+const checkOptions = option.object({
   ...tableOptions(JOURNAL_TABLE),
   timeoutMs: option.withDefault(option.milliseconds(1_000, MS_MAX), LOCAL_MS),
   keepMs: option.withDefault(option.milliseconds(HOUR_MS, MS_MAX), DAY_MS),
-} satisfies option.ChecksOf<Omit<SqlJournalOptions, 'localMs' | 'rememberMs'>>)
+} satisfies option.ChecksOf<SqlJournalOptions>)
 
 function serviceJournal<Sql>(
   dialectOf: (table: string, names?: TableNames) => Dialect,

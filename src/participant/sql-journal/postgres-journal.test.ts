@@ -132,7 +132,7 @@ describe('a journal in PostgreSQL', () => {
     const pool = poolOf()
     for (const [key, value] of [
       ['table', 'a; b'],
-      ['localMs', 1],
+      ['timeoutMs', 1],
       ['keepMs', 60_000],
       ['tabel', 'x'],
     ] as const) {

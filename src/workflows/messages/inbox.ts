@@ -32,19 +32,17 @@ export interface InboxOptions {
    * again. Default: ids are kept.
    */
   readonly keepMs?: number
-  /** @deprecated use `keepMs` */
-  readonly retentionMs?: number
   /** Receives failures of the background clean-up. Default: warnings on stderr. */
   readonly logger?: Logger
 }
 
-const checkOptions = option.objectWithAliases({ retentionMs: 'keepMs' }, {
+const checkOptions = option.object({
   database: databaseOption,
   name: option.passedOn(),
   ...tableOptions('concordat_inbox'),
   keepMs: retentionOption,
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
-} satisfies option.ChecksOf<Omit<InboxOptions, 'retentionMs'>>)
+} satisfies option.ChecksOf<InboxOptions>)
 const ATTEMPTS = 5
 
 /**

@@ -54,11 +54,9 @@ function checkLimits({ attempts, timeoutMs }: { readonly attempts?: unknown; rea
 
 /** Checks the options of `event`. @throws SagaValueError, InvalidOptionsError */
 export function eventTimeoutOf(options: EventOptions): number | undefined {
-  checkOptionNames(options, 'withinMs' in Object(options) ? ['timeoutMs', 'withinMs'] : ['timeoutMs'])
-  const { withinMs, timeoutMs = withinMs } = options
-  if (timeoutMs !== undefined) checkMs(withinMs === undefined ? 'timeoutMs' : 'withinMs', timeoutMs)
-  if (withinMs === undefined || withinMs === timeoutMs) return timeoutMs
-  throw new InvalidOptionsError('withinMs', 'left out, because timeoutMs replaces it and has another value', withinMs)
+  checkOptionNames(options, ['timeoutMs'])
+  if (options.timeoutMs !== undefined) checkMs('timeoutMs', options.timeoutMs)
+  return options.timeoutMs
 }
 
 /** Checks the options of `define`. @throws SagaValueError, InvalidOptionsError */

@@ -104,7 +104,7 @@ eachDriver()('the tables of release 0.3.0 over $driver', ({ open }) => {
     }
     await add('word')
 
-    const strict = new Sagas(application.concordat, { journal: resource, logger: quiet })
+    const strict = new Sagas(application.concordat, { database: resource, logger: quiet })
     const error = await strict.start().catch((thrown: Error) => thrown)
     expect(error).toMatchObject({ code: 'SAGA_TABLES', message: expect.stringContaining(strict.schema) })
     for (const statement of OLDER[resource.kind]!) expect(strict.schema).toContain(`${statement};\n`)

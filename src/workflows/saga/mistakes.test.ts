@@ -36,7 +36,7 @@ test.each<[string, (saga: Saga) => unknown, string]>([
     'an object with compensate',
   ],
   ['an event with a misspelt option', (saga) => saga.event('a', { within: 5 } as never), 'known is timeoutMs'],
-  ['an event with two timeouts', (saga) => saga.event('a', { timeoutMs: 5, withinMs: 6 }), 'timeoutMs replaces it'],
+  ['an event with an unknown option', (saga) => saga.event('a', { withinMs: 6 } as never), 'withinMs must be left out'],
   ['a time in words', (saga) => saga.sleep('2 days' as never), 'but it is "2 days"'],
   ['a number sign in a name', (saga) => saga.event('b#2'), 'the name of an event has 1 to 100 characters and no #'],
   ['a lazy step', (saga) => saga.step('a', lazy), 'step a returns an Observable'],
@@ -87,7 +87,7 @@ test('options that are unknown, and decisions without an author, are refused at 
 })
 
 test('a forgotten await, start() or function is named', async () => {
-  const options = { journal: application.ledger.resource, table: 'unstarted' }
+  const options = { database: application.ledger.resource, table: 'unstarted' }
   expect(() => sagas(Promise.resolve(application.concordat) as never, options)).toThrow('await Concordat.embedded')
   const trips = sagas(application.concordat, options)
   expect(() => trips.define('empty', undefined as never)).toThrow('option code must be a function')
@@ -117,7 +117,7 @@ function warning(clock = systemClock): { readonly trips: Sagas; readonly warning
   const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) }
   const trips = new Sagas(
     application.concordat,
-    { journal: application.ledger.resource, create: true, logger },
+    { database: application.ledger.resource, create: true, logger },
     { clock },
   )
   onTestFinished(() => trips.close())
@@ -176,7 +176,7 @@ test('everyCrash logs none of its own deaths, and loses none to an application t
 })
 
 test('a burst of run() keeps to the option concurrency', async () => {
-  const trips = sagas(application.concordat, { journal: application.ledger.resource, create: true, concurrency: 2 })
+  const trips = sagas(application.concordat, { database: application.ledger.resource, create: true, concurrency: 2 })
   onTestFinished(() => trips.close())
   let [running, most] = [0, 0]
   const burst = trips.define('burst', (saga) =>

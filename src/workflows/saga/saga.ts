@@ -62,8 +62,6 @@ export interface Reservation<T> {
 export interface EventOptions {
   /** How long to wait, in ms. After that, the wait fails with a refusal. Default: forever. */
   readonly timeoutMs?: number
-  /** @deprecated use `timeoutMs` */
-  readonly withinMs?: number
 }
 
 /** Declares how the code differs from the code that began the unfinished sagas. */

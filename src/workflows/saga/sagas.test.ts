@@ -45,7 +45,7 @@ eachDriver()('sagas over $driver', ({ open }) => {
   }
 
   function application(): Sagas {
-    const made = new Sagas(concordat, { journal: ledger.resource, create: true, logger })
+    const made = new Sagas(concordat, { database: ledger.resource, create: true, logger })
     onTestFinished(() => made.close())
     return made
   }
@@ -294,7 +294,7 @@ testEach([4, 5, 6, 8, 9, 10], (every) => (every % 2 === 1 ? [] : ['slow']))(
     pool.on('error', () => {})
     const database = postgres(pool, { name: 'forgetful' })
     const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
-    const trips = new Sagas(concordat, { journal: database, create: true, logger })
+    const trips = new Sagas(concordat, { database, create: true, logger })
     onTestFinished(async () => {
       LosesAnswers.every = Number.POSITIVE_INFINITY
       await trips.close()
@@ -337,7 +337,7 @@ test('a call is not repeated when its receipt turns out to be written', async ()
   const pool = new pg.Pool({ connectionString: (await servers.startPostgres()).url() })
   const database = postgres(pool, { name: 'forgetful' })
   const journal = new SagaJournal(concordat, database, 'concordat_saga')
-  const trips = new Sagas(concordat, { journal: database, create: true, logger: silentLogger }, { journal })
+  const trips = new Sagas(concordat, { database, create: true, logger: silentLogger }, { journal })
   onTestFinished(() => trips.close().then(() => pool.end()))
   let calls = 0
   const trip = trips.define('pay', (saga) =>

@@ -39,13 +39,11 @@ import { type SagaView, sagaViewOf } from './saga-view.ts'
 
 export interface SagasOptions {
   /**
-   * Required. The database that stores the sagas, as returned by `postgres()` or `mysql()`. Steps in this database need no
+   * The database that stores the sagas, as returned by `postgres()` or `mysql()`. Steps in this database need no
    * coordinator.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
-  readonly database?: Resource<any>
-  /** @deprecated use `database` */
-  readonly journal?: option.FormerlyRequired
+  readonly database: Resource<any>
   /** Create missing tables at the start. Default false: create them in a migration (see `schema`). */
   readonly create?: boolean
   /**
@@ -63,19 +61,17 @@ export interface SagasOptions {
    * are kept.
    */
   readonly keepMs?: number
-  /** @deprecated use `keepMs` */
-  readonly retentionMs?: number
   /** Receives failures that are retried. Default: warnings on stderr. */
   readonly logger?: Logger
 }
 
-const checkOptions = option.objectWithAliases({ journal: 'database', retentionMs: 'keepMs' }, {
+const checkOptions = option.object({
   database: databaseOption,
   ...tableOptions(DEFAULT_SAGA_TABLE),
   concurrency: option.withDefault(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number from 1'), 50),
   keepMs: retentionOption,
   logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
-} satisfies option.ChecksOf<Omit<SagasOptions, 'journal' | 'retentionMs'>>)
+} satisfies option.ChecksOf<SagasOptions>)
 const CLOSE_MS = 10_000
 
 /**

@@ -19,7 +19,7 @@ const boss = new PgBoss(database)
 boss.on('error', () => {})
 await boss.start()
 await boss.createQueue('bills')
-const concordat = await Concordat.embedded({ dataDir: data, resources: [shop, stock] })
+const concordat = await Concordat.embedded({ data, resources: [shop, stock] })
 
 const sell = async (id) => {
   await boss.send('bills', { id }, joining(shop))

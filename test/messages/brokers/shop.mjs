@@ -13,7 +13,7 @@ const load = createRequire(join(clients, 'package.json'))
 const pool = new pg.Pool({ connectionString: database })
 pool.on('error', () => {})
 const shop = postgres(pool, { name: 'shop' })
-const concordat = await Concordat.embedded({ dataDir: data, resources: [shop] })
+const concordat = await Concordat.embedded({ data, resources: [shop] })
 const publishToBroker = await connectors[broker](load, url)
 
 const events = outbox(concordat, {

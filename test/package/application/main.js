@@ -7,11 +7,11 @@ import './libraries.js'
 async function main() {
   const { concordat, resources } = connect()
   // This warns if a minifier has renamed classes.
-  await sagas(concordat, { journal: resources[0] }).close()
+  await sagas(concordat, { database: resources[0] }).close()
   await book({ concordat, resources }, 'deciding')
   await concordat.close()
 
-  const embedded = await Concordat.embedded({ dataDir: `./decisions-${process.pid}`, resources })
+  const embedded = await Concordat.embedded({ data: `./decisions-${process.pid}`, resources })
   await book({ concordat: embedded, resources }, 'embedded')
   await embedded.close()
   console.log('done')

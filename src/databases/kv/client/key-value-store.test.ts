@@ -195,7 +195,7 @@ test('options of kv() are checked, and the message names the key', () => {
     [{ ...right, address: 'nowhere' }, /option address/],
     [{ ...right, adress: 'x' }, /option adress .*left out/],
     [{ ...right, timeoutMs: 0 }, /option timeoutMs/],
-    [{ ...right, clusterId: 'not a cluster' }, /option clusterId/],
+    [{ ...right, cluster: 'not a cluster' }, /option cluster/],
     [{ ...right, tls: 'yes' }, /option tls/],
   ]
   for (const [options, message] of wrong) expect(() => kvOf(options as never)).toThrow(message)

@@ -14,8 +14,6 @@ export interface KvClientOptions {
   readonly tls?: TlsOptions
   /** The cluster id of its fleet. If set, participants of other clusters are refused. */
   readonly cluster?: string
-  /** @deprecated use `cluster` */
-  readonly clusterId?: string
   /** Timeout of calls outside of transactions, in ms, 1 to 86,400,000. Default 15,000. */
   readonly timeoutMs?: number
 }
@@ -29,7 +27,7 @@ export interface KvClientSeams {
   readonly randomFill?: (bytes: Uint8Array) => void
 }
 
-const checkOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
+const checkOptions = option.object({
   name: option.participantName,
   address: option.parsed('"host:port" with a port from 1 to 65535, for example "10.0.0.5:7500"', parseAddress),
   tls: option.optional(
@@ -37,7 +35,7 @@ const checkOptions = option.objectWithAliases(option.CLUSTER_ALIAS, {
   ),
   cluster: option.optional(option.clusterId('1 to 12 letters, digits or hyphens, for example "trips"')),
   timeoutMs: option.withDefault(option.milliseconds(1, 86_400_000), 15_000),
-} satisfies option.ChecksOf<Omit<KvClientOptions, 'clusterId'>>)
+} satisfies option.ChecksOf<KvClientOptions>)
 
 /**
  * Creates the client of a key-value store. Create one per process and share it. It connects on first use.

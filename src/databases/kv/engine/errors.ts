@@ -14,11 +14,6 @@ export class KvDeadlockError extends ConcordatError {
     )
     this.cycle = cycle
   }
-
-  /** @deprecated use `cycle` */
-  get circle(): readonly Txid[] {
-    return this.cycle
-  }
 }
 
 /** A lock was not available in time. */

@@ -157,7 +157,7 @@ eachDriver()('sagas in ordinary application code over $driver', ({ open }) => {
   test('under strict, a slash in a name does not give two calls the same key', async () => {
     const { resource } = application.ledger
     const concordat = new Concordat({ decideIn: resource, resources: [resource], create: true, strict: true })
-    const trips = new Sagas(concordat, { journal: resource, create: true, table: 'strict_saga', logger: quiet })
+    const trips = new Sagas(concordat, { database: resource, create: true, table: 'strict_saga', logger: quiet })
     onTestFinished(() => trips.close().then(() => concordat.close()))
     const define = (name: string) =>
       trips.define(name, (saga, { step }: { step: string }) => saga.call(step, ({ key }) => key))
@@ -222,7 +222,7 @@ eachDriver()('sagas in ordinary application code over $driver', ({ open }) => {
   })
 
   test('keepMs deletes ended sagas and events without a saga, and keeps open ones', async () => {
-    const options = { journal: application.ledger.resource, create: true, logger: quiet, table: 'kept', keepMs: 1 }
+    const options = { database: application.ledger.resource, create: true, logger: quiet, table: 'kept', keepMs: 1 }
     const trips = new Sagas(application.concordat, options)
     onTestFinished(() => trips.close())
     const saga = trips.define('kept', (each, waits: boolean) =>
