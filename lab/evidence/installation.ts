@@ -46,7 +46,7 @@ export async function install(
   await bundlePrograms(directory)
   return {
     directory,
-    command: join(folderOf('concordat'), 'entry/cli.js'),
+    command: join(folderOf('concordat'), 'bin/cli/main.js'),
     versions: Object.fromEntries(['concordat', ...DRIVERS].map((name) => [name, manifestOf(folderOf(name)).version])),
     tarballSha256: createHash('sha256')
       .update(readFileSync(join(directory, filename)))

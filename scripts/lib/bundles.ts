@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { basename, dirname, join } from 'node:path'
-import { build } from 'esbuild'
+import { build, type Metafile, type Plugin } from 'esbuild'
 
 /** Each output is two folders deep, which `src/base/package-files.ts` relies on. */
 const PROGRAMS = {
@@ -16,7 +16,7 @@ const PROGRAMS = {
 }
 
 /** prom-client and the OTLP exporter need this optional peer also where the application has none, so they get their own copy. */
-const ownTelemetry = {
+const ownTelemetry: Plugin = {
   name: 'own-telemetry',
   setup: ({ onResolve }) =>
     onResolve({ filter: /^@opentelemetry\/api$/ }, ({ path, importer }) =>
@@ -25,8 +25,8 @@ const ownTelemetry = {
 }
 
 /** @returns the files that went into the bundles */
-export async function buildBundles(root) {
-  const { peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+export async function buildBundles(root: string): Promise<string[]> {
+  const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const exports = readdirSync(join(root, 'src/exports')).map((file) => [
     `dist/exports/${basename(file, '.ts')}`,
     `src/exports/${file}`,
@@ -41,32 +41,29 @@ export async function buildBundles(root) {
     format: 'esm',
     platform: 'node',
     target: 'node26',
-    // Drivers and the store's engine are the application's own, in its versions.
-    external: Object.keys(peerDependencies).flatMap((name) => [name, `${name}/*`]),
+    // The application installs these, and may choose their versions.
+    external: Object.keys({ ...dependencies, ...peerDependencies }).flatMap((name) => [name, `${name}/*`]),
     plugins: [ownTelemetry],
     // Bundled CommonJS packages require Node's own modules. `createRequire` would need `import.meta.url`, which is undefined once an
     // application has been bundled as CommonJS.
     banner: { js: 'const require = globalThis.process.getBuiltinModule' },
-    sourcemap: true,
     metafile: true,
     write: false,
     logLevel: 'warning',
   })
   checkRequires(metafile)
   const names = chunkNames(metafile)
-  const renamed = (text) => text.replace(/\b[\w.-]+-[A-Z0-9]{8}\.js/g, (name) => names.get(name) ?? name)
+  const renamed = (text: string): string =>
+    text.replace(/\b[\w.-]+-[A-Z0-9]{8}\.js/g, (name) => names.get(name) ?? name)
   for (const { path, text } of outputFiles) {
     mkdirSync(dirname(path), { recursive: true })
-    writeFileSync(
-      join(dirname(path), renamed(basename(path))),
-      path.endsWith('.map') ? withOwnSources(text) : withAsciiComments(requiringBuiltins(renamed(text))),
-    )
+    writeFileSync(join(dirname(path), renamed(basename(path))), withAsciiComments(requiringBuiltins(renamed(text))))
   }
   return Object.keys(metafile.inputs)
 }
 
 /** The `require` of the banner returns undefined for anything but Node's own modules. */
-function checkRequires({ outputs }) {
+function checkRequires({ outputs }: Metafile): void {
   const foreign = Object.values(outputs)
     .flatMap(({ imports }) => imports)
     .find(({ kind, path }) => kind === 'require-call' && !isBuiltin(path))
@@ -75,28 +72,28 @@ function checkRequires({ outputs }) {
 
 /**
  * An `import` of one of Node's own modules evaluates all of its lazy exports, such as Web Crypto and the file streams, and `require` does
- * not. Each line keeps its number, so the source maps stay valid.
+ * not.
  */
-function requiringBuiltins(text) {
+function requiringBuiltins(text: string): string {
   return text.replace(
     /^import (?:\* as )?(\w+|\{[^}]*\}) from ("node:[\w/]+");$/gm,
-    (_, names, module) => `const ${names.replaceAll(' as ', ': ')} = require(${module});`,
+    (_, names: string, module: string) => `const ${names.replaceAll(' as ', ': ')} = require(${module});`,
   )
 }
 
 /** One other character in a file makes Node.js decode it slowly, and keep it with two bytes a character. esbuild escapes only the code. */
-function withAsciiComments(text) {
-  const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
+function withAsciiComments(text: string): string {
+  const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
   return text.replace(/^ *(?:\/\/|\/?\*).*/gm, (comment) => comment.replace(/[\u0080-\uffff]/g, escaped))
 }
 
 /** Names each chunk after the folder or package that contributes most to it, because stack traces show these names. */
-function chunkNames({ outputs }) {
-  const names = new Map()
+function chunkNames({ outputs }: Metafile): Map<string, string> {
+  const names = new Map<string, string>()
   for (const [path, { inputs }] of Object.entries(outputs)) {
     const hash = /^bin\/parts\/.*-(\w{8})\.js$/.exec(path)?.[1]
     if (hash === undefined) continue
-    const bytes = new Map()
+    const bytes = new Map<string, number>()
     for (const [file, { bytesInOutput }] of Object.entries(inputs)) {
       bytes.set(originOf(file), (bytes.get(originOf(file)) ?? 0) + bytesInOutput)
     }
@@ -106,13 +103,6 @@ function chunkNames({ outputs }) {
   return names
 }
 
-function originOf(file) {
+function originOf(file: string): string {
   return /.*node_modules\/@?([^/]+)/.exec(file)?.[1] ?? dirname(file).split('/').slice(1, 3).join('/')
-}
-
-/** Leaves the sources of other packages out of a source map. They would double its size, and are in the bundle unchanged. */
-function withOwnSources(text) {
-  const map = JSON.parse(text)
-  const sourcesContent = map.sources.map((file, at) => (file.includes('node_modules/') ? null : map.sourcesContent[at]))
-  return JSON.stringify({ ...map, sourcesContent })
 }

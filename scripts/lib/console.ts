@@ -2,7 +2,7 @@
 import { build } from 'esbuild'
 
 /** @returns the files that went into it */
-export async function buildConsole(root) {
+export async function buildConsole(root: string): Promise<string[]> {
   const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: [

@@ -11,7 +11,7 @@ import type * as postgresEntry from '../../src/exports/postgres.ts'
 import { type Entry, listOf, nowUs, type Order, planOperations, THREADS } from './plan.ts'
 
 // The built package starts much faster than its sources, and every kill costs a start.
-const entry = (name: string) => import(new URL(`../../entry/${name}.js`, import.meta.url).href)
+const entry = (name: string) => import(new URL(`../../dist/exports/${name}.js`, import.meta.url).href)
 const { Concordat }: typeof core = await entry('concordat')
 const { mysql }: typeof mysqlEntry = await entry('mysql')
 const { postgres }: typeof postgresEntry = await entry('postgres')

@@ -1,47 +1,54 @@
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { globSync, readdirSync, readFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { installedPackages } from '../../scripts/lib/packages.ts'
 import { testFolder } from '../support/fixtures.support.ts'
-import { root } from '../support/program.support.ts'
-import { attempt, env, packed, succeed } from './installing.support.ts'
+import { program, root } from '../support/program.support.ts'
+import { env, packed, succeed } from './installing.support.ts'
 
 const LINTERS = { publint: '0.3.25', '@arethetypeswrong/cli': '0.18.5' }
 const linter = (name: string): string =>
   join(installedPackages('package-linters', LINTERS, env), 'node_modules/.bin', name)
 
-const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { exports: object }
+const { exports, dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const PATHS = Object.keys(exports).flatMap((path) => (path.endsWith('.json') ? [] : `concordat${path.slice(1)}`))
 
-test('a package that was never built says what to do, at each import path and at the command', async () => {
-  const application = testFolder()
-  const installed = join(application, 'node_modules/concordat')
-  for (const part of ['package.json', 'entry']) cpSync(join(root, part), join(installed, part), { recursive: true })
-  const program = `for (const path of ${JSON.stringify(PATHS)}) {
-    try { require(path) } catch (error) { console.log(error.message.split('\\n')[0]) }
-  }
-  for (const path of ${JSON.stringify(PATHS)}) import(path).catch((error) => console.log(error.message))`
-  writeFileSync(join(application, 'main.cjs'), program)
-
-  // With this flag, `require` takes the CommonJS build, as Jest does. `concordat/server` has none.
-  const output = await succeed(application, [process.execPath, '--no-experimental-require-module', 'main.cjs'])
-  const advised = output.split('\n').filter((line) => line.includes('run-npm-pack-in-a-clone-and-install-the-tarball'))
-  expect(advised).toHaveLength(2 * PATHS.length - 1)
-  expect(await attempt(installed, [process.execPath, 'entry/cli.js', 'status'])).toEqual({
-    code: 2,
-    output: expect.stringContaining('Install a packed tarball'),
+test('every file of src/exports has an import path, and all but the server have the same conditions', () => {
+  const expected = readdirSync(join(root, 'src/exports')).map((file) => {
+    const name = basename(file, '.ts')
+    const module = `./dist/exports/${name}.js`
+    const conditions = { 'module-sync': module, module, require: `./dist/commonjs/exports/${name}.js`, default: module }
+    return [name === 'concordat' ? '.' : `./${name}`, name === 'server' ? module : conditions]
   })
+  expect(exports).toEqual({ ...Object.fromEntries(expected), './package.json': './package.json' })
+})
+
+test('each library is either a dependency, or bundled and listed in the bill of materials', () => {
+  program()
+  const code = globSync(['bin/**/*.js', 'dist/exports/*.js'], { cwd: root })
+    .map((file) => readFileSync(join(root, file), 'utf8'))
+    .join('\n')
+  const namesIn = (pattern: RegExp) => new Set([...code.matchAll(pattern)].map(([, name]) => name))
+  // esbuild names the source of each module in a comment.
+  const bundled = namesIn(/^\/\/ .*node_modules\/((?:@[^/]+\/)?[^/]+)\//gm)
+  const { components } = JSON.parse(readFileSync(join(root, 'bin/sbom.cdx.json'), 'utf8'))
+  const listed = new Set(components.map(({ name }: { name: string }) => name))
+  const declared = new Set(Object.keys(dependencies))
+  expect(bundled).toContain('prom-client')
+  expect([...bundled.difference(listed)]).toEqual([])
+  expect([...declared.intersection(listed)]).toEqual([])
+  expect([...declared.difference(namesIn(/ from "([\w-]+)";$/gm))]).toEqual([])
 })
 
 test('each import path leads to its own module, as an ES module and as CommonJS', { tags: ['slow'] }, async () => {
-  const program = `const names = (module) => Object.keys(module).sort().join()
+  const code = `const names = (module) => Object.keys(module).sort().join()
   for (const path of ${JSON.stringify(PATHS)}) {
     const built = names(await import('./dist/exports/' + path.split('/').at(-1) + '.js'))
     if (names(await import(path)) !== built) console.log('import', path)
     if (path !== 'concordat/server' && names(require(path)) !== built) console.log('require', path)
   }`
   const flags = ['--no-experimental-require-module', '--input-type=commonjs', '-e']
-  expect(await succeed(root, [process.execPath, ...flags, `(async () => { ${program} })()`])).toBe('')
+  expect(await succeed(root, [process.execPath, ...flags, `(async () => { ${code} })()`])).toBe('')
 })
 
 test('publint finds neither errors nor warnings', { tags: ['slow'] }, async () => {
@@ -49,9 +56,9 @@ test('publint finds neither errors nor warnings', { tags: ['slow'] }, async () =
   await succeed(folder, [linter('publint'), 'run', packed(folder), '--strict'])
 })
 
-test('TypeScript resolves the right types in every module resolution mode', { tags: ['slow', 'turn-0'] }, async () => {
+test('TypeScript resolves the right types for Node.js and for bundlers', { tags: ['long'] }, async () => {
   const folder = testFolder()
   const attw = [linter('attw'), packed(folder), '--no-definitely-typed', '--format', 'ascii']
-  await succeed(folder, [...attw, '--exclude-entrypoints', './server'])
+  await succeed(folder, [...attw, '--exclude-entrypoints', './server', '--profile', 'node16'])
   await succeed(folder, [...attw, '--entrypoints', './server', '--profile', 'esm-only'])
 })

@@ -1,7 +1,7 @@
 // @module-tag slow
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -88,14 +88,17 @@ test('a bundler is told to leave the optional peers alone, because an applicatio
   expect(imports.filter(([, comment]) => comment !== '/* webpackIgnore: true */').map(([text]) => text)).toEqual([])
 })
 
-test.each([
-  { flags: [], frame: /bin\/parts\/client-[\w-]+\.js:\d+/ },
-  { flags: ['--enable-source-maps'], frame: /src\/client\/options\.ts:\d+/ },
-])('a stack trace names the part of the package that threw: $flags', async ({ flags, frame }) => {
+test('a stack trace names the part of the package that threw', () => {
   const program = `import { Concordat } from 'concordat'
     try { new Concordat({ coordinators: [] }) } catch (error) { console.log(error.stack) }`
-  const args = [...flags, '--input-type=module', '-e', program]
-  expect((await promisify(execFile)(process.execPath, args, { cwd: fromFile })).stdout).toMatch(frame)
+  expect(run(fromFile, process.execPath, '--input-type=module', '-e', program)).toMatch(
+    /bin\/parts\/client-[\w-]+\.js:\d+/,
+  )
+})
+
+test('the package unpacks to at most 10 MB', () => {
+  const files = filesOf(fromFile).map((path) => statSync(join(fromFile, 'node_modules/concordat', path)))
+  expect(files.reduce((bytes, file) => bytes + (file.isFile() ? file.size : 0), 0)).toBeLessThanOrEqual(10_000_000)
 })
 
 test('both ways bring the same files', () => {
