@@ -4,14 +4,23 @@ import { constants, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { CHECKS } from '../lab/models/checks.ts'
+import type { Check } from '../lab/models/searches.ts'
 import { meetNeeds } from './lib/needs.ts'
-import { isExpected, Verifier } from './lib/spin.ts'
+import { isExpected, type Report, Verifier } from './lib/spin.ts'
+
+type Flags = Partial<Record<'quick' | 'slow' | 'trace' | 'json' | 'help', boolean>>
+
+interface Result extends Omit<Check, 'isQuick'>, Report {
+  readonly ok: boolean
+  readonly seconds: number
+  readonly trace: readonly string[] | undefined
+}
 
 const USAGE = `Usage: npm run models -- [options] [name ...]
 
 Checks the models of the commit protocol. With names, runs only those checks, or those of the model "fleet", "deciding", "shards", "keys" or "serializable".
 
-  --quick  only the searches that npm test runs
+  --quick  only the searches that CI runs
   --slow   only the other searches
   --trace  print the steps of every counterexample, not only of unexpected ones
   --json   print the results as one JSON object
@@ -33,21 +42,21 @@ try {
 } catch (error) {
   const { aborted, reason } = interruption.signal
   clearProgress()
-  console.error(`models: ${aborted ? 'interrupted' : error.message}`)
-  process.exitCode = aborted ? 128 + constants.signals[reason] : 2
+  console.error(`models: ${aborted ? 'interrupted' : (error as Error).message}`)
+  process.exitCode = aborted ? 128 + constants.signals[reason as NodeJS.Signals] : 2
 } finally {
   rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
 }
 
-function readArguments() {
+function readArguments(): { options: Flags; checks: Check[] } {
   const flags = Object.fromEntries(
-    ['quick', 'slow', 'trace', 'json', 'help'].map((name) => [name, { type: 'boolean' }]),
+    ['quick', 'slow', 'trace', 'json', 'help'].map((name) => [name, { type: 'boolean' } as const]),
   )
-  let parsed
+  let parsed: { values: Flags; positionals: string[] }
   try {
     parsed = parseArgs({ options: flags, allowPositionals: true })
   } catch (error) {
-    fail(`${error.message}\n\n${USAGE}`)
+    fail(`${(error as Error).message}\n\n${USAGE}`)
   }
   const { values, positionals: names } = parsed
   if (values.help) {
@@ -62,15 +71,16 @@ function readArguments() {
       `no ${values.quick ? 'quick ' : values.slow ? 'slow ' : ''}check is named "${unknown}". The names are: ${[...known].join(', ')}`,
     )
   }
-  const isNamed = ({ model, name }) => names.length === 0 || names.includes(model) || names.includes(name)
+  const isNamed = ({ model, name }: Check): boolean =>
+    names.length === 0 || names.includes(model) || names.includes(name)
   return { options: values, checks: available.filter(isNamed) }
 }
 
 /** @returns whether every result was as expected */
-async function runChecks(verifier) {
+async function runChecks(verifier: Verifier): Promise<boolean> {
   const startMs = performance.now()
   if (!options.json) printRow('kind', 'name', 'states', 'seconds', 'result')
-  const results = []
+  const results: Result[] = []
   for (const check of checks) {
     const { model } = check
     if (model !== results.at(-1)?.model) {
@@ -90,7 +100,7 @@ async function runChecks(verifier) {
   return unexpected === 0
 }
 
-async function runCheck(verifier, check, label) {
+async function runCheck(verifier: Verifier, check: Check, label: string): Promise<Result> {
   const startMs = performance.now()
   if (process.stderr.isTTY) showProgress(label)
   const report = await verifier.search(check, (states) => showProgress(`${label}: ${count(states)} states`))
@@ -102,41 +112,41 @@ async function runCheck(verifier, check, label) {
   return { model, kind, name, scenario, properties, expected, ok, ...report, seconds, trace }
 }
 
-function printResult(result) {
+function printResult(result: Result): void {
   const { kind, name, states, seconds, ok, trace = [] } = result
   printRow(kind, name, count(states), seconds.toFixed(2), `${ok ? '' : 'UNEXPECTED: '}${describe(result)}`)
   for (const step of trace) console.log(`    ${step}`)
 }
 
-function describe({ kind, result, properties, property, reason }) {
+function describe({ kind, result, properties, property, reason }: Result): string {
   if (result === 'inconclusive') return `inconclusive: ${reason}`
   if (kind === 'reachable') return result === 'violated' ? 'reached' : 'not reached'
-  if (result === 'violated') return `violates ${property.toUpperCase()}`
+  if (result === 'violated') return `violates ${property!.toUpperCase()}`
   return `satisfies ${properties.toSorted().join(' ').toUpperCase()}`
 }
 
-function printRow(kind, name, states, seconds, result) {
+function printRow(kind: string, name: string, states: string, seconds: string, result: string): void {
   console.log(`${kind.padEnd(10)} ${name.padEnd(33)} ${states.padStart(10)} ${seconds.padStart(8)}  ${result}`)
 }
 
-function showProgress(line) {
+function showProgress(line: string): void {
   clearProgress()
   process.stderr.write(`models: ${line}${process.stderr.isTTY ? '' : '\n'}`)
 }
 
-function clearProgress() {
+function clearProgress(): void {
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K')
 }
 
-function count(number) {
+function count(number: number): string {
   return number.toLocaleString('en-US')
 }
 
-function secondsSince(startMs) {
+function secondsSince(startMs: number): number {
   return Math.round((performance.now() - startMs) / 10) / 100
 }
 
-function fail(message) {
+function fail(message: string): never {
   console.error(`models: ${message}`)
   process.exit(2)
 }

@@ -35,7 +35,7 @@ try {
   await ended
 }
 
-function linkOfDemo() {
+function linkOfDemo(): Promise<string> {
   return new Promise((resolve, reject) => {
     createInterface(demo.stderr).on('line', (line) => {
       console.error(line)
@@ -46,7 +46,7 @@ function linkOfDemo() {
   })
 }
 
-async function photograph(link) {
+async function photograph(link: string): Promise<void> {
   const history = pause(HISTORY_MS)
   const page = await browser.newPage({
     viewport: { width: 1180, height: 600 },
@@ -54,8 +54,8 @@ async function photograph(link) {
     reducedMotion: 'reduce',
   })
   page.setDefaultTimeout(120_000)
-  const open = (name) => page.getByRole('link', { name, exact: true }).first().click()
-  const save = async (name) => {
+  const open = (name: string) => page.getByRole('link', { name, exact: true }).first().click()
+  const save = async (name: string) => {
     const path = join(folder, `${name}.png`)
     await page.screenshot({ path, fullPage: true })
     if (hasProgram('pngquant')) execFileSync('pngquant', ['--force', '--nofs', '--strip', '--output', path, path])

@@ -5,8 +5,10 @@ import { join } from 'node:path'
 import { ensureInstalled, root } from './lib/prepare.ts'
 
 ensureInstalled()
-const bin = (path) => join(root, 'node_modules', path)
-const steps = [
+type Step = readonly [name: string, args: readonly string[]]
+
+const bin = (path: string): string => join(root, 'node_modules', path)
+const steps: Step[] = [
   ['dead code', [bin('knip/bin/knip.js')]],
   ['format and lint', [bin('@biomejs/biome/bin/biome'), 'check', '--error-on-warnings', '.']],
   ['types', [bin('typescript-native/bin/tsc'), '-p', 'tsconfig.json']],
@@ -23,7 +25,7 @@ if (failed.length > 0) {
 console.error('verify: passed')
 
 /** @returns the name of a step that failed */
-function check([name, args]) {
+function check([name, args]: Step): Promise<string | undefined> {
   return new Promise((resolve) => {
     execFile(process.execPath, args, { cwd: root, maxBuffer: 2 ** 26 }, (error, stdout, stderr) => {
       console.error(`verify: ${name}: ${error ? 'failed' : 'ok'}`)

@@ -1,7 +1,7 @@
 // The searches of the model, and the result that each must have. Names are those of options.pml, in kebab case.
 import { DECIDING_CHECKS } from './deciding/checks.ts'
 import { KEY_CHECKS } from './keys/checks.ts'
-import { fails, holds, long, variant } from './searches.ts'
+import { type Check, fails, holds, long, type Model, type Search, variant } from './searches.ts'
 import { SERIALIZABLE_CHECKS } from './serializable/checks.ts'
 import { SHARD_CHECKS } from './shards/checks.ts'
 
@@ -84,10 +84,12 @@ const LIMITS = [
   fails('limit', 'legacy-before-first-log', ['legacy', 'legacy-before-first-log'], 'p7'),
 ]
 
-export const CHECKS = [
-  ...[...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS].map((check) => ({ ...check, model: 'fleet' })),
-  ...DECIDING_CHECKS.map((check) => ({ ...check, model: 'deciding' })),
-  ...SHARD_CHECKS.map((check) => ({ ...check, model: 'shards' })),
-  ...KEY_CHECKS.map((check) => ({ ...check, model: 'keys' })),
-  ...SERIALIZABLE_CHECKS.map((check) => ({ ...check, model: 'serializable' })),
+const of = (model: Model, searches: readonly Search[]): Check[] => searches.map((search) => ({ ...search, model }))
+
+export const CHECKS: readonly Check[] = [
+  ...of('fleet', [...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS]),
+  ...of('deciding', DECIDING_CHECKS),
+  ...of('shards', SHARD_CHECKS),
+  ...of('keys', KEY_CHECKS),
+  ...of('serializable', SERIALIZABLE_CHECKS),
 ]

@@ -9,7 +9,7 @@ import { run } from './unstable.ts'
 const MARK = '.complete'
 
 /** The path of a program in the environment `name`, if that was installed before. */
-export function condaProgram(name, program) {
+export function condaProgram(name: string, program: string): string | undefined {
   return existsSync(join(CACHE, name, MARK)) ? join(CACHE, name, 'bin', program) : undefined
 }
 
@@ -18,7 +18,12 @@ export function condaProgram(name, program) {
  *
  * @throws an error that says why that failed
  */
-export function installFromConda(name, spec, program, check = ['--version']) {
+export function installFromConda(
+  name: string,
+  spec: string | readonly string[],
+  program: string,
+  check: readonly string[] = ['--version'],
+): void {
   if (!hasProgram('micromamba')) throw new Error('micromamba is not on PATH')
   const folder = join(CACHE, name)
   rmSync(folder, { recursive: true, force: true })

@@ -7,23 +7,23 @@ import { run } from './unstable.ts'
 const isRoot = process.getuid?.() === 0
 
 /** The path of a program: on PATH, or where Debian puts servers. */
-export function findProgram(name) {
+export function findProgram(name: string): string | undefined {
   const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/usr/local/sbin']
   return folders.map((folder) => join(folder, name)).find(existsSync)
 }
 
-export function hasProgram(name) {
+export function hasProgram(name: string): boolean {
   return findProgram(name) !== undefined
 }
 
 /** Installs packages that start no service. @throws an error that says why that failed */
-export function installPackages(packages) {
+export function installPackages(packages: readonly string[]): void {
   if (!isRoot) throw new Error('only root may install packages')
   apt(['install', '--yes', '--no-install-recommends', ...packages])
 }
 
 /** The path of `program` in the package that was unpacked as `name`, if that was done before. */
-export function unpackedProgram(name, program) {
+export function unpackedProgram(name: string, program: string): string | undefined {
   const path = join(CACHE, name, program)
   return existsSync(path) ? path : undefined
 }
@@ -33,12 +33,12 @@ export function unpackedProgram(name, program) {
  *
  * @param download runs apt-get in a folder
  */
-export function unpackPackage(name, debianName, program, download = apt) {
+export function unpackPackage(name: string, debianName: string, program: string, download = apt): void {
   const [folder, draft] = [join(CACHE, name), join(CACHE, `${name}.${process.pid}`)]
   try {
     mkdirSync(draft, { recursive: true, mode: 0o755 })
     download(['download', debianName], draft)
-    const archive = readdirSync(draft).find((file) => file.endsWith('.deb'))
+    const archive = readdirSync(draft).find((file) => file.endsWith('.deb'))!
     run('dpkg-deb', ['-x', archive, '.'], draft)
     rmSync(join(draft, archive))
     run(join(draft, program), ['--version'])
@@ -49,9 +49,9 @@ export function unpackPackage(name, debianName, program, download = apt) {
   }
 }
 
-function apt(args, cwd) {
+function apt(args: readonly string[], cwd?: string): void {
   if (!existsSync('/usr/bin/apt-get')) throw new Error('this is not a Debian system')
-  const aptGet = (...given) => run('apt-get', ['-o', 'DPkg::Lock::Timeout=300', ...given], cwd)
+  const aptGet = (...given: string[]): string => run('apt-get', ['-o', 'DPkg::Lock::Timeout=300', ...given], cwd)
   try {
     aptGet(...args)
   } catch (error) {

@@ -1,4 +1,4 @@
-// etcd's server for the test suites.
+// etcd's server for the test suites. This file is JavaScript, because the check of released data searches only those for `fetchedEtcd`.
 import { unpackedProgram, unpackPackage } from './debian.ts'
 import { unstableApt } from './unstable.ts'
 

@@ -9,26 +9,31 @@ const PACKAGES = ['mariadb-server-core', 'mariadb-client-core']
 const folder = join(CACHE, 'mariadb')
 
 /** Puts MariaDB's programs where this process and its children find them, or exits with code 2. */
-export function ensureMariadb() {
-  if (NEEDS.mariadb.isMet()) return
-  if (process.getuid?.() === 0) return meetNeeds(['mariadb']).length > 0 && process.exit(2)
+export function ensureMariadb(): void {
+  if (NEEDS.mariadb!.isMet()) return
+  if (process.getuid?.() === 0) {
+    if (meetNeeds(['mariadb']).length > 0) process.exit(2)
+    return
+  }
   try {
     if (!existsSync(folder)) unpackMariadb()
     process.env.PATH = [join(folder, 'usr/sbin'), join(folder, 'usr/bin'), process.env.PATH].join(delimiter)
   } catch (error) {
-    console.error(`concordat: MariaDB could not be set up: ${error.message}. Install it, so that mariadbd is on PATH.`)
+    console.error(
+      `concordat: MariaDB could not be set up: ${(error as Error).message}. Install it, so that mariadbd is on PATH.`,
+    )
     process.exit(2)
   }
 }
 
 /** apt checks the signatures. It keeps its lists in the draft, so it needs no privileges. */
-function unpackMariadb() {
+function unpackMariadb(): void {
   if (!existsSync('/usr/bin/apt-get')) throw new Error('this system has no apt-get')
   console.error(`concordat: unpacking MariaDB into ${folder} …`)
   const draft = `${folder}.${process.pid}`
   const [archives, root] = [join(draft, 'archives'), join(draft, 'root')]
   const options = [`Dir::State::lists=${draft}/lists`, `Dir::Cache=${draft}`, 'Debug::NoLocking=1']
-  const apt = (...args) => run('apt-get', [...options.flatMap((option) => ['-o', option]), ...args])
+  const apt = (...args: string[]): string => run('apt-get', [...options.flatMap((option) => ['-o', option]), ...args])
   try {
     for (const name of ['lists', 'archives']) mkdirSync(join(draft, name, 'partial'), { recursive: true })
     apt('update')

@@ -14,12 +14,12 @@ const folder = join(CACHE, 'mysql')
 const program = join(folder, 'mysqld')
 
 /** MySQL's server program if it was fetched before. */
-export function fetchedMysql() {
+export function fetchedMysql(): string | undefined {
   return existsSync(program) ? program : undefined
 }
 
 /** Fetches MySQL unless it is there. Returns its server program; throws an error that says why it can't be had. */
-export function fetchMysql() {
+export function fetchMysql(): string {
   if (existsSync(program)) return program
   const draft = `${folder}.${process.pid}`
   try {
@@ -44,7 +44,7 @@ export function fetchMysql() {
   }
 }
 
-function unpack(archives, draft) {
+function unpack(archives: string, draft: string): void {
   const root = join(draft, 'root')
   for (const name of readdirSync(archives)) {
     if (name.endsWith('.deb') && !LEFT_OUT.test(name)) run('dpkg-deb', ['-x', join(archives, name), root])

@@ -5,19 +5,22 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from './prepare.ts'
 
+/** Exact versions, by package. */
+export type Versions = Readonly<Record<string, string>>
+
 const STAMP = 'installed'
 
-export function packagesFolder(name) {
+export function packagesFolder(name: string): string {
   return join(root, 'node_modules/.cache/concordat', name)
 }
 
 /** Whether `installedPackages` has installed these versions. */
-export function hasPackages(name, versions) {
+export function hasPackages(name: string, versions: Versions): boolean {
   const stamp = join(packagesFolder(name), STAMP)
   return existsSync(stamp) && readFileSync(stamp, 'utf8') === manifestOf(versions)
 }
 
-function manifestOf(versions) {
+function manifestOf(versions: Versions): string {
   return `${JSON.stringify({ private: true, dependencies: versions }, null, 2)}\n`
 }
 
@@ -25,12 +28,11 @@ function manifestOf(versions) {
  * Installs packages of these versions, unless it was done before.
  *
  * @param name of their folder
- * @param versions by package
  * @param env npm's environment
  * @returns their folder: `createRequire(join(folder, 'package.json'))` finds them
  * @throws when npm fails
  */
-export function installedPackages(name, versions, env = process.env) {
+export function installedPackages(name: string, versions: Versions, env = process.env): string {
   const folder = packagesFolder(name)
   if (hasPackages(name, versions)) return folder
   console.error(`concordat: installing ${Object.keys(versions).join(', ')} …`)

@@ -14,11 +14,11 @@ const MARK = join(FOLDER, '.complete')
 const PYTHON = '/usr/bin/python3'
 
 /** Patroni's program if it was installed before. */
-export function installedPatroni() {
+export function installedPatroni(): string | undefined {
   return existsSync(MARK) ? join(FOLDER, 'bin/patroni') : undefined
 }
 
-export function installPatroni() {
+export function installPatroni(): void {
   if (spawnSync(PYTHON, ['-c', 'import ensurepip']).status !== 0) installPackages(['python3', 'python3-venv'])
   rmSync(FOLDER, { recursive: true, force: true })
   run(PYTHON, ['-m', 'venv', FOLDER])

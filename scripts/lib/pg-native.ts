@@ -9,13 +9,13 @@ const NAME = `pg-native-${process.versions.modules}`
 const PACKAGES = { pg: '8.23.1', 'pg-native': '3.9.1' }
 
 /** The folder from which `require('pg').native` works, once it is built. */
-export function builtPgNative() {
+export function builtPgNative(): string | undefined {
   const folder = packagesFolder(NAME)
   const isBuilt = hasPackages(NAME, PACKAGES) && existsSync(join(folder, 'node_modules/libpq/build/Release/addon.node'))
   return isBuilt ? folder : undefined
 }
 
-export function buildPgNative() {
+export function buildPgNative(): void {
   if (!['g++', 'make', 'python3', 'pg_config'].every(hasProgram) || !existsSync('/usr/include/postgresql/libpq-fe.h'))
     installPackages(['g++', 'make', 'python3', 'libpq-dev'])
   const cwd = installedPackages(NAME, PACKAGES)

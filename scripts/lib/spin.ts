@@ -3,7 +3,19 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Check, Model } from '../../lab/models/searches.ts'
 import { root } from './prepare.ts'
+
+export interface Report {
+  readonly result: 'holds' | 'violated' | 'inconclusive'
+  readonly states: number
+  /** The assertion that failed. */
+  readonly property?: string
+  /** Why the search is inconclusive. */
+  readonly reason?: string
+}
+
+type Options = Record<'variant' | 'scenario' | 'checked', Map<string, number>>
 
 const MODELS = {
   fleet: { folder: join(root, 'lab/models'), main: 'commit.pml' },
@@ -18,11 +30,11 @@ const PROGRESS_STATES_MIN = 1_000_000
 const COMPILER_FLAGS = ['-w', '-DSAFETY', '-DNOREDUCE', '-DNOCOMP', `-DMEMLIM=${MEMORY_MB_MAX}`]
 
 /** The numbers that options.pml gives to the names of each group: `variant`, `scenario` and `checked`. */
-export function modelOptions(model) {
-  const options = { variant: new Map(), scenario: new Map(), checked: new Map() }
+export function modelOptions(model: Model): Options {
+  const options: Options = { variant: new Map(), scenario: new Map(), checked: new Map() }
   const source = readFileSync(join(MODELS[model].folder, 'options.pml'), 'utf8')
   for (const [, name, group, number] of source.matchAll(/^#define (?:CHECK_)?(\w+) +\((\w+) (?:==|&) (\d+)\)/gm)) {
-    options[group].set(name.toLowerCase().replaceAll('_', '-'), Number(number))
+    options[group as keyof Options].set(name!.toLowerCase().replaceAll('_', '-'), Number(number))
   }
   return options
 }
@@ -31,10 +43,10 @@ export function modelOptions(model) {
  * Interprets the verifier's output. The verifier exits with code 0 and reports "errors: 0" even after a partial search,
  * so `holds` needs the report of a full search without any warning.
  */
-export function readReport(output, exitCode) {
+export function readReport(output: string, exitCode: number | string): Report {
   const states = Number(/^ *([\d.e+]+) states, stored/m.exec(output)?.[1] ?? 0)
   const errors = /errors: (\d+)/.exec(output)?.[1]
-  const inconclusive = (reason) => ({ result: 'inconclusive', reason, states })
+  const inconclusive = (reason: string): Report => ({ result: 'inconclusive', reason, states })
   if (exitCode !== 0 || errors === undefined) return inconclusive(`the verifier failed (${exitCode})`)
   if (errors !== '0') {
     const error = /^pan:\d+: (.*?)(?: \(at depth \d+\))?$/m.exec(output)?.[1] ?? 'an unknown error'
@@ -49,27 +61,27 @@ export function readReport(output, exitCode) {
 }
 
 /** Whether a search had the result that `check` requires. A violation of another property does not count. */
-export function isExpected(check, report) {
-  return report.result === check.expected && (report.result === 'holds' || check.properties.includes(report.property))
+export function isExpected(check: Pick<Check, 'expected' | 'properties'>, report: Report): boolean {
+  return report.result === check.expected && (report.result === 'holds' || check.properties.includes(report.property!))
 }
 
 /** A verifier in a folder of its own. It runs one program at a time. */
 export class Verifier {
-  #folder
-  #signal
-  #options
-  #isOptimized
+  readonly #folder: string
+  readonly #signal: AbortSignal
+  #options: Options | undefined
+  #isOptimized = false
   /** The programs that have been compiled for the current model. */
-  #compiled = new Set()
+  readonly #compiled = new Set<string>()
 
   /** @param signal kills the running program; the current call then rejects, after the program has ended */
-  constructor(folder, signal) {
+  constructor(folder: string, signal: AbortSignal) {
     this.#folder = folder
     this.#signal = signal
   }
 
   /** Replaces the previous model. */
-  async load(model, isOptimized) {
+  async load(model: Model, isOptimized: boolean): Promise<void> {
     const { folder, main } = MODELS[model]
     this.#options = modelOptions(model)
     this.#isOptimized = isOptimized
@@ -84,7 +96,7 @@ export class Verifier {
    * Compiles the verifier for a check, unless it exists. Breadth first finds the shortest counterexample, and depth first
    * exhausts a large search in half the time.
    */
-  async compile({ isQuick, expected }) {
+  async compile({ isQuick, expected }: Check): Promise<string> {
     const isDepthFirst = !isQuick && expected === 'holds'
     const program = isDepthFirst ? './depth-first' : './breadth-first'
     if (!this.#compiled.has(program)) {
@@ -96,7 +108,7 @@ export class Verifier {
   }
 
   /** @param onStates receives the number of states so far, during a long search */
-  async search(check, onStates) {
+  async search(check: Check, onStates: (states: number) => void): Promise<Report> {
     // The hash table's size affects only the speed. A large one takes longer to clear than a small search to run.
     const hashBits = check.isQuick ? 20 : 24
     const program = await this.compile(check)
@@ -108,14 +120,14 @@ export class Verifier {
   }
 
   /** The steps of the counterexample that the last search found. */
-  async trace(check) {
+  async trace(check: Check): Promise<string[]> {
     const { output } = await this.#run(await this.compile(check), ['-r', '-S', '-w10'], this.#env(check))
     return output
       .split('\n')
       .filter((line) => /^(client|another client|database \d|log \d|tables \d|cleaner)\b/.test(line))
   }
 
-  #env({ variant, scenario, properties }) {
+  #env({ variant, scenario, properties }: Check): NodeJS.ProcessEnv {
     return {
       MODEL_VARIANT: this.#sum('variant', variant === undefined ? [] : [variant]),
       MODEL_SCENARIO: this.#sum('scenario', scenario),
@@ -123,22 +135,27 @@ export class Verifier {
     }
   }
 
-  #sum(group, names) {
+  #sum(group: keyof Options, names: readonly string[]): string {
     let sum = 0
     for (const name of names) {
-      const number = this.#options[group].get(name)
+      const number = this.#options![group].get(name)
       if (number === undefined) throw new Error(`options.pml does not define "${name}" in the group "${group}"`)
       sum |= number
     }
     return String(sum)
   }
 
-  async #succeed(program, args) {
+  async #succeed(program: string, args: readonly string[]): Promise<void> {
     const { output, exitCode } = await this.#run(program, args)
     if (exitCode !== 0) throw new Error(`${program} failed (${exitCode}):\n${output}`)
   }
 
-  async #run(program, args, env = {}, onOutput = () => {}) {
+  async #run(
+    program: string,
+    args: readonly string[],
+    env: NodeJS.ProcessEnv = {},
+    onOutput?: (chunk: string) => void,
+  ): Promise<{ output: string; exitCode: number | string }> {
     this.#signal.throwIfAborted()
     // In its own process group, so that one signal also ends the compiler's child processes.
     const child = spawn(program, args, {
@@ -148,13 +165,13 @@ export class Verifier {
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     })
-    const kill = () => killGroup(child.pid)
+    const kill = () => killGroup(child.pid!)
     this.#signal.addEventListener('abort', kill)
     let output = ''
     for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding('utf8').on('data', (chunk) => {
+      stream.setEncoding('utf8').on('data', (chunk: string) => {
         output += chunk
-        onOutput(chunk)
+        onOutput?.(chunk)
       })
     }
     try {
@@ -167,10 +184,10 @@ export class Verifier {
   }
 }
 
-function killGroup(pid) {
+function killGroup(pid: number): void {
   try {
     process.kill(-pid, 'SIGKILL')
   } catch (error) {
-    if (error.code !== 'ESRCH') throw error
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
   }
 }

@@ -9,15 +9,15 @@ const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg'
 const COMMAND_MS_MAX = 900_000
 
 /** apt's options, once the package list is fetched. */
-let options
+let options: readonly string[] | undefined
 
 /** Runs apt-get or apt-cache, which see Debian unstable and no installed package. Throws an error that says why that failed. */
-export function unstableApt(command, args, cwd) {
+export function unstableApt(command: string, args: readonly string[], cwd?: string): string {
   options ??= update()
   return run(command, [...options, ...args], cwd)
 }
 
-function update() {
+function update(): string[] {
   if (!existsSync('/usr/bin/apt-get') || !existsSync(KEYRING)) throw new Error('this is not a Debian system')
   const state = mkdtempSync(join(tmpdir(), 'concordat-apt-'))
   process.once('exit', () => rmSync(state, { recursive: true, force: true }))
@@ -41,7 +41,7 @@ function update() {
 }
 
 /** The mirror that this machine takes its packages from. */
-function mirror() {
+function mirror(): string {
   const lines = run('apt-get', ['indextargets', '--format', '$(REPO_URI)', 'Created-By: Packages']).split('\n')
   const found = lines.find((line) => /\/debian\/?$/.test(line))
   if (found === undefined) throw new Error('apt knows no mirror of Debian')
@@ -49,7 +49,7 @@ function mirror() {
 }
 
 /** Returns the command's output; throws if it fails. */
-export function run(command, args, cwd) {
+export function run(command: string, args: readonly string[], cwd?: string): string {
   const env = { ...process.env, LC_ALL: 'C', DEBIAN_FRONTEND: 'noninteractive' }
   const { status, stdout, stderr, error } = spawnSync(command, args, {
     encoding: 'utf8',

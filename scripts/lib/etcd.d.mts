@@ -1,0 +1,2 @@
+export function fetchedEtcd(): string | undefined
+export function fetchEtcd(): void
