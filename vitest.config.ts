@@ -4,7 +4,6 @@ import { defineConfig } from 'vitest/config'
 import { ResultsReporter } from './lab/results/reporter.ts'
 import { NEEDS } from './scripts/lib/needs.ts'
 import { COMPILE_CACHE } from './scripts/lib/prepare.ts'
-import { TURNS } from './scripts/lib/turns.ts'
 import { LongestFirst } from './test/support/sequence.support.ts'
 
 const root = fileURLToPath(new URL('.', import.meta.url)).replace(/[^\w/]/g, '\\$&')
@@ -16,26 +15,16 @@ const source = (path: string): string => fileURLToPath(new URL(`src/exports/${pa
  */
 const LOADED_BY_NODE = new RegExp(`^${root}(src|lab)/(?!operator/(gateway|cli)/).*(?<!\\.test)\\.ts$`)
 
-/**
- * These flags save up to a tenth of a worker's CPU time. Each version of V8 has its own, and an unknown one ends the process.
- * On Node.js 26, delaying the optimizing compiler would disturb the tests that measure the heap.
- */
-const V8_FLAGS: Readonly<Record<string, readonly string[]>> = {
-  20: [
-    '--interrupt-budget=200000',
-    '--max-inlined-bytecode-size-cumulative=150',
-    '--min-semi-space-size=16',
-    '--no-flush-bytecode',
-    '--no-memory-reducer',
-  ],
-  26: [
-    '--initial-old-space-size=512',
-    '--min-semi-space-size=32',
-    '--single-threaded-gc',
-    '--no-flush-bytecode',
-    '--no-memory-reducer',
-  ],
-}
+/** These flags save up to a tenth of a worker's CPU time. Each major version of V8 has its own, and an unknown one ends the process. */
+const V8_FLAGS = process.versions.node.startsWith('26.')
+  ? [
+      '--initial-old-space-size=512',
+      '--min-semi-space-size=32',
+      '--single-threaded-gc',
+      '--no-flush-bytecode',
+      '--no-memory-reducer',
+    ]
+  : []
 
 const runFolder = fileURLToPath(new URL(`.tmp/run-${process.pid}`, import.meta.url))
 const removeRunFolder = (): void => rmSync(runFolder, { recursive: true, force: true, maxRetries: 3 })
@@ -43,6 +32,7 @@ const removeRunFolder = (): void => rmSync(runFolder, { recursive: true, force: 
 removeRunFolder()
 process.on('exit', removeRunFolder)
 
+const isLong = process.env.CONCORDAT_TESTS === 'long'
 const needs = Object.entries(NEEDS)
 const unmet = needs.filter(([, need]) => !need.isMet()).map(([name]) => name)
 
@@ -67,7 +57,7 @@ export default defineConfig({
       // Node reads these certificates at each start, which doubles the time that it takes. Only tests that run npm need them.
       NODE_EXTRA_CA_CERTS: '',
       CONCORDAT_NPM_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? '',
-      // Tests start thousands of processes, and this saves a quarter of each start. Node.js 20 ignores it.
+      // Tests start thousands of processes, and this saves a quarter of each start.
       NODE_COMPILE_CACHE: COMPILE_CACHE,
       CONCORDAT_RUN_FOLDER: runFolder,
     },
@@ -76,8 +66,7 @@ export default defineConfig({
     include: ['{src,lab,test}/**/*.test.ts'],
     tags: [
       { name: 'slow', description: '`npm test` leaves it to `npm run test:slow`' },
-      { name: 'long', description: 'only `npm run test:long` runs it' },
-      ...TURNS.map((name) => ({ name, description: 'CI runs it on every fourth commit' })),
+      { name: 'long', description: 'only `npm run test:long` runs it', ...(!isLong && { skip: true }) },
       ...needs.map(([name, { what }]) => ({
         name,
         description: `needs ${what}`,
@@ -87,7 +76,7 @@ export default defineConfig({
     reporters: ['default', new ResultsReporter(unmet)],
     // Limits for what hangs, not for what is slow: the machine may have other work. So no test sets a shorter one.
     // In the long run, one test may simulate hundreds of seeds.
-    testTimeout: process.env.CONCORDAT_TESTS === 'long' ? 3_600_000 : 900_000,
+    testTimeout: isLong ? 3_600_000 : 900_000,
     hookTimeout: 900_000,
     expect: { poll: { timeout: 120_000 } },
     pool: 'forks',
@@ -95,8 +84,8 @@ export default defineConfig({
     isolate: false,
     // More than two cores: tests of processes and databases wait for half of their time, for elections, deadlines and disks.
     // The slow ones wait even more.
-    maxWorkers: process.env.CONCORDAT_TESTS === 'slow' ? 5 : 4,
-    execArgv: [...(V8_FLAGS[Number.parseInt(process.versions.node, 10)] ?? [])],
+    maxWorkers: process.env.CONCORDAT_TESTS === 'quick' ? 3 : 5,
+    execArgv: V8_FLAGS,
     sequence: { sequencer: LongestFirst },
   },
 })

@@ -1,47 +1,71 @@
 // Installs and builds what is missing, and runs one part of the tests. See docs/internals/testing.md.
 // Further arguments go to Vitest: `npm test -- src/consensus/raft` runs one folder, without verify.
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { NEEDS } from './lib/needs.ts'
-import { ensureBuilt, ensureInstalled, root, run } from './lib/prepare.ts'
-import { otherTurns } from './lib/turns.ts'
-import { FALLBACK_SUITES } from './lib/versions.ts'
+import { meetNeeds, NEEDS } from './lib/needs.ts'
+import { type Part, tagsFilter } from './lib/parts.ts'
+import { ensureBuilt, ensureInstalled, RESULTS_FOLDER, root, run } from './lib/prepare.ts'
+import {
+  CONTRACT_NEEDS,
+  copyWithOldestPackages,
+  FALLBACK_SUITES,
+  installOldestPrograms,
+  OLDEST_SUITES,
+} from './lib/versions.ts'
 
-/** Vitest's arguments for each part. */
-const PARTS = {
-  quick: ['--tags-filter=!slow'],
-  slow: [`--tags-filter=${['slow', ...otherTurns()].join(' && !')}`],
-  long: [],
-  fallback: [],
-}
+const [part, ...filters] = process.argv.slice(2) as [Part, ...string[]]
+const PARTS: Readonly<Record<Part, () => number>> = { quick, slow, fallback, oldest, long }
 
-const [part, ...filters] = process.argv.slice(2)
-if (part === 'fallback') {
-  process.env.CONCORDAT_DRIVER_INTERNALS = 'off'
-  if (filters.length === 0) filters.push(...FALLBACK_SUITES)
-}
 ensureInstalled()
 ensureBuilt()
+process.exitCode = PARTS[part]()
 
-const needs = Object.keys(NEEDS).filter((name) => part === 'slow' || part === 'long' || NEEDS[name].isQuick)
-const [isSetUp, isVerified] = await Promise.all([
-  succeeds('scripts/needs.ts', ...needs),
+function quick(): number {
   // The suite has the house rules.
-  part === 'slow' || filters.length > 0 || succeeds('scripts/verify.ts', '--no-house-rules'),
-])
-if (!isVerified) process.exit(1)
-if (!isSetUp && process.env.CI) {
+  if (filters.length === 0 && run(process.execPath, ['scripts/verify.ts', '--no-house-rules']) !== 0) return 1
+  return vitest()
+}
+
+function slow(): number {
+  provide(Object.keys(NEEDS).filter((name) => !NEEDS[name]!.isLong))
+  return vitest()
+}
+
+function fallback(): number {
+  provide(CONTRACT_NEEDS)
+  return vitest(FALLBACK_SUITES, { CONCORDAT_DRIVER_INTERNALS: 'off' })
+}
+
+function oldest(): number {
+  provide(CONTRACT_NEEDS)
+  const env = installOldestPrograms()
+  const copy = copyWithOldestPackages()
+  try {
+    return vitest(OLDEST_SUITES, env, copy)
+  } finally {
+    rmSync(copy, { recursive: true, force: true })
+  }
+}
+
+function long(): number {
+  provide(Object.keys(NEEDS))
+  return vitest([], { CONCORDAT_SEED: process.env.CONCORDAT_SEED || String(Math.floor(Math.random() * 2 ** 24)) })
+}
+
+/** Outside CI, the tests that lack something are skipped, and the report says so. */
+function provide(needs: readonly string[]): void {
+  if (meetNeeds(needs).length === 0 || !process.env.CI) return
   console.error('concordat: in CI, no test may be skipped. The lines above say what is missing.')
   process.exit(1)
 }
 
-process.env.CONCORDAT_TESTS = part
-if (part === 'long') process.env.CONCORDAT_SEED ||= String(Math.floor(Math.random() * 2 ** 24))
-const vitest = join(root, 'node_modules/vitest/vitest.mjs')
-process.exit(run(process.execPath, [vitest, 'run', ...PARTS[part], ...filters], { stdio: 'inherit' }))
-
-async function succeeds(script, ...args) {
-  const [status] = await once(spawn(process.execPath, [join(root, script), ...args], { stdio: 'inherit' }), 'exit')
-  return status === 0
+function vitest(suites: readonly string[] = [], variables: NodeJS.ProcessEnv = {}, cwd = root): number {
+  const args = [
+    join(cwd, 'node_modules/vitest/vitest.mjs'),
+    'run',
+    ...tagsFilter(part),
+    ...(filters.length > 0 ? filters : suites),
+  ]
+  const env = { ...process.env, ...variables, CONCORDAT_TESTS: part, CONCORDAT_RESULTS: RESULTS_FOLDER }
+  return run(process.execPath, args, { cwd, env, stdio: 'inherit' })
 }

@@ -1,6 +1,6 @@
 import type { Reporter, TestCase, TestModule, TestSuite } from 'vitest/node'
 import { NEEDS } from '../../scripts/lib/needs.ts'
-import { otherTurns } from '../../scripts/lib/turns.ts'
+import { belongsTo, type Part } from '../../scripts/lib/parts.ts'
 import { SEED } from '../support/base/extent.ts'
 import { repeatCommand } from './repeat-command.ts'
 import { type Result, writeResults } from './results.ts'
@@ -9,7 +9,7 @@ import { type Result, writeResults } from './results.ts'
 export class ResultsReporter implements Reporter {
   readonly #unmet: readonly string[]
   /** Undefined if Vitest was started directly. */
-  readonly #part = process.env.CONCORDAT_TESTS
+  readonly #part = process.env.CONCORDAT_TESTS as Part | undefined
 
   constructor(unmet: readonly string[]) {
     this.#unmet = unmet
@@ -17,18 +17,18 @@ export class ResultsReporter implements Reporter {
 
   onTestRunEnd(modules: readonly TestModule[]): void {
     const tests = modules.flatMap((module) => [...module.children.allTests()])
-    if (this.#part !== undefined) writeResults(this.#part, modules.flatMap(resultsOf))
-    this.#reportSkipped(tests)
+    const part = this.#part
+    const own = tests.filter(({ tags }) => part === undefined || belongsTo(part, tags))
+    if (part !== undefined) record(part, modules, tests)
+    if (own.length < tests.length)
+      console.log(`${tests.length - own.length} tests belong to other parts: see docs/internals/testing.md`)
+    this.#reportSkipped(own)
     for (const module of modules.filter((each) => !each.ok())) this.#reportFailed(module)
   }
 
   #reportSkipped(tests: readonly TestCase[]): void {
-    const [slow, quick] = [tests.filter(isSlow), tests.filter((test) => !isSlow(test))]
-    if (this.#part === 'quick' && slow.length > 0) console.log(`${slow.length} tests are left to: npm run test:slow`)
-    if (this.#part === 'slow' && quick.length > 0) console.log(`${quick.length} tests are left to: npm test`)
-    const own = this.#part === 'quick' ? quick : this.#part === 'slow' ? slow : tests
     for (const name of this.#unmet) {
-      const { length } = own.filter(({ tags }) => tags.includes(name))
+      const { length } = tests.filter(({ tags }) => tags.includes(name))
       if (length > 0)
         console.log(`${length} tests were skipped, because they need ${NEEDS[name]!.what}. ${NEEDS[name]!.hint}.`)
     }
@@ -43,28 +43,29 @@ export class ResultsReporter implements Reporter {
   }
 }
 
-function isSlow({ tags }: TestCase): boolean {
-  return tags.includes('slow')
+function record(part: Part, modules: readonly TestModule[], tests: readonly TestCase[]): void {
+  const results = tests.flatMap((test): Result[] => {
+    const name = { file: test.module.relativeModuleId, titles: titlesOf(test) }
+    if (belongsTo(part, test.tags)) return [{ ...name, state: stateOf(test) }]
+    // The slow part accounts for the long tests, so that each is counted once.
+    return part === 'slow' && test.tags.includes('long') ? [{ ...name, state: 'long' }] : []
+  })
+  const durationsMs = Object.fromEntries(modules.map((module) => [module.relativeModuleId, durationMsOf(module)]))
+  writeResults(process.env.CONCORDAT_RESULTS!, { part, tests: results, durationsMs })
+}
+
+function durationMsOf(module: TestModule): number {
+  const { setupDuration, collectDuration, duration } = module.diagnostic()
+  return Math.round(setupDuration + collectDuration + duration)
 }
 
 function titlesOf({ parent, name }: TestCase | TestSuite): string[] {
   return parent.type === 'module' ? [name] : [...titlesOf(parent), name]
 }
 
-function resultsOf(module: TestModule): Result[] {
-  return [...module.children.allTests()].map((test, position) => ({
-    file: module.relativeModuleId,
-    titles: titlesOf(test),
-    position,
-    state: stateOf(test),
-    durationMs: Math.round(test.diagnostic()?.duration ?? 0),
-  }))
-}
-
 function stateOf(test: TestCase): Result['state'] {
   const { state } = test.result()
   // A test that passes only when it is retried is flaky.
   if (test.diagnostic()?.flaky) return 'failed'
-  if (state === 'passed' || state === 'failed') return state
-  return otherTurns().some((tag) => test.tags.includes(tag)) ? 'rotated' : 'skipped'
+  return state === 'passed' || state === 'failed' ? state : 'skipped'
 }

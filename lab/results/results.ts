@@ -1,29 +1,32 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import type { Part } from '../../scripts/lib/parts.ts'
 
-/** What became of one test in one part of a run. */
+/** What became of one test. */
 export interface Result {
   /** Relative to the repository. */
   readonly file: string
   /** The titles of its suites, and then its own. */
   readonly titles: readonly string[]
-  /** Its position in the file, because titles may repeat. */
-  readonly position: number
-  /** `rotated`: it runs on one of the next three commits. */
-  readonly state: 'passed' | 'failed' | 'skipped' | 'rotated'
-  readonly durationMs: number
+  /** `long`: only the long run has it. */
+  readonly state: 'passed' | 'failed' | 'skipped' | 'long'
 }
 
-export const RESULTS_FOLDER = fileURLToPath(new URL('../../.tmp/results/', import.meta.url))
-
-export function writeResults(part: string, results: readonly Result[]): void {
-  mkdirSync(RESULTS_FOLDER, { recursive: true })
-  writeFileSync(join(RESULTS_FOLDER, `${part}.json`), JSON.stringify(results))
+/** One run of a part. It has no results for the tests of other parts. */
+export interface PartResults {
+  readonly part: Part
+  readonly tests: readonly Result[]
+  /** The elapsed time of each file, with its imports and hooks. */
+  readonly durationsMs: Readonly<Record<string, number>>
 }
 
-/** The results of the latest run of each part. */
-export function readResults(): Result[] {
-  const files = existsSync(RESULTS_FOLDER) ? readdirSync(RESULTS_FOLDER) : []
-  return files.flatMap((file) => JSON.parse(readFileSync(join(RESULTS_FOLDER, file), 'utf8')) as Result[])
+export function writeResults(folder: string, results: PartResults): void {
+  mkdirSync(folder, { recursive: true })
+  writeFileSync(join(folder, `${results.part}.json`), JSON.stringify(results))
+}
+
+/** The latest run of each of these parts that has run. */
+export function readResults(folder: string, parts: readonly Part[]): PartResults[] {
+  const files = parts.map((part) => join(folder, `${part}.json`)).filter(existsSync)
+  return files.map((file) => JSON.parse(readFileSync(file, 'utf8')))
 }

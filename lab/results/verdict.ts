@@ -1,4 +1,5 @@
-import type { Result } from './results.ts'
+import { CI_PARTS, type Part } from '../../scripts/lib/parts.ts'
+import type { PartResults, Result } from './results.ts'
 
 /** A test that proves a promise of docs/internals/design.md, or covers a failure that the page lists. */
 export interface Proof {
@@ -10,46 +11,50 @@ export interface Proof {
 
 export interface Verdict {
   readonly passed: number
-  readonly failed: readonly Result[]
-  /** Tests that no part has run. */
-  readonly skipped: readonly Result[]
-  /** The number of tests that are left to other commits. None of them counts as a proof. */
-  readonly rotated: number
+  /** Names of tests, with their parts. */
+  readonly failed: readonly string[]
+  readonly skipped: readonly string[]
+  /** The number of tests that only the long run has. None of them counts as a proof. */
+  readonly long: number
+  /** Parts that have reported no test. */
+  readonly missingParts: readonly Part[]
   /** Test files of which no part has reported a test. */
   readonly missingFiles: readonly string[]
   /** Proofs that match no test, or a test that did not pass. */
   readonly unproven: readonly Proof[]
 }
 
-/** Judges all parts of a run together: each test must have passed in one part, and failed in none. */
-export function judge(results: readonly Result[], files: readonly string[], proofs: readonly Proof[]): Verdict {
-  const tests = merge(results)
-  const reported = new Set(tests.map(({ file }) => file))
+/** Judges the parts of a CI run together: each test must have passed in every part to which it belongs. */
+export function judge(runs: readonly PartResults[], files: readonly string[], proofs: readonly Proof[]): Verdict {
+  const tests = runs.flatMap(({ part, tests }) => tests.map((test) => ({ ...test, part })))
+  const namesOf = (state: Result['state']): string[] =>
+    tests.filter((test) => test.state === state).map(({ part, file, titles }) => [part, file, ...titles].join(' > '))
+  const reported = new Set(tests.flatMap(({ part, file }) => [part, file]))
+  // A long test may repeat a proof with another server, but cannot replace it.
+  const inCi = tests.filter(({ state }) => state !== 'long')
   const isProven = (proof: Proof): boolean => {
-    const matching = testsOf(proof, tests)
+    const matching = testsOf(proof, inCi)
     return matching.length > 0 && matching.every(({ state }) => state === 'passed')
   }
   return {
-    passed: tests.filter(({ state }) => state === 'passed').length,
-    failed: tests.filter(({ state }) => state === 'failed'),
-    skipped: tests.filter(({ state }) => state === 'skipped'),
-    rotated: tests.filter(({ state }) => state === 'rotated').length,
+    passed: namesOf('passed').length,
+    failed: namesOf('failed'),
+    skipped: namesOf('skipped'),
+    long: namesOf('long').length,
+    missingParts: CI_PARTS.filter((part) => !reported.has(part)),
     missingFiles: files.filter((file) => !reported.has(file)),
     unproven: proofs.filter((proof) => !isProven(proof)),
   }
 }
 
-const PRECEDENCE = { rotated: 0, skipped: 1, passed: 2, failed: 3 }
-
-/** One result for each test. */
-function merge(results: readonly Result[]): Result[] {
-  const tests = new Map<string, Result>()
-  for (const result of results) {
-    const key = JSON.stringify([result.file, result.position, result.titles])
-    const other = tests.get(key)
-    if (other === undefined || PRECEDENCE[result.state] > PRECEDENCE[other.state]) tests.set(key, result)
+/** The time of each folder, such as `test/fleet`, over all parts. The longest is first. */
+export function secondsByFolder(runs: readonly PartResults[]): [folder: string, seconds: number][] {
+  const seconds = new Map<string, number>()
+  for (const [file, ms] of runs.flatMap(({ durationsMs }) => Object.entries(durationsMs))) {
+    const folder = file.split('/', 2).join('/')
+    seconds.set(folder, (seconds.get(folder) ?? 0) + ms / 1000)
   }
-  return [...tests.values()]
+  return [...seconds].sort(([, a], [, b]) => b - a)
 }
 
 function testsOf(proof: Proof, tests: readonly Result[]): Result[] {

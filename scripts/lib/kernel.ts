@@ -1,26 +1,26 @@
 // Features of the Linux kernel that tests of faults use. Most need root, and not every container grants them.
 import { spawnSync } from 'node:child_process'
 import { hasProgram, installPackages } from './debian.ts'
+import type { Need, Needs } from './need.ts'
 
 /** A Perl program that stops the ext4 file system at its argument without writing anything: EXT4_IOC_SHUTDOWN with NOLOGFLUSH. */
 export const SHUTDOWN = `open(my $d, "<", $ARGV[0]) or die "$!"; my $f = pack("L", 2); defined ioctl($d, 0x8004587d, $f) or die "$!"`
 
 /** Each probe runs in a mount namespace of its own, so it leaves no mount behind. */
-function privileged(what, probe, packages) {
+function privileged(what: string, probe: string, packages: Readonly<Record<string, string>>): Need {
   return {
     what,
-    isQuick: true,
     isMet: () => process.getuid?.() === 0 && spawnSync('unshare', ['--mount', 'sh', '-c', probe]).status === 0,
     install() {
       const missing = Object.keys(packages).filter((program) => !hasProgram(program))
-      if (missing.length > 0) installPackages(missing.map((program) => packages[program]))
+      if (missing.length > 0) installPackages(missing.map((program) => packages[program]!))
     },
     hint: 'Run the tests as root on Linux',
   }
 }
 
-export const KERNEL_NEEDS = {
-  linux: { what: 'Linux', isQuick: true, isMet: () => process.platform === 'linux', hint: 'Run the tests on Linux' },
+export const KERNEL_NEEDS: Needs = {
+  linux: { what: 'Linux', isMet: () => process.platform === 'linux', hint: 'Run the tests on Linux' },
   containers: privileged(
     'the privilege to create containers',
     'mount -t tmpfs -o size=1m tmpfs /mnt && unshare --pid --net --mount-proc --fork true',

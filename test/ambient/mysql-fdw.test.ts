@@ -24,7 +24,9 @@ describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
 
   beforeAll(async () => {
     const mariadb = await servers.startMariadb()
-    server = await servers.startPostgres()
+    // Only Debian's server has the wrapper.
+    vi.stubEnv('CONCORDAT_POSTGRES', '')
+    server = await servers.startPostgres().finally(() => vi.unstubAllEnvs())
     remote = mysql2.createPool(mariadb.url())
     await remote.query('CREATE TABLE notes (n int PRIMARY KEY)')
     admin = new pg.Pool({ connectionString: server.url() })

@@ -1,6 +1,6 @@
 // P9: the rows of docs/internals/deciding-database.md in which the deciding database has another history.
 import { execFileSync } from 'node:child_process'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { format } from 'mysql2'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { standbyOf } from '../../lab/support/databases/standby.ts'
@@ -200,7 +200,7 @@ eachDriver()('%s decides', (driver) => {
   test('D17: a dump presumes nothing, although it has the claim of a running transaction', {
     tags: ['pg-dump'],
   }, async () => {
-    const programs = dirname(programOf('pg-dump'))
+    const programs = programOf('pg-dump')
     const { app, server } = await start(driver)
     const { txid, resume } = await new ReplicaProcess(app).stallAt('client.prepare.voted', booking(1))
     await app.flights.query('CREATE DATABASE staging')

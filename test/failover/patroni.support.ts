@@ -1,5 +1,5 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import pg from 'pg'
 import { programOf } from '../../scripts/lib/needs.ts'
 import { DatabaseProcess } from '../../src/demo/local-databases/database-process.ts'
@@ -59,7 +59,7 @@ class Member {
         ...at(this.port),
         data_dir: join(this.#folder, 'data'),
         // Debian's server, because the one from npm has no pg_basebackup.
-        bin_dir: dirname(programOf('pg-dump')),
+        bin_dir: programOf('pg-dump'),
         pgpass: join(this.#folder, 'pgpass'),
         authentication: { superuser: { username: 'postgres' }, replication: { username: 'postgres' } },
         pg_hba: ['host all all 127.0.0.1/32 trust', 'host replication all 127.0.0.1/32 trust'],

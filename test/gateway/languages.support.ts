@@ -12,9 +12,9 @@ const kept = join(root, '.tmp/languages')
 export function python(): readonly string[] {
   const script = join(examples, 'transfer.py')
   const own = join(kept, 'python/bin/python')
-  for (const program of ['python3', own])
+  for (const program of [programOf('python'), own])
     if (spawnSync(program, ['-c', 'import psycopg']).status === 0) return [program, script]
-  execFileSync('python3', ['-m', 'venv', join(kept, 'python')])
+  execFileSync(programOf('python'), ['-m', 'venv', join(kept, 'python')])
   execFileSync(own, ['-m', 'pip', 'install', '-q', '--disable-pip-version-check', 'psycopg[binary]'])
   return [own, script]
 }

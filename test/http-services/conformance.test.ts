@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { programOf } from '../../scripts/lib/needs.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
@@ -10,7 +11,7 @@ const SECRET = 'a secret of this test'
 async function startPayments(): Promise<ServiceProcess> {
   const directory = testFolder()
   const [port = 0] = await freePorts(1)
-  const payments = new ServiceProcess('payments', port, ['python3', PYTHON_EXAMPLE], {
+  const payments = new ServiceProcess('payments', port, [programOf('python'), PYTHON_EXAMPLE], {
     CLUSTER: 'check',
     NAME: 'payments',
     DATABASE: join(directory, 'payments.db'),

@@ -2,6 +2,7 @@ import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { onTestFinished } from 'vitest'
+import { programOf } from '../../scripts/lib/needs.ts'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { credentialHeaders, type OpenBranchesAnswer } from '../../src/protocol/http/index.ts'
@@ -123,7 +124,7 @@ export class Bank {
       javascriptOf(SAVINGS),
       JSON.stringify(orders),
     ])
-    const payments = new ServiceProcess('payments', paymentsPort, ['python3', PYTHON_EXAMPLE], {
+    const payments = new ServiceProcess('payments', paymentsPort, [programOf('python'), PYTHON_EXAMPLE], {
       CLUSTER: fleet.cluster,
       NAME: 'payments',
       DATABASE: join(fleet.directory, 'payments.db'),

@@ -9,7 +9,6 @@ import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 
 const RUNNER = join(root, 'scripts/models.ts')
-const HOUR_MS = 3_600_000
 
 async function expectResults(checks: typeof CHECKS, ...args: readonly string[]): Promise<void> {
   const runner = TestProcess.node([RUNNER, '--json', ...args])
@@ -27,7 +26,7 @@ test(
     ),
 )
 
-test('the design satisfies its properties in the largest scenarios', { tags: ['slow', 'spin'], timeout: HOUR_MS }, () =>
+test('the design satisfies its properties in the largest scenarios', { tags: ['long', 'spin'] }, () =>
   expectResults(
     CHECKS.filter(({ isQuick }) => !isQuick),
     '--slow',

@@ -55,7 +55,7 @@ describe('esbuild, with pg as the only driver', { tags: ['slow'] }, () => {
   })
 })
 
-describe('Next.js, with pg as the only driver', { tags: ['slow', 'turn-2'] }, () => {
+describe('Next.js, with pg as the only driver', { tags: ['long'] }, () => {
   const applications = new Applications()
   const next = ['node_modules/next/dist/bin/next']
   const variables = () => ({ ...applications.urls, NEXT_TELEMETRY_DISABLED: '1' })

@@ -2,7 +2,6 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { testEach } from '../../lab/support/base/tags.ts'
-import { NODE_MAJORS, nodeOfMajor } from '../../scripts/lib/node-versions.ts'
 import { installedPackages } from '../../scripts/lib/packages.ts'
 import { packageVersion } from '../../src/base/package-files.ts'
 import { root } from '../support/program.support.ts'
@@ -14,7 +13,6 @@ const PNPM = `@pnpm/exe.${process.platform}-${process.arch}`
 const BUN = `@oven/bun-${process.platform}-${process.arch.replace('arm64', 'aarch64')}`
 const VERSIONS = { [PNPM]: '12.30.1', [BUN]: '1.5.0', yarn: '1.22.22', '@yarnpkg/cli-dist': '4.19.0' }
 
-const ADVICE = 'if-this-file-is-missing/run-npm-pack-in-a-clone-and-install-the-tarball'
 const tool = (path: string): string => join(installedPackages('package-managers', VERSIONS, env), 'node_modules', path)
 const yarn1 = () => [process.execPath, tool('yarn/bin/yarn.js'), '--silent']
 const yarn4 = () => [process.execPath, tool('@yarnpkg/cli-dist/bin/yarn.js')]
@@ -45,7 +43,6 @@ type Manager = keyof typeof MANAGERS
 describe('the package', { tags: ['slow'] }, () => {
   const applications = new Applications()
   let gitUrl = ''
-  let withNpm: string | undefined
   beforeAll(() => {
     gitUrl = `git+file://${repository(applications.folder)}`
   })
@@ -67,49 +64,30 @@ describe('the package', { tags: ['slow'] }, () => {
     return { cwd, ...commands, ...(await attempt(cwd, commands.install)) }
   }
 
-  testEach<Manager>(['npm', 'pnpm', 'Yarn 1', 'Yarn 4', 'Bun'], (manager) => (manager === 'npm' ? [] : ['turn-3']))(
-    'installed from a tarball with %s runs transactions and the command',
-    async (manager) => {
-      const { cwd, code, output, node, exec } = await install(manager)
-      expect(code, output).toBe(0)
-      await applications.expectToWork(cwd, [...node, 'main.js'])
-      expect(await succeed(cwd, [...exec, 'concordat', '--version'])).toBe(packageVersion())
-    },
-  )
+  testEach<Manager>(['npm', 'pnpm', 'Yarn 1', 'Yarn 4', 'Bun'], (manager) =>
+    manager === 'npm' || manager === 'Bun' ? [] : ['long'],
+  )('installed from a tarball with %s runs transactions and the command', async (manager) => {
+    const { cwd, code, output, node, exec } = await install(manager)
+    expect(code, output).toBe(0)
+    await applications.expectToWork(cwd, [...node, 'main.js'])
+    expect(await succeed(cwd, [...exec, 'concordat', '--version'])).toBe(packageVersion())
+  })
 
-  testEach<Manager>(['npm --ignore-scripts', 'Yarn 1', 'Bun'], () => ['turn-3'])(
-    'installed from git with %s is not built, and says to install a tarball',
+  testEach<Manager>(['npm --ignore-scripts', 'Yarn 1', 'Bun'], () => ['long'])(
+    'installed from git with %s is not built, and fails as the manual says',
     async (manager) => {
-      const { cwd, code, output, node, exec } = await install(manager, { concordat: gitUrl })
+      const { cwd, code, output, node } = await install(manager, { concordat: gitUrl })
       expect(code, output).toBe(0)
       expect(await attempt(cwd, [...node, 'main.js'], applications.urls)).toEqual({
         code: 1,
-        output: expect.stringContaining(ADVICE),
-      })
-      expect(await attempt(cwd, [...exec, 'concordat', '--version'])).toEqual({
-        code: 2,
-        output: expect.stringContaining('npm ci && npm pack'),
+        output: expect.stringMatching(/Cannot find (module|package) .*concordat/),
       })
     },
   )
 
-  test('is not installed from git by pnpm without approval', { tags: ['turn-3'] }, async () => {
+  test('is not installed from git by pnpm without approval', { tags: ['long'] }, async () => {
     const { code, output } = await install('pnpm', { concordat: gitUrl })
     expect(output).toContain('allowBuilds')
     expect(code).not.toBe(0)
   })
-
-  test.for(NODE_MAJORS)(
-    'runs transactions and the command on Node.js %i',
-    { tags: ['node-versions'] },
-    async (major) => {
-      const node = nodeOfMajor(major)!
-      withNpm ??= await applications.installed()
-      const cwd = withNpm
-      expect(run(cwd, node, '--version')).toMatch(`v${major}.`)
-      await applications.expectToWork(cwd, [node, 'main.js'])
-      expect(run(cwd, node, 'node_modules/.bin/concordat', '--version')).toBe(packageVersion())
-      expect(run(cwd, node, '--input-type=commonjs', '-p', "typeof require('concordat').Concordat")).toBe('function')
-    },
-  )
 })

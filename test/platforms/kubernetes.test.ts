@@ -106,7 +106,7 @@ async function createVolumes(storageClassName: string): Promise<void> {
   )
 }
 
-describe('the Helm chart on a Kubernetes API server', { tags: ['slow', 'kubernetes', 'helm', 'etcd'] }, () => {
+describe('the Helm chart on a Kubernetes API server', { tags: ['long', 'kubernetes', 'helm', 'etcd'] }, () => {
   beforeAll(() => {
     cluster = new ControlPlane()
     return cluster.start()

@@ -30,7 +30,7 @@ export interface Platform {
 
 export const WINDOWS: Platform = {
   name: 'Windows under Wine',
-  tags: ['slow', 'wine', 'turn-0'],
+  tags: ['long', 'wine'],
   id: 'win32-x64',
   killed: 1,
   start: startWine,
@@ -40,7 +40,7 @@ export const PLATFORMS: readonly Platform[] = [
   WINDOWS,
   {
     name: 'Linux on arm64 under QEMU',
-    tags: ['slow', 'arm64', 'turn-1'],
+    tags: ['long', 'arm64'],
     id: 'linux-arm64',
     killed: 'SIGKILL',
     // The default processor has pointer authentication, which is slow to emulate.

@@ -6,20 +6,14 @@ import { root } from './program.support.ts'
 /** In the repository, so that the programs find their packages. */
 const FOLDER = join(root, '.tmp/programs')
 
-/** As from Node 21 on. Without it `pg` loads all of fetch() to find out where it runs. */
-const NAVIGATOR = `import "data:text/javascript,globalThis.navigator ??= { userAgent: 'Node.js' }"`.replace(
-  /\?/g,
-  '%3F',
-)
-
 /** Node writes its compile cache at a normal exit, which these processes never have. */
-const FLUSH = "process.getBuiltinModule('node:module').flushCompileCache?.()"
+const FLUSH = "process.getBuiltinModule('node:module').flushCompileCache()"
 
 const made = new Map<string, string>()
 
 /**
  * Makes one file of JavaScript of a test's program and all of ours that it imports, as it is now. Such a process starts
- * with a fifth of the work that a loader needs for TypeScript, and a busy machine starts hundreds of them.
+ * with a fifth of the work that its TypeScript modules would need, and a busy machine starts hundreds of them.
  *
  * @param program an absolute path; it may not look for files by its own place
  * @returns what Node runs
@@ -34,7 +28,7 @@ export function javascriptOf(program: string): string {
     format: 'esm',
     platform: 'node',
     packages: 'external',
-    banner: { js: `${NAVIGATOR}\n${FLUSH}` },
+    banner: { js: FLUSH },
   })
   const target = join(FOLDER, relative(root, program).replace(/\.ts$/, '.mjs'))
   mkdirSync(dirname(target), { recursive: true })

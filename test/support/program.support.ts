@@ -46,7 +46,7 @@ export function quickProgram(): readonly string[] {
       write: false,
       format: 'cjs',
       platform: 'node',
-      target: 'node20.19',
+      target: 'node26',
       minifyWhitespace: true,
       lineLimit: 160,
       legalComments: 'none',

@@ -1,12 +1,9 @@
 // Runs a program of one CommonJS file with V8's code cache, which the first process leaves beside it.
-// A coordinator then starts with half the CPU time. From Node 22 on `module.enableCompileCache()` does this.
+// A coordinator then starts with half the CPU time. Node's own compile cache lacks the functions that are compiled on their first call.
 const { readFileSync, renameSync, writeFileSync } = require('node:fs')
 const { createRequire } = require('node:module')
 const { dirname } = require('node:path')
 const { Script } = require('node:vm')
-
-// As from Node 21 on. Without it `pg` loads all of fetch() to find out where it runs.
-globalThis.navigator ??= { userAgent: `Node.js/${process.versions.node}` }
 
 process.argv.splice(1, 1)
 const [, program] = process.argv

@@ -6,18 +6,17 @@ import mysql from 'mysql2/promise'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { packageVersion } from '../../lab/support/base/package-version.ts'
 import { LocalMongodb } from '../../lab/support/databases/mongodb.ts'
-import { VERSIONS } from '../../scripts/lib/versions.ts'
+import { OLDEST_PACKAGES, OLDEST_PROGRAMS } from '../../scripts/lib/versions.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { connect, type Database } from '../deciding-database/deployment.support.ts'
 import { idsIn } from '../deciding-database/scenes.support.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 
-const DRIVERS = ['pg', 'mysql2', 'mongodb']
+const DRIVERS = ['pg', 'postgres', 'mysql2', 'mongodb']
 
 /** Asks a running program for its version, by the name of its conda-forge package. */
 const VERSION_OF: Record<string, () => Promise<string>> = {
-  nodejs: async () => process.versions.node,
   async postgresql() {
     const pool = testPool({ connectionString: (await testServers().startPostgres()).url() })
     return (await pool.query('SHOW server_version')).rows[0].server_version
@@ -38,29 +37,26 @@ const VERSION_OF: Record<string, () => Promise<string>> = {
 }
 
 test('the oldest versions that the package accepts are the oldest ones that are tested', () => {
-  const { engines, peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const { peerDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const lowest = (range: string) => /[\d.]+/.exec(range)![0]
-  const { packages, programs } = VERSIONS.oldest
-  expect(packages).toMatchObject(Object.fromEntries(DRIVERS.map((name) => [name, lowest(peerDependencies[name])])))
-  expect(lowest(engines.node)).toMatch(prefix(programs.nodejs!))
+  expect(OLDEST_PACKAGES).toMatchObject(
+    Object.fromEntries(DRIVERS.map((name) => [name, lowest(peerDependencies[name])])),
+  )
 })
 
-const end = process.env.CONCORDAT_TESTS
-if (end === 'oldest' || end === 'newest') {
-  describe(`the ${end} versions are in use`, () => {
-    test.for(Object.entries(VERSIONS[end].packages))('%s %s from npm', ([name, version]) => {
+if (process.env.CONCORDAT_TESTS === 'oldest') {
+  describe('the oldest versions are in use', () => {
+    test.for(Object.entries(OLDEST_PACKAGES))('%s %s from npm', ([name, version]) => {
       expect(packageVersion(name)).toBe(version)
       const resolved = execFileSync(process.execPath, ['-p', `require.resolve('${name}')`], { cwd: root })
-      expect(String(resolved)).toContain(`${end}-drivers`)
+      expect(String(resolved)).toContain('oldest-drivers')
     })
 
-    test.for(Object.entries(VERSIONS[end].programs))('%s %s', async ([name, version]) => {
+    test.for(Object.entries(OLDEST_PROGRAMS))('%s', async ([name, { version }]) => {
       expect(await VERSION_OF[name]!()).toMatch(prefix(version))
     })
   })
-}
 
-if (end === 'oldest') {
   test('P1: MySQL 8.0.29 with a binary log prepares no branch, but commits alone and as the deciding database', async () => {
     const servers = testServers()
     const started = await Promise.all([

@@ -28,7 +28,7 @@ const DEFAULTS: Readonly<Record<string, string>> = {
  */
 export async function startPostgres(options: LocalServerOptions = {}): Promise<LocalServer> {
   const programs = await findPostgres()
-  const folder = await folderFromTemplate('postgres', (around, data) => initialise(programs, around, data))
+  const folder = await folderFromTemplate(programs.postgres, (around, data) => initialise(programs, around, data))
   const settings = { ...DEFAULTS, ...options.settings }
   return PrivateServer.start({
     kind: 'postgres',
