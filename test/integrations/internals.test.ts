@@ -5,7 +5,7 @@ import { PrismaPg } from '@prisma/adapter-pg'
 import mongoose from 'mongoose'
 import { Sequelize } from 'sequelize'
 import { DataSource } from 'typeorm'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { PrismaClient } from '../../examples/orm/prisma/generated/client.ts'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
@@ -14,6 +14,7 @@ import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
 import { mongooseDatabase } from '../../src/integrations/mongoose/index.ts'
 import { protectPrisma } from '../../src/integrations/prisma/index.ts'
 import { joinTransactional, typeorm } from '../../src/integrations/typeorm/index.ts'
+import { fakePackage } from './orm-world.support.ts'
 
 const url = `postgres://unused@127.0.0.1:${(await freePorts(1))[0]}/unused`
 const OPTIONS = { name: 'orders' }
@@ -61,6 +62,18 @@ test.each([
   expect(() => typeorm(without(source, path), OPTIONS)).toThrow(naming(path))
 })
 
+test('an untested major version of TypeORM is refused', () => {
+  const code = "exports.DataSource = class { isInitialized = true; options = { type: 'postgres' } }"
+  const { DataSource } = fakePackage('typeorm', '2.0.0', code).exports
+  expect(() => typeorm(new DataSource(), { name: 'a' })).toThrow('but got version 2.0.0')
+})
+
+test('an untested version of typeorm-transactional is refused', () => {
+  const code = 'exports.Driver = class Driver { get() {} set() {} run() {} }'
+  const { Driver } = fakePackage('typeorm-transactional', '0.7.0', code).exports
+  expect(() => joinTransactional(new Driver())).toThrow('but got version 0.7.0')
+})
+
 test.each(['get', 'set', 'run'])('typeorm-transactional without %s is refused', (path) => {
   // Initializing the real library would patch TypeORM for other tests.
   expect(() => joinTransactional(without({ get() {}, set() {}, run() {} }, path))).toThrow('needs the result of')
@@ -96,14 +109,7 @@ test.each([
   'getContext',
   ...under('getUnitOfWork.()', 'getIdentityMap', 'getPersistStack', 'getRemoveStack', 'getOrphanRemoveStack'),
   ...under('getUnitOfWork.()', 'getChangeSets', 'getCollectionUpdates'),
-  ...under(
-    'getDriver.().getConnection.().getKnex.().client',
-    'pool.max',
-    'driver',
-    'acquireConnection',
-    'releaseConnection',
-    'destroyRawConnection',
-  ),
+  ...under('getDriver.().getConnection.()', 'getClient', 'getNativeClient', 'createKyselyDialect'),
 ])('MikroORM without %s is refused', async (path) => {
   const { em } = await newMikroOrm()
   await expect(mikroOrm({ em: without(em, path) }, OPTIONS)).rejects.toThrow(naming(path))
@@ -115,9 +121,20 @@ test.each(['__meta.props', '__helper.__initialized'])('MikroORM whose entities l
   await expect(mikroOrm(orm, OPTIONS)).rejects.toThrow(naming(path))
 })
 
+test.each(['6.6.0', '8.0.0'])('MikroORM %s is refused, unless the instance is of another copy', async (version) => {
+  const code = 'export class MikroORM { em = { getDriver() {}, getUnitOfWork: () => ({}) } }'
+  const { project, exports } = fakePackage('@mikro-orm/core', version, code, 'module')
+  const cwd = vi.spyOn(process, 'cwd').mockReturnValue(project)
+  onTestFinished(() => cwd.mockRestore())
+  const orm = new exports.MikroORM()
+  await expect(mikroOrm(orm, OPTIONS)).rejects.toThrow(`but got version ${version}. Install version 7`)
+  // This one reaches the shape check.
+  await expect(mikroOrm({ ...orm }, OPTIONS)).rejects.toThrow(/but got another version.*Install version 7/)
+})
+
 async function newMikroOrm(): Promise<MikroORM> {
   const entities = [new EntitySchema({ name: 'Sample', properties: { id: { type: 'integer', primary: true } } })]
-  const orm = await MikroORM.init({ entities, clientUrl: url, connect: false })
+  const orm = await MikroORM.init({ entities, clientUrl: url })
   onTestFinished(() => orm.close())
   return orm
 }

@@ -19,20 +19,20 @@ const entities = [
     class: Order,
     properties: {
       id,
-      price: { kind: 'embedded', entity: 'Money' },
-      first: { kind: 'm:1', entity: 'Tag', ref: true },
-      tags: { kind: 'm:n', entity: 'Tag', owner: true },
+      price: { kind: 'embedded', entity: () => Money },
+      first: { kind: 'm:1', entity: () => Tag, ref: true },
+      tags: { kind: 'm:n', entity: () => Tag, owner: true },
       due: { type: 'datetime' },
       bytes: { type: 'uint8array' },
       extra: json,
       custom: json,
     },
   },
-].map((schema) => new EntitySchema(schema))
+].map((schema: Untyped) => new EntitySchema(schema))
 
 test('the content of an unsaved entity shows every kind of change, although no entity has a key', async () => {
   const [port] = await freePorts(1)
-  const orm = await MikroORM.init({ entities, dbName: 'unused', host: '127.0.0.1', port: port!, connect: false })
+  const orm = await MikroORM.init({ entities, dbName: 'unused', host: '127.0.0.1', port: port! })
   const em: Untyped = orm.em.fork()
   const tag = () => em.create(Tag, {})
   const values = { price: { cents: 1 }, due: new Date(0), bytes: new Uint8Array(2), extra: { list: [1] } }

@@ -92,7 +92,7 @@ export function shopModel(): Untyped {
     { class: Stock, properties: { tag: to('m:1', Tag, { primary: true }), code: { ...id, type: 'bigint' }, name } },
     {
       class: Contact,
-      properties: { id, name, email: optional('string', { getter: true, setter: true, trackChanges: false }) },
+      properties: { id, name, email: optional('string', { getter: true, setter: true }) },
     },
     { class: Rate, readonly: true, properties: { id, name } },
     {

@@ -1,29 +1,62 @@
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect } from 'vitest'
-import type { TransactionOptions } from '../../src/client/index.ts'
-import { AmbientWorld } from '../ambient/ambient.support.ts'
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect } from 'vitest'
+import { Concordat, type TransactionOptions } from '../../src/client/index.ts'
+import { type PostgresDatabase, postgres } from '../../src/databases/postgres/index.ts'
+import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 
-/** Servers for one test file, and a second participant beside the ORM's database. */
+type Server = 'postgres' | 'mariadb'
+
+/** Servers for one test file, and a second participant beside the ORM's database. MariaDB starts only if a test on it runs. */
 export function ormWorld() {
-  let world: AmbientWorld
-  let other: ReturnType<AmbientWorld['second']>
+  const servers = new LocalServers()
+  const urls = new Map<string, string>()
+  let concordat: Concordat
+  let pool: pg.Pool
+  let other: PostgresDatabase<pg.Pool>
+  let data: string
   let count = 0
   beforeAll(async () => {
-    world = await AmbientWorld.start()
-    other = world.second()
+    const server = await servers.startPostgres()
+    urls.set('postgres', server.url())
+    const admin = new pg.Pool({ connectionString: server.url() })
+    await admin.query('CREATE DATABASE second').finally(() => admin.end())
+    pool = new pg.Pool({ connectionString: server.url('second'), max: 2 }).on('error', () => {})
+    await pool.query('CREATE TABLE notes (what text PRIMARY KEY)')
+    other = postgres(pool, { name: 'second' })
+    data = mkdtempSync(join(tmpdir(), 'concordat-orms-'))
+    concordat = await Concordat.embedded({ data })
   })
-  afterAll(() => world?.close())
+  afterAll(async () => {
+    await concordat?.close()
+    await pool?.end()
+    await servers.close()
+    if (data !== undefined) rmSync(data, { recursive: true })
+  })
+
+  /** @param mariadbTags further tags of the suite on MariaDB */
+  function onEachServer(title: string, suite: (server: Server) => void, mariadbTags: readonly string[] = []): void {
+    describe(`${title} on postgres`, { tags: ['slow'] }, () => suite('postgres'))
+    describe(`${title} on mariadb`, { tags: ['slow', 'mariadb', ...mariadbTags] }, () => {
+      beforeAll(async () => {
+        const server = await servers.startMariadb({ settings: { innodb_lock_wait_timeout: '2' } })
+        urls.set('mariadb', server.url().replace(/^\w+/, 'mysql'))
+      })
+      suite('mariadb')
+    })
+  }
 
   /** Runs `work` in a transaction that also writes to the other database. The first `failures` attempts fail after `work`. */
   async function transact(work: (attempt: number) => unknown, failures = 0, options: TransactionOptions = {}) {
     const note = `transaction ${++count}.`
     let attempt = 0
-    const error = await world.concordat
+    const error = await concordat
       .transaction({ attempts: failures + 1, ...options }, async () => {
-        await other.database.query('INSERT INTO notes VALUES ($1)', [note])
+        await other.query('INSERT INTO notes VALUES ($1)', [note])
         await work(++attempt)
         if (attempt <= failures) throw Object.assign(new Error('conflict'), { retryable: true })
       })
@@ -31,19 +64,20 @@ export function ormWorld() {
         () => undefined,
         (thrown: unknown) => thrown as Error,
       )
-    const { rowCount } = await other.pool.query('SELECT FROM notes WHERE what = $1', [note])
+    const { rowCount } = await pool.query('SELECT FROM notes WHERE what = $1', [note])
     if (rowCount !== (error === undefined ? 1 : 0)) throw new Error(`the other database disagrees with ${error}`)
     if (error !== undefined) throw error
   }
   return {
+    onEachServer,
     transact,
-    concordat: () => world.concordat,
+    concordat: () => concordat,
     /** The same for a transaction that fails for good. */
     abort: (work: () => unknown) =>
       transact(work, 1, { attempts: 1 }).catch((error: Error) => {
         if (error.message !== 'conflict') throw error
       }),
-    url: (server: string) => (server === 'postgres' ? world.firstUrl : world.eastUrl!.replace(/^\w+/, 'mysql')),
+    url: (server: Server) => urls.get(server)!,
   }
 }
 
@@ -55,12 +89,6 @@ export function fakePackage(name: string, version: string, code: string, type = 
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ version, type }))
   writeFileSync(join(folder, 'index.js'), code)
   return { project, exports: createRequire(import.meta.url)(folder) }
-}
-
-export const SERVERS = ['postgres', 'mariadb'] as const
-
-export function tagsOf(server: string): { tags: string[] } {
-  return { tags: server === 'postgres' ? ['slow'] : ['slow', server] }
 }
 
 /** Matches an `UnsafeCallError` with these words. */

@@ -7,7 +7,7 @@ import { Concordat, runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { joinTransactional, typeorm } from '../../src/integrations/typeorm/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
-import { fakePackage, ormWorld, refusal, SERVERS, tagsOf } from './orm-world.support.ts'
+import { ormWorld, refusal } from './orm-world.support.ts'
 
 // As in an application, the library must patch the same copy of TypeORM.
 const require = createRequire(import.meta.url)
@@ -42,258 +42,256 @@ const Line = new EntitySchema<Line>({
   relations: { order: { type: 'many-to-one', target: 'Order', onDelete: 'CASCADE' } },
 })
 
-const { transact, abort, url, concordat } = ormWorld()
+const { transact, abort, url, concordat, onEachServer } = ormWorld()
 const fail = () => Promise.reject(new Error('sold out'))
 const open = (type: 'postgres' | 'mariadb', more: object = { url: url(type) }) =>
   new DataSource({ type, entities: [Order, Line], synchronize: true, ...more }).initialize()
 
-for (const server of SERVERS) {
-  describe(`TypeORM on ${server}`, tagsOf(server), () => {
-    let source: TypeOrm.DataSource
-    let orders: TypeOrm.Repository<Order>
-    const names = async () => (await orders.find({ order: { name: 'ASC' } })).map(({ name }) => name)
-    const subscribe = (subscriber: TypeOrm.EntitySubscriberInterface) => source.subscribers.push(subscriber)
-    beforeAll(async () => {
-      source = await open(server)
-      orders = source.getRepository(Order)
-      typeorm(source, { name: `typeorm-${server}` })
-    })
-    beforeEach(async () => {
-      source.subscribers.length = 0
-      await orders.createQueryBuilder().delete().execute()
-    })
-    afterAll(() => source?.destroy())
+onEachServer('TypeORM', (server) => {
+  let source: TypeOrm.DataSource
+  let orders: TypeOrm.Repository<Order>
+  const names = async () => (await orders.find({ order: { name: 'ASC' } })).map(({ name }) => name)
+  const subscribe = (subscriber: TypeOrm.EntitySubscriberInterface) => source.subscribers.push(subscriber)
+  beforeAll(async () => {
+    source = await open(server)
+    orders = source.getRepository(Order)
+    typeorm(source, { name: `typeorm-${server}` })
+  })
+  beforeEach(async () => {
+    source.subscribers.length = 0
+    await orders.createQueryBuilder().delete().execute()
+  })
+  afterAll(() => source?.destroy())
 
-    test('a write commits and rolls back with the transaction', async () => {
-      await transact(() => orders.save({ name: 'kept' }))
-      await abort(() => orders.save({ name: 'undone' }))
-      expect(await names()).toEqual(['kept'])
+  test('a write commits and rolls back with the transaction', async () => {
+    await transact(() => orders.save({ name: 'kept' }))
+    await abort(() => orders.save({ name: 'undone' }))
+    expect(await names()).toEqual(['kept'])
+  })
+
+  test('a failed attempt takes back generated ids and versions, also in cascades and query builders', async () => {
+    const make = (): Order[] => [{ name: 'saved', lines: [{}] }, { name: 'inserted' }, { name: 'built' }]
+    const made = make()
+    await abort(async () => {
+      await orders.save(made[0]!, { listeners: false })
+      await source.transaction((manager) => manager.insert(Order, made[1]!))
+      await orders.createQueryBuilder().insert().values(made[2]!).execute()
+      expect([...made, ...made[0]!.lines!].map(({ id }) => typeof id)).toEqual(Array(4).fill('number'))
     })
+    expect(made).toStrictEqual(make())
+  })
 
-    test('a failed attempt takes back generated ids and versions, also in cascades and query builders', async () => {
-      const make = (): Order[] => [{ name: 'saved', lines: [{}] }, { name: 'inserted' }, { name: 'built' }]
-      const made = make()
-      await abort(async () => {
-        await orders.save(made[0]!, { listeners: false })
-        await source.transaction((manager) => manager.insert(Order, made[1]!))
-        await orders.createQueryBuilder().insert().values(made[2]!).execute()
-        expect([...made, ...made[0]!.lines!].map(({ id }) => typeof id)).toEqual(Array(4).fill('number'))
-      })
-      expect(made).toStrictEqual(make())
-    })
-
-    test.for(['save', 'remove', 'softRemove', 'recover'] as const)(
-      'P10: a failed %s may undo the writes of its subscribers, but not a parallel one on its query runner',
-      async (method) => {
-        const stored = await orders.save({ name: 'stored', deletedAt: method === 'recover' ? new Date() : null })
-        const beside = (other: (repository: typeof orders) => Promise<unknown>) =>
-          transact(async () => {
-            const runner = source.createQueryRunner()
-            const repository = runner.manager.getRepository(Order)
-            const parallel = AsyncResource.bind(() => other(repository))
-            await repository.save({ name: 'before' })
-            subscribe({ beforeTransactionCommit: () => repository.save({ name: 'undone' }).then(parallel).then(fail) })
-            const order = method === 'save' ? { name: 'undone' } : { ...stored }
-            await expect(repository[method as 'remove'](order)).rejects.toThrow('sold out')
-            source.subscribers.length = 0
-            await runner.release()
-          })
-        await expect(beside((each) => each.save({ name: 'parallel' }))).rejects.toMatchObject(refusal('also undid'))
-        await beside((each) => each.find())
-        expect(await names()).toEqual(method === 'recover' ? ['before'] : ['before', 'stored'])
-      },
-    )
-
-    test('P10: parallel saves on a new query runner commit, unless the first one rolls back the others', async () => {
-      const saveAll = (end: () => unknown) =>
+  test.for(['save', 'remove', 'softRemove', 'recover'] as const)(
+    'P10: a failed %s may undo the writes of its subscribers, but not a parallel one on its query runner',
+    async (method) => {
+      const stored = await orders.save({ name: 'stored', deletedAt: method === 'recover' ? new Date() : null })
+      const beside = (other: (repository: typeof orders) => Promise<unknown>) =>
         transact(async () => {
           const runner = source.createQueryRunner()
-          const saves = ['a', 'b', 'c'].map((name) => runner.manager.save(Order, { name }))
-          const started = Promise.withResolvers<void>()
-          source.subscribers[0] = {
-            afterTransactionStart: () => started.resolve(),
-            beforeInsert: () => started.promise,
-            beforeTransactionCommit: () => Promise.all(saves.slice(1)).then(end),
-          }
-          await Promise.allSettled(saves)
+          const repository = runner.manager.getRepository(Order)
+          const parallel = AsyncResource.bind(() => other(repository))
+          await repository.save({ name: 'before' })
+          subscribe({ beforeTransactionCommit: () => repository.save({ name: 'undone' }).then(parallel).then(fail) })
+          const order = method === 'save' ? { name: 'undone' } : { ...stored }
+          await expect(repository[method as 'remove'](order)).rejects.toThrow('sold out')
+          source.subscribers.length = 0
           await runner.release()
         })
-      await expect(saveAll(fail)).rejects.toMatchObject(refusal('also undid'))
-      await saveAll(() => {})
-      expect(await names()).toEqual(['a', 'b', 'c'])
-    })
+      await expect(beside((each) => each.save({ name: 'parallel' }))).rejects.toMatchObject(refusal('also undid'))
+      await beside((each) => each.find())
+      expect(await names()).toEqual(method === 'recover' ? ['before'] : ['before', 'stored'])
+    },
+  )
 
-    test('many parallel saves do not look like a listener leak', async () => {
-      using warn = vi.spyOn(process, 'emitWarning')
-      await transact(() => Promise.all(Array.from({ length: 40 }, () => orders.save({ name: 'a' }))))
-      expect(warn.mock.calls.join()).not.toContain('MaxListeners')
-    })
-
-    test('a retry repeats remove and softRemove', async () => {
-      const [removed, softly] = await orders.save([{ name: 'removed' }, { name: 'softly' }] as Order[])
-      await transact(() => Promise.all([orders.remove(removed!), orders.softRemove(softly!)]), 1)
-      expect(await orders.find({ withDeleted: true })).toMatchObject([{ name: 'softly', deletedAt: expect.any(Date) }])
-    })
-
-    test('the change of a listener is applied once, however many attempts there are', async () => {
-      subscribe({ beforeInsert: ({ entity }) => void Object.assign(entity, { name: `hash of ${entity.name}` }) })
-      const order = { name: 'secret' }
-      await transact(() => orders.save(order), 2)
-      expect(await names()).toEqual(['hash of secret'])
-    })
-
-    test('the same holds for the values of a query builder or an update', async () => {
-      const hash = ({ entity }: { entity: unknown }) =>
-        void Object.assign(entity!, { name: `#${(entity as Order).name}` })
-      subscribe({ beforeInsert: hash, beforeUpdate: hash })
-      const [inserted, updated] = [{ name: 'first' }, { name: 'second' }]
-      await transact(() => orders.createQueryBuilder().insert().values(inserted).execute(), 1)
-      expect(await names()).toEqual(['#first'])
-      await transact(() => orders.update({ name: '#first' }, updated), 1)
-      expect(await names()).toEqual(['#second'])
-    })
-
-    test('P10: the result cache stores nothing that a transaction has read', async () => {
-      const cache = { connect() {}, disconnect() {}, getFromCache() {}, storeInCache: vi.fn() }
-      const { storeInCache } = cache
-      const caching = await open(server, { url: url(server), synchronize: false, cache: { provider: () => cache } })
-      onTestFinished(() => caching.destroy())
-      typeorm(caching, { name: `caching-${server}` })
-      const find = () => caching.manager.find(Order, { cache: 60_000 })
-      await abort(find)
-      expect(storeInCache).not.toHaveBeenCalled()
-      await abort(() => outside(find))
-      expect(storeInCache).toHaveBeenCalledOnce()
-    })
-
-    const rename = (order: Order) => orders.save(Object.assign(order, { name: `${order.name}!` }))
-    const OLDER_USES: Record<string, (older: Order, attempt: number) => unknown> = {
-      'changes and saves it': rename,
-      'would skip the save': (older) => older.name === 'a' && rename(older),
-      'failed between the change and the save': (older, attempt) =>
-        attempt === 1 ? Object.assign(older, { name: 'a!' }) : rename(older),
-      'passes it to update()': (older) => orders.update(older.id!, Object.assign(older, { name: `${older.name}!` })),
-      'reaches it by a cascade': (older) => orders.save({ name: 'b', lines: older.lines ?? [] }),
-    }
-    test.for(Object.keys(OLDER_USES))('with an older entity, a retry is refused if the callback %s', async (name) => {
-      const saved = await orders.save({ name: 'a', ...(name.includes('cascade') && { lines: [{}] }) })
-      const query = orders.createQueryBuilder().callListeners(false)
-      const loaded = await (saved.lines ? query.setFindOptions({ relations: { lines: true } }) : query).getOneOrFail()
-      for (const older of [saved, loaded]) {
-        const retried = transact((attempt) => OLDER_USES[name]!(older, attempt), 1)
-        await expect(retried).rejects.toMatchObject(refusal('load the entity in the callback'))
-      }
-      expect(await names()).toEqual(['a'])
-    })
-
-    test('an older entity is saved if no retry is needed, and the error of a failed attempt is kept', async () => {
-      const older = await orders.save({ name: 'a' })
-      await transact(() => rename(older), 0, { attempts: 2 })
-      await expect(transact(() => rename(older).then(fail), 1)).rejects.toThrow('sold out')
-      await expect(transact(() => rename(older), 1)).rejects.toMatchObject({ cause: { message: 'conflict' } })
-      expect(await names()).toEqual(['a!'])
-    })
-
-    test('entities that the callback loads or creates are retried', async () => {
-      const id = (await orders.save({ name: 'a' })).id!
-      await transact(async () => {
-        await rename(await rename(await orders.findOneByOrFail({ id })))
-        await rename(await orders.save(orders.create({ name: 'b' })))
-        await orders.save({ id, lines: [{}] })
-      }, 2)
-      expect(await names()).toEqual(['a!!', 'b!'])
-    })
-
-    test('a retry is refused if it saves the same new entity with other values', async () => {
-      const [renamed, extended] = [orders.create({ name: 'a' }), orders.create({ name: 'b', lines: [] })]
-      for (const work of [() => rename(renamed), () => extended.lines!.push({}) && orders.save(extended)])
-        await expect(transact(work, 1)).rejects.toMatchObject(refusal('other values'))
-    })
-
-    test('a pessimistic lock needs no transaction of TypeORM, and lasts until the end', async () => {
-      const id = (await orders.save({ name: 'a' })).id!
-      const lock = (manager = source.manager) =>
-        manager.findOne(Order, { where: { id }, lock: { mode: 'pessimistic_write', onLocked: 'nowait' } })
-      await transact(async () => {
-        await lock()
-        await expect(outside(() => source.transaction(lock))).rejects.toThrow(/obtain lock|Lock wait/)
-      })
-      await expect(lock()).rejects.toThrow('open transaction is required')
-    })
-
-    test("a nested method's rollback undoes its writes, restores its entities and is reported to subscribers", async () => {
-      const events: string[] = []
-      subscribe({
-        afterTransactionCommit: ({ queryRunner }) => void events.push(`commit ${queryRunner.data.tag}`),
-        afterTransactionRollback: ({ queryRunner }) => void events.push(`rollback ${queryRunner.data.tag}`),
-      })
-      const save = (order: Order, tag: number) => orders.save(order, { data: { tag } })
-      await transact(async () => {
-        const again = { name: 'again' }
-        await runNested(() => save({ name: 'kept' }, 1))
-        await runNested(() => Promise.all([save(again, 2), save({ name: 'undone' }, 2)]).then(fail)).catch(() => {})
-        expect([again, events]).toStrictEqual([{ name: 'again' }, []])
-        await save(again, 3)
-      })
-      expect(events).toEqual(['commit 1', 'rollback 2', 'rollback 2', 'commit 3'])
-      expect(await names()).toEqual(['again', 'kept'])
-    })
-
-    test.for(['outermost', 'inner', 'nested method'])(
-      'P10: a rollback subscriber can write, but not the code that outlives the failed transaction (%s)',
-      async (kind) => {
-        const decideIn = typeorm(source, { name: `typeorm-${server}` })
-        await using client = new Concordat({ decideIn, create: true, strict: kind === 'inner' })
-        let rest: () => Promise<unknown>
-        const outcomes: string[] = []
-        subscribe({
-          async afterTransactionRollback({ manager }) {
-            await manager.insert(Order, { name: 'first' })
-            outcomes.push(await rest().then(() => 'written', String))
-            await manager.insert(Order, { name: 'second' })
-          },
-        })
-        const failing = (manager: TypeOrm.EntityManager) => {
-          rest = AsyncResource.bind(() => manager.insert(Order, { name: 'rest' }))
-          return fail()
+  test('P10: parallel saves on a new query runner commit, unless the first one rolls back the others', async () => {
+    const saveAll = (end: () => unknown) =>
+      transact(async () => {
+        const runner = source.createQueryRunner()
+        const saves = ['a', 'b', 'c'].map((name) => runner.manager.save(Order, { name }))
+        const started = Promise.withResolvers<void>()
+        source.subscribers[0] = {
+          afterTransactionStart: () => started.resolve(),
+          beforeInsert: () => started.promise,
+          beforeTransactionCommit: () => Promise.all(saves.slice(1)).then(end),
         }
-        await client.transaction(() => {
-          if (kind === 'inner') return source.transaction((outer) => outer.transaction(failing).catch(() => {}))
-          const work = () => source.transaction(failing)
-          return (kind === 'outermost' ? work() : runNested(work)).catch(() => {})
-        })
-        expect(await names()).toEqual(['first', 'second'])
-        expect(outcomes).toEqual([expect.stringMatching(/already released|outlived/)])
-      },
-    )
-
-    test('subscribers learn the real outcome, and can use their query runner then', async () => {
-      const events: string[] = []
-      const note =
-        (what: string) =>
-        async ({ queryRunner, manager }: TypeOrm.TransactionCommitEvent) =>
-          void events.push(`${what} ${queryRunner.data.tag} with ${await manager.count(Order)}`)
-      subscribe({ afterTransactionCommit: note('commit'), afterTransactionRollback: note('rollback') })
-      await transact(async (attempt) => {
-        await orders.save({ name: 'a' }, { data: { tag: attempt } })
-        expect(events).toHaveLength(attempt - 1)
-      }, 1)
-      await transact(() =>
-        source
-          .transaction(async (manager) => {
-            manager.queryRunner!.data.tag = 3
-            await manager.insert(Order, { name: 'b' })
-            throw new Error('undo')
-          })
-          .catch(() => {}),
-      )
-      await orders.save({ name: 'c' }, { data: { tag: 4 } })
-      expect(events).toEqual(['rollback 1 with 0', 'commit 2 with 1', 'rollback 3 with 1', 'commit 4 with 2'])
-    })
+        await Promise.allSettled(saves)
+        await runner.release()
+      })
+    await expect(saveAll(fail)).rejects.toMatchObject(refusal('also undid'))
+    await saveAll(() => {})
+    expect(await names()).toEqual(['a', 'b', 'c'])
   })
-}
 
-describe('typeorm()', tagsOf('postgres'), () => {
+  test('many parallel saves do not look like a listener leak', async () => {
+    using warn = vi.spyOn(process, 'emitWarning')
+    await transact(() => Promise.all(Array.from({ length: 40 }, () => orders.save({ name: 'a' }))))
+    expect(warn.mock.calls.join()).not.toContain('MaxListeners')
+  })
+
+  test('a retry repeats remove and softRemove', async () => {
+    const [removed, softly] = await orders.save([{ name: 'removed' }, { name: 'softly' }] as Order[])
+    await transact(() => Promise.all([orders.remove(removed!), orders.softRemove(softly!)]), 1)
+    expect(await orders.find({ withDeleted: true })).toMatchObject([{ name: 'softly', deletedAt: expect.any(Date) }])
+  })
+
+  test('the change of a listener is applied once, however many attempts there are', async () => {
+    subscribe({ beforeInsert: ({ entity }) => void Object.assign(entity, { name: `hash of ${entity.name}` }) })
+    const order = { name: 'secret' }
+    await transact(() => orders.save(order), 2)
+    expect(await names()).toEqual(['hash of secret'])
+  })
+
+  test('the same holds for the values of a query builder or an update', async () => {
+    const hash = ({ entity }: { entity: unknown }) =>
+      void Object.assign(entity!, { name: `#${(entity as Order).name}` })
+    subscribe({ beforeInsert: hash, beforeUpdate: hash })
+    const [inserted, updated] = [{ name: 'first' }, { name: 'second' }]
+    await transact(() => orders.createQueryBuilder().insert().values(inserted).execute(), 1)
+    expect(await names()).toEqual(['#first'])
+    await transact(() => orders.update({ name: '#first' }, updated), 1)
+    expect(await names()).toEqual(['#second'])
+  })
+
+  test('P10: the result cache stores nothing that a transaction has read', async () => {
+    const cache = { connect() {}, disconnect() {}, getFromCache() {}, storeInCache: vi.fn() }
+    const { storeInCache } = cache
+    const caching = await open(server, { url: url(server), synchronize: false, cache: { provider: () => cache } })
+    onTestFinished(() => caching.destroy())
+    typeorm(caching, { name: `caching-${server}` })
+    const find = () => caching.manager.find(Order, { cache: 60_000 })
+    await abort(find)
+    expect(storeInCache).not.toHaveBeenCalled()
+    await abort(() => outside(find))
+    expect(storeInCache).toHaveBeenCalledOnce()
+  })
+
+  const rename = (order: Order) => orders.save(Object.assign(order, { name: `${order.name}!` }))
+  const OLDER_USES: Record<string, (older: Order, attempt: number) => unknown> = {
+    'changes and saves it': rename,
+    'would skip the save': (older) => older.name === 'a' && rename(older),
+    'failed between the change and the save': (older, attempt) =>
+      attempt === 1 ? Object.assign(older, { name: 'a!' }) : rename(older),
+    'passes it to update()': (older) => orders.update(older.id!, Object.assign(older, { name: `${older.name}!` })),
+    'reaches it by a cascade': (older) => orders.save({ name: 'b', lines: older.lines ?? [] }),
+  }
+  test.for(Object.keys(OLDER_USES))('with an older entity, a retry is refused if the callback %s', async (name) => {
+    const saved = await orders.save({ name: 'a', ...(name.includes('cascade') && { lines: [{}] }) })
+    const query = orders.createQueryBuilder().callListeners(false)
+    const loaded = await (saved.lines ? query.setFindOptions({ relations: { lines: true } }) : query).getOneOrFail()
+    for (const older of [saved, loaded]) {
+      const retried = transact((attempt) => OLDER_USES[name]!(older, attempt), 1)
+      await expect(retried).rejects.toMatchObject(refusal('load the entity in the callback'))
+    }
+    expect(await names()).toEqual(['a'])
+  })
+
+  test('an older entity is saved if no retry is needed, and the error of a failed attempt is kept', async () => {
+    const older = await orders.save({ name: 'a' })
+    await transact(() => rename(older), 0, { attempts: 2 })
+    await expect(transact(() => rename(older).then(fail), 1)).rejects.toThrow('sold out')
+    await expect(transact(() => rename(older), 1)).rejects.toMatchObject({ cause: { message: 'conflict' } })
+    expect(await names()).toEqual(['a!'])
+  })
+
+  test('entities that the callback loads or creates are retried', async () => {
+    const id = (await orders.save({ name: 'a' })).id!
+    await transact(async () => {
+      await rename(await rename(await orders.findOneByOrFail({ id })))
+      await rename(await orders.save(orders.create({ name: 'b' })))
+      await orders.save({ id, lines: [{}] })
+    }, 2)
+    expect(await names()).toEqual(['a!!', 'b!'])
+  })
+
+  test('a retry is refused if it saves the same new entity with other values', async () => {
+    const [renamed, extended] = [orders.create({ name: 'a' }), orders.create({ name: 'b', lines: [] })]
+    for (const work of [() => rename(renamed), () => extended.lines!.push({}) && orders.save(extended)])
+      await expect(transact(work, 1)).rejects.toMatchObject(refusal('other values'))
+  })
+
+  test('a pessimistic lock needs no transaction of TypeORM, and lasts until the end', async () => {
+    const id = (await orders.save({ name: 'a' })).id!
+    const lock = (manager = source.manager) =>
+      manager.findOne(Order, { where: { id }, lock: { mode: 'pessimistic_write', onLocked: 'nowait' } })
+    await transact(async () => {
+      await lock()
+      await expect(outside(() => source.transaction(lock))).rejects.toThrow(/obtain lock|Lock wait/)
+    })
+    await expect(lock()).rejects.toThrow('open transaction is required')
+  })
+
+  test("a nested method's rollback undoes its writes, restores its entities and is reported to subscribers", async () => {
+    const events: string[] = []
+    subscribe({
+      afterTransactionCommit: ({ queryRunner }) => void events.push(`commit ${queryRunner.data.tag}`),
+      afterTransactionRollback: ({ queryRunner }) => void events.push(`rollback ${queryRunner.data.tag}`),
+    })
+    const save = (order: Order, tag: number) => orders.save(order, { data: { tag } })
+    await transact(async () => {
+      const again = { name: 'again' }
+      await runNested(() => save({ name: 'kept' }, 1))
+      await runNested(() => Promise.all([save(again, 2), save({ name: 'undone' }, 2)]).then(fail)).catch(() => {})
+      expect([again, events]).toStrictEqual([{ name: 'again' }, []])
+      await save(again, 3)
+    })
+    expect(events).toEqual(['commit 1', 'rollback 2', 'rollback 2', 'commit 3'])
+    expect(await names()).toEqual(['again', 'kept'])
+  })
+
+  test.for(['outermost', 'inner', 'nested method'])(
+    'P10: a rollback subscriber can write, but not the code that outlives the failed transaction (%s)',
+    async (kind) => {
+      const decideIn = typeorm(source, { name: `typeorm-${server}` })
+      await using client = new Concordat({ decideIn, create: true, strict: kind === 'inner' })
+      let rest: () => Promise<unknown>
+      const outcomes: string[] = []
+      subscribe({
+        async afterTransactionRollback({ manager }) {
+          await manager.insert(Order, { name: 'first' })
+          outcomes.push(await rest().then(() => 'written', String))
+          await manager.insert(Order, { name: 'second' })
+        },
+      })
+      const failing = (manager: TypeOrm.EntityManager) => {
+        rest = AsyncResource.bind(() => manager.insert(Order, { name: 'rest' }))
+        return fail()
+      }
+      await client.transaction(() => {
+        if (kind === 'inner') return source.transaction((outer) => outer.transaction(failing).catch(() => {}))
+        const work = () => source.transaction(failing)
+        return (kind === 'outermost' ? work() : runNested(work)).catch(() => {})
+      })
+      expect(await names()).toEqual(['first', 'second'])
+      expect(outcomes).toEqual([expect.stringMatching(/already released|outlived/)])
+    },
+  )
+
+  test('subscribers learn the real outcome, and can use their query runner then', async () => {
+    const events: string[] = []
+    const note =
+      (what: string) =>
+      async ({ queryRunner, manager }: TypeOrm.TransactionCommitEvent) =>
+        void events.push(`${what} ${queryRunner.data.tag} with ${await manager.count(Order)}`)
+    subscribe({ afterTransactionCommit: note('commit'), afterTransactionRollback: note('rollback') })
+    await transact(async (attempt) => {
+      await orders.save({ name: 'a' }, { data: { tag: attempt } })
+      expect(events).toHaveLength(attempt - 1)
+    }, 1)
+    await transact(() =>
+      source
+        .transaction(async (manager) => {
+          manager.queryRunner!.data.tag = 3
+          await manager.insert(Order, { name: 'b' })
+          throw new Error('undo')
+        })
+        .catch(() => {}),
+    )
+    await orders.save({ name: 'c' }, { data: { tag: 4 } })
+    expect(events).toEqual(['rollback 1 with 0', 'commit 2 with 1', 'rollback 3 with 1', 'commit 4 with 2'])
+  })
+})
+
+describe('typeorm()', { tags: ['slow'] }, () => {
   test('says what is wrong with its argument', async () => {
     const source = new DataSource({ type: 'postgres', url: url('postgres') })
     expect(() => typeorm(source, { name: 'a' })).toThrow('initialized DataSource')
@@ -319,7 +317,7 @@ describe('typeorm()', tagsOf('postgres'), () => {
   })
 })
 
-describe('typeorm-transactional', tagsOf('postgres'), () => {
+describe('typeorm-transactional', { tags: ['slow'] }, () => {
   const { Propagation, runInTransaction } = library
   let source: TypeOrm.DataSource
   let participant: ReturnType<typeof typeorm>
@@ -556,16 +554,4 @@ describe('typeorm-transactional', tagsOf('postgres'), () => {
     const method = () => runInTransaction(() => {}, { connectionName: 'other' })
     await expect(transact(method)).rejects.toMatchObject(refusal('"other"'))
   })
-})
-
-test('an untested major version of TypeORM is refused', () => {
-  const code = "exports.DataSource = class { isInitialized = true; options = { type: 'postgres' } }"
-  const { DataSource } = fakePackage('typeorm', '2.0.0', code).exports
-  expect(() => typeorm(new DataSource(), { name: 'a' })).toThrow('but got version 2.0.0')
-})
-
-test('an untested version of typeorm-transactional is refused', () => {
-  const code = 'exports.Driver = class Driver { get() {} set() {} run() {} }'
-  const { Driver } = fakePackage('typeorm-transactional', '0.7.0', code).exports
-  expect(() => joinTransactional(new Driver())).toThrow('but got version 0.7.0')
 })

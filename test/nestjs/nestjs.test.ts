@@ -1,27 +1,22 @@
+// @module-tag slow
 import { join } from 'node:path'
-import pg from 'pg'
-import { expect, onTestFinished, test } from 'vitest'
-import { testFolder, testServers } from '../support/fixtures.support.ts'
+import { expect, test } from 'vitest'
+import { testFolder, testPool, testServers } from '../support/fixtures.support.ts'
 import { root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 
 test('a NestJS application books in two databases or in none, and closes when it is stopped', async () => {
-  const servers = testServers()
-  const databases = await Promise.all(
-    [1, 2].map(() => servers.startPostgres({ settings: { max_prepared_transactions: '9' } })),
-  )
-  const [flights, hotels] = databases.map((each) => new pg.Pool({ connectionString: each.url(), max: 1 })) as [
-    pg.Pool,
-    pg.Pool,
-  ]
-  onTestFinished(() => Promise.all([flights.end(), hotels.end()]).then(() => {}))
+  const server = await testServers().startPostgres()
+  const [FLIGHTS_URL, HOTELS_URL] = [server.url(), server.url('hotels')]
+  const flights = testPool({ connectionString: FLIGHTS_URL, max: 1 })
+  await flights.query('create database hotels')
+  const hotels = testPool({ connectionString: HOTELS_URL, max: 1 })
   await flights.query('create table seats (id int, guest text); insert into seats values (1), (2)')
   await flights.query('create table journal (what text)')
   await hotels.query('create table rooms (id int, guest text); insert into rooms values (1)')
 
   const folder = testFolder()
   const example = join(root, 'examples/nestjs')
-  const [FLIGHTS_URL, HOTELS_URL] = databases.map((each) => each.url())
   const tsx = [join(root, 'node_modules/tsx/dist/cli.mjs'), '--tsconfig', join(example, 'tsconfig.json')]
   const env = { FLIGHTS_URL, HOTELS_URL, PORT: '0' }
   const application = TestProcess.node([...tsx, join(example, 'main.ts')], { cwd: folder, env })

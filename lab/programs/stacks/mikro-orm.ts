@@ -20,7 +20,7 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
       this.value = value?.toUpperCase()
     }
   }
-  const who = { type: 'string', getter: true, setter: true, trackChanges: false }
+  const who = { type: 'string', getter: true, setter: true }
   const view = { class: Normalized, tableName: 'bookings', properties: { ...properties, who } }
   /** A view of a booking that refers to it. */
   const target = { kind: 'm:1', entity: () => Booking, persist: false, nullable: true }
@@ -61,7 +61,6 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     ensureDatabase: false,
     multipleStatements: true,
     pool: { min: 0, max: size },
-    driverOptions: { log: { warn() {} } },
     subscribers: [impatientSubscriber(currentTransaction)],
     // Without a name of its own, an instance would take the other database's transaction from the async context.
     contextName: crypto.randomUUID(),

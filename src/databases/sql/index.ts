@@ -128,7 +128,6 @@ export type { CommitOrdering, OrderedBranch, OrderingRequest } from './ordering/
 export { FENCE, FENCED, GLOBALLY_SERIALIZABLE } from './ordering/commit-ordering.ts'
 export { flatten, isSameContent } from './orm-objects/content.ts'
 export { interceptMethods, missingMember, observeMethod, skipCacheWrites } from './orm-objects/intercept.ts'
-export { poolOver } from './orm-objects/pool-over.ts'
 export { Restorer } from './orm-objects/restorer.ts'
 export { isMutable, Snapshot } from './orm-objects/snapshot.ts'
 export {

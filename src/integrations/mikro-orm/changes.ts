@@ -19,8 +19,7 @@ export type Change = readonly [string, unknown] | 'insert' | 'orphan' | 'invalid
 /** Takes linear time, although a collection has one change for each item. */
 export function without(changes: readonly Change[], others: readonly Change[]): readonly Change[] {
   if (changes.length === 0 || others.length === 0) return changes
-  const byKey = new Map<unknown, Change[]>()
-  for (const other of others) byKey.set(keyOf(other), [...(byKey.get(keyOf(other)) ?? []), other])
+  const byKey = Map.groupBy(others, keyOf)
   return changes.filter((change) => !byKey.get(keyOf(change))?.some((other) => isDeepStrictEqual(other, change)))
 }
 

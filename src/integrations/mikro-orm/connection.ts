@@ -1,4 +1,3 @@
-// MikroORM 6 connects through Knex, and 7 through Kysely. The private members of Knex that Concordat uses are in `overKnex`.
 import { type MysqlOptions, mysql } from '../../databases/mysql/index.ts'
 import { type PostgresOptions, postgres } from '../../databases/postgres/index.ts'
 import {
@@ -6,7 +5,6 @@ import {
   ambientTransaction,
   DriverMissingError,
   type Method,
-  poolOver,
   type Resource,
   refuseUnsafe,
   type SqlKind,
@@ -18,8 +16,10 @@ export interface Driver {
   getConnection(type?: string): Connection
 }
 
-type Connection = Record<'connect' | 'close' | 'begin' | 'commit' | 'rollback', Method> &
-  Partial<Record<'getKnex' | 'getClient' | 'getNativeClient' | 'createKyselyDialect', Method>>
+type Connection = Record<
+  'close' | 'begin' | 'commit' | 'rollback' | 'getClient' | 'getNativeClient' | 'createKyselyDialect',
+  Method
+>
 
 interface Broadcaster {
   dispatchEvent(event: string, transaction: unknown): Promise<void>
@@ -27,18 +27,8 @@ interface Broadcaster {
 
 type Pool = Record<'connect' | 'getConnection' | 'end', Method>
 type Wrapped = Resource<unknown> & { readonly pool: Pool }
-type Wrap = (pool: object) => Wrapped
 
 const DATABASES: Readonly<Record<string, SqlKind>> = { PostgreSqlConnection: 'postgres', MySqlConnection: 'mysql' }
-
-/** Only a broken connection has `__knex__disposed`, so it relies on the version of Knex, which MikroORM pins. */
-const KNEX_SHAPE = {
-  'pool.max': 'number',
-  driver: 'any',
-  acquireConnection: 'function',
-  releaseConnection: 'function',
-  destroyRawConnection: 'function',
-}
 
 /** The open transactions of MikroORM, each with the transaction in which it began. */
 const open = new WeakMap<object, AmbientTransaction | undefined>()
@@ -56,18 +46,23 @@ export function isRolledBack(context: object | undefined): boolean {
   return context !== undefined && (rolledBack.has(context) || isRolledBack(parents.get(context)))
 }
 
+/** @throws DriverMissingError unless `wrapConnection` can serve the driver */
+export function assertConnection(driver: Driver): void {
+  const connection = driver.getConnection('write')
+  const database = databaseOf(connection)
+  assertShape(connection, { getClient: 'function', getNativeClient: 'function', createKyselyDialect: 'function' })
+  if (database === 'mysql' && typeof driver.config.get('password') === 'function')
+    throw new DriverMissingError('mikroOrm() does not support a function as the password of MySQL. Pass a string.')
+}
+
 /** Makes the driver take its connections from a wrapped pool. They keep MikroORM's type parsers and the application's settings. */
 export async function wrapConnection(driver: Driver, options: PostgresOptions | MysqlOptions): Promise<Wrapped> {
   const connection = driver.getConnection('write')
-  const database = databaseOf(connection)
-  const wrap: Wrap = (pool) => (database === 'postgres' ? postgres : mysql)(pool as never, options) as Wrapped
-  const getter = connection.getKnex === undefined ? 'getClient' : 'getKnex'
-  const resource =
-    getter === 'getKnex' ? overKnex(connection, database, wrap) : await overKysely(driver, connection, database, wrap)
+  const resource = await replacePool(driver, connection, options)
 
-  const getClient = connection[getter]!.bind(connection)
+  const getClient = connection.getClient.bind(connection)
   const client: unknown = getClient()
-  connection[getter] = () => {
+  connection.getClient = () => {
     const tx = ambientTransaction()
     if (tx === undefined || getClient() === client) return getClient()
     throw refuseUnsafe(tx, `MikroORM has reconnected to "${resource.name}"; create a new instance instead`)
@@ -89,47 +84,19 @@ function databaseOf(connection: object): SqlKind {
   )
 }
 
-/** Knex keeps its own pool, and branches use its connections. */
-function overKnex(connection: Connection, database: SqlKind, wrap: Wrap): Wrapped {
-  const { client } = connection.getKnex!()
-  assertShape(client, KNEX_SHAPE)
-  const release = client.releaseConnection.bind(client)
-  const resource = wrap(
-    poolOver(database, {
-      driver: client.driver,
-      connectionsMax: client.pool.max,
-      getConnection: client.acquireConnection.bind(client),
-      releaseConnection: release,
-      close: () => connection.close(),
-      async destroyConnection(raw) {
-        // Knex then drops it from the pool.
-        Object.assign(raw, { __knex__disposed: 'closed by Concordat' })
-        await Promise.all([client.destroyRawConnection(raw), release(raw)])
-      },
-    }),
-  )
-  const { pool } = resource
-  client.acquireConnection = (): Promise<unknown> =>
-    database === 'postgres'
-      ? pool.connect()
-      : new Promise((resolve, reject) =>
-          pool.getConnection((error: unknown, taken: unknown) => (error ? reject(error) : resolve(taken))),
-        )
-  client.releaseConnection = async (taken: { release(): void }) => taken.release()
-  return resource
-}
-
 /** Kysely's pool can't be replaced. So MikroORM creates a second one, and the first only forwards to it. */
-async function overKysely(driver: Driver, connection: Connection, database: SqlKind, wrap: Wrap): Promise<Wrapped> {
-  assertShape(connection, { getClient: 'function', getNativeClient: 'function', createKyselyDialect: 'function' })
-  if (database === 'mysql' && typeof driver.config.get('password') === 'function')
-    throw new DriverMissingError('mikroOrm() does not support a function as the password of MySQL in MikroORM 7.')
-  const first: Pool = await connection.getNativeClient!()
+async function replacePool(
+  driver: Driver,
+  connection: Connection,
+  options: PostgresOptions | MysqlOptions,
+): Promise<Wrapped> {
+  const database = databaseOf(connection)
+  const first: Pool = await connection.getNativeClient()
   const given = driver.config.get('driverOptions')
-  await connection.createKyselyDialect!(typeof given === 'function' ? given() : given)
-  const second: Pool = await connection.getNativeClient!()
+  await connection.createKyselyDialect(typeof given === 'function' ? given() : given)
+  const second: Pool = await connection.getNativeClient()
   if (second === first) throw unsupportedVersion()
-  const resource = wrap(second)
+  const resource = (database === 'postgres' ? postgres : mysql)(second as never, options) as Wrapped
   const end = (pool: Pool): Promise<unknown> => new Promise((resolve) => pool.end(resolve))
   const take = database === 'postgres' ? 'connect' : 'getConnection'
   first[take] = (...args) => resource.pool[take](...args)

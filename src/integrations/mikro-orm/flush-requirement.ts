@@ -25,10 +25,9 @@ export class FlushRequirement {
     this.#em = em
     this.#queued = queued
     this.#older = new Map([...reachableIn(em)].map((entity) => [entity, changesOf(em, entity)]))
-    this.#exempt = exemptions.get(attempt) ?? new WeakMap()
+    this.#exempt = exemptions.getOrInsertComputed(attempt, () => new WeakMap())
     this.#exemptQueued = new Set(queued())
     this.#olderPersisted = new Set(em.getUnitOfWork(false).getPersistStack())
-    exemptions.set(attempt, this.#exempt)
   }
 
   /** The entities that need a flush. */

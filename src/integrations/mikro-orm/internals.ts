@@ -1,4 +1,4 @@
-// Every private member of MikroORM that Concordat uses. Tested with 6.6 and 7.2.
+// Every private member of MikroORM that Concordat uses. Tested with 7.2.
 import { Module } from 'node:module'
 import { DriverMissingError, flatten, missingMember } from '../../databases/sql/index.ts'
 
@@ -8,7 +8,6 @@ export interface Entity {
     readonly embeddable?: boolean
     readonly readonly?: boolean
     readonly class: object
-    readonly className: string
     readonly primaryKeys: readonly string[]
     readonly root: { readonly discriminatorColumn?: string }
     readonly relations: readonly Relation[]
@@ -18,8 +17,6 @@ export interface Entity {
     readonly __em: Manager
     readonly entity: Entity
     readonly __initialized: boolean
-    /** Only in MikroORM 6. */
-    readonly __touched?: boolean
     readonly __originalEntityData?: Record<string, unknown>
   }
 }
@@ -116,11 +113,13 @@ export function assertShape(root: unknown, shape: Readonly<Record<string, string
 }
 
 export function unsupportedVersion(got = 'another version'): DriverMissingError {
-  return new DriverMissingError(`mikroOrm() supports MikroORM 6, and 7 from 7.2, but got ${got}.`)
+  return new DriverMissingError(
+    `mikroOrm() needs MikroORM 7, from 7.2 on, but got ${got}. Install version 7 of all @mikro-orm packages.`,
+  )
 }
 
 /**
- * An instance has no version, and `versionOf` can't see an ES module such as MikroORM 7. So this resolves the package as the application
+ * An instance has no version, and `versionOf` can't see an ES module. So this resolves the package as the application
  * would, and checks that `orm` is of that copy.
  */
 function untestedVersionOf(orm: object): string | undefined {
@@ -128,7 +127,7 @@ function untestedVersionOf(orm: object): string | undefined {
     try {
       const load = Module.createRequire(from!)
       const { version } = load('@mikro-orm/core/package.json') as { readonly version: string }
-      if (!/^[67]\./.test(version) && orm instanceof load('@mikro-orm/core').MikroORM) return version
+      if (!version.startsWith('7.') && orm instanceof load('@mikro-orm/core').MikroORM) return version
     } catch {
       // A bundle has no package, and relies on the shape checks.
     }
@@ -179,17 +178,15 @@ export function isNew(entity: Entity): boolean {
 
 /** The values that differ from the stored ones, by the comparison that a flush uses. */
 export function changedValuesOf(em: Manager, entity: Entity): readonly [string, unknown][] {
-  const { __meta: meta, __helper: helper } = entity
+  const meta = entity.__meta
   const stored = storedValuesOf(entity)
-  if (stored === undefined || (!isInitialized(entity) && helper.__touched === false)) return []
+  if (stored === undefined) return []
   const comparator = em.getComparator()
-  // MikroORM 6 finds a comparator by name, and 7 by class.
-  const type = helper.__touched === undefined ? meta.class : meta.className
   const values = comparator.prepareEntity(entity)
-  const changed = Object.entries(comparator.diffEntities(type, stored, values))
+  const changed = Object.entries(comparator.diffEntities(meta.class, stored, values))
   if (changed.length === 0) return changed
   // A value that is converted differently each time, such as an encrypted one, always looks changed.
-  const unstable = Object.keys(comparator.diffEntities(type, values, comparator.prepareEntity(entity)))
+  const unstable = Object.keys(comparator.diffEntities(meta.class, values, comparator.prepareEntity(entity)))
   const computed = meta.props.filter(({ getter, setter }) => getter && !setter).map(({ name }) => name)
   const ignored = [...unstable, ...computed, ...meta.primaryKeys, meta.root.discriminatorColumn]
   return changed.filter(([name]) => !ignored.includes(name))

@@ -16,8 +16,7 @@ interface Watched {
 const watches = new WeakMap<Manager, Watched>()
 
 function watchedOf(em: Manager): Watched {
-  if (!watches.has(em)) watches.set(em, { assigned: new Set(), snapshots: new Map(), known: new WeakSet() })
-  return watches.get(em)!
+  return watches.getOrInsertComputed(em, () => ({ assigned: new Set(), snapshots: new Map(), known: new WeakSet() }))
 }
 
 /** Only for `strict`, because a correct program may share a JSON value with an entity, and change it for other reasons. */

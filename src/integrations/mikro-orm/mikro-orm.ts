@@ -2,11 +2,11 @@ import { InvalidOptionsError } from '../../base/index.ts'
 import type { MysqlOptions } from '../../databases/mysql/index.ts'
 import type { PostgresOptions } from '../../databases/postgres/index.ts'
 import { DriverMissingError, type Resource } from '../../databases/sql/index.ts'
-import { type Driver, wrapConnection } from './connection.ts'
+import { assertConnection, type Driver, wrapConnection } from './connection.ts'
 import { assertSupported, type Manager } from './internals.ts'
 import { protectManagers } from './unit-of-work.ts'
 
-/** An instance of MikroORM 6 or 7. */
+/** An instance of MikroORM 7. */
 export interface MikroOrmInstance {
   /** Its global `EntityManager`. */
   readonly em: { getDriver(): unknown }
@@ -36,15 +36,16 @@ export async function mikroOrm(orm: MikroOrmInstance, options: MikroOrmOptions):
   if (typeof orm?.em?.getDriver !== 'function')
     throw new DriverMissingError('mikroOrm() needs an instance of MikroORM. Pass it `await MikroORM.init(options)`.')
   if (typeof options?.name !== 'string') throw new InvalidOptionsError('name', 'a string', options?.name)
-  const known = participants.get(orm) ?? { name: options.name, resource: join(orm, options) }
-  participants.set(orm, known)
+  const known = participants.getOrInsertComputed(orm, () => ({ name: options.name, resource: join(orm, options) }))
   if (known.name === options.name) return known.resource
   throw new InvalidOptionsError('name', `"${known.name}", the name that this instance has already`, options.name)
 }
 
 async function join(orm: MikroOrmInstance, options: MikroOrmOptions): Promise<Resource<unknown>> {
   const root = orm.em as unknown as Manager
+  const driver = orm.em.getDriver() as Driver
   assertSupported(orm, root)
+  assertConnection(driver)
   protectManagers(root, options.name)
-  return wrapConnection(orm.em.getDriver() as Driver, options)
+  return wrapConnection(driver, options)
 }

@@ -148,10 +148,9 @@ export function protectManagers(root: Manager, name: string): void {
   Object.setPrototypeOf(root, EntityManager.prototype)
   const subscriber = { onFlush: ({ em }: { readonly em: Manager }) => noteFlush(em) }
   root.getEventManager().registerSubscriber(subscriber)
-  // For forks with `freshEventManager`. MikroORM 6 has an array here, and 7 a set.
-  const subscribers = root.config.get('subscribers') as object[] | Set<object>
-  if (Array.isArray(subscribers)) subscribers.push(subscriber)
-  else subscribers.add(subscriber)
+  // For forks with `freshEventManager`.
+  const subscribers = root.config.get('subscribers') as object[]
+  subscribers.push(subscriber)
 }
 
 /** For the methods that MikroORM allows on the global `EntityManager`, which `observingUses` does not report. */
@@ -267,7 +266,7 @@ function noteWritten(use: Use, entities: readonly Entity[]): void {
   const { tx, scope, flushed } = use
   // The write may include changes that the caller of the nested transaction made, and would not be repeated after a rollback.
   if (tx.scope !== undefined && tx.scope !== scope) tx.hooks?.restoreOnFailure(() => refuseUndone(use))
-  for (const entity of entities) flushed.set(entity, flushed.get(entity) ?? isNew(entity))
+  for (const entity of entities) flushed.getOrInsertComputed(entity, isNew)
 }
 
 function invalidate(em: Manager, use: Use): void {

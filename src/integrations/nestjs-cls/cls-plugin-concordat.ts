@@ -101,7 +101,7 @@ export class ClsPluginConcordat extends ClsPluginTransactional {
     super({ ...options, adapter })
     const provide = getTransactionHostToken(options.connectionName)
     const at = this.providers.findIndex((each) => 'useClass' in each && each.provide === provide)
-    if (at < 0) throw new Error('this version of @nestjs-cls/transactional is not supported; install version 3')
+    if (at < 0) throw new Error('this version of @nestjs-cls/transactional is not supported; install version 4')
     this.providers[at] = { provide, useClass: ConcordatTransactionHost }
   }
 }

@@ -183,8 +183,7 @@ function contextSuffix(): string {
   const found = ambience()
   if (found === undefined) return ''
   if (found === 'outside') return ' outside'
-  if (!numbers.has(found)) numbers.set(found, ++lastNumber)
-  return ` in ${numbers.get(found)}`
+  return ` in ${numbers.getOrInsertComputed(found, () => ++lastNumber)}`
 }
 
 /** P10: a retry may await a query that was made before `transaction()`. Prisma would repeat the result of the failed attempt. */
@@ -231,9 +230,8 @@ export function trackInnerTransactions(engine: Engine, loaders: Loaders): void {
   const open = new Map<string, Level[]>()
   const addLevel = (started: unknown): object => {
     const { id } = started as { readonly id: string }
-    const levels = open.get(id) ?? []
+    const levels = open.getOrInsert(id, [])
     levels.push({ index: levels.length, hasFailed: false })
-    open.set(id, levels)
     return { ...(started as object), level: levels.at(-1) }
   }
   const transaction = engine.transaction.bind(engine)

@@ -42,8 +42,7 @@ const saved = new WeakMap<OrmHooks, WeakSet<object>>()
  * the id and the version of a row that does not exist.
  */
 export function restoreOnFailure(hooks: OrmHooks, entities: Entities): void {
-  const known = saved.get(hooks) ?? new WeakSet()
-  saved.set(hooks, known)
+  const known = saved.getOrInsertComputed(hooks, () => new WeakSet())
   for (const [entity, declared] of entities) {
     if (!known.has(entity)) for (const metadata of withChildren(declared)) snapshot(hooks, entity, metadata)
     known.add(entity)

@@ -1,4 +1,4 @@
-// Every private member of TypeORM that Concordat uses. Tested with 0.3 and 1.1.
+// Every private member of TypeORM that Concordat uses. Tested with 1.1.
 import {
   type AmbientTransaction,
   ambientTransaction,

@@ -1,5 +1,6 @@
-// Every private member of typeorm-transactional that Concordat uses. Tested with 0.5 and 0.6.
+// Every private member of typeorm-transactional that Concordat uses. Tested with 0.6.
 // The library keeps the options of a method in a closure, so dry runs learn them from the calls that it makes.
+import { getCallSites } from 'node:util'
 import { DriverMissingError, versionOf } from '../../databases/sql/index.ts'
 
 /** What the library passes to `context.run`. Up to the call of the method or of `dataSource.transaction`, it is synchronous. */
@@ -79,11 +80,7 @@ export function levelOf(
  * a transaction and the other calls the method.
  */
 function isCalledBy(name: string): boolean {
-  let stack = ''
-  const prepareStackTrace = (_error: Error, sites: readonly NodeJS.CallSite[]): string =>
-    sites.map((site) => site.getFunctionName()).join()
-  replacing(Error, { stackTraceLimit: 30, prepareStackTrace }, () => (stack = new Error().stack!))
-  const callers = stack.split(',')
+  const callers = getCallSites(30, { sourceMap: false }).map((site) => site.functionName)
   return callers.slice(0, Math.max(0, callers.indexOf(dryRun.name))).includes(name)
 }
 
