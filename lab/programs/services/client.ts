@@ -64,15 +64,6 @@ export const CLIENTS: Readonly<Record<Call['via'], (tx: Transaction, outgoing: O
   'forward-late': forward,
   'forward-raw': (_, outgoing) =>
     post(outgoing, ['host', new URL(outgoing.url).host, 'content-length', '0', TICKET, outgoing.ownTicket]),
-  async 'forward-undici-5'(_, { url, ownTicket }) {
-    // The first undici that is loaded installs its dispatcher for all, so Node's own must come first.
-    void Response
-    const client = new (await import('undici-5')).Client(new URL(url).origin)
-    const sent = client.request({ path: new URL(url).pathname, method: 'POST', headers: { [TICKET]: ownTicket } })
-    const { statusCode, headers, body } = await sent.finally(() => void client.close())
-    await body.text()
-    return { status: statusCode, headers: headers as HeaderValues }
-  },
 }
 
 async function forward(_: Transaction, { url, ownTicket }: Outgoing): Promise<Answer> {

@@ -32,7 +32,7 @@ const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
 const CALLS_MAX = 4
 /** From the ninth call on, the caller reuses branch numbers. */
 const REPETITIONS = 11
-const AWAITED_FORWARDS = ['forward', 'forward-raw', 'forward-undici-5'] as const
+const AWAITED_FORWARDS = ['forward', 'forward-raw'] as const
 /** A balancer or a proxy sends it twice. */
 const NEED_TICKET: readonly (ServiceHazard | undefined)[] = ['balanced', 'duplicated', 'duplicated-expired']
 /** See `#mayBeParallel`. */

@@ -123,15 +123,7 @@ export interface Call {
   readonly replica: 0 | 1
   readonly framework: Framework
   /** `tx.fetch`, `tx.headers` with `tx.joined`, or `tx.call`. The others pass on the handler's own ticket. */
-  readonly via:
-    | 'fetch'
-    | 'headers'
-    | 'call'
-    | 'forward'
-    | 'forward-raw'
-    | 'forward-undici-5'
-    | 'forward-unawaited'
-    | 'forward-late'
+  readonly via: 'fetch' | 'headers' | 'call' | 'forward' | 'forward-raw' | 'forward-unawaited' | 'forward-late'
   readonly isOptional: boolean
   /** Whether the caller continues after an error status, although the call is not optional. */
   readonly isUnchecked: boolean

@@ -11,9 +11,6 @@ interface Options {
 
 type Insert = (document: { readonly _id: number; readonly who: string }, options: Options) => PromiseLike<unknown>
 
-/** The oldest supported release lacks some ways to insert, and its driver can still transform a stream. */
-const IS_OLDEST = mongoose.version.startsWith('8.')
-
 const SCHEMA_OPTIONS = { autoCreate: false, autoIndex: false, collection: 'bookings' }
 
 /** Mongoose in its own idioms. @param entry the module `concordat/mongoose` */
@@ -42,12 +39,6 @@ export async function openMongoose(url: string, name: string, entry: Untyped): P
       return () => booking.save()
     },
     async cursor(each, hasCallback) {
-      if (IS_OLDEST && !hasCallback) {
-        const ids = Booking.collection
-          .find({ _id: -1 }, { ...options })
-          .stream({ transform: ({ _id }: Untyped) => _id })
-        if ((await ids.toArray())[0] !== -1) throw new RangeError('stream() ignores its transform')
-      }
       const cursor = Booking.find({ _id: -1 }, null, { ...options }).cursor()
       if (hasCallback) return cursor.eachAsync(each)
       for await (const _ of cursor) await each()
@@ -93,18 +84,13 @@ function idiomsOf(Booking: Untyped): readonly Insert[] {
     (method: string): Insert =>
     ({ _id, who }, options) =>
       Booking[method]({ _id }, { who }, { ...options, upsert: true })
-  const recent: Insert[] = [
-    // Mongoose 8.3 has it, but throws an uncaught exception if the session has ended.
-    (document, options) => Booking.insertMany([document], options),
-    // Mongoose 8.3 has it, but turns any error other than a write error into a TypeError.
-    (document, options) => Booking.bulkSave([new Booking(document)], options),
-    (document, options) => Booking.insertOne(document, options),
-    (document, options) => Booking.db.bulkWrite([{ model: 'Booking', name: 'insertOne', document }], options),
-  ]
   return [
     (document, options) => Booking.create([document], options),
     (document, options) => Booking.bulkWrite([{ insertOne: { document } }], options),
-    ...(IS_OLDEST ? [] : recent),
+    (document, options) => Booking.insertMany([document], options),
+    (document, options) => Booking.bulkSave([new Booking(document)], options),
+    (document, options) => Booking.insertOne(document, options),
+    (document, options) => Booking.db.bulkWrite([{ model: 'Booking', name: 'insertOne', document }], options),
     (document, options) => Booking.collection.insertOne(document, options),
     saveAgain,
     ...['updateOne', 'updateMany', 'replaceOne', 'findOneAndUpdate', 'findOneAndReplace'].map(upsert),

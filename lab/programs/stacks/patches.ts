@@ -22,8 +22,8 @@ export function addHelpers<Target extends object>(target: Target, insert: Insert
       return (row: Row) => insert(this, row)
     },
   }
-  if (!subclasses.has(base)) subclasses.set(base, Object.setPrototypeOf(subclass, base))
-  return Object.assign(Object.setPrototypeOf(target, subclasses.get(base)!), {
+  const prototype = subclasses.getOrInsertComputed(base, () => Object.setPrototypeOf(subclass, base))
+  return Object.assign(Object.setPrototypeOf(target, prototype), {
     methodHelper(row: Row) {
       return insert(this, row)
     },

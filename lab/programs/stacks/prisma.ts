@@ -13,7 +13,7 @@ let tick: Promise<void> | undefined
 
 /** All concurrent callers continue in one tick, as they do after they have awaited a shared promise. */
 function sharedTick(): Promise<void> {
-  tick ??= new Promise<void>(setImmediate).then(() => {
+  tick ??= new Promise(setImmediate).then(() => {
     tick = undefined
   })
   return tick

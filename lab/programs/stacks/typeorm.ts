@@ -97,8 +97,7 @@ export async function joinTypeOrm({ stack, name, createPool, load }: Joining): P
   /** The values of each update, which all attempts share. */
   const updates = new WeakMap<object, object>()
   function update(manager: Untyped, { id }: Row, key: object): Promise<unknown> {
-    const values = updates.get(key) ?? { who: BLANK }
-    updates.set(key, values)
+    const values = updates.getOrInsert(key, { who: BLANK })
     if (id % 2 === 0) return manager.update(Booking, id, values)
     return manager.createQueryBuilder().update(Booking).set(values).where({ id }).execute()
   }

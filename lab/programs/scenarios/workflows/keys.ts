@@ -23,7 +23,7 @@ function slash(interpreter: Interpreter): Promise<void> {
     await sagas.start()
     for (const { saga, id, step } of calls) {
       const write = planWrites(interpreter, [SIDE], { state: 'done' }, {})
-      const charge = ({ key }: { key: string }) => charges.get(key) ?? charges.set(key, write()).get(key)
+      const charge = ({ key }: { key: string }) => charges.getOrInsertComputed(key, () => write())
       await sagas.define(saga, (own: Saga) => own.call(step, charge), { replace: true }).run(id, null, UNTIL_END)
     }
   })
