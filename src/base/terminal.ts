@@ -1,19 +1,21 @@
-// Terminal output of the commands and the demo. Not in index.ts, so that applications do not load picocolors.
-import pc from 'picocolors'
+// Terminal output of the commands and the demo. Not in index.ts, so that applications do not open stdout and stderr.
+import { styleText } from 'node:util'
 import { printable } from './text.ts'
 
-export type Colors = ReturnType<typeof pc.createColors>
+const STYLES = ['bold', 'dim', 'red', 'green', 'yellow', 'cyan', 'magenta'] as const
+type Style = (typeof STYLES)[number]
+type Colors = Readonly<Record<Style, (text: string) => string>>
 
 /**
- * Enables colors only if the stream is a terminal. picocolors' own detection is not used: with `CI` set it also colors
- * pipes and files, which breaks programs that parse the output. `NO_COLOR` (no-color.org) disables colors, and
- * `FORCE_COLOR` enables them.
+ * Enables colors only if the stream is a terminal. `NO_COLOR` (no-color.org) disables colors, and `FORCE_COLOR` enables
+ * them. Node's own detection is not used, because it prints a warning and colors if both are set.
  */
 function colorsOf(stream: NodeJS.WriteStream): Colors {
-  const { NO_COLOR, FORCE_COLOR } = process.env
-  if (NO_COLOR !== undefined && NO_COLOR !== '') return pc.createColors(false)
-  const isForced = FORCE_COLOR !== undefined && FORCE_COLOR !== '' && FORCE_COLOR !== '0'
-  return pc.createColors(isForced || stream.isTTY === true)
+  const { NO_COLOR = '', FORCE_COLOR = '' } = process.env
+  const isEnabled = NO_COLOR === '' && ((FORCE_COLOR !== '' && FORCE_COLOR !== '0') || stream.isTTY)
+  const colorOf = (style: Style) => (text: string) =>
+    isEnabled ? styleText(style, text, { validateStream: false }) : text
+  return Object.fromEntries(STYLES.map((style) => [style, colorOf(style)])) as Colors
 }
 
 export const stdoutColors = colorsOf(process.stdout)
@@ -21,8 +23,6 @@ export const stderrColors = colorsOf(process.stderr)
 
 // Commands print untrusted strings: reasons, names in a database, a saga's errors. So all output is escaped here, and
 // styles are added afterwards. A lint rule keeps `console` out of the commands.
-
-type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan'
 
 /** A part of a line. */
 type Part = string | { readonly style: Style; readonly text: string }
