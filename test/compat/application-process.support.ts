@@ -1,5 +1,5 @@
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { expect } from 'vitest'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
@@ -8,7 +8,7 @@ import type { Report, Request, Settings, Step } from './application.support.ts'
 import type { Bookings } from './bookings.support.ts'
 import { buildOf, NODE_FLAGS, type Release } from './releases.support.ts'
 
-const PROGRAM = fileURLToPath(new URL('application.support.ts', import.meta.url))
+const PROGRAM = join(import.meta.dirname, 'application.support.ts')
 
 /** The number of commits that counts as progress. */
 const PROGRESS = 10

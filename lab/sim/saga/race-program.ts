@@ -35,38 +35,30 @@ export interface RaceProgram {
   readonly endsWithCall: boolean
 }
 
-/**
- * In a `simultaneous` program, only distinct requests that begin in the same microtask compete, and a call follows each
- * race. In others they begin at any depth, values that need no request compete too, branches share events, and the saga
- * may be cancelled.
- */
-export type ProgramKind = 'simultaneous' | 'any'
-
 /** A saga whose function nests the combinators of `Promise` around steps, calls, reservations, events and sleeps. */
-export function generateProgram(seed: number, programKind: ProgramKind): RaceProgram {
+export function generateProgram(seed: number): RaceProgram {
   const prng = new Prng(seed)
-  const unusual = (probability: number): boolean => programKind === 'any' && prng.chance(probability)
   const toldMs = new Map<string, number>()
   let count = 0
   const part = (depth: number): Part => {
     const isLeaf = prng.chance(LEAF_CHANCES[depth]!)
-    const leaf = unusual(0.1) ? 'value' : prng.pick(REQUESTS)
-    const kind = isLeaf ? leaf : unusual(0.15) ? 'sequence' : prng.pick(COMBINATORS)
+    const leaf = prng.chance(0.1) ? 'value' : prng.pick(REQUESTS)
+    const kind = isLeaf ? leaf : prng.chance(0.15) ? 'sequence' : prng.pick(COMBINATORS)
     const id = `${kind}${++count}`
-    const event = unusual(0.3) ? 'shared' : id
+    const event = prng.chance(0.3) ? 'shared' : id
     if (kind === 'event') toldMs.set(event, prng.pick(TOLD_MS))
     return {
       ...{ id, kind, event, ms: prng.pick(DURATIONS_MS), mayFail: prng.chance(0.25) },
-      ...{ before: unusual(1) ? prng.pick(MICROTASKS) : 0, after: prng.pick(MICROTASKS) },
+      ...{ before: prng.pick(MICROTASKS), after: prng.pick(MICROTASKS) },
       parts: isLeaf ? [] : Array.from({ length: prng.between(2, 3) }, () => part(depth + 1)),
     }
   }
   return {
     parts: Array.from({ length: prng.between(1, 2) }, () => part(0)),
     toldMs,
-    cancelMs: unusual(0.15) ? prng.between(100, 2_000) : undefined,
+    cancelMs: prng.chance(0.15) ? prng.between(100, 2_000) : undefined,
     compensates: prng.chance(0.3),
-    endsWithCall: !unusual(0.4),
+    endsWithCall: prng.chance(0.6),
   }
 }
 

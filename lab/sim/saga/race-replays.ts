@@ -43,10 +43,8 @@ export async function replayEverywhere(program: RaceProgram, seed: number, first
   const interruptions = original.record()
   const problems = [...(await original.play())]
   const replays = new Replays(program, seed, next)
-  // Until a race has had an effect, the previous release would run it again by its own rules.
-  const chosen = interruptions.filter(({ binding }) => next === CURRENT || binding.size > 0)
-  for (const interruption of chosen) for (const ms of DOWNTIMES_MS) replays.load(interruption, ms)
-  return { replays: chosen.length * DOWNTIMES_MS.length, problems: [...problems, ...(await replays.play())] }
+  for (const interruption of interruptions) for (const ms of DOWNTIMES_MS) replays.load(interruption, ms)
+  return { replays: interruptions.length * DOWNTIMES_MS.length, problems: [...problems, ...(await replays.play())] }
 }
 
 /** A world in which all sagas run the same program. */

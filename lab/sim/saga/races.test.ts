@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { previousReleaseFolder } from '../../../scripts/lib/releases.ts'
 import { amount, seeds } from '../../support/base/extent.ts'
-import { generateProgram, type Part, type ProgramKind, type RaceProgram } from './race-program.ts'
+import { generateProgram, type Part, type RaceProgram } from './race-program.ts'
 import { CURRENT, replayEverywhere, type SagaRelease } from './race-replays.ts'
 
 async function expectSameWinners(programs: readonly [number, RaceProgram][], first: SagaRelease, next: SagaRelease) {
@@ -15,8 +15,8 @@ async function expectSameWinners(programs: readonly [number, RaceProgram][], fir
   }
 }
 
-function generated(count: number, kind: ProgramKind): [number, RaceProgram][] {
-  return seeds(count).map((seed) => [seed, generateProgram(seed, kind)])
+function generated(count: number): [number, RaceProgram][] {
+  return seeds(count).map((seed) => [seed, generateProgram(seed)])
 }
 
 /** An event that was sent early, behind a chain of async functions, races a request that begins a little later. */
@@ -39,9 +39,13 @@ test('a confirmation sees the same winner in every replay, although no step foll
   expectSameWinners([earlyEventAgainst('tcc', false)], CURRENT, CURRENT))
 
 test('generated races have the same winners wherever the saga is interrupted', () =>
-  expectSameWinners(generated(amount(40, 2_000), 'any'), CURRENT, CURRENT))
+  expectSameWinners(generated(amount(40, 2_000)), CURRENT, CURRENT))
 
 describe('during an upgrade or a rollback', { tags: ['previous-release'] }, () => {
+  // After a cancellation the simulated journal throws an error of this release, whose class the other one does not recognize.
+  const programs = () =>
+    [...EARLY_EVENTS, ...generated(amount(8, 300))].filter(([, { cancelMs }]) => cancelMs === undefined)
+
   async function previous(): Promise<SagaRelease> {
     const { sagas, Refused } = await import(pathToFileURL(join(previousReleaseFolder, 'dist/exports/saga.js')).href)
     // The package does not export the class, whose constructor takes the simulated journal.
@@ -50,8 +54,8 @@ describe('during an upgrade or a rollback', { tags: ['previous-release'] }, () =
   }
 
   test('races that the previous release has run keep their winners', async () =>
-    expectSameWinners([...EARLY_EVENTS, ...generated(amount(8, 300), 'any')], await previous(), CURRENT))
+    expectSameWinners(programs(), await previous(), CURRENT))
 
   test('the previous release replays races with the winners that this one has recorded', async () =>
-    expectSameWinners([...EARLY_EVENTS, ...generated(amount(8, 300), 'any')], CURRENT, await previous()))
+    expectSameWinners(programs(), CURRENT, await previous()))
 })
