@@ -34,7 +34,7 @@ export interface CampaignState {
 /** Runs many seeds on all cores. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignState> {
   const state = new Totals()
-  const pool = new WorkerPool(options.jobs)
+  using pool = new WorkerPool(options.jobs)
   let nextSeed = options.from
   const next = () => {
     const over =
@@ -46,21 +46,16 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignSta
     const seed = nextSeed++
     return { seed, overrides: { ...options.overrides, profile: options.overrides.profile ?? profileOf(seed) } }
   }
-  try {
-    await pool.run(next, (answer) => {
-      state.add(answer)
-      options.onProgress(state)
-    })
-  } finally {
-    pool.close()
-  }
+  await pool.run(next, (answer) => {
+    state.add(answer)
+    options.onProgress(state)
+  })
   return state
 }
 
 /** Without a named profile, more than half of the runs have another profile than `databases`. */
 function profileOf(seed: number): Profile {
   if (seed % 16 === 2) return 'clocks'
-  if (seed % 16 === 6) return 'legacy'
   if (seed % 16 === 10) return 'deciding'
   if (seed % 8 === 3) return 'logs'
   if (seed % 4 !== 0) return 'databases'

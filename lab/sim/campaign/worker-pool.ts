@@ -1,11 +1,8 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { availableParallelism } from 'node:os'
-import { extname } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { WorkerAnswer, WorkerRequest } from './worker.ts'
 
-/** `worker.ts` in the sources, `worker.js` in a bundle (mutants/hunt.ts). */
-const PROGRAM = fileURLToPath(new URL(`./worker${extname(import.meta.url)}`, import.meta.url))
+const PROGRAM = new URL('worker.ts', import.meta.url)
 
 /** In MiB. Most objects of a run die young, so a larger young generation saves a tenth of the time. */
 const YOUNG_SPACE = '--max-semi-space-size=64'
@@ -14,7 +11,7 @@ const YOUNG_SPACE = '--max-semi-space-size=64'
  * Runs simulations in child processes. Each does one run at a time, because a run takes over its process's timers and
  * error handlers.
  */
-export class WorkerPool {
+export class WorkerPool implements Disposable {
   readonly #workers: ChildProcess[]
 
   /**
@@ -29,8 +26,8 @@ export class WorkerPool {
     await Promise.all(this.#workers.map((worker) => feed(worker, next, onAnswer)))
   }
 
-  close(): void {
-    for (const worker of this.#workers) worker.disconnect()
+  [Symbol.dispose](): void {
+    for (const worker of this.#workers) if (worker.connected) worker.disconnect()
   }
 }
 

@@ -108,20 +108,6 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     edit(OWNERSHIP, '    logId: hasher.hex(),\n', ''),
   ),
   mutant(
-    'identity-before-upgrade',
-    'a leader writes the identity while a member runs a release that cannot read it',
-    RECORDER,
-    'minor >= CLAIMS_MINOR))) {',
-    'true)) || log.protocolMinor < CLAIMS_MINOR) {',
-  ),
-  mutant(
-    'upgrade-disowns-running',
-    'an upgraded log does not own the txids that were begun before it could record claims',
-    RECORDER,
-    'unclaimedBeforeMs: isNew ? 0 : this.#unclaimedBeforeMs(nowMs),',
-    'unclaimedBeforeMs: 0,',
-  ),
-  mutant(
     'deposed-leader-refuses-foreign',
     'a leader refuses a txid as foreign without confirming that it still leads',
     'src/coordinator/commit/leading-coordinator.ts',

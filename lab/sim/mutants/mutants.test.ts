@@ -1,5 +1,4 @@
 import { readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { CHECKS } from '../../models/checks.ts'
 import { applyEdit, MUTANTS } from './index.ts'
@@ -14,7 +13,7 @@ test('there are at least twenty-five mutants, each with a name of its own', () =
 test.each(MUTANTS)('the mutant $name changes a place that is there exactly once', ({ edits }) => {
   const sources = new Map<string, string>()
   for (const edit of edits) {
-    const source = sources.get(edit.file) ?? readFileSync(fileURLToPath(new URL(edit.file, root)), 'utf8')
+    const source = sources.get(edit.file) ?? readFileSync(new URL(edit.file, root), 'utf8')
     const changed = applyEdit(source, edit)
     expect(changed).not.toBe(source)
     sources.set(edit.file, changed)

@@ -25,23 +25,19 @@ test('one seed decides everything: twice the same run, and different seeds diffe
 })
 
 test('other processes come to the same, whatever ran in them before', { tags: ['slow'] }, async () => {
-  const pool = new WorkerPool(1, [])
+  using pool = new WorkerPool(1, [])
   const waiting = SEEDS.toReversed()
-  try {
-    await pool.run(
-      () => {
-        const seed = waiting.shift()
-        return seed === undefined ? undefined : { seed, overrides: {} }
-      },
-      (answer) => {
-        if (answer.kind === 'broken') throw new Error(answer.error)
-        const { seed, hash, steps, simulatedMs } = answer.report
-        expect(`${hash} ${steps} ${simulatedMs}`).toBe(first[SEEDS.indexOf(seed)])
-      },
-    )
-  } finally {
-    pool.close()
-  }
+  await pool.run(
+    () => {
+      const seed = waiting.shift()
+      return seed === undefined ? undefined : { seed, overrides: {} }
+    },
+    (answer) => {
+      if (answer.kind === 'broken') throw new Error(answer.error)
+      const { seed, hash, steps, simulatedMs } = answer.report
+      expect(`${hash} ${steps} ${simulatedMs}`).toBe(first[SEEDS.indexOf(seed)])
+    },
+  )
 })
 
 test('participants take everything from the seed as well', { tags: ['slow'] }, async () => {
