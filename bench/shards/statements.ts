@@ -30,7 +30,7 @@ export async function countStatements(run: Run, server: Server): Promise<Stateme
   const relay = createServer((near) => {
     const far = connect(server.local.port, server.local.host)
     let unread = Buffer.alloc(0)
-    far.on('data', (bytes) => {
+    far.on('data', (bytes: Buffer) => {
       unread = Buffer.concat([unread, bytes])
       while (unread.length >= HEADER_BYTES && unread.length > unread.readUInt32BE(1)) {
         if (ENDS.includes(unread[0]!)) statements += 1

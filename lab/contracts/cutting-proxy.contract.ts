@@ -80,7 +80,7 @@ export class CuttingProxy {
       }
       target.write(chunk)
     })
-    target.on('data', (chunk) => {
+    target.on('data', (chunk: Buffer) => {
       if (isDoomed) return end()
       if (this.renumbers) renumber(chunk, this.renumbers === true ? 7 : this.renumbers)
       client.write(errno === undefined ? chunk : errorPacket(errno))

@@ -328,7 +328,7 @@ export class Concordat {
    *
    * @throws DecisionTablesError, ResourceUnavailableError with a deciding database
    * @throws CoordinatorUnavailableError when no leader answers within a minute; RequestRefusedError
-   * @throws UnsupportedTransactionError when the leader is older than release 0.5.0; ConcordatClosedError
+   * @throws ConcordatClosedError
    * @example
    * const { inDoubt } = await concordat.resolve()
    */
@@ -381,7 +381,7 @@ export class Concordat {
    * asked every five seconds from the first read on, and by `resolve()`. After 15 seconds without an answer, it is at least the time
    * since the last one.
    *
-   * @throws UnsupportedTransactionError while the leader is older than release 0.5.0; RequestRefusedError while it denies access
+   * @throws RequestRefusedError while the leader denies access
    */
   get oldestInDoubtMs(): number {
     return this.#recoveryFor('oldestInDoubtMs').oldestInDoubtMs

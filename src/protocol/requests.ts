@@ -66,7 +66,7 @@ export type Reply =
   | {
       readonly kind: 'outcome'
       readonly outcome: Knowledge
-      /** See `Coordinator.inquireProgress`. Releases before protocol 1.5 don't send it. */
+      /** See `Coordinator.inquireProgress`. */
       readonly uncommitted?: readonly string[] | undefined
     }
   | Refusal

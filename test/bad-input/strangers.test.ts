@@ -12,7 +12,7 @@ import { until } from '../support/waiting.support.ts'
 const HELLO: Message = {
   kind: 'hello',
   protocolMajor: 1,
-  protocolMinor: 0,
+  protocolMinor: 5,
   role: 'client',
   clusterId: undefined,
   node: undefined,

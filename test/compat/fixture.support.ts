@@ -1,6 +1,5 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { gunzipSync } from 'node:zlib'
 import type { Txid } from '../../src/base/index.ts'
 import type { Knowledge } from '../../src/protocol/index.ts'
@@ -32,12 +31,6 @@ export interface Expected {
   readonly torn: ExpectedState & { readonly tornTxid: Txid }
 }
 
-export interface FrameFixture {
-  readonly kind: string
-  readonly hex: string
-  readonly message: object
-}
-
 /** The folders of the releases that left fixtures. */
 export function releases(): string[] {
   return readdirSync(here('.'), { withFileTypes: true })
@@ -47,10 +40,6 @@ export function releases(): string[] {
 
 export function expectedOf(release: string): Expected {
   return readJson(release, 'expected.json') as Expected
-}
-
-export function framesOf(release: string): FrameFixture[] {
-  return readJson(release, 'frames.json') as FrameFixture[]
 }
 
 /** Puts a data directory of that release where it can be opened and written to. */
@@ -64,14 +53,9 @@ export function unpack(release: string, name: string, into: string): string {
 }
 
 function readJson(release: string, name: string): unknown {
-  return JSON.parse(readFileSync(here(release, name), 'utf8'), (_, value) => {
-    if (value === null) return undefined
-    if (typeof value === 'object' && typeof value.hex === 'string' && Object.keys(value).length === 1)
-      return Buffer.from(value.hex, 'hex')
-    return value
-  })
+  return JSON.parse(readFileSync(here(release, name), 'utf8'), (_, value) => value ?? undefined)
 }
 
 function here(...names: string[]): string {
-  return fileURLToPath(new URL(names.join('/'), import.meta.url))
+  return join(import.meta.dirname, ...names)
 }

@@ -308,74 +308,11 @@ function tear(directory, word) {
   throw new Error('the last write is not in the log')
 }
 
-// --------------------------------------------------------------------------- frames
-
-function makeFrames() {
-  const txid = txidOf(1)
-  const node = { nodeId: 3, storeId: '00112233445566778899aabbccddeeff', durableIndex: 2 ** 40 + 1 }
-  const leader = { nodeId: 2, address: 'db2.example:7400' }
-  const branches = [FLIGHTS, HOTELS, CARS, MAPS]
-  const ids = { from: 1, to: 65535, term: 2 ** 33 + 7 }
-  const version = { protocolMajor: transport.PROTOCOL_MAJOR, protocolMinor: transport.PROTOCOL_MINOR }
-  const entry = (index, kind, data) => ({ term: 2 ** 33 + 7, index, kind, data })
-  const messages = [
-    { kind: 'hello', ...version, role: 'peer', clusterId: CLUSTER, node, name: 'node 3' },
-    { kind: 'hello', ...version, role: 'client', clusterId: undefined, node: undefined, name: 'shop' },
-    { kind: 'welcome', ...version, clusterId: CLUSTER, node, leader },
-    { kind: 'rejected', code: 'NODE_STORE_OLD', message: 'an older copy' },
-    { kind: 'ping', nonce: 4_000_000_000 },
-    { kind: 'pong', nonce: 7 },
-    { kind: 'requestVote', ...ids, preVote: false, lastLogIndex: 12, lastLogTerm: 3 },
-    { kind: 'requestVote', ...ids, preVote: true, lastLogIndex: 2 ** 34, lastLogTerm: 2 ** 33 },
-    { kind: 'requestVoteResponse', ...ids, preVote: true, voteGranted: true },
-    {
-      kind: 'appendEntries',
-      ...ids,
-      prevLogIndex: 41,
-      prevLogTerm: 2,
-      entries: [
-        entry(42, 0, Buffer.alloc(0)),
-        entry(43, 1, payloadOf(commandsOf(1))),
-        entry(44, 1, payloadOf(commandsOf(2))),
-      ],
-      leaderCommit: 40,
-      readRound: 9,
-    },
-    { kind: 'appendEntries', ...ids, prevLogIndex: 0, prevLogTerm: 0, entries: [], leaderCommit: 0, readRound: 0 },
-    { kind: 'appendEntriesResponse', ...ids, success: true, matchIndex: 44, hintIndex: 0, hintTerm: 0, readRound: 9 },
-    { kind: 'appendEntriesResponse', ...ids, success: false, matchIndex: 9, hintIndex: 8, hintTerm: 2, readRound: 1 },
-    { kind: 'commit', requestId: 1, clusterId: CLUSTER, txid, timeoutMs: 30_000, branches },
-    { kind: 'abort', requestId: 2, clusterId: CLUSTER, txid, participant: 'cars', branches },
-    { kind: 'ack', txid, branches: [0, 1, 63] },
-    { kind: 'inquire', requestId: 3, clusterId: CLUSTER, txid, settle: true },
-    { kind: 'admin', requestId: 4, method: 'status', json: '{"all":true}' },
-    { kind: 'vote', txid, branch: 2, vote: 'readOnly', evidence: '4711' },
-    { kind: 'outcome', requestId: 1, txid, outcome: { kind: 'committed' } },
-    { kind: 'outcome', requestId: 1, txid, outcome: { kind: 'aborted', reason: 'deadline', participant: 'cars' } },
-    { kind: 'refused', requestId: 1, code: 'NOT_LEADER', message: 'ask node 2', retryable: true, leader },
-    { kind: 'adminResult', requestId: 4, json: '{"term":3}' },
-    { kind: 'leader', leader },
-    { kind: 'prepare', txid, branch: 2, participant: 'cars', timeoutMs: 500 },
-    { kind: 'decision', txid, branch: 2, decision: 'commit' },
-  ]
-  return messages.map((message) => {
-    const writer = new base.ByteWriter()
-    transport.encodeFrame(message, writer)
-    const frame = Buffer.from(writer.finish())
-    return { kind: message.kind, hex: frame.toString('hex'), message: transport.decodeFrame(frame, 0, frame.length) }
-  })
-}
-
-/** Bytes as `{ "hex": … }`; what is undefined as null, so that nothing is left out. */
-function replacer(key, value) {
-  if (value === undefined) return null
-  if (key === 'data') return { hex: Buffer.from(value.data ?? value).toString('hex') }
-  return value
-}
+/** What is undefined is written as null, so that nothing is left out. */
+const replacer = (_, value) => value ?? null
 
 mkdirSync(resolve(target), { recursive: true })
 const write = (name, value) => writeFileSync(join(resolve(target), name), `${JSON.stringify(value, replacer, 1)}\n`)
-write('frames.json', makeFrames())
 const fleet = await makeFleet()
 const one = await makeGroupOfOne()
 const { PROTOCOL_MAJOR: major, PROTOCOL_MINOR: minor } = transport

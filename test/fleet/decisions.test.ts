@@ -172,7 +172,7 @@ async function openLine(address: string): Promise<Line> {
     hello: {
       kind: 'hello',
       protocolMajor: 1,
-      protocolMinor: 0,
+      protocolMinor: 5,
       role: 'client',
       clusterId: undefined,
       node: undefined,

@@ -4,13 +4,10 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { type BranchId, type ClusterId, makeGid, makeTxid, silentLogger, type Txid } from '../../src/base/index.ts'
 import { configSchema } from '../../src/coordinator/config/config.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
-import { freePorts, type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
-import { Coordinators } from '../../src/demo/local-fleet/index.ts'
+import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Concordat } from '../../src/exports/concordat.ts'
 import { CoordinatorServer } from '../../src/exports/server.ts'
-import { buildOf, NODE_FLAGS } from '../compat/releases.support.ts'
 import { failure, testFolder, testPool } from '../support/fixtures.support.ts'
-import { plainEnvironment } from '../support/program.support.ts'
 
 const CLUSTER = 'trips'
 const NOTHING = { committed: 0, rolledBack: 0, inDoubt: [], unavailable: [], deleted: 0, problems: [] }
@@ -143,34 +140,3 @@ test('a viewer may read the age, but may not start a scan', { tags: ['slow'] }, 
   expect(await failure(concordat.resolve())).toMatchObject({ code: 'REQUEST_REFUSED', refusal: 'ACCESS_DENIED' })
   await expect.poll(() => concordat.oldestInDoubtMs).toBe(0)
 })
-
-test.for([
-  ['without access rules', {}, {}],
-  ['with access rules', { access: ACCESS }, { token: 'application' }],
-] as const)(
-  'a fleet of the previous release %s is asked to upgrade',
-  { tags: ['slow', 'previous-release'] },
-  async ([, config, options]) => {
-    const addresses = [`127.0.0.1:${(await freePorts(1))[0]}`]
-    const previous = new Coordinators({
-      directory: testFolder(),
-      addresses,
-      config: { cluster: CLUSTER, ...config },
-      env: plainEnvironment(),
-      program: [...NODE_FLAGS, buildOf('previous').command],
-    }).processOf(1)
-    previous.start()
-    onTestFinished(async () => void (await previous.kill()))
-    const concordat = closedLater(new Concordat({ coordinators: addresses, ...options, logger: silentLogger }))
-    const tooOld = { code: 'TXN_UNSUPPORTED', message: expect.stringContaining('0.5.0') }
-    expect(await failure(concordat.resolve())).toMatchObject(tooOld)
-    expect(concordat.oldestInDoubtMs).toBeNaN()
-    await expect
-      .poll(() =>
-        Promise.resolve(concordat)
-          .then((each) => each.oldestInDoubtMs)
-          .catch((error) => error),
-      )
-      .toMatchObject(tooOld)
-  },
-)

@@ -51,7 +51,7 @@ test('the charts keep the history of a leader that has died, and mark its succes
     .toContainEqual(expect.objectContaining({ node, role: 'down' }))
 })
 
-test('with a leader that records no history, as one of an older release, the pages say so and show the rest', async () => {
+test('with a leader that records no history, the pages say so and show the rest', async () => {
   const fleet = await Fleet.start({ size: 1 })
   const { ask } = await startConsole('--coordinators', fleet.addresses.join(','))
   const said = expect.stringContaining('records no history')

@@ -71,6 +71,5 @@ test('under mutual TLS a branch is ended by hand: the others say over TLS what t
   const { code, stdout } = await ask('settle', gid, '--abort', '--reason', 'left behind', '--by', 'ann', '--yes')
   expect(code).toBe(0)
   const answer = JSON.parse(stdout) as ForceAnswer
-  expect(answer.unasked, 'both others were asked').toEqual([])
   expect(answer.settlement.by).toMatch(/^ann \(127\.0\.0\.1:\d+, .+\)$/)
 })

@@ -50,7 +50,6 @@ const DATABASE_MARKS: readonly string[] = [
   'fault partition',
   'fault pause',
   'fault splitJoint',
-  'fault upgrade',
   'fault wallJump',
   'fault network',
   'forwarded read refused',
@@ -69,7 +68,6 @@ const DATABASE_MARKS: readonly string[] = [
   'snapshot taken',
   'told to campaign at once',
   'transfer failed: timeout',
-  'upgraded log identified',
   'vote refused',
   'write misdirected',
 ]

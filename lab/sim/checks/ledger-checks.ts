@@ -1,21 +1,15 @@
 import type { NodeId } from '../../../src/base/index.ts'
 import type { CoordinatorServer } from '../../../src/coordinator/server/index.ts'
-import { CLAIMS_MINOR } from '../../../src/protocol/wire/index.ts'
 import type { CheckWorld } from './check-world.ts'
 
 /** The limit of remembered digests, one for each index. A node that lags further is compared once it has caught up. */
 const REMEMBERED_MAX = 20_000
 
-/**
- * Checks that nodes with the same applied index have equal ledgers. Two replicas that differ once never agree again.
- * It also checks that a node of an earlier release gets no identity record, which would stop that release.
- */
+/** Checks that nodes with the same applied index have equal ledgers. Two replicas that differ once never agree again. */
 export class LedgerChecks {
-  hasSeenDecision = false
   readonly #world: CheckWorld
   readonly #digests = new Map<number, { readonly digest: string; readonly by: NodeId }>()
   readonly #seen = new Map<CoordinatorServer, number>()
-  #isUpgrading = false
 
   constructor(world: CheckWorld) {
     this.#world = world
@@ -27,7 +21,6 @@ export class LedgerChecks {
     const index = server.replica.appliedIndex
     if (this.#seen.get(server) === index) return
     this.#seen.set(server, index)
-    this.#checkRelease(nodeId, server)
     const digest = server.coordinator.digest()
     const known = this.#digests.get(index)
     if (known === undefined) {
@@ -35,18 +28,6 @@ export class LedgerChecks {
       if (this.#digests.size > REMEMBERED_MAX) this.#digests.delete(this.#digests.keys().next().value!)
     } else if (known.digest !== digest) {
       this.#world.fail('equalLedgers', `nodes ${known.by} and ${nodeId} differ after index ${index}`)
-    }
-  }
-
-  #checkRelease(nodeId: NodeId, { coordinator, replica }: CoordinatorServer): void {
-    const { committedCount, abortedCount, logId } = coordinator.status()
-    const isEarlier = replica.protocolMinor < CLAIMS_MINOR
-    this.hasSeenDecision ||= committedCount + abortedCount > 0
-    if (logId === undefined) this.#isUpgrading ||= isEarlier
-    else if (isEarlier) this.#world.fail('upgrade', `node ${nodeId} runs an earlier release, and applies an identity`)
-    else if (this.#isUpgrading) {
-      this.#isUpgrading = false
-      this.#world.mark('upgraded log identified')
     }
   }
 }

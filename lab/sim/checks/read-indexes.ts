@@ -19,7 +19,7 @@ export class ReadIndexes {
     if (message.kind === 'readIndex') {
       const key = `${message.from}:${message.readKey}`
       // A node in doubt repeats its request under the same key, and the answer to the first one will do.
-      if (!this.#floors.has(key)) this.#floors.set(key, committedIndex)
+      this.#floors.getOrInsert(key, committedIndex)
     } else if (message.kind === 'readIndexResponse' && message.granted) {
       const { from, to, readKey, index } = message
       const floor = this.#floors.get(`${to}:${readKey}`) ?? 0

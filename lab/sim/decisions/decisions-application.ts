@@ -27,20 +27,18 @@ export class DecisionsApplication extends Application {
   readonly records: DecisionRecord[] = []
   /** The records of all applications, which stand for the databases. */
   readonly #all: Map<Txid, DecisionRecord>
-  readonly #isLegacy: boolean
   #begunCount = 0
 
   constructor(workload: Workload, all: Map<Txid, DecisionRecord>, number: number) {
     super(workload, `app-${number}`, `127.0.3.${number}`)
     this.#all = all
-    this.#isLegacy = workload.isLegacy(number)
   }
 
   protected async main(process: Process): Promise<void> {
     const { durationMs, applications, transactions } = this.workload.size
     const pauseMs = (durationMs * applications) / Math.max(1, transactions)
     const port = this.connect(process, undefined)
-    const txids = new ClaimedTxids(this.workload, process, port, this.#isLegacy)
+    const txids = new ClaimedTxids(this.workload, process, port)
     for (const record of this.records) if (!record.settled) void this.#settle(process, port, record)
     while (this.workload.isLoading && this.#begunCount < Math.ceil(transactions / applications)) {
       await sleep(process.clock, process.random.below(2 * pauseMs + 1))

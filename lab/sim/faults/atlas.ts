@@ -44,9 +44,7 @@ export class FaultAtlas {
   mayDamage(node: SimNode): boolean {
     this.#refresh()
     const { nodeId } = node
-    // Protocol 1.0 does not know doubt and cannot be rebuilt: its damage needs an operator.
-    const hasOld = this.#nodes().some(({ isGone, protocolMinor }) => !isGone && protocolMinor === 0)
-    if (hasOld || this.#changes > 0 || this.#damaged.has(nodeId)) return false
+    if (this.#changes > 0 || this.#damaged.has(nodeId)) return false
     return this.#majorities().every((voters) => {
       const harmed = voters.filter((voter) => voter === nodeId || this.#damaged.has(voter)).length
       return voters.includes(nodeId) && harmed <= Math.floor((voters.length - 1) / 2)

@@ -98,7 +98,6 @@ const MAKERS: FaultMenu['makers'] = [
   [1, (prng, cast) => ({ kind: 'promote', target: anyMember(prng, cast), forMs: operatorMs(prng) })],
   [1, (prng, cast) => ({ kind: 'replaceMember', target: anyMember(prng, cast), forMs: operatorMs(prng) })],
   [1, (prng, cast) => ({ kind: 'swapMember', target: anyMember(prng, cast), forMs: operatorMs(prng) })],
-  [3, (prng, cast) => ({ kind: 'upgrade', target: prng.between(1, cast.nodes), downMs: prng.pick([0, 200]) })],
   [1, (prng, cast) => wallJumpOf(anyProcess(prng, cast), prng)],
 ]
 

@@ -115,8 +115,6 @@ export type FaultAction =
   | { readonly kind: 'replaceMember'; readonly target: FaultTarget; readonly forMs: number }
   /** An operator replaces a healthy machine. */
   | { readonly kind: 'swapMember'; readonly target: FaultTarget; readonly forMs: number }
-  /** A coordinator stops, and starts with the newer release. */
-  | { readonly kind: 'upgrade'; readonly target: FaultTarget; readonly downMs: number }
   | { readonly kind: 'wallJump'; readonly target: FaultTarget; readonly byMs: number }
   /** A fleet loses all its directories and restarts; or another one with the same name starts beside it. */
   | { readonly kind: 'wipe' | 'twin' }

@@ -6,16 +6,7 @@ import { badDisk, bitFlip, fullDisk, misdirect, slowDisk } from './disk-faults.t
 import type { Fault, FaultAction } from './fault.ts'
 import { copy, move, twin, wipe } from './log-faults.ts'
 import { changeNetwork, cut, partition, reset, splitJoint, swallow } from './network-faults.ts'
-import {
-  addMember,
-  demote,
-  promote,
-  removeMember,
-  replaceMember,
-  swapMember,
-  transfer,
-  upgrade,
-} from './operator-faults.ts'
+import { addMember, demote, promote, removeMember, replaceMember, swapMember, transfer } from './operator-faults.ts'
 import { blackout, crash, crashAt, pause, restart, wallJump } from './process-faults.ts'
 import { reads } from './reads.ts'
 
@@ -120,8 +111,6 @@ function carryOut(context: FaultContext, action: FaultAction): void {
       return replaceMember(context, action)
     case 'swapMember':
       return swapMember(context, action)
-    case 'upgrade':
-      return upgrade(context, action)
     case 'wallJump':
       return wallJump(context, action)
     case 'wipe':

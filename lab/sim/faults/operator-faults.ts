@@ -5,7 +5,6 @@ import { parseEndpoint } from '../../../src/protocol/wire/parse-endpoint.ts'
 import type { SimNode } from '../fleet/node.ts'
 import type { FaultContext } from './context.ts'
 import type { ActionOf } from './fault.ts'
-import { restart } from './process-faults.ts'
 
 /** How long an operator waits before it tries again. */
 const RETRY_MS = 150
@@ -82,13 +81,6 @@ export function swapMember(context: FaultContext, { target, forMs }: ActionOf<'s
     context.world.mark('member swapped')
     retire(context, node)
   }).begin()
-}
-
-export function upgrade(context: FaultContext, { target, downMs }: ActionOf<'upgrade'>): void {
-  const node = context.node(target)
-  if (node === undefined) return
-  context.fleet.upgrade(node)
-  restart(context, { kind: 'restart', target: node.nodeId, downMs })
 }
 
 /** Several requests in sequence. Each is repeated until it succeeds or the operator's time is over. */
@@ -187,14 +179,9 @@ function machinesOf({ fleet }: FaultContext): number {
   return fleet.nodes.filter(({ isGone }) => !isGone).length
 }
 
-/**
- * Whether an operator may change the members: not in a fleet of one, with protocol 1.0, or while a node is
- * damaged.
- */
+/** Whether an operator may change the members: not in a fleet of one, or while a node is damaged. */
 function mayChange({ fleet, atlas }: FaultContext): boolean {
-  const { nodes } = fleet
-  if (nodes.length < VOTERS_MIN || !atlas.isWhole) return false
-  return nodes.every(({ isGone, protocolMinor }) => isGone || protocolMinor > 0)
+  return fleet.nodes.length >= VOTERS_MIN && atlas.isWhole
 }
 
 /** The node that was elected last, even if it does not serve yet. */

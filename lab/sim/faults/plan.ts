@@ -1,5 +1,4 @@
 import { Prng } from '../../../src/base/index.ts'
-import { CLAIMS_MINOR, PROTOCOL_MINOR } from '../../../src/protocol/wire/index.ts'
 import type { SimFleetOptions } from '../fleet/fleet.ts'
 import { seedOf } from '../kernel/hash.ts'
 import type { WorkloadSize } from '../kernel/workload.ts'
@@ -9,7 +8,6 @@ import { drawLogFaults } from './draw-log-faults.ts'
 import type { Fault } from './fault.ts'
 import { PARTICIPANT_FAULTS } from './participant-faults.ts'
 import { drawScenes } from './scenes.ts'
-import { drawRollingUpgrade, withCloseClocks } from './upgrades.ts'
 
 /** Everything that determines a run, as data. It is drawn from the seed, and shrinking reduces it. */
 export interface Plan {
@@ -34,22 +32,12 @@ export interface Plan {
  * - `consensus`: five coordinators and few transactions, in scenes that each belong to a known mistake in consensus;
  * - `clocks`: as `databases`, and the leader's wall clock jumps again and again;
  * - `logs`: fleets are wiped, copied and restored, twins share their databases, and clients move between them;
- * - `legacy`: as `databases`, with protocols 1.0 and 1.1 only, and so without claims;
  * - `deciding`: no fleet, but a deciding database that fails over, and is copied and restored.
  *
  * The same seed gives another run in each profile, so a new profile changes no existing run.
  */
 export type Profile = (typeof PROFILES)[number]
-export const PROFILES = [
-  'databases',
-  'participants',
-  'joining',
-  'consensus',
-  'clocks',
-  'logs',
-  'legacy',
-  'deciding',
-] as const
+export const PROFILES = ['databases', 'participants', 'joining', 'consensus', 'clocks', 'logs', 'deciding'] as const
 
 /** A branch without an inquiry waits until its transaction's time is over, and after a restart for 40 s. */
 const PARTICIPANTS_LIVENESS_MS = 120_000
@@ -62,11 +50,11 @@ export function planOf(seed: number, profile: Profile = 'databases'): Plan {
   const plan = basePlanOf(seed)
   switch (profile) {
     case 'databases':
-      return withUpgrade(plan)
+      return plan
     case 'participants':
-      return withUpgrade(withParticipants(plan))
+      return withParticipants(plan)
     case 'joining': {
-      const mixed = withUpgrade(withParticipants(plan))
+      const mixed = withParticipants(plan)
       return { ...mixed, workload: { ...mixed.workload, joining: true } }
     }
     case 'consensus':
@@ -75,8 +63,6 @@ export function planOf(seed: number, profile: Profile = 'databases'): Plan {
       return withLeaderJumps(plan)
     case 'logs':
       return withSeveralLogs(plan)
-    case 'legacy':
-      return withoutClaims(plan)
     case 'deciding':
       return { ...plan, isDeciding: true, faults: [], faultsMs: Math.min(plan.faultsMs, 15_000) }
   }
@@ -89,8 +75,6 @@ function withParticipants(plan: Plan): Plan {
   const theirs = drawFaults(PARTICIPANT_FAULTS, prng, cast, faultsMs, nextId(faults))
   return {
     ...plan,
-    // Key-value stores and services need more than protocol 1.0.
-    fleet: { ...plan.fleet, protocolMinor: plan.fleet.protocolMinor || PROTOCOL_MINOR },
     workload: {
       ...plan.workload,
       kind: 'mixed',
@@ -109,7 +93,7 @@ function withScenesAlone(plan: Plan): Plan {
   const applications = 1
   return {
     ...plan,
-    fleet: { ...fleet, nodes, protocolMinor: PROTOCOL_MINOR, tuning: { ...fleet.tuning, electionTimeoutMs: 300 } },
+    fleet: { ...fleet, nodes, tuning: { ...fleet.tuning, electionTimeoutMs: 300 } },
     workload: { kind: 'decisions', applications, transactions: 20, durationMs: faultsMs },
     faults: drawConsensusScenes(prng, { nodes, databases: 0, applications }, faultsMs),
     faultsMs,
@@ -119,7 +103,7 @@ function withScenesAlone(plan: Plan): Plan {
 function withLeaderJumps(plan: Plan): Plan {
   const { seed, faultsMs, faults } = plan
   const jumps = drawLeaderJumps(new Prng(seedOf(seed, 'clocks')), faultsMs, nextId(faults))
-  return { ...plan, fleet: { ...plan.fleet, protocolMinor: PROTOCOL_MINOR }, faults: [...faults, ...jumps] }
+  return { ...plan, faults: [...faults, ...jumps] }
 }
 
 function withSeveralLogs({ seed, fleet }: Plan): Plan {
@@ -131,33 +115,11 @@ function withSeveralLogs({ seed, fleet }: Plan): Plan {
   const transactions = (faultsMs / 1_000) * prng.pick([8, 20])
   return {
     seed,
-    fleet: { ...fleet, nodes, protocolMinor: PROTOCOL_MINOR, coordination: { ...fleet.coordination, ...forgetting } },
+    fleet: { ...fleet, nodes, coordination: { ...fleet.coordination, ...forgetting } },
     workload: { kind: 'logs', applications, legacyApplications, transactions, durationMs: faultsMs },
     faults: drawLogFaults(prng, { nodes, databases: 2, applications, legacyApplications }, faultsMs),
     faultsMs,
     livenessMs: LOGS_LIVENESS_MS,
-  }
-}
-
-/** A fleet of an earlier release is usually upgraded during the run, and some of its applications send no claims. */
-function withUpgrade(plan: Plan): Plan {
-  const { seed, fleet, workload, faultsMs, faults } = plan
-  if (fleet.protocolMinor === PROTOCOL_MINOR) return plan
-  const prng = new Prng(seedOf(seed, 'upgrade'))
-  const upgrades = prng.chance(0.8) ? drawRollingUpgrade(prng, fleet.nodes, faultsMs, nextId(faults)) : []
-  return {
-    ...plan,
-    workload: { ...workload, legacyApplications: prng.below(workload.applications + 1) },
-    faults: [...withCloseClocks(faults), ...upgrades],
-  }
-}
-
-function withoutClaims(plan: Plan): Plan {
-  const { fleet, workload } = plan
-  return {
-    ...plan,
-    fleet: { ...fleet, protocolMinor: fleet.protocolMinor === 0 ? 0 : 1, upgradeMinor: 1 },
-    workload: { ...workload, legacyApplications: workload.applications },
   }
 }
 
@@ -186,7 +148,6 @@ function basePlanOf(seed: number): Plan {
         ...drawSnapshots(prng),
         ...drawFlow(new Prng(seedOf(seed, 'flow'))),
       },
-      protocolMinor: prng.pick([0, CLAIMS_MINOR - 1, PROTOCOL_MINOR, PROTOCOL_MINOR, PROTOCOL_MINOR]),
       coordination: {
         batchBytesMax: 8 * 1024,
         completedBatchMax: 100,

@@ -1,6 +1,5 @@
 import { type ClusterId, type NodeId, parseClusterId, parseNodeId, parseTxid } from '../../../src/base/index.ts'
 import type { CoordinatorServer } from '../../../src/coordinator/server/index.ts'
-import { CLAIMS_MINOR, PROTOCOL_MINOR } from '../../../src/protocol/wire/index.ts'
 import { codeOf, isRefusedForGood } from '../checks/fatal-errors.ts'
 import { LedgerChecks } from '../checks/ledger-checks.ts'
 import { RaftChecks } from '../checks/raft-checks.ts'
@@ -38,7 +37,6 @@ export class SimFleet implements FleetView {
   readonly #world: SimWorld
   readonly #ledgerChecks: LedgerChecks
   readonly #settings: SimFleetSettings
-  readonly #upgradeMinor: number
   readonly #shunnedSinceMs = new Map<SimNode, number>()
   readonly #nodeOf = new Map<string, SimNode>()
   #surroundings: Surroundings = { resources: () => [] }
@@ -47,7 +45,6 @@ export class SimFleet implements FleetView {
   constructor(world: SimWorld, options: SimFleetOptions, origin?: FleetOrigin) {
     this.#world = world
     this.options = options
-    this.#upgradeMinor = options.upgradeMinor ?? PROTOCOL_MINOR
     this.#ledgerChecks = new LedgerChecks(world)
     const members = [...(origin?.disks.keys() ?? Array.from({ length: options.nodes }, (_, i) => i + 1))].map(memberOf)
     this.raftChecks = new RaftChecks(
@@ -67,8 +64,6 @@ export class SimFleet implements FleetView {
   /** Creates a new machine, which an operator may add later. */
   addNode(): SimNode {
     const node = this.#make(memberOf(this.nodes.length + 1), true)
-    // Operators add machines only with the newer release.
-    node.protocolMinor = this.#upgradeMinor
     this.nodes.push(node)
     node.start()
     return node
@@ -85,14 +80,6 @@ export class SimFleet implements FleetView {
    */
   get addresses(): readonly string[] {
     return this.nodes.filter(({ isGone }) => !isGone).map(({ address }) => address)
-  }
-
-  /**
-   * Installs the newer release for the node's next run. The step to claims waits for the first decision: a log without
-   * one counts as new, and disowns earlier txids (`legacy-before-first-log` in docs/internals/models.md).
-   */
-  upgrade(node: SimNode): void {
-    if (this.#upgradeMinor < CLAIMS_MINOR || this.#ledgerChecks.hasSeenDecision) node.protocolMinor = this.#upgradeMinor
   }
 
   start(surroundings: Surroundings): void {

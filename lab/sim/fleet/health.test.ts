@@ -51,7 +51,6 @@ beforeEach(async () => {
     tuning: { segmentBytesMax: 32 * 1_024 },
     coordination: {},
     resolver: { scanMs: 5_000, graceMs: 1_000 },
-    protocolMinor: 2,
   })
   fleet.start({ resources: (process) => [databaseOf(process)] })
   await pass(3_000)

@@ -5,7 +5,6 @@ import type { ServerConfig } from '../../../src/coordinator/config/config.ts'
 import type { HttpPlace } from '../../../src/coordinator/participants/http/http-exchange.ts'
 import { CoordinatorServer } from '../../../src/coordinator/server/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
-import { PROTOCOL_MINOR } from '../../../src/protocol/wire/index.ts'
 import { isRefusedForGood } from '../checks/fatal-errors.ts'
 import type { RaftChecks } from '../checks/raft-checks.ts'
 import type { Process } from '../kernel/process.ts'
@@ -23,10 +22,6 @@ export interface SimFleetOptions {
   readonly tuning: Partial<ReplicaTuning>
   readonly coordination: Partial<CoordinatorOptions>
   readonly resolver: ServerConfig['resolver']
-  /** The minor version of the protocol that all nodes use at first. Default: that of this release. */
-  readonly protocolMinor?: number
-  /** That of upgraded and added nodes. Default: that of this release. */
-  readonly upgradeMinor?: number
   /** Separates the fleets of one run (network/subnets.ts). Default: 0. */
   readonly subnet?: number
 }
@@ -44,8 +39,6 @@ export class SimNode extends Machine<CoordinatorServer> {
   readonly address: string
   /** Where the next run listens. It is `address`, unless the operator made a mistake. */
   listen: string
-  /** The minor version of the protocol in the next run. */
-  protocolMinor: number
   /** True when the machine is lost, or was removed from the fleet. */
   isGone = false
   readonly #settings: SimFleetSettings
@@ -74,7 +67,6 @@ export class SimNode extends Machine<CoordinatorServer> {
     this.#checks = checks
     this.#prng = prng
     this.#joins = joins
-    this.protocolMinor = settings.protocolMinor ?? PROTOCOL_MINOR
     this.#onFatal = onFatal
     world.network.fleetHosts.add(this.host)
   }
@@ -101,7 +93,6 @@ export class SimNode extends Machine<CoordinatorServer> {
       tuning,
       coordination,
       tap,
-      protocolMinor: this.protocolMinor,
     })
   }
 

@@ -31,7 +31,7 @@ export interface CoordinatorView {
 /** The size of the workload. Shrinking reduces it. */
 export interface WorkloadSize {
   readonly applications: number
-  /** The first applications, up to this number, use a client from before protocol 1.5, which sends no claims. */
+  /** The first applications, up to this number, make legacy txids, which name no issuer and have no claims. */
   readonly legacyApplications?: number
   /** The number of all transactions, spread over `durationMs`. */
   readonly transactions: number

@@ -81,12 +81,7 @@ export class SimWorld implements ProcessWorld, Stepper {
 
   /** A random generator that depends only on the seed and the name, so its use does not change other generators. */
   random(name: string): Prng {
-    let stream = this.#streams.get(name)
-    if (stream === undefined) {
-      stream = new Prng(seedOf(this.seed, name))
-      this.#streams.set(name, stream)
-    }
-    return stream
+    return this.#streams.getOrInsertComputed(name, () => new Prng(seedOf(this.seed, name)))
   }
 
   /** Calls `task` once after `delayMs` of true time. It belongs to no process, so no crash cancels it. */
@@ -233,12 +228,7 @@ export class SimWorld implements ProcessWorld, Stepper {
   }
 
   #hostClock(host: string, clock: SpawnOptions['clock']): HostClock {
-    let known = this.#hosts.get(host)
-    if (known === undefined) {
-      known = new HostClock(clock?.rate, clock?.wallOffsetMs)
-      this.#hosts.set(host, known)
-    }
-    return known
+    return this.#hosts.getOrInsertComputed(host, () => new HostClock(clock?.rate, clock?.wallOffsetMs))
   }
 }
 

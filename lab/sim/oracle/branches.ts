@@ -141,11 +141,6 @@ export class BranchChecks {
   }
 
   #of(txid: string): Map<string, Phase> {
-    let branches = this.#byTxid.get(txid)
-    if (branches === undefined) {
-      branches = new Map()
-      this.#byTxid.set(txid, branches)
-    }
-    return branches
+    return this.#byTxid.getOrInsertComputed(txid, () => new Map())
   }
 }

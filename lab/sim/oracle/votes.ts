@@ -91,12 +91,7 @@ export class VoteChecks {
   }
 
   #attemptsOf(txid: string): Attempts {
-    let attempts = this.#attempts.get(txid)
-    if (attempts === undefined) {
-      attempts = { sent: 0, refused: 0 }
-      this.#attempts.set(txid, attempts)
-    }
-    return attempts
+    return this.#attempts.getOrInsertComputed(txid, () => ({ sent: 0, refused: 0 }))
   }
 }
 

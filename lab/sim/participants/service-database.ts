@@ -140,12 +140,12 @@ export class ServiceDatabase {
   }
 
   #asideOf({ gid, txid, branch }: HandlerBranch): PendingChanges {
-    let aside = this.#aside.get(gid)
-    if (aside === undefined) {
-      aside = { txid, where: `${this.#name}#${branch}`, works: [], isPrepared: false }
-      this.#aside.set(gid, aside)
-    }
-    return aside
+    return this.#aside.getOrInsertComputed(gid, () => ({
+      txid,
+      where: `${this.#name}#${branch}`,
+      works: [],
+      isPrepared: false,
+    }))
   }
 
   #take(gid: string, account: number, isWrite: boolean): boolean {

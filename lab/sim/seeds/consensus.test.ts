@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
+import { amount, seeds } from '../../support/base/extent.ts'
 import { planOf } from '../faults/plan.ts'
 import { simulate } from '../run/simulation.ts'
-import { FAILED_CONSENSUS_SEEDS } from './failed-seeds.ts'
 
-test.each(FAILED_CONSENSUS_SEEDS)('consensus seed $seed holds, in which $reason', async ({ seed }) => {
+test.each(seeds(amount(7, 100)))('no scene of consensus seed %i breaks a promise', async (seed) => {
   const { failure } = await simulate(planOf(seed, 'consensus'))
   expect(failure && `${failure.check}: ${failure.what}`).toBe(undefined)
 })

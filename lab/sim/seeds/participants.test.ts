@@ -4,7 +4,6 @@ import { amount, seeds } from '../../support/base/extent.ts'
 import { planOf } from '../faults/plan.ts'
 import { simulate } from '../run/simulation.ts'
 import { replayCommand } from '../shrink/story.ts'
-import { FAILED_JOINING_SEEDS, FAILED_PARTICIPANT_SEEDS } from './failed-seeds.ts'
 
 /** Seeds with many audits; together so many that a change of the timing leaves enough. */
 const AUDITED_SEEDS = [31, 49, 142]
@@ -14,8 +13,6 @@ test('P1, P3, P4, P7: no fault of the participants’ seeds breaks a promise, an
   const runs = [
     ...seeds(amount(5, 100)).map((seed) => ({ seed, profile: seed % 5 === 0 ? 'joining' : 'participants' }) as const),
     ...AUDITED_SEEDS.map((seed) => ({ seed, profile: 'participants' }) as const),
-    ...FAILED_PARTICIPANT_SEEDS.map(({ seed }) => ({ seed, profile: 'participants' }) as const),
-    ...FAILED_JOINING_SEEDS.map(({ seed }) => ({ seed, profile: 'joining' }) as const),
   ]
   const broken: string[] = []
   let audits = 0

@@ -43,12 +43,10 @@ interface ApplicationRun {
 export class BankApplication extends Application {
   readonly #bank: Bank
   readonly #notebook: NotebookEntry[] = []
-  readonly #isLegacy: boolean
 
   constructor(workload: Workload, bank: Bank, number: number) {
     super(workload, `app-${number}`, `127.0.3.${number}`)
     this.#bank = bank
-    this.#isLegacy = workload.isLegacy(number)
   }
 
   get #openCount(): number {
@@ -101,7 +99,6 @@ export class BankApplication extends Application {
       oracle,
       by: this.name,
       now: () => world.nowMs,
-      isLegacy: this.#isLegacy,
     })
     const options = { decisionTimeoutMs: process.random.pick([300, 1_000, 5_000]), closeTimeoutMs: 2_000 }
     const { clock, randomFill } = process
@@ -233,7 +230,7 @@ export class BankApplication extends Application {
       }
       if (heard === 'forgotten' || (entry.isLone && count >= LONE_QUESTIONS_MAX)) return this.#end(entry, 'lost')
       // P9: the process died before the txid was claimed, so nothing is prepared, and the answer stays the same.
-      if (heard === 'unknown' && !entry.isLone && !this.#isLegacy && !oracle.confirmedClaims.covers(txid)) {
+      if (heard === 'unknown' && !entry.isLone && !oracle.confirmedClaims.covers(txid)) {
         world.mark('application: asks about a txid that was never claimed')
         return this.#end(entry, 'lost')
       }

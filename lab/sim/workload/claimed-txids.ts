@@ -12,9 +12,8 @@ export class ClaimedTxids {
   readonly #process: Process
   readonly #source: TxidSource
 
-  constructor(workload: Workload, process: Process, remote: RemoteCoordinators, isLegacy: boolean) {
+  constructor(workload: Workload, process: Process, coordinators: RemoteCoordinators) {
     const { clock, randomFill } = process
-    const coordinators = isLegacy ? { clusterId: remote.clusterId.bind(remote) } : remote
     this.#workload = workload
     this.#process = process
     this.#source = new TxidSource({ coordinators, clock, randomFill, logger: silentLogger })

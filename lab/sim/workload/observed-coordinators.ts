@@ -19,7 +19,7 @@ export interface ObservedCoordinatorsParts {
   readonly by: string
   readonly now: () => number
   /** True: the client sends no claims, and its txids name no issuer. */
-  readonly isLegacy: boolean
+  readonly isLegacy?: boolean
 }
 
 /** A client's access to the coordinators. It reports all requests and answers to the oracle. */

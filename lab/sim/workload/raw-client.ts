@@ -48,14 +48,12 @@ interface ClientRun {
 export class RawClient extends Application {
   readonly #participants: readonly ScriptedParticipant[]
   readonly #wanted = new Map<Txid, PlannedTransaction>()
-  readonly #isLegacy: boolean
   #begunCount = 0
   #unsettled = 0
 
   constructor(workload: Workload, participants: readonly ScriptedParticipant[], number: number) {
     super(workload, `raw-${number}`, `127.0.3.${number}`)
     this.#participants = participants
-    this.#isLegacy = workload.isLegacy(number)
   }
 
   get unsettledCount(): number {
@@ -72,7 +70,7 @@ export class RawClient extends Application {
       onMessage: (message) => this.#hear(run, message),
     })
     const run: ClientRun = { process, lines, asked: new Map(), lastRequestId: 0 }
-    const txids = new ClaimedTxids(this.workload, process, this.connect(process, fleet.clusterId), this.#isLegacy)
+    const txids = new ClaimedTxids(this.workload, process, this.connect(process, fleet.clusterId))
     for (const wanted of this.#wanted.values()) if (!wanted.isSettled) void this.#insist(run, wanted)
     const { durationMs, applications, transactions } = this.workload.size
     const pauseMs = Math.max(1, Math.round((durationMs * applications) / Math.max(1, RATE * transactions)))

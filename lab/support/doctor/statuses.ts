@@ -1,3 +1,4 @@
+import { accessDigest } from '../../../src/coordinator/access/index.ts'
 import type { NodeStatus } from '../../../src/coordinator/admin-api/index.ts'
 import type { CoordinatorAnswer } from '../../../src/operator/doctor/ask-coordinators.ts'
 import type { Finding } from '../../../src/operator/doctor/finding.ts'
@@ -30,8 +31,15 @@ export function statusOf(node: number, changes: Partial<NodeStatus> = {}): NodeS
       connected: true,
       lag: undefined,
     })),
-    transactions: { preparing: 0, decided: 0, finished: 0, committed: 0, aborted: 0, heuristics: 0 },
+    transactions: { preparing: 0, decided: 0, finished: 0, committed: 0, aborted: 0, heuristics: 0, settlements: 0 },
+    deadlocks: { found: 0, waiting: 0 },
     guard: undefined,
+    logId: '0123456789abcdef',
+    orphans: [],
+    unconfigured: [],
+    participants: [],
+    accessDigest: accessDigest(undefined),
+    features: [],
     resources: [],
     configured: [{ name: 'flights', kind: 'postgres', place: 'db:5432/trips' }],
     ...changes,

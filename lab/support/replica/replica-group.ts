@@ -9,6 +9,7 @@ import {
   listen,
   type Network,
   PROTOCOL_MAJOR,
+  PROTOCOL_MINOR,
   type Rejected,
   type Welcome,
 } from '../../../src/protocol/wire/index.ts'
@@ -112,7 +113,7 @@ export class TestNode {
     return {
       kind: 'welcome',
       protocolMajor: PROTOCOL_MAJOR,
-      protocolMinor: this.replica.protocolMinor,
+      protocolMinor: PROTOCOL_MINOR,
       clusterId: CLUSTER,
       node: this.replica.identity(),
       leader: undefined,

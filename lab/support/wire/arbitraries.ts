@@ -63,11 +63,10 @@ const trace = fc.option(
   { nil: undefined },
 )
 const leader = fc.option(fc.record({ nodeId, address: text }), { nil: undefined })
-const oldIdentity = fc.record({ nodeId, storeId: text, durableIndex: u53 })
+const withoutRun = fc.record({ nodeId, storeId: text, durableIndex: u53 })
 const run = fc.record({ incarnation: u53, doubtful: fc.boolean() })
-const identity = fc.oneof(oldIdentity, fc.record({ nodeId, storeId: text, durableIndex: u53, run }))
-// A release of minor 0 can't say all that an identity holds: see handshake.test.ts.
-const version = { protocolMajor: fc.nat(0xffff), protocolMinor: fc.integer({ min: 1, max: 0xffff }) }
+const identity = fc.oneof(withoutRun, fc.record({ nodeId, storeId: text, durableIndex: u53, run }))
+const version = { protocolMajor: fc.nat(0xffff), protocolMinor: fc.nat(0xffff) }
 const fromTo = { from: nodeId, to: nodeId, term }
 const entry = fc.record({
   term,
@@ -146,8 +145,7 @@ export const arbitraries: { readonly [Kind in Message['kind']]: fc.Arbitrary<Ext
     node: fc.option(identity, { nil: undefined }),
     name: text,
     token: optionalText,
-    // Before 1.3 there are no tokens.
-  }).filter(({ protocolMinor, token }) => protocolMinor >= 3 || token === undefined),
+  }),
   welcome: of('welcome', { ...version, clusterId, node: identity, leader }),
   rejected: of('rejected', { code: text, message: text }),
   ping: of('ping', { nonce: u32 }),

@@ -124,7 +124,7 @@ export function received(connection: Connection, count: number): Promise<Message
 /** Resolves when the other side has closed `socket`, with all that it sent. */
 export function hungUp(socket: net.Socket): Promise<Buffer> {
   const chunks: Buffer[] = []
-  socket.on('data', (chunk) => chunks.push(chunk))
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk))
   return new Promise((resolve) => socket.once('close', () => resolve(Buffer.concat(chunks))))
 }
 

@@ -4,8 +4,8 @@ import { CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 import type { Searchable } from '../outcomes.ts'
 
 /**
- * The participants that have not committed yet, according to the coordinators' reply. If another log has decided the transaction, or the
- * coordinators run an older release, they can't tell. Then databases are searched for prepared branches.
+ * The participants that have not committed yet, according to the coordinators' reply. If another log has decided the transaction,
+ * they can't tell. Then databases are searched for prepared branches.
  *
  * @param own the databases of this log
  * @param listed those that other logs use

@@ -127,8 +127,7 @@ export class CoordinatorConnections {
 
   /**
    * Reports to the connected coordinators that this process can't reach the leader that they name. Call it while requests wait. A leader
-   * that the other coordinators reach hands over when more applications miss it than reach it. Older releases refuse this message, which
-   * does no harm.
+   * that the other coordinators reach hands over when more applications miss it than reach it.
    */
   reportMissedLeader(): void {
     const nodeId = this.#active === undefined ? this.#leader?.nodeId : undefined

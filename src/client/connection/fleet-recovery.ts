@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/index.ts'
 import { detached } from '../../databases/sql/index.ts'
 import type { RecoverySource, Refusal, ResolveReport } from '../../protocol/index.ts'
-import { CoordinatorUnavailableError, RequestRefusedError, UnsupportedTransactionError } from '../errors.ts'
+import { CoordinatorUnavailableError, RequestRefusedError } from '../errors.ts'
 
 /** Sends an admin request to the leader. @returns its answer as JSON. Never rejects */
 export type AskLeader = (method: 'recovery.oldest' | 'recovery.resolve', timeoutMs: number) => Promise<string | Refusal>
@@ -92,14 +92,8 @@ export class FleetRecovery implements RecoverySource {
 }
 
 function errorOf(refusal: Refusal, member: string): Error {
-  const { code, message, retryable } = refusal
+  const { message, retryable } = refusal
   if (retryable)
     return new CoordinatorUnavailableError(`${member} got no answer from the leading coordinator: ${message}`)
-  // An earlier release reserves the requests that it does not know for operators.
-  const isUnknown =
-    (code as string) === 'ADMIN_UNKNOWN_METHOD' || (code === 'ACCESS_DENIED' && message.includes('the role operator'))
-  if (!isUnknown) return new RequestRefusedError(refusal)
-  return new UnsupportedTransactionError(
-    `${member} needs coordinators of release 0.5.0 or later, and the leader is older. Upgrade them; until then, use concordat in-doubt`,
-  )
+  return new RequestRefusedError(refusal)
 }

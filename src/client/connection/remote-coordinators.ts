@@ -192,8 +192,8 @@ export class RemoteCoordinators implements CoordinatorClient {
     const answer = await this.#askLeader('tenants.servers', timeoutMs)
     if (typeof answer === 'string') return JSON.parse(answer) as readonly string[]
     this.#tenantServers = undefined
-    // An earlier release does not know the request, or denies it. The request changes nothing, so no outcome is pending.
-    return answer.retryable ? { ...answer, code: 'NOT_LEADER' } : []
+    // The request changes nothing, so no outcome is pending.
+    return answer.retryable ? { ...answer, code: 'NOT_LEADER' } : answer
   }
 
   /** Sends an admin request without parameters. @returns the answer as JSON */

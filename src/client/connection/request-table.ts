@@ -1,6 +1,6 @@
 import { ChurnMap, type Clock, hit, type Timer } from '../../base/index.ts'
 import { type ClaimReply, type Refusal, type RefusalCode, type Reply, refusal } from '../../protocol/index.ts'
-import { CLAIMS_MINOR, type ClientMessage, type Connection, type ServerMessage } from '../../protocol/wire/index.ts'
+import type { ClientMessage, Connection, ServerMessage } from '../../protocol/wire/index.ts'
 import { backoffMs } from '../defaults.ts'
 
 /** Messages to which the coordinators reply. */
@@ -159,9 +159,6 @@ export class RequestTable {
   #send(request: Request): void {
     const connection = this.#connection
     if (connection === undefined) return
-    // A log that an older release leads has no identity, and needs no claims.
-    if (request.message.kind === 'claim' && connection.protocolMinor < CLAIMS_MINOR)
-      return this.#claimed(request, undefined)
     // The coordinator counts its time for the votes from the arrival of this message.
     if (request.attempts > 0) request.message = this.#withRemainingTime(request)
     request.attempts += 1

@@ -10,8 +10,8 @@ import type { SnapshotStream } from './snapshot-stream.ts'
  * What a coordinator process needs from its log besides decisions: membership, leadership transfer, planned shutdown,
  * peer connections and backups. `Replica` implements it with the built-in Raft, `EtcdLog` with etcd.
  *
- * The process owns the listener. It passes each hello with role `peer` to `acceptPeer`, answers with `identity` and
- * `protocolMinor`, and hands the connection to `addPeerConnection`.
+ * The process owns the listener. It passes each hello with role `peer` to `acceptPeer`, answers with `identity`,
+ * and hands the connection to `addPeerConnection`.
  */
 export interface FleetLog extends DecisionLog {
   /** The last entry that the state machine has applied. `status` reports the last one that was queued for it. */
@@ -56,9 +56,6 @@ export interface FleetLog extends DecisionLog {
 
   /** The identity that this node sends in hello and welcome. */
   identity(): NodeIdentity
-
-  /** The minor protocol version that this node sends in hello and welcome. */
-  readonly protocolMinor: number
 
   /**
    * Checks a peer's hello. Returns undefined to accept it.

@@ -7,7 +7,6 @@ export type MemberRefusal =
   /** The voters that are alive now would not be a majority of the new voters. */
   | 'quorumUnsafe'
   /** A member runs a release that does not support membership changes. */
-  | 'mixedVersions'
   /** The leader can't connect to the node that should vote. */
   | 'noAnswer'
   /** The request names a node that is not a member, or already is one. */
@@ -68,11 +67,6 @@ const REFUSALS: Readonly<Record<MemberRefusal, RefusalDetails>> = {
     code: 'MEMBERS_QUORUM_UNSAFE',
     retryable: false,
     says: 'too few of the resulting voters are alive to make a majority, so nothing could be decided. Bring nodes back first, or force the change with a reason',
-  },
-  mixedVersions: {
-    code: 'MEMBERS_MIXED_VERSIONS',
-    retryable: false,
-    says: 'a member runs a release that does not support membership changes; upgrade every member first',
   },
   unknownMember: {
     code: 'MEMBERS_UNKNOWN_MEMBER',

@@ -33,7 +33,7 @@ export interface MemberView {
   readonly doubtful: boolean | undefined
   /** It was a voter and lost a part of its log. The leader promotes it again once it has caught up. */
   readonly rebuilding: boolean
-  /** Why it should not lead, according to the members' health reports. Older releases do not report. */
+  /** Why it should not lead, according to the members' health reports. */
   readonly problems?: readonly MemberProblem[]
 }
 

@@ -189,10 +189,6 @@ export class EtcdLog implements FleetLog {
     return this.#leader
   }
 
-  get protocolMinor(): number {
-    return PROTOCOL_MINOR
-  }
-
   /**
    * The protocol's minor version of each other coordinator that runs or is listed in `members`. For one that is not
    * running, the last one that this process saw, if any. It is read when a leadership begins, and with each lease

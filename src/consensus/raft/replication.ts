@@ -68,7 +68,7 @@ export function onAppendEntriesResponse(core: Core, response: AppendEntriesRespo
  * True when the answer confirms this leader's round of reads. A refusal confirms it too, because its sender knows no
  * later leader. Two answers do not: that of a node that lost its votes, because it may have known a later leader; and a
  * refusal of index 0, where logs cannot differ. The latter answers a message of an earlier term, which this node may
- * have led itself (peers with protocol 1.0 echo its round nevertheless).
+ * have led itself.
  */
 function isEcho({ doubtful, success, matchIndex }: AppendEntriesResponse): boolean {
   return !doubtful && (success || matchIndex > 0)

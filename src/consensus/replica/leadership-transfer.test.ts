@@ -38,7 +38,7 @@ function leading() {
     clock,
     successorTimeoutMs: PATIENCE_MS,
     status,
-    links: { minorOf: () => 1, failureOf: () => undefined },
+    links: { failureOf: () => undefined },
     health: { compare: () => 0, problemsOf: () => [] },
     enqueue: (event) => events.push(event),
   })

@@ -9,7 +9,7 @@ import type { NodeContext } from './node-context.ts'
 export interface LeadershipTransferOptions extends Pick<NodeContext, 'nodeId' | 'clock' | 'status' | 'enqueue'> {
   /** How long a former leader waits for a message of the new leader. */
   readonly successorTimeoutMs: number
-  readonly links: Pick<PeerLinks, 'minorOf' | 'failureOf'>
+  readonly links: Pick<PeerLinks, 'failureOf'>
   /** The members' fitness to lead. */
   readonly health: Pick<FleetHealth, 'compare' | 'problemsOf'>
 }
@@ -86,24 +86,17 @@ export class LeadershipTransfer {
     this.#rejectAll(new NotLeaderError(undefined))
   }
 
-  /**
-   * Returns the target for the core. Never a node with protocol 1.0, which would treat `timeoutNow` as a corrupt
-   * message; nor a member that would have to transfer the leadership back at once (health/).
-   */
+  /** Returns the target for the core: never a member that would have to transfer the leadership back at once (health/). */
   #targetOf(to: NodeId | undefined): NodeId | undefined {
-    const { nodeId, status, links, health } = this.#options
-    const isOld = (node: NodeId) => links.minorOf(node) === 0
-    if (isOld(nodeId) || (to !== undefined && isOld(to))) throw this.#failure('noTarget', to)
+    const { nodeId, status, health } = this.#options
     if (to !== undefined) {
       if (health.compare(to, nodeId) > 0) throw new TransferFailedError('unfit', to, health.problemsOf(to)[0]?.message)
       return to
     }
     const raft = status()
     // Without such members, the core chooses the most up-to-date voter itself.
-    if (!raft.configuration.voters.some((voter) => isOld(voter) || health.problemsOf(voter).length > 0))
-      return undefined
-    const successors = successorsOf(raft).filter((successor) => !isOld(successor))
-    const [best] = successors.sort((a, b) => health.compare(a, b))
+    if (!raft.configuration.voters.some((voter) => health.problemsOf(voter).length > 0)) return undefined
+    const [best] = successorsOf(raft).toSorted((a, b) => health.compare(a, b))
     if (best === undefined) throw new TransferFailedError('noTarget')
     return best
   }

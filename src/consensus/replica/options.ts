@@ -91,8 +91,6 @@ export interface ReplicaOptions {
    * and the failure of its machine is detected later.
    */
   readonly isBusy?: (() => boolean) | undefined
-  /** Uses an older minor version of the protocol than this release supports: for tests of mixed fleets. */
-  readonly protocolMinor?: number | undefined
   /** Observes the core, for the simulator's checks. */
   readonly tap?: RaftTap | undefined
 }

@@ -55,8 +55,6 @@ const MEMBERS_WAIT_MS = 5_000
 /** How long a lone node waits for the unknown peers in its configuration. Running ones dial it at least every 5 s. */
 const UNKNOWN_PEERS_WAIT_MS = 6_000
 const PEER_POLL_MS = 20
-/** The first minor protocol version that has the `rest` message. */
-const REST_MINOR = 4
 
 type RoleChange = Extract<RaftEffect, { kind: 'roleChanged' }>
 
@@ -94,8 +92,6 @@ export class Replica implements FleetLog {
   #role: RoleChange['role'] = 'follower'
   #leader: NodeId | undefined
   #removed = false
-  /** The warning that the log cannot be compacted was logged. */
-  #hasWarnedOfCompaction = false
   #mayRest = false
   #state: 'opened' | 'running' | 'stopped' = 'opened'
 
@@ -151,7 +147,6 @@ export class Replica implements FleetLog {
       applier: this.#applier,
       tuning,
       send: (message) => this.#driver.send(message),
-      mayCompact: () => this.#mayCompact(),
       onMembers: (installed) => this.#membership.inForce(installed),
     })
     this.#health = new FleetHealth({
@@ -251,10 +246,6 @@ export class Replica implements FleetLog {
 
   identity(): NodeIdentity {
     return this.#membership.identity()
-  }
-
-  get protocolMinor(): number {
-    return this.#links.protocolMinor
   }
 
   memberMinors(): readonly (number | undefined)[] {
@@ -358,24 +349,6 @@ export class Replica implements FleetLog {
     this.#stop()
     await this.#snapshots.stop()
     await this.#storage.close()
-  }
-
-  /**
-   * Whether the log may be compacted: a member with protocol 1.0 could never get the removed entries. A member that has
-   * not connected in this run may use 1.0, unless the log was compacted before: then all members had been upgraded, and
-   * no node returns to an earlier release.
-   */
-  #mayCompact(): boolean {
-    const { nodeIds } = this.#membership.members
-    if (nodeIds.some((nodeId) => this.#links.minorOf(nodeId) === 0)) return false
-    const unmet = nodeIds.filter((nodeId) => this.#links.minorOf(nodeId) === undefined)
-    if (unmet.length === 0 || this.#storage.base.index > 0) return true
-    if (!this.#hasWarnedOfCompaction) {
-      const what = `the log cannot be compacted, and grows, until this node has connected to node ${unmet.join(', ')}`
-      this.#options.logger.warn({ unmet }, `${what}: start the nodes that are down, or remove them from the members`)
-    }
-    this.#hasWarnedOfCompaction = true
-    return false
   }
 
   /** Stops everything for good and reports the error to the owner, once. */
@@ -489,11 +462,8 @@ export class Replica implements FleetLog {
     )
   }
 
-  /** Members with older releases would mistake a resting leader for a failed one. */
   #permitRest(): void {
-    const { nodeId, isBusy = () => false } = this.#options
-    const others = this.#membership.members.nodeIds.filter((member) => member !== nodeId)
-    const isPermitted = !isBusy() && others.every((member) => (this.#links.minorOf(member) ?? 0) >= REST_MINOR)
+    const isPermitted = this.#options.isBusy?.() !== true
     if (isPermitted === this.#mayRest) return
     this.#mayRest = isPermitted
     this.#driver.enqueue({ kind: 'permitRest', isPermitted })

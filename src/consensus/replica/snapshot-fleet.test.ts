@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from 'vitest'
 import type { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { eventually, membersUpTo, ReplicaGroup, type TestNode } from '../../../lab/support/replica/replica-group.ts'
-import { type NodeId, parseNodeId } from '../../base/index.ts'
+import type { NodeId } from '../../base/index.ts'
 import type { ReplicaTuning } from './options.ts'
 
 let fleet: ReplicaGroup
@@ -275,47 +275,12 @@ async function receivedBytes(nodeId: NodeId): Promise<number> {
   return draft === undefined ? 0 : disk.contentOf(`/log/snapshots/${draft}`).length
 }
 
-/** The member that speaks a version without snapshots. */
-const OLD = parseNodeId(3)
-
-/** Starts these nodes of a fleet with an old member, and waits until each of them took a snapshot. */
-async function startBesideOld(...numbers: number[]): Promise<void> {
+test('the log is compacted although a member has never connected, and that member catches up later', async () => {
   fleet = new ReplicaGroup({ tuning: OFTEN })
-  fleet.more.set(OLD, { protocolMinor: 0 })
-  await fleet.start(...numbers)
-  await load(await fleet.leader(), 500)
-  for (const node of fleet.running) await eventually('it took a snapshot', () => snapshotIndexOf(node) > 300)
-}
-
-/** The old member is upgraded, and then all logs are cut. */
-async function upgradeOld(): Promise<void> {
-  await fleet.stop(OLD)
-  fleet.more.delete(OLD)
-  await fleet.start(OLD)
-  const leader = await fleet.leader()
-  await load(leader, 300)
-  await allCompactedUnderLoad(leader, () => 500)
-}
-
-test('no log is compacted while a member uses a protocol version without snapshots', async () => {
-  await startBesideOld(1, 2, OLD)
-  expect(fleet.running.map(baseOf)).toEqual([0, 0, 0])
-  await upgradeOld()
-  await allEqual()
-})
-
-test('every member must have connected before the first compaction, because it may use that version', async () => {
-  await startBesideOld(1, 2)
-  expect(fleet.running.map(baseOf)).toEqual([0, 0])
-  // It comes late, and finds all that it needs.
-  await fleet.start(OLD)
-  await allEqual()
-  // From the first cut on no member can speak that version, met or not.
-  await upgradeOld()
-  await fleet.stop(OLD)
-  await fleet.stop(parseNodeId(2))
-  await fleet.stop(parseNodeId(1))
   await fleet.start(1, 2)
-  const before = fleet.running.map(baseOf)
-  await allCompactedUnderLoad(await fleet.leader(), (at) => (before[at] ?? 0) + 100)
+  const leader = await fleet.leader()
+  await load(leader, 500)
+  await allCompactedUnderLoad(leader, () => 300)
+  await fleet.start(3)
+  await allEqual()
 })

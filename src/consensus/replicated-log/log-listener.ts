@@ -85,7 +85,7 @@ export class LogListener {
     }
     const objection = hello.role === 'peer' ? replica.acceptPeer(hello, from) : undefined
     if (objection !== undefined) return objection
-    return welcomeOf({ clusterId, node: replica.identity(), protocolMinor: replica.protocolMinor })
+    return welcomeOf({ clusterId, node: replica.identity() })
   }
 
   #attach(connection: Connection): void {

@@ -153,8 +153,7 @@ export class Verifier {
 /** The nodes with equal digests, the largest group first. */
 function groupsOf(digests: ReadonlyMap<number, string>): number[][] {
   const groups = new Map<string, number[]>()
-  for (const [node, digest] of [...digests].sort(([a], [b]) => a - b))
-    groups.set(digest, [...(groups.get(digest) ?? []), node])
+  for (const [node, digest] of [...digests].sort(([a], [b]) => a - b)) groups.getOrInsert(digest, []).push(node)
   return [...groups.values()].sort((a, b) => b.length - a.length)
 }
 

@@ -50,7 +50,7 @@ export interface AskOptions {
   /** An access token; see `access` in the configuration. */
   readonly token?: string | undefined
   /** Only for a coordinator's gateway: the operator whose request it forwards. */
-  readonly onBehalfOf?: { readonly name: string; readonly address: string; readonly credentials?: Credentials }
+  readonly onBehalfOf?: { readonly name: string; readonly address: string; readonly credentials: Credentials }
   readonly name?: typeof CONSOLE_CLIENT
   readonly clock?: Clock
 }
@@ -141,22 +141,10 @@ async function ask(address: string, method: string, parameters: object, options:
   const connection = await connect(address, options, clock)
   try {
     const { onBehalfOf } = options
-    const send = (operator: AskOptions['onBehalfOf']): Promise<unknown> =>
-      answerOf(connection, method, { ...parameters, onBehalfOf: operator }, options.timeoutMs, clock)
-    return await send(onBehalfOf).catch((error: unknown) => {
-      if (onBehalfOf === undefined || !isUnknownKey(error, 'credentials')) throw error
-      // An older release accepts only the operator's name.
-      return send({ name: onBehalfOf.name, address: onBehalfOf.address })
-    })
+    return await answerOf(connection, method, { ...parameters, onBehalfOf }, options.timeoutMs, clock)
   } finally {
     connection.close('the request is answered')
   }
-}
-
-function isUnknownKey(error: unknown, key: string): boolean {
-  return (
-    error instanceof AdminRefusedError && error.refusal === 'ADMIN_BAD_QUESTION' && error.message.includes(`"${key}"`)
-  )
 }
 
 /** Opens a connection for answerOf(). @throws CoordinatorUnreachableError, AdminRefusedError */

@@ -21,8 +21,8 @@ export interface InDoubtAnswer {
   /** The number of branches found; `branches` may list fewer. */
   readonly branchCount: number
   readonly resources: readonly InDoubtResource[]
-  /** What operators have not acknowledged yet. Undefined from coordinators before 0.2.0. */
-  readonly attention?: {
+  /** What operators have not acknowledged yet. */
+  readonly attention: {
     /** Transactions with a heuristic branch: it ended against the decision, or its outcome is unknown. */
     readonly transactions: readonly TransactionView[]
     /** Overrides against the decision, without a decision, or without a result. Their `evidence` is omitted. */

@@ -26,8 +26,7 @@ export {
 } from './admin-client.ts'
 export type { ApprovalsAnswer, PendingApproval } from './confirmation.ts'
 export { confirmationPhrase, summarizeOverride } from './confirmation.ts'
-export type { FeatureSupport } from './feature-probe.ts'
-export { probeSettlementSupport, SETTLEMENTS } from './feature-probe.ts'
+
 export { leaderOf, problemsOf, type StatusAnswer, tryStatus } from './fleet-status.ts'
 export { describeSiblingsOf, type InDoubtAnswer, type InDoubtBranch, type InDoubtResource } from './in-doubt.ts'
 export type {
@@ -52,7 +51,6 @@ export {
   NothingToAcknowledgeError,
   SettleAgainstDecisionError,
   SettleBusyError,
-  SettleMixedVersionsError,
   SettleNoDecisionError,
   SettleNotPreparedError,
   SettleNotRecordedError,

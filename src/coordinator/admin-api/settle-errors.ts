@@ -48,11 +48,6 @@ export class SettleNotRecordedError extends ConcordatError {
   override readonly retryable = true
 }
 
-/** A coordinator runs an older release, which would stop when it reads this record. Nothing was changed. */
-export class SettleMixedVersionsError extends ConcordatError {
-  readonly code = 'SETTLE_MIXED_VERSIONS'
-}
-
 /** The transaction has nothing to acknowledge. Nothing was changed. */
 export class NothingToAcknowledgeError extends ConcordatError {
   readonly code = 'NOTHING_TO_ACKNOWLEDGE'

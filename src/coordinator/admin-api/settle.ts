@@ -58,8 +58,8 @@ export interface ForceAnswer {
   readonly node: number
   readonly settlement: Settlement
   readonly decision: Knowledge
-  /** Coordinators that did not report their release. Those before 0.2.0 stop when they read these records. */
-  readonly unasked: readonly string[]
+  /** Always empty. The command line of release 0.5.0 fails without it. */
+  readonly unasked: readonly []
 }
 
 /** Overrides, oldest first. */

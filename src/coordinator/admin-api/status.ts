@@ -8,8 +8,8 @@ export interface NodeStatus {
   readonly version: string
   readonly uptimeMs: number
   readonly residentBytes: number
-  /** Its clock when it answered, in ms since 1970. Undefined from older releases. */
-  readonly wallMs?: number
+  /** Its clock when it answered, in ms since 1970. */
+  readonly wallMs: number
   readonly role: 'follower' | 'preCandidate' | 'candidate' | 'leader'
   /** This node leads and has applied everything before its term, so it makes decisions. */
   readonly serving: boolean
@@ -21,7 +21,7 @@ export interface NodeStatus {
   readonly log: {
     readonly bytesOnDisk: number
     readonly spaceLow: boolean
-    /** When the newest snapshot was taken, in ms since 1970. Undefined without one, and from older releases. */
+    /** When the newest snapshot was taken, in ms since 1970. Undefined without one. */
     readonly snapshotAtMs?: number
     /** The log is in etcd: one coordinator is enough to decide. Undefined for the coordinators' own log. */
     readonly kind?: 'etcd'
@@ -33,39 +33,31 @@ export interface NodeStatus {
   readonly transactions: TransactionCounts
   /** Decision statistics of the last minute. Only on a leader with an HTTP gateway. */
   readonly rates?: DecisionRates
-  /** Only if it was requested, and only from a coordinator with an HTTP gateway. Undefined from older releases. */
+  /** Only if it was requested, and only from a coordinator with an HTTP gateway. */
   readonly history?: ActivityHistory
-  /**
-   * Distributed deadlocks found since the start, and transactions now waiting for locks. Undefined from older releases.
-   */
-  readonly deadlocks?: { readonly found: number; readonly waiting: number }
+  /** Distributed deadlocks found since the start, and transactions now waiting for locks. */
+  readonly deadlocks: { readonly found: number; readonly waiting: number }
   /**
    * Unknown transactions from this span (ms since 1970) can be decided only by an operator, because a
    * part of the log was lost.
    */
   readonly guard: { readonly fromMs: number; readonly beforeMs: number } | undefined
-  /**
-   * Distinguishes this log from others with the same cluster name. Null until every member supports it; undefined from
-   * older releases.
-   */
-  readonly logId?: string | null
-  /**
-   * The resources with prepared branches that only an operator can end. Only on the leader. Undefined from older
-   * releases.
-   */
-  readonly orphans?: readonly { readonly name: string; readonly count: number }[]
+  /** Distinguishes this log from others with the same cluster name. Null until a leader has recorded it. */
+  readonly logId: string | null
+  /** The resources with prepared branches that only an operator can end. Only on the leader. */
+  readonly orphans: readonly { readonly name: string; readonly count: number }[]
   /** Only on the leader: it runs the resolver. */
   readonly resources: readonly ResourceStatus[]
-  /** The configured databases. Undefined from older releases. */
-  readonly configured?: readonly ConfiguredResource[]
-  /** Unconfigured databases with old decided branches. Only on the leader. Undefined from older releases. */
-  readonly unconfigured?: readonly { readonly name: string; readonly branches: number }[]
-  /** Services and key-value stores that this node knows. Undefined from older releases. */
-  readonly participants?: readonly ParticipantStatus[]
-  /** Equal on coordinators with the same access rules. Undefined from older releases. */
-  readonly accessDigest?: string
-  /** Features that older releases lack. Undefined before 0.2.0. */
-  readonly features?: readonly string[]
+  /** The configured databases. */
+  readonly configured: readonly ConfiguredResource[]
+  /** Unconfigured databases with old decided branches. Only on the leader. */
+  readonly unconfigured: readonly { readonly name: string; readonly branches: number }[]
+  /** Services and key-value stores that this node knows. */
+  readonly participants: readonly ParticipantStatus[]
+  /** Equal on coordinators with the same access rules. */
+  readonly accessDigest: string
+  /** A leader of release 0.5.0 refuses overrides unless every member reports `settlements`. */
+  readonly features: readonly string[]
 }
 
 /** A database in a coordinator's configuration. */
@@ -93,7 +85,7 @@ export interface MemberStatus {
   readonly alive?: boolean | undefined
   /** Entries that this member has not acknowledged yet. */
   readonly lag: number | undefined
-  /** Why it should not lead, as reported by the members. Undefined from older releases. */
+  /** Why it should not lead, as reported by the members. */
   readonly problems?: readonly MemberProblem[]
 }
 
@@ -108,8 +100,8 @@ export interface TransactionCounts {
   readonly aborted: number
   /** Branches that did not end as decided, or whose result is unknown. They need an operator. */
   readonly heuristics: number
-  /** Unacknowledged overrides that are against the decision or have no result. Undefined from older releases. */
-  readonly settlements?: number
+  /** Unacknowledged overrides that are against the decision or have no result. */
+  readonly settlements: number
 }
 
 export interface ResourceStatus {

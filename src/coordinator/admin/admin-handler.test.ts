@@ -29,7 +29,7 @@ test('a command that a gateway passes on is checked by the rules of the node tha
   const tokens = [{ name: 'dora', role: 'operator' as const, sha256 }]
   const access = new Authorizer({ access: { operator: ['anna'], revoked: ['1F'], tokens }, tls: { ca: 'ca.crt' } })
   const gateway: Caller = { address: 'a:1', name: 'node-1', credentials: {}, roles: new Set(), isCoordinator: true }
-  const isAdmitted = (name: string, credentials?: object): boolean => {
+  const isAdmitted = (name: string, credentials: object): boolean => {
     const onBehalfOf = { name, address: 'b:1', credentials }
     return !('code' in authorizeRequest(access, { isNeeded: false }, gateway, 'transfer', { onBehalfOf }))
   }
@@ -38,10 +38,6 @@ test('a command that a gateway passes on is checked by the rules of the node tha
   expect(isAdmitted('ben', { certificate: { names: ['ben'], serial: '21' } })).toBe(false)
   expect(isAdmitted('dora', { tokenSha256: sha256 })).toBe(true)
   expect(isAdmitted('dora', { tokenSha256: 'b'.repeat(64) })).toBe(false)
-  expect(
-    ['anna', 'ben', 'dora'].map((name) => isAdmitted(name)),
-    'from an older release',
-  ).toEqual([true, false, true])
 })
 
 test('the key of a coordinator replaces the second person, and gives no other right of operators', () => {

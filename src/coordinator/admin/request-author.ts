@@ -1,7 +1,5 @@
 import * as z from 'zod'
-import type { Credentials } from '../access/index.ts'
 import { type Authorizer, actionOf, type Caller, type Denial } from '../access/index.ts'
-import type { AccessConfig } from '../config/index.ts'
 import type { Approvals, RequireApproval } from './approvals.ts'
 
 const credentials = z.object({
@@ -11,10 +9,8 @@ const credentials = z.object({
 
 /** The fields that any request may have in addition to the parameters of its method. */
 const envelope = z.looseObject({
-  /** From a coordinator's HTTP gateway, which has verified the credentials. Older releases send only the name. */
-  onBehalfOf: z
-    .object({ name: z.string().min(1).max(200), address: z.string().max(200), credentials: credentials.optional() })
-    .optional(),
+  /** From a coordinator's HTTP gateway, which has verified the credentials. */
+  onBehalfOf: z.object({ name: z.string().min(1).max(200), address: z.string().max(200), credentials }).optional(),
   /** Skips the approval by a second operator. Requires a coordinator's certificate and key. */
   alone: z.literal(true).optional(),
 })
@@ -55,24 +51,13 @@ export function authorizeRequest(
   if (onBehalfOf !== undefined) {
     const address = `${onBehalfOf.address}, by the console of ${sender.name}`
     // This node's rules decide, because those of the gateway may be outdated.
-    const operator = access.callerWith(
-      address,
-      onBehalfOf.credentials ?? credentialsNamed(onBehalfOf.name, access.rules),
-    )
+    const operator = access.callerWith(address, onBehalfOf.credentials)
     return access.denialOf(operator, actionOf(method, parameters)) ?? { parameters, caller: operator, isAlone: false }
   }
   // A coordinator's key replaces the approval, and grants no other operator permission.
   const isAlone = alone === true && approvals.isNeeded && mayNeedApproval(method, parameters)
   const denial = isAlone ? undefined : access.denialOf(sender, actionOf(method, parameters))
   return denial ?? { parameters, caller: sender, isAlone }
-}
-
-/**
- * Credentials for a name that an older gateway sent: the operator token with this name, or else a certificate with it.
- */
-function credentialsNamed(name: string, rules: AccessConfig | undefined): Credentials {
-  const token = rules?.tokens.find((each) => each.name === name && each.role === 'operator')
-  return token === undefined ? { certificate: { names: [name], serial: '' } } : { tokenSha256: token.sha256 }
 }
 
 function mayNeedApproval(method: string, { mean = 'asDecided', force }: Readonly<Record<string, unknown>>): boolean {

@@ -118,9 +118,8 @@ export class BranchSettler {
     if (evidence !== 'none' || decision === 'abort') return true
     const { clock, options } = this.#parts
     const nowMs = clock.monotonicMs()
-    const miss = this.#misses.get(key) ?? { count: 0, sinceMs: nowMs }
+    const miss = this.#misses.getOrInsert(key, { count: 0, sinceMs: nowMs })
     miss.count++
-    this.#misses.set(key, miss)
     // Scans on demand may follow each other closely, but the database still gets enough time.
     return miss.count >= options.evidenceTries && nowMs - miss.sinceMs >= options.graceMs
   }

@@ -85,8 +85,7 @@ export class LostBranches {
     for (const branch of coordinator.witnessed(resource, page)) {
       const gid = this.#gidOf(branch)
       if (prepared.has(gid)) continue
-      const there = byTable.get(branch.table) ?? new Map<Gid, WitnessedBranch>()
-      byTable.set(branch.table, there.set(gid, branch))
+      byTable.getOrInsertComputed(branch.table, () => new Map()).set(gid, branch)
     }
     const found: WitnessedBranch[] = []
     for (const [table, branches] of byTable) {

@@ -99,8 +99,7 @@ export class Orphans {
   /** A connected participant asked about a transaction that this log can't decide. */
   asked(participant: string, txid: Txid): void {
     const lastMs = this.#parts.clock.monotonicMs()
-    const known = this.#asked.get(participant) ?? new Map()
-    this.#asked.set(participant, known)
+    const known = this.#asked.getOrInsertComputed(participant, () => new Map())
     if (known.has(txid) || known.size < ASKED_MAX)
       known.set(txid, { firstMs: known.get(txid)?.firstMs ?? lastMs, lastMs })
     this.#warnSoon()

@@ -152,7 +152,6 @@ export class ClientSession extends ServerSession implements WaitSource {
     }
     if (this.#unconfigured.size === before) return
     const configured = databases.slice(0, UNCONFIGURED_MAX)
-    // Older releases don't get this message; `status` and `doctor` report the problem too, once branches wait there.
     this.connection.send({ kind: 'unconfigured', databases: [...this.#unconfigured], configured })
   }
 

@@ -46,7 +46,6 @@ export async function openLog(config: ServerConfig, seams: ChosenSeams, given: G
     randomFill: seams.randomFill,
     options: { ...tuningOf(config), ...seams.tuning },
     tap: seams.tap,
-    protocolMinor: seams.protocolMinor,
     ...given,
   })
 }

@@ -125,4 +125,4 @@ export class ParticipantSession extends ServerSession implements WaitSource {
   }
 }
 
-const CANNOT_ASK = 'it can’t be asked, because it does not read its messages or runs a release before 0.2.0'
+const CANNOT_ASK = 'it can’t be asked, because it does not read its messages'

@@ -43,8 +43,6 @@ export interface ServerSeams {
   readonly withTrace?: ((message: ParticipantMessage) => ParticipantMessage) | undefined
   /** Observes every step of the Raft core. */
   readonly tap: RaftTap | undefined
-  /** An older minor version of the protocol, to test fleets during an upgrade. */
-  readonly protocolMinor: number | undefined
 }
 
 /** The seams of one server, with defaults for the required ones. */

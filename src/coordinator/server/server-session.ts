@@ -20,7 +20,7 @@ export abstract class ServerSession {
     this.answer({ kind: 'leader', leader })
   }
 
-  /** Asks whether these database sessions belong to one of its transactions. Older releases don't get the message. */
+  /** Asks whether these database sessions belong to one of its transactions. */
   askWhose(sessions: readonly BlockingSession[]): void {
     this.connection.send({ kind: 'blocking', sessions })
   }

@@ -43,7 +43,7 @@ import {
   TransactionTimes,
 } from '../admin/index.ts'
 import type { NodeStatus } from '../admin-api/index.ts'
-import { CONSOLE_CLIENT, probeSettlementSupport } from '../admin-api/index.ts'
+import { CONSOLE_CLIENT } from '../admin-api/index.ts'
 import { Coordinator } from '../commit/index.ts'
 import type { ServerConfig } from '../config/index.ts'
 import { NO_DATA } from '../config/index.ts'
@@ -67,9 +67,6 @@ import { tenantServersOf } from './tenant-servers.ts'
 
 /** How long a stopping server waits for pending decisions. */
 const DRAIN_MS = 5_000
-
-/** How long to wait for another coordinator to report its features. */
-const PROBE_TIMEOUT_MS = 1_000
 
 /**
  * How long to wait until another node leads. It normally takes one round trip; the replica gives up on a candidate
@@ -214,7 +211,6 @@ export class CoordinatorServer {
       recovery: this.#resolver.recovery,
       sources: () => [...this.#configured.sources, ...connectedParticipants(this.#participants)],
       backups: this.#backups,
-      probeSupport: () => this.#probeSupport(),
       times,
       activity: this.#activity,
       status: () => this.status(),
@@ -398,7 +394,6 @@ export class CoordinatorServer {
       clusterId: this.#config.cluster,
       node: this.#replica.identity(),
       leader: this.#hint(this.#coordinator.status().leader),
-      protocolMinor: this.#replica.protocolMinor,
     })
   }
 
@@ -466,15 +461,6 @@ export class CoordinatorServer {
     const message = `the connection of ${role} ${details.name} ended: ${truncate(reason.message, 1_000)}`
     if (reason instanceof ProtocolError) this.#callerLog.warn(this.#access.callerAt(connection), details, message)
     else this.#logger.debug(details, message)
-  }
-
-  /** Asks the other members whether they support settlements, over separate connections. */
-  #probeSupport(): ReturnType<typeof probeSettlementSupport> {
-    const { members } = this.#replica.members()
-    const addresses = members.flatMap(({ nodeId, address }) =>
-      nodeId === this.#config.node || address === undefined ? [] : [address],
-    )
-    return probeSettlementSupport(addresses, { timeoutMs: PROBE_TIMEOUT_MS, clock: this.#seams.clock, tls: this.#tls })
   }
 
   #hint(leader: NodeId | undefined): LeaderHint | undefined {

@@ -13,9 +13,8 @@ class Remote {
   isClosed = false
   readonly connection: Connection
 
-  /** @param isOlder it does not know what deadlocks are: such messages are not sent */
-  constructor(name: string, isOlder = false) {
-    const send = ({ kind }: Message): boolean => !isOlder && this.got.push(kind) > 0
+  constructor(name: string) {
+    const send = ({ kind }: Message): boolean => this.got.push(kind) > 0
     const close = (): void => {
       this.isClosed = true
     }
@@ -27,31 +26,20 @@ const BLOCKING = [{ participant: 'stock', session: '7' }]
 const VERDICT = { txid: TXIDS[0]!, branch: parseBranchId(0), statement: 1, cycle: 'c' }
 
 function connect() {
-  const [shop, old, service, joined] = [
-    new Remote('shop'),
-    new Remote('old shop', true),
-    new Remote('payments'),
-    new Remote('joined.0123456789ab.stock'),
-  ]
-  const applications = [shop, old].map(
+  const [shop, service, joined] = [new Remote('shop'), new Remote('payments'), new Remote('joined.0123456789ab.stock')]
+  const applications = [shop].map(
     ({ connection }) => new ClientSession(connection, { access: new Authorizer({}) } as SessionServices),
   )
   const participants = [service, joined].map(
     ({ connection }) => new ParticipantSession(connection, {} as ParticipantServices),
   )
-  return { shop, old, service, joined, applications, participants }
+  return { shop, service, joined, applications, participants }
 }
 
 test('applications and joined services are asked, and no other participants', () => {
   const { shop, service, joined, applications, participants } = connect()
   new ConnectedOwners([...applications, ...participants]).ask(BLOCKING)
   expect([shop.got, service.got, joined.got]).toEqual([['blocking'], [], ['blocking']])
-})
-
-test('an application of an older release is not asked, and keeps its connection', () => {
-  const { old, applications } = connect()
-  new ConnectedOwners(applications).ask(BLOCKING)
-  expect([old.got, old.isClosed]).toEqual([[], false])
 })
 
 test('transactions are spread when a service joins, and their applications alone end them', () => {

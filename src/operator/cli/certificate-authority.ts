@@ -1,6 +1,6 @@
 // @peculiar/x509 resolves its dependencies through reflection metadata, so this polyfill must be loaded first.
 import 'reflect-metadata'
-import { createPrivateKey, webcrypto } from 'node:crypto'
+import { createPrivateKey } from 'node:crypto'
 import { isIP } from 'node:net'
 import {
   AuthorityKeyIdentifierExtension,
@@ -38,9 +38,9 @@ export interface CertificateSubject {
 /** The certificate authority of one fleet. */
 export class CertificateAuthority {
   readonly #certificate: X509Certificate
-  readonly #key: webcrypto.CryptoKey
+  readonly #key: CryptoKey
 
-  private constructor(certificate: X509Certificate, key: webcrypto.CryptoKey) {
+  private constructor(certificate: X509Certificate, key: CryptoKey) {
     this.#certificate = certificate
     this.#key = key
   }
@@ -64,7 +64,7 @@ export class CertificateAuthority {
   /** @throws Error when the strings are not a certificate and its key */
   static async open({ cert, key }: KeyPair): Promise<CertificateAuthority> {
     const bytes = createPrivateKey(key).export({ type: 'pkcs8', format: 'der' })
-    const imported = await webcrypto.subtle.importKey('pkcs8', bytes, ALGORITHM, false, ['sign'])
+    const imported = await crypto.subtle.importKey('pkcs8', bytes, ALGORITHM, false, ['sign'])
     return new CertificateAuthority(new X509Certificate(cert), imported)
   }
 
@@ -99,10 +99,10 @@ export class CertificateAuthority {
   }
 }
 
-cryptoProvider.set(webcrypto as unknown as Crypto)
+cryptoProvider.set(crypto)
 
-function makeKeys(): Promise<webcrypto.CryptoKeyPair> {
-  return webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify'])
+function makeKeys(): Promise<CryptoKeyPair> {
+  return crypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify'])
 }
 
 function validity(nowMs: number, days: number): { readonly notBefore: Date; readonly notAfter: Date } {
@@ -113,8 +113,8 @@ function pemOf(certificate: X509Certificate): string {
   return `${certificate.toString('pem').trim()}\n`
 }
 
-async function keyToPem(key: webcrypto.CryptoKey): Promise<string> {
-  const bytes = Buffer.from(await webcrypto.subtle.exportKey('pkcs8', key))
+async function keyToPem(key: CryptoKey): Promise<string> {
+  const bytes = Buffer.from(await crypto.subtle.exportKey('pkcs8', key))
   return createPrivateKey({ key: bytes, format: 'der', type: 'pkcs8' })
     .export({ type: 'pkcs8', format: 'pem' })
     .toString()

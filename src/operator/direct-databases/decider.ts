@@ -34,10 +34,8 @@ export class Decider {
 
   constructor(database: Database, table: string, synchronousFailover: boolean) {
     const stores = new WeakMap<OpenDatabase, DecisionStore>()
-    const storeOf = (open: OpenDatabase): DecisionStore => {
-      if (!stores.has(open)) stores.set(open, open.decisionStore!({ table, create: false, ifMissing: IF_MISSING }))
-      return stores.get(open)!
-    }
+    const storeOf = (open: OpenDatabase): DecisionStore =>
+      stores.getOrInsertComputed(open, () => open.decisionStore!({ table, create: false, ifMissing: IF_MISSING }))
     this.name = database.name
     this.database = database
     this.store = { transact: (work) => database.server.ask(database, (open) => storeOf(open).transact(work)) }

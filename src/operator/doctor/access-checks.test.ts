@@ -8,11 +8,9 @@ import { Findings } from './finding.ts'
 type Access = ServerConfig['access']
 const FILE: Access = { operator: ['anna', 'carl'], tokens: [] }
 
-function check(...inForce: readonly (Access | 'older release')[]): readonly string[] {
+function check(...inForce: readonly Access[]): readonly string[] {
   const findings = new Findings('fleet')
-  const statuses = inForce.map((access, index) =>
-    statusOf(index + 1, access === 'older release' ? {} : { accessDigest: accessDigest(access) }),
-  )
+  const statuses = inForce.map((access, index) => statusOf(index + 1, { accessDigest: accessDigest(access) }))
   checkSameAccess(statuses, { access: FILE }, findings)
   return findings.found.map(({ what, message }) => `${what} ${/nodes? [\d, ]*\d/.exec(message)}`)
 }
@@ -29,5 +27,5 @@ test.each<Access>([
   { ...FILE, approvals: 'againstDecision' },
   { ...FILE, tokens: [{ name: 'ben', role: 'operator', sha256: '0'.repeat(64) }] },
 ])('a node with the rules %j is named', (access) => {
-  expect(check(FILE, access, 'older release')).toEqual(['accessDiffers node 2', 'accessUntold node 3'])
+  expect(check(FILE, access)).toEqual(['accessDiffers node 2'])
 })

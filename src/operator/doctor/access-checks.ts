@@ -12,21 +12,14 @@ export function checkSameAccess(
   findings: Findings,
 ): void {
   const written = accessDigest(access)
-  const unreported = present.filter((each) => each.accessDigest === undefined)
-  const different = present.filter((each) => each.accessDigest !== undefined && each.accessDigest !== written)
+  const different = present.filter((each) => each.accessDigest !== written)
   if (different.length > 0)
     findings.warning(
       'accessDiffers',
       `The access rules in force on ${nodesOf(different)} differ from those in this file, so a revoked caller may still be admitted.`,
       'Use the same `access` in the file of every coordinator. If it is the same, the log of that node says why the file is not in force.',
     )
-  if (unreported.length > 0 && access !== undefined)
-    findings.warning(
-      'accessUntold',
-      `An older release, which neither reports nor reloads its access rules, runs on ${nodesOf(unreported)}.`,
-      'Upgrade it. Until then, restart it after each change of `access`.',
-    )
-  if (different.length + unreported.length === 0 && access !== undefined)
+  else if (access !== undefined)
     findings.ok('sameAccess', `The access rules of this file are in force on ${nodesOf(present)}.`)
 }
 

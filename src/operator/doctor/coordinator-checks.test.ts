@@ -25,13 +25,11 @@ test('one of another cluster, and one that was removed, are errors', () => {
   expect(worse(check(2, { removed: true, members: [] }))).toEqual(['error removed'])
 })
 
-test('a clock is judged by how far off it is, and an old release that tells none is not judged', () => {
+test('a clock is judged by how far off it is', () => {
   const clock = (offMs: number) => worse(check(2, { wallMs: NOW_MS + offMs }))
   expect([0, 4_000, -4_000].map(clock)).toEqual([[], [], []])
   expect([6_000, -6_000].map(clock)).toEqual([['warning clock'], ['warning clock']])
   expect([700_000, -700_000].map(clock)).toEqual([['error clock'], ['error clock']])
-  const { wallMs: _, ...old } = statusOf(2)
-  expect(worse(checkCoordinator({ ...answerOf(2), status: old }, 'trips'))).toEqual([])
 })
 
 test('time that the answer was on its way is no fault of the clock', () => {

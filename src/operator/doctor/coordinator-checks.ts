@@ -56,7 +56,6 @@ const NO_ANSWER_ADVICE =
 
 /** The coordinator read its clock between `askedMs` and `answeredMs`; only what is outside of that span is skew. */
 function checkClock({ askedMs, answeredMs }: CoordinatorAnswer, { wallMs }: NodeStatus, findings: Findings): void {
-  if (wallMs === undefined) return
   const skewMs = wallMs > answeredMs ? wallMs - answeredMs : Math.min(0, wallMs - askedMs)
   const seconds = Math.round(Math.abs(skewMs) / 1_000)
   const what = `Its clock is ${seconds} s ${skewMs > 0 ? 'ahead of' : 'behind'} this machine's`

@@ -76,12 +76,9 @@ test('a database that a coordinator lacks is an error, one that lies elsewhere a
   )
 })
 
-test('a coordinator of an older release, which does not tell its databases, is a warning and no error', () => {
-  const { configured: _, ...old } = statusOf(3, { version: '0.9.0' })
-  expect(worse(checkFleetAnswers([answerOf(1), answerOf(2), { ...answerOf(3), status: old }], THREE))).toEqual([
-    'warning mixedReleases',
-    'warning resourcesUntold',
-  ])
+test('different releases are a warning and no error', () => {
+  const answers = [answerOf(1), answerOf(2), answerOf(3, { version: '0.9.0' })]
+  expect(worse(checkFleetAnswers(answers, THREE))).toEqual(['warning mixedReleases'])
 })
 
 test('the leader reports what waits for an operator', () => {

@@ -127,23 +127,15 @@ function checkReleases(present: readonly NodeStatus[], findings: Findings): void
 }
 
 function checkSameResources(present: readonly NodeStatus[], findings: Findings): void {
-  const reporting = present.filter(({ configured }) => configured !== undefined)
-  const silent = present.filter(({ configured }) => configured === undefined)
-  if (silent.length > 0)
-    findings.warning(
-      'resourcesUntold',
-      `Node ${silent.map(({ node }) => node).join(', ')} runs an older release, which does not report its configured databases.`,
-      'Upgrade it, or compare resources in the configurations by hand.',
-    )
-  const names = new Set(reporting.flatMap(({ configured = [] }) => configured.map(({ name }) => name)))
+  const names = new Set(present.flatMap(({ configured }) => configured.map(({ name }) => name)))
   const before = findings.found.length
-  for (const name of names) checkSameResource(name, reporting, findings)
-  if (findings.found.length === before && silent.length === 0 && names.size > 0)
+  for (const name of names) checkSameResource(name, present, findings)
+  if (findings.found.length === before && names.size > 0)
     findings.ok('sameResources', `Every coordinator is configured with the same databases: ${[...names].join(', ')}.`)
 }
 
-function checkSameResource(name: string, reporting: readonly NodeStatus[], findings: Findings): void {
-  const named = reporting.map(({ node, configured = [] }) => ({
+function checkSameResource(name: string, present: readonly NodeStatus[], findings: Findings): void {
+  const named = present.map(({ node, configured }) => ({
     node,
     found: configured.find((each) => each.name === name),
   }))
@@ -170,7 +162,7 @@ function byPlace(
   for (const { node, found } of named) {
     if (found === undefined) continue
     const place = `${found.kind} ${found.place}`
-    places.set(place, [...(places.get(place) ?? []), node])
+    places.getOrInsert(place, []).push(node)
   }
   return places
 }
@@ -194,7 +186,7 @@ function checkOneLog(present: readonly NodeStatus[], latest: NodeStatus, finding
 
 /** Reports what needs an operator. */
 function checkOperatorAttention({ transactions, guard }: NodeStatus, findings: Findings): void {
-  const { settlements = 0 } = transactions
+  const { settlements } = transactions
   if (transactions.heuristics > 0)
     findings.warning(
       'heuristics',

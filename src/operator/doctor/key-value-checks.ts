@@ -74,7 +74,7 @@ function checkStatus(status: KvStatus, { name, cluster, listen }: KvConfig, find
 export function checkConnectedToLeader(name: string, answers: readonly CoordinatorAnswer[]): readonly Finding[] {
   const findings = new Findings(`participant ${name}`)
   const leader = leaderOf(answers)
-  const known = leader?.participants?.find((each) => each.name === name)
+  const known = leader?.participants.find((each) => each.name === name)
   if (leader === undefined)
     findings.error(
       'noLeader',

@@ -8,7 +8,7 @@ const LATE_WARNING_MS = 60_000
  * Checks services and key-value stores from the leader's status: only the leader collects votes and
  * acknowledgements.
  */
-export function checkParticipants({ participants = [], unconfigured = [] }: NodeStatus, findings: Findings): void {
+export function checkParticipants({ participants, unconfigured }: NodeStatus, findings: Findings): void {
   const absent = participants.filter(({ instances }) => instances === 0).map(({ name }) => name)
   if (absent.length > 0)
     findings.warning(

@@ -18,11 +18,10 @@ export class DurationHistogram {
 
   add(labels: string, durationMs: number): void {
     const { bounds } = this
-    let series = this.series.get(labels)
-    if (series === undefined) {
-      series = { counts: Array(bounds.length + 1).fill(0), seconds: 0 }
-      this.series.set(labels, series)
-    }
+    const series = this.series.getOrInsertComputed(labels, () => ({
+      counts: Array(bounds.length + 1).fill(0),
+      seconds: 0,
+    }))
     const seconds = durationMs / 1_000
     let at = 0
     while (at < bounds.length && seconds > bounds[at]!) at++

@@ -98,7 +98,7 @@ export const GAUGES: readonly GaugeDefinition[] = [
     isLeaderOnly: true,
     read: (status) => {
       const counts = new Map(knownParticipants(status).map(({ name }) => [name, 0]))
-      for (const { name, count } of status.orphans ?? []) counts.set(name, count)
+      for (const { name, count } of status.orphans) counts.set(name, count)
       return perParticipant([...counts])
     },
   },
@@ -149,7 +149,7 @@ export const GAUGES: readonly GaugeDefinition[] = [
   {
     name: 'findings_unacknowledged',
     help: 'Branches that did not end as decided and wait for an operator',
-    read: ({ transactions }) => one(transactions.heuristics + (transactions.settlements ?? 0)),
+    read: ({ transactions }) => one(transactions.heuristics + transactions.settlements),
   },
   {
     name: 'guard_active',
@@ -163,7 +163,7 @@ export const GAUGES: readonly GaugeDefinition[] = [
  * one: zero would claim that it holds no branch. The resolver does not scan stores and connected services, so their
  * overdue acknowledgements count instead.
  */
-function knownParticipants({ resources, participants = [] }: NodeStatus) {
+function knownParticipants({ resources, participants }: NodeStatus) {
   const others = participants
     .filter(({ name }) => resourceOfJoined(name) === undefined && !resources.some((each) => each.name === name))
     .map(({ name, late }) => ({ name, inDoubt: late?.count ?? 0, oldestMs: late?.oldestMs }))

@@ -1,15 +1,10 @@
 import { expect, test } from 'vitest'
+import { statusOf } from '../../../lab/support/doctor/statuses.ts'
 import { type BranchId, makeTxid, systemClock } from '../../base/index.ts'
-import type { NodeStatus } from '../../coordinator/admin-api/index.ts'
 import { joinedName } from '../../protocol/index.ts'
 import { Metrics } from './metrics.ts'
 
-const status = {
-  cluster: 'trips',
-  node: 1,
-  version: '1.0.0',
-  serving: true,
-  leader: 1,
+const status = statusOf(1, {
   commitIndex: 7,
   lastApplied: 7,
   log: { bytesOnDisk: 100, spaceLow: false },
@@ -18,13 +13,12 @@ const status = {
     { node: 2, role: 'voter', address: '', connected: true, lag: 3 },
     { node: 3, role: 'voter', address: '', connected: false, lag: 9 },
   ],
-  transactions: { preparing: 1, decided: 2, heuristics: 0 },
-  guard: undefined,
+  transactions: { ...statusOf(1).transactions, preparing: 1, decided: 2 },
   resources: [
     { name: 'flights', inDoubt: 1, oldestMs: 90_000, error: undefined },
     { name: 'hotels', oldestMs: undefined, error: 'gone' },
   ],
-} as unknown as NodeStatus
+})
 
 test('what a former leader remembers of the databases is not shown: its age would grow for ever', async () => {
   const metrics = new Metrics()

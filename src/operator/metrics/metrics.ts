@@ -106,7 +106,7 @@ export class Metrics {
     }
     const decided = Object.entries(this.#decided).map(([outcome, value]) => ({ labels: { outcome }, value }))
     this.#set('counter', 'transactions_total', 'Decisions of this coordinator while it led', decided)
-    const deadlocks = [{ value: status.deadlocks?.found ?? 0 }]
+    const deadlocks = [{ value: status.deadlocks.found }]
     this.#set('counter', 'deadlocks_total', 'Deadlocks over several databases that it found', deadlocks)
     const leaderless = [{ value: this.#leaderlessUntil(this.#clock.monotonicMs()) / 1_000 }]
     this.#set('counter', 'leaderless_seconds_total', 'How long it has known no leader', leaderless)

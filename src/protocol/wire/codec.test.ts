@@ -240,7 +240,7 @@ describe('values are checked', () => {
   })
 })
 
-describe('flags that a later minor version added', () => {
+describe('flags after the fields of a frame', () => {
   const vote = { kind: 'requestVote', from: 1, to: 2, term: 3, preVote: false, lastLogIndex: 9, lastLogTerm: 2 }
   const ids = { from: 1, to: 2, term: 3, success: true, matchIndex: 9, hintIndex: 0, hintTerm: 0, readRound: 1 }
   const plain = { ...vote, leadershipTransfer: false } as unknown as RequestVote

@@ -1,12 +1,11 @@
 import type { X509Certificate } from 'node:crypto'
 import { ByteWriter, type Clock, CodecError, type Timer } from '../../base/index.ts'
 import { decodeFrame, encodeFrame } from './codec.ts'
-import { convertFor, minorOf } from './compatibility.ts'
 import { ConnectionClosedError, PeerSilentError, ProtocolError } from './errors.ts'
 import { FRAME_BODY_BYTES_MAX, FrameKind, KindGroup } from './frame.ts'
 import { type FrameReader, frameKindAt } from './frame-reader.ts'
 import { type ConnectionLimits, SILENCE_HEARTBEATS } from './limits.ts'
-import { type Hello, type Message, PROTOCOL_MINOR, type Welcome } from './messages.ts'
+import type { Hello, Message, Welcome } from './messages.ts'
 import type { ByteStream } from './network.ts'
 
 /**
@@ -62,7 +61,6 @@ export class Connection {
   readonly #stream: ByteStream
   readonly #reader: FrameReader
   readonly #accepts: number
-  readonly #remoteIsOlder: boolean
   readonly #limits: ConnectionLimits
   readonly #clock: Clock
   readonly #heartbeat: Timer
@@ -94,7 +92,6 @@ export class Connection {
     this.#reader = start.reader
     this.#reader.bodyBytesMax = FRAME_BODY_BYTES_MAX
     this.#accepts = start.accepts
-    this.#remoteIsOlder = start.remote.protocolMinor < PROTOCOL_MINOR
     this.#limits = start.limits
     this.#clock = start.clock
     this.#onEnd = start.onEnd
@@ -104,13 +101,6 @@ export class Connection {
       onDrain: () => this.onDrain?.(),
       onClose: (error) => this.#streamClosed(error),
     })
-  }
-
-  /**
-   * The other side's minor version, which may be newer than this one. Messages of later versions are not sent to it.
-   */
-  get protocolMinor(): number {
-    return this.remote.protocolMinor
   }
 
   /** True until either side closes it. */
@@ -149,15 +139,13 @@ export class Connection {
   /**
    * Queues `message`. All messages of a turn are sent in one write.
    *
-   * @returns false when it was NOT queued: the connection is closed, the queue is full because the peer does not read,
-   * or the peer's release is too old to know the message
+   * @returns false when it was NOT queued: the connection is closed, or the queue is full because the peer does not read
    * @throws FrameTooLargeError or CodecError when the message itself is invalid; the turn's other messages are not
    * affected
    */
   send(message: Message): boolean {
     if (this.#state !== 'open' || this.bytesQueued >= this.#limits.queueBytesMax) return false
-    if (this.#remoteIsOlder && minorOf(message) > this.remote.protocolMinor) return false
-    this.#encode(this.#remoteIsOlder ? convertFor(this.remote.protocolMinor, message) : message)
+    this.#encode(message)
     return true
   }
 

@@ -67,7 +67,7 @@ export class FrameTooLargeError extends ConcordatError {
 export const RejectionCode = {
   /** The hello names another cluster. */
   wrongCluster: 'WRONG_CLUSTER',
-  /** Another major version. */
+  /** Another major version, or a minor version that is too old. */
   protocolVersion: 'PROTOCOL_VERSION',
   /** Role `peer` without the identity of a node. */
   nodeIdentityMissing: 'NODE_IDENTITY_MISSING',

@@ -26,11 +26,7 @@ const RECORDED_VOTES = [undefined, 'commit', 'readOnly'] as const
 const KNOWLEDGE = ['committed', 'aborted', 'preparing', 'unknown', 'forgotten'] as const
 const ABORT_REASONS = ['votedAbort', 'deadline', 'requested', 'presumed', 'unreachable'] as const
 
-/**
- * A flag that a later minor version added after the fields of a frame. It is one byte, left out while the flag is not
- * set, so that the frame keeps the bytes that older releases know. A frame with the flag is malformed for them and is
- * never sent to them (compatibility.ts). Bits 1 to 7 are reserved for further flags.
- */
+/** A flag after the fields of a frame. It is one byte, left out while the flag is not set. Bits 1 to 7 are reserved. */
 export const addedFlag: Field<boolean> = {
   write: (writer, value) => {
     if (value) writer.u8(1)

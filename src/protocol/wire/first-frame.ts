@@ -66,7 +66,7 @@ function readFirst(reader: FrameReader, chunk: Buffer): Message | Error | undefi
   try {
     reader.push(chunk)
     if (!reader.next()) return undefined
-    return otherMajor(reader) ?? decodeFrame(reader.buffer, reader.start, reader.end)
+    return unsupportedVersion(reader) ?? decodeFrame(reader.buffer, reader.start, reader.end)
   } catch (error) {
     if (error instanceof ProtocolError) return error
     if (!(error instanceof CodecError)) throw error
@@ -76,14 +76,18 @@ function readFirst(reader: FrameReader, chunk: Buffer): Message | Error | undefi
   }
 }
 
-/** Another major version may have a different layout, so only the frozen head is read. */
-function otherMajor(reader: FrameReader): Error | undefined {
+/** Another version may have a different layout, so only the frozen head is read. Either side may show the message. */
+function unsupportedVersion(reader: FrameReader): Error | undefined {
   if (frameKindAt(reader.buffer, reader.start) === FrameKind.rejected) return undefined
   const theirs = version.read(new ByteReader(reader.buffer, reader.start + FRAME_HEADER_BYTES, reader.end))
-  if (theirs.protocolMajor === PROTOCOL_MAJOR) return undefined
+  const isSameMajor = theirs.protocolMajor === PROTOCOL_MAJOR
+  if (isSameMajor && theirs.protocolMinor >= PROTOCOL_MINOR) return undefined
+  const advice = isSameMajor
+    ? 'upgrade the older side to release 0.5.0 before any process runs a later release'
+    : 'run releases with the same major'
   return new HandshakeRejectedError(
     RejectionCode.protocolVersion,
-    `the other side speaks protocol ${theirs.protocolMajor}.${theirs.protocolMinor}, this one ${PROTOCOL_MAJOR}.${PROTOCOL_MINOR}; run releases with the same major`,
+    `one side speaks protocol ${theirs.protocolMajor}.${theirs.protocolMinor}, and the other ${PROTOCOL_MAJOR}.${PROTOCOL_MINOR}; ${advice}`,
   )
 }
 

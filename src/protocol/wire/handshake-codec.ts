@@ -1,6 +1,5 @@
 import {
   type ByteReader,
-  type ByteWriter,
   CodecError,
   clusterIdField,
   enumField,
@@ -28,17 +27,17 @@ type Given<Message, Needed extends keyof Message, Optional extends keyof Message
   readonly [Key in Optional]?: Message[Key] | undefined
 }
 
-/** A hello in this release's version, unless `protocolMinor` names an older one. */
-export function helloOf(given: Given<Hello, 'role' | 'name', 'clusterId' | 'node' | 'token' | 'protocolMinor'>): Hello {
-  const { role, name, clusterId, node, token, protocolMinor = PROTOCOL_MINOR } = given
-  const hello = { kind: 'hello', protocolMajor: PROTOCOL_MAJOR, protocolMinor, role, clusterId, node, name } as const
+const VERSION = { protocolMajor: PROTOCOL_MAJOR, protocolMinor: PROTOCOL_MINOR }
+
+export function helloOf(given: Given<Hello, 'role' | 'name', 'clusterId' | 'node' | 'token'>): Hello {
+  const { role, name, clusterId, node, token } = given
+  const hello = { kind: 'hello', ...VERSION, role, clusterId, node, name } as const
   return token === undefined ? hello : { ...hello, token }
 }
 
-/** A welcome in this release's version, unless `protocolMinor` names an older one. */
-export function welcomeOf(given: Given<Welcome, 'clusterId' | 'node', 'leader' | 'protocolMinor'>): Welcome {
-  const { clusterId, node, leader, protocolMinor = PROTOCOL_MINOR } = given
-  return { kind: 'welcome', protocolMajor: PROTOCOL_MAJOR, protocolMinor, clusterId, node, leader }
+export function welcomeOf(given: Given<Welcome, 'clusterId' | 'node', 'leader'>): Welcome {
+  const { clusterId, node, leader } = given
+  return { kind: 'welcome', ...VERSION, clusterId, node, leader }
 }
 
 export function rejectionOf(code: string, message: string): Rejected {
@@ -68,14 +67,13 @@ export const version: Field<Version> = {
 
 const role = enumField<PeerRole>(['peer', 'client', 'participant', 'kv'], 'role')
 
-/** The fields of a hello in protocol 1.0. */
-const firstHello = record<Pick<Hello, 'role' | 'clusterId' | 'node' | 'name'>>((read) => ({
+const helloFields = record<Pick<Hello, 'role' | 'clusterId' | 'node' | 'name'>>((read) => ({
   role: read(role),
   clusterId: read(optional(clusterIdField)),
   node: read(optional(identity)),
   name: read(text),
 }))
-const firstWelcome = record<Pick<Welcome, 'clusterId' | 'node' | 'leader'>>((read) => ({
+const welcomeFields = record<Pick<Welcome, 'clusterId' | 'node' | 'leader'>>((read) => ({
   clusterId: read(clusterIdField),
   node: read(identity),
   leader: read(optional(leaderHint)),
@@ -86,16 +84,15 @@ const token = optional(text)
 export const hello: Field<Hello> = {
   write: (writer, message) => {
     version.write(writer, message)
-    firstHello.write(writer, message)
-    writeRun(writer, message, message.node)
-    // A field of 1.3: older readers skip it.
-    if (message.protocolMinor >= 3) token.write(writer, message.token)
+    helloFields.write(writer, message)
+    if (message.node !== undefined) run.write(writer, message.node.run)
+    token.write(writer, message.token)
   },
   read: (reader) => {
     const peerVersion = version.read(reader)
-    const { node, ...rest } = firstHello.read(reader)
-    const whole = node === undefined ? node : readRun(reader, node, peerVersion.protocolMinor)
-    const secret = peerVersion.protocolMinor < 3 ? undefined : token.read(reader)
+    const { node, ...rest } = helloFields.read(reader)
+    const whole = node === undefined ? node : readRun(reader, node)
+    const secret = token.read(reader)
     skipNewerFields(reader, peerVersion)
     return { kind: 'hello', ...peerVersion, ...rest, node: whole, ...(secret !== undefined && { token: secret }) }
   },
@@ -104,13 +101,13 @@ export const hello: Field<Hello> = {
 export const welcome: Field<Welcome> = {
   write: (writer, message) => {
     version.write(writer, message)
-    firstWelcome.write(writer, message)
-    writeRun(writer, message, message.node)
+    welcomeFields.write(writer, message)
+    run.write(writer, message.node.run)
   },
   read: (reader) => {
     const peerVersion = version.read(reader)
-    const first = firstWelcome.read(reader)
-    const node = readRun(reader, first.node, peerVersion.protocolMinor)
+    const first = welcomeFields.read(reader)
+    const node = readRun(reader, first.node)
     skipNewerFields(reader, peerVersion)
     return { kind: 'welcome', ...peerVersion, ...first, node }
   },
@@ -135,20 +132,12 @@ function readMagic(reader: ByteReader): void {
   if (reader.u32() !== MAGIC) throw new CodecError('the handshake does not begin with "CDTP"')
 }
 
-/** A field of 1.1, after all others: readers of 1.0 skip it. */
-function writeRun(writer: ByteWriter, { protocolMinor }: Version, node: NodeIdentity | undefined): void {
-  if (node !== undefined && protocolMinor >= 1) run.write(writer, node.run)
-}
-
-function readRun(reader: ByteReader, node: NodeIdentity, protocolMinor: number): NodeIdentity {
-  const found = protocolMinor < 1 ? undefined : run.read(reader)
+function readRun(reader: ByteReader, node: NodeIdentity): NodeIdentity {
+  const found = run.read(reader)
   return found === undefined ? node : { ...node, run: found }
 }
 
-/**
- * A newer minor version may append fields, which are skipped. From the same or an older version, leftover bytes mean
- * damage.
- */
+/** A newer minor version may append fields, which are skipped. From the same version, leftover bytes mean damage. */
 function skipNewerFields(reader: ByteReader, { protocolMajor, protocolMinor }: Version): void {
   if (protocolMajor !== PROTOCOL_MAJOR || protocolMinor > PROTOCOL_MINOR) reader.take(reader.remaining)
 }

@@ -130,6 +130,31 @@ describe('refusals', () => {
     await expect(world.dial({ port })).rejects.toMatchObject({ peerCode: 'PROTOCOL_VERSION' })
   })
 
+  const TOO_OLD = /protocol 1\.[04], and the other 1\.5; upgrade the older side to release 0\.5\.0/
+
+  test('an older minor is refused with advice, also in the shorter layout of 1.0', async () => {
+    await world.listen()
+    expect(await refusal({ ...hello, protocolMinor: 4 })).toMatchObject({
+      peerCode: 'PROTOCOL_VERSION',
+      retryable: false,
+      message: expect.stringMatching(TOO_OLD),
+    })
+    const socket = await world.raw()
+    const answer = hungUp(socket)
+    socket.write(Buffer.from('00000012 01 43445450 0001 0000 01 01 0001 63 00 0001 6e'.replaceAll(' ', ''), 'hex'))
+    const bytes = await answer
+    expect(decodeFrame(bytes, 0, bytes.length)).toMatchObject({
+      code: 'PROTOCOL_VERSION',
+      message: expect.stringMatching(TOO_OLD),
+    })
+    expect(world.accepted).toEqual([])
+  })
+
+  test('a dialer refuses a welcome of an older minor', async () => {
+    const port = await world.rawServer((socket) => socket.write(frame({ ...welcome, protocolMinor: 4 })))
+    await expect(world.dial({ port })).rejects.toThrow(TOO_OLD)
+  })
+
   test('the code and the message of `accept` reach the dialer', async () => {
     await world.listen({ accept: () => ({ kind: 'rejected', code: 'STORE_CHANGED', message: 'an empty directory' }) })
     expect(await refusal(peerHello)).toMatchObject({
@@ -159,23 +184,6 @@ test('peers have their own limit, and a closed connection makes room for another
 })
 
 describe('newer minors', () => {
-  test('the run of a node is sent to 1.1 and left out for 1.0', () => {
-    const node = { ...welcome.node, run: { incarnation: 2 ** 47, doubtful: true } }
-    const through = (message: Message) => {
-      const bytes = frame(message)
-      return decodeFrame(bytes, 0, bytes.length)
-    }
-    for (const message of [
-      { ...welcome, node },
-      { ...peerHello, node },
-    ]) {
-      expect(through(message)).toEqual(message)
-      const older = { ...message, protocolMinor: 0 }
-      expect(through(older)).toEqual({ ...older, node: welcome.node })
-      expect(through(older)).not.toHaveProperty('node.run')
-    }
-  })
-
   test('fields that a newer minor appended to hello or welcome are skipped', async () => {
     await world.listen()
     const socket = await world.raw()

@@ -1,6 +1,5 @@
 /** The binary protocol over TCP and TLS: frames, the handshake, connections and listeners. */
 export { decodeFrame, encodeFrame } from './codec.ts'
-export { minorOf } from './compatibility.ts'
 export type { Connection } from './connection.ts'
 export { ConnectionLimit } from './connection-limit.ts'
 export { type DialOptions, dial } from './dial.ts'

@@ -3,11 +3,11 @@ import type { BlockingSession, TransactionWait, WaitingTransaction } from '../lo
 import type { RaftMessage } from '../raft-messages.ts'
 import type { BranchRecord, Claim, Decision, Knowledge, Vote } from '../transaction.ts'
 
-/** The protocol's version. A newer minor version is accepted; another major version is refused with a clear error. */
+/** The protocol's version. A newer minor version is accepted; an older one, or another major version, is refused. */
 export const PROTOCOL_MAJOR = 1
 export const PROTOCOL_MINOR = 5
 
-/** The first minor version with claims (P9), on the wire and in the log. */
+/** The first minor version with claims (P9) in the log. */
 export const CLAIMS_MINOR = 5
 
 /**
@@ -28,7 +28,7 @@ export interface Hello {
   readonly node: NodeIdentity | undefined
   /** A name for logs and limits, for example that of the application. For role `kv`: the wanted participant. */
   readonly name: string
-  /** A secret that gives the dialer a role. Sent only over private streams. Unknown to releases before 1.3. */
+  /** A secret that gives the dialer a role. Sent only over private streams. */
   readonly token?: string
 }
 
@@ -39,7 +39,7 @@ export interface NodeIdentity {
   readonly storeId: string
   /** The last durable log index in that directory. Reveals an older copy of it. */
   readonly durableIndex: number
-  /** The process that runs as this node now. Releases before 1.1 do not send it. */
+  /** The process that runs as this node now. */
   readonly run?: NodeRun
 }
 
@@ -170,7 +170,7 @@ export type ClientMessage =
       readonly requestId: RequestId
       readonly count: number
       readonly branches: readonly HeldBranch[]
-      /** Branches without a vote whose transaction's time is over. Since 1.5; not part of `count`. */
+      /** Branches without a vote whose transaction's time is over. Not part of `count`. */
       readonly unvoted?: readonly HeldBranch[] | undefined
     }
   /**

@@ -26,9 +26,7 @@ export class TlsMaterial {
 
   /** @throws TlsFailedError when a string or file can't be used, or key and certificate are not a pair */
   static of(options: TlsOptions): TlsMaterial {
-    const found = known.get(options) ?? new TlsMaterial(options)
-    known.set(options, found)
-    return found
+    return known.getOrInsertComputed(options, () => new TlsMaterial(options))
   }
 
   private constructor(options: TlsOptions) {

@@ -26,20 +26,29 @@ const MAGIC = '43445450'
 
 const examples: readonly (readonly [unknown, string])[] = [
   [
-    { kind: 'hello', protocolMajor: 1, protocolMinor: 0, role: 'participant', clusterId: 'c', node, name: 'n' },
-    `0000001f 01 ${MAGIC} 0001 0000 02 01 0001 63 01 ${NODE} 0001 6e`,
+    { kind: 'hello', protocolMajor: 1, protocolMinor: 5, role: 'participant', clusterId: 'c', node, name: 'n' },
+    `00000021 01 ${MAGIC} 0001 0005 02 01 0001 63 01 ${NODE} 0001 6e 00 00`,
   ],
   [
-    { kind: 'hello', protocolMajor: 1, protocolMinor: 1, role: 'kv', clusterId: 'c', node: undefined, name: 'n' },
-    `00000012 01 ${MAGIC} 0001 0001 03 01 0001 63 00 0001 6e`,
+    {
+      kind: 'hello',
+      protocolMajor: 1,
+      protocolMinor: 5,
+      role: 'kv',
+      clusterId: 'c',
+      node: undefined,
+      name: 'n',
+      token: 't',
+    },
+    `00000016 01 ${MAGIC} 0001 0005 03 01 0001 63 00 0001 6e 01 0001 74`,
   ],
   [
-    { kind: 'hello', protocolMajor: 1, protocolMinor: 1, role: 'peer', clusterId: 'c', node, name: 'n' },
-    `00000020 01 ${MAGIC} 0001 0001 00 01 0001 63 01 ${NODE} 0001 6e 00`,
+    { kind: 'hello', protocolMajor: 1, protocolMinor: 5, role: 'peer', clusterId: 'c', node, name: 'n' },
+    `00000021 01 ${MAGIC} 0001 0005 00 01 0001 63 01 ${NODE} 0001 6e 00 00`,
   ],
   [
-    { kind: 'welcome', protocolMajor: 1, protocolMinor: 2, clusterId: 'c', node: { ...node, run }, leader },
-    `0000002b 02 ${MAGIC} 0001 0002 0001 63 ${NODE} 01 ${LEADER} 01 0000000000000007 01`,
+    { kind: 'welcome', protocolMajor: 1, protocolMinor: 5, clusterId: 'c', node: { ...node, run }, leader },
+    `0000002b 02 ${MAGIC} 0001 0005 0001 63 ${NODE} 01 ${LEADER} 01 0000000000000007 01`,
   ],
   [{ kind: 'rejected', code: 'X', message: 'é' }, `0000000c 03 ${MAGIC} 0001 58 0002 c3a9`],
   [{ kind: 'ping', nonce: 0xdeadbeef }, '00000005 04 deadbeef'],

@@ -76,7 +76,7 @@ function startContainer(settings: Partial<LockSettings>, path = directory): Cont
     process.kill(pid, name)
   }
   return {
-    nextLine: async () => (await lines.next()).value,
+    nextLine: async () => (await lines.next()).value!,
     append: (record) => void child.stdin.write(`${record}\n`),
     signal,
     async kill() {

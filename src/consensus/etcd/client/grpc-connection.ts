@@ -43,7 +43,7 @@ export interface ResponseStream {
  * One connection to one member of etcd: gRPC over Node's own HTTP/2.
  *
  * Callers may close a stream or the connection at any time. But they often run inside a callback of the HTTP/2 parser,
- * directly or as a promise continuation, and Node.js 20 corrupts its heap if the session is destroyed there. So this
+ * directly or as a promise continuation, and destroying the session there has corrupted the heap. So this
  * class tears things down only in a later turn of the event loop.
  */
 export class GrpcConnection {

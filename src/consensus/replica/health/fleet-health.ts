@@ -34,7 +34,7 @@ export interface FleetHealthOptions extends NodeContext {
 
 /**
  * Exchanges health reports among the members. The leader transfers the leadership when another member has been more fit
- * to lead for a while; rules/ contains the rules. Members with older releases report nothing, and count as healthy.
+ * to lead for a while; rules/ contains the rules.
  */
 export class FleetHealth {
   readonly #options: FleetHealthOptions

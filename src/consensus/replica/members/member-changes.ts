@@ -24,7 +24,7 @@ import type { PeerLinks } from './peer-links.ts'
 export interface MemberChangesOptions extends NodeContext {
   readonly hasNetwork: boolean
   readonly members: () => MemberList
-  readonly links: Pick<PeerLinks, 'minorOf' | 'isConnected' | 'missed' | 'failureOf'>
+  readonly links: Pick<PeerLinks, 'isConnected' | 'missed' | 'failureOf'>
   /** The store id to which a node id is bound, while the node is connected. */
   readonly storeIdOf: (nodeId: NodeId) => string | undefined
 }
@@ -61,7 +61,7 @@ export class MemberChanges {
     if (raft.role !== 'leader') throw new NotLeaderError(raft.leader)
     if (this.#pending !== undefined) throw new MembersRefusedError('changePending')
     const plan = planMembers(members(), request)
-    this.#checkVersions()
+    if (!this.#options.hasNetwork) throw new MembersRefusedError('alone')
     if (force === undefined) {
       if (request.kind === 'promote') this.#checkReachable(request.nodeId)
       this.#checkQuorum(plan.target, raft)
@@ -114,15 +114,6 @@ export class MemberChanges {
     const pending = this.#pending
     this.#pending = undefined
     pending?.reject(error)
-  }
-
-  /** A node with protocol 1.0 reads the members from its configuration file and ignores those in the log. */
-  #checkVersions(): void {
-    const { nodeId, hasNetwork, members, links } = this.#options
-    if (!hasNetwork) throw new MembersRefusedError('alone')
-    // The version of an unavailable node is unknown; it may be the one that should be removed.
-    const old = members().nodeIds.filter((member) => links.minorOf(member) === 0)
-    if (links.minorOf(nodeId) === 0 || old.length > 0) throw new MembersRefusedError('mixedVersions', old)
   }
 
   /**

@@ -101,9 +101,9 @@ export class MovedMembers {
   /** Connects as a client, because this node could not connect to itself as a peer. */
   async #leadsTo({ host, port }: Endpoint, nodeId: NodeId): Promise<boolean> {
     const { replica, storeIdOf } = this.#options
-    const { network, tls, clock, clusterId, protocolMinor } = replica
+    const { network, tls, clock, clusterId } = replica
     if (network === undefined) return false
-    const hello = helloOf({ role: 'client', name: `node-${replica.nodeId}`, clusterId, protocolMinor })
+    const hello = helloOf({ role: 'client', name: `node-${replica.nodeId}`, clusterId })
     try {
       const connection = await dial({ network, host, port, tls, clock, hello })
       connection.close('this connection only checked the address')

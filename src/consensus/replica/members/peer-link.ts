@@ -124,8 +124,8 @@ export class PeerLink {
   #hello(): Hello {
     const { replica, identities, identity } = this.#options
     this.#floor = identities.floorOf(this.nodeId)
-    const { clusterId, nodeId, protocolMinor } = replica
-    return helloOf({ role: 'peer', name: `node-${nodeId}`, clusterId, node: identity(), protocolMinor })
+    const { clusterId, nodeId } = replica
+    return helloOf({ role: 'peer', name: `node-${nodeId}`, clusterId, node: identity() })
   }
 
   #up(connection: Connection): void {

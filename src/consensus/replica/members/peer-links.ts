@@ -5,7 +5,6 @@ import {
   type Endpoint,
   HandshakeRejectedError,
   type Message,
-  minorOf,
   type NodeIdentity,
   PROTOCOL_MINOR,
 } from '../../../protocol/wire/index.ts'
@@ -24,7 +23,7 @@ export interface PeerLinksOptions extends Pick<PeerLinkOptions, 'replica' | 'ide
   readonly onRejected: (peer: NodeId, error: HandshakeRejectedError) => void
 }
 
-/** The method of the message with a member's health. Releases that do not know it ignore it. */
+/** The method of the message with a member's health. */
 const HEALTH_METHOD = 'health'
 /**
  * After this time without a successful connection, a peer counts as unreachable (`missed`). A restart takes less time.
@@ -45,8 +44,6 @@ export interface PeerState {
  * The nodes to dial change with the members. peer-admission.ts decides which nodes to accept.
  */
 export class PeerLinks {
-  /** The minor version of the protocol that this node speaks. */
-  readonly protocolMinor: number
   readonly #options: PeerLinksOptions
   readonly #links = new Map<NodeId, PeerLink>()
   readonly #inbound = new Map<NodeId, Set<Connection>>()
@@ -54,7 +51,6 @@ export class PeerLinks {
   #closed = false
 
   constructor(options: PeerLinksOptions) {
-    this.protocolMinor = options.replica.protocolMinor ?? PROTOCOL_MINOR
     this.#options = options
   }
 
@@ -109,12 +105,12 @@ export class PeerLinks {
 
   /** The minor version that a node last used; undefined if it has not connected in this run. */
   minorOf(nodeId: NodeId): number | undefined {
-    return nodeId === this.#options.replica.nodeId ? this.protocolMinor : this.#minors.get(nodeId)
+    return nodeId === this.#options.replica.nodeId ? PROTOCOL_MINOR : this.#minors.get(nodeId)
   }
 
   /** @returns false when the message was not queued */
   send(message: RaftMessage): boolean {
-    return minorOf(message) <= this.protocolMinor && this.#sendTo(message.to, message)
+    return this.#sendTo(message.to, message)
   }
 
   /** Sends this node's health to every peer that is connected in either direction. */
@@ -126,8 +122,6 @@ export class PeerLinks {
   #sendTo(nodeId: NodeId, message: Message): boolean {
     const dialled = this.#links.get(nodeId)?.connection
     if (dialled !== undefined) return dialled.send(message)
-    // Protocol 1.0 answers only on the connection that it dialled. During an upgrade, all nodes must behave like that.
-    if (this.protocolMinor === 0) return false
     for (const connection of this.#inbound.get(nodeId) ?? []) if (connection.send(message)) return true
     return false
   }
@@ -150,8 +144,7 @@ export class PeerLinks {
       connection.close('the node is stopping')
       return
     }
-    const connections = this.#inbound.get(from) ?? new Set()
-    this.#inbound.set(from, connections.add(connection))
+    const connections = this.#inbound.getOrInsertComputed(from, () => new Set()).add(connection)
     connection.onMessage = (message) => this.#receive(message, from)
     connection.onClose = () => {
       connections.delete(connection)
@@ -160,7 +153,7 @@ export class PeerLinks {
       // Both connections to a dead leader end, and its last message may arrive between the two events.
       if (!this.#closed && !this.isConnected(from)) this.#options.onUnreachable(from)
     }
-    this.#minors.set(from, connection.protocolMinor)
+    this.#minors.set(from, connection.remote.protocolMinor)
     // The peer is running, so this node's next attempt need not wait for the back-off.
     this.#links.get(from)?.hurry()
   }
@@ -178,7 +171,7 @@ export class PeerLinks {
       ...this.#options,
       objectionTo: (node) => this.conflictWith(node),
       onUp: (connection) => {
-        this.#minors.set(nodeId, connection.protocolMinor)
+        this.#minors.set(nodeId, connection.remote.protocolMinor)
         this.#options.onAccepted(nodeId)
       },
       onDown: (error, attempts) => this.#down(nodeId, error, attempts),
@@ -197,7 +190,7 @@ export class PeerLinks {
     if (!isRaftMessage(message)) return
     // The core stops the process at an impossible message; a wrongly configured peer must not cause that.
     if (message.from !== from || message.to !== this.#options.replica.nodeId) return
-    if (minorOf(message) <= this.protocolMinor) this.#options.onMessage(message)
+    this.#options.onMessage(message)
   }
 
   *#openConnections(nodeId: NodeId): Iterable<Connection> {

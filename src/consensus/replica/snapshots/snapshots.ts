@@ -33,10 +33,6 @@ export interface SnapshotsOptions extends NodeContext {
   readonly applier: Applier
   readonly tuning: ReplicaTuning
   readonly send: (message: InstallSnapshot) => void
-  /**
-   * False while a member uses a protocol version without snapshots, because it could never get the compacted entries.
-   */
-  readonly mayCompact: () => boolean
   /** Called when the members of an installed snapshot take effect. */
   readonly onMembers: (members: MemberList) => void
 }
@@ -162,12 +158,12 @@ export class Snapshots {
 
   /** Compacts the log up to a new snapshot, except for a tail. */
   async #compact(snapshot: StoredSnapshot): Promise<void> {
-    const { storage, tuning, enqueue, status, mayCompact, onFatal } = this.#options
+    const { storage, tuning, enqueue, status, onFatal } = this.#options
     const { followers } = status()
     const { sending } = this.#sender
     const through = compactionPoint(snapshot.header.position.index, { storage, tuning, followers, sending })
     try {
-      if (mayCompact() && through > storage.base.index) {
+      if (through > storage.base.index) {
         enqueue({ kind: 'compact', through })
         await storage.compact(through)
       }

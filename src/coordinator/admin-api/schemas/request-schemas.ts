@@ -30,7 +30,7 @@ const nothing = z.unknown()
 
 /** The parameters of every admin method. access/authorization.ts lists the roles that may call it. */
 export const REQUEST_SCHEMAS = {
-  /** Older releases ignore the parameters, so invalid ones are no error either. */
+  /** Invalid parameters are ignored. */
   status: z.object({ historyAfterMs: z.number().optional() }).catch({}),
   /** With `reason`, only the transactions with exactly this reason and participant. */
   recent: z.object({

@@ -67,7 +67,7 @@ export class BranchForcer {
     const { coordinator, inDoubt, clusterId, node } = this.#parts
     const settleLog = this.#settleLog
     assertLeading(coordinator)
-    const [surveyed, unasked] = await Promise.all([inDoubt.branchesOf(txid, waitMs), settleLog.assertSupported()])
+    const surveyed = await inDoubt.branchesOf(txid, waitMs)
     // Only the participant itself can end its branches (P4), so those can't be forced.
     const branches = surveyed.branches.filter(({ endedBy, isListed }) => endedBy === 'coordinators' && isListed)
     const unseen = surveyed.unseen.filter(({ resource }) => this.#isDatabase(resource))
@@ -96,7 +96,7 @@ export class BranchForcer {
     }
     const settlement = settleLog.lastOf(txid, branch)
     if (settlement === undefined) throw notRecordedError()
-    return { cluster: clusterId, node, settlement, decision: known().decision, unasked }
+    return { cluster: clusterId, node, settlement, decision: known().decision, unasked: [] }
   }
 
   #isDatabase(name: string): boolean {

@@ -12,7 +12,6 @@ import { FakeDatabase } from '../../../../lab/support/coordinator/fake-database.
 import { MemoryLog, payload } from '../../../../lab/support/coordinator/memory-log.ts'
 import { type BranchId, type IssuerId, issueTxid, makeGid, type Txid, txidTimeMs } from '../../../base/index.ts'
 import type { Resource } from '../../../databases/sql/index.ts'
-import type { FeatureSupport } from '../../admin-api/feature-probe.ts'
 import { REQUEST_SCHEMAS } from '../../admin-api/schemas/request-schemas.ts'
 import { remoteDatabase } from '../../commit/index.ts'
 import type { LedgerCommand } from '../../ledger/index.ts'
@@ -22,7 +21,7 @@ import { BranchForcer } from './branch-forcer.ts'
 import { SettleHandler } from './settle-handler.ts'
 
 /** A leader with two databases, and its handler. */
-async function handler(support: readonly FeatureSupport[] = [], records: readonly LedgerCommand[] = []) {
+async function handler(records: readonly LedgerCommand[] = []) {
   const bench = new TestCoordinator({}, new MemoryLog(records.map(payload)))
   await bench.coordinator.start()
   bench.log.lead()
@@ -37,7 +36,7 @@ async function handler(support: readonly FeatureSupport[] = [], records: readonl
     sources: () => [...resources, service].map((each) => inDoubtSourceOf(remoteDatabase(each), { kind: each.kind })),
     resolver: { startedMs: 0, status: () => ({ resources: [] }) as never },
   })
-  const parts = { ...shared, inDoubt, probeSupport: async () => support }
+  const parts = { ...shared, inDoubt }
   const settleHandler = new SettleHandler(parts)
   const forcer = new BranchForcer(parts)
   const show = (question: object) => settleHandler.show(REQUEST_SCHEMAS.settle.parse(question))
@@ -209,18 +208,6 @@ test('a branch that is prepared nowhere, or not in a database, is not ended', as
   expect([bench.kinds(), mail.done]).toEqual([['commit', 'commit'], []])
 })
 
-test('a coordinator of an older release forbids it; one that does not answer is named', async () => {
-  const old = await handler([{ address: '10.0.0.2:7400', isSupported: false }])
-  const txid = await committed(old.bench)
-  old.flights.prepare(txid, 0)
-  await expect(old.force(txid, 'commit')).rejects.toMatchObject({ code: 'SETTLE_MIXED_VERSIONS' })
-  expect(old.bench.kinds()).toEqual(['commit'])
-  const silent = await handler([{ address: '10.0.0.3:7400', isSupported: undefined }])
-  const other = await committed(silent.bench)
-  silent.flights.prepare(other, 0)
-  expect(await silent.force(other, 'commit')).toMatchObject({ unasked: ['10.0.0.3:7400'] })
-})
-
 test('P8: a leadership that is lost amid it leaves the order’s fate open, and the next leader has the book', async () => {
   const { bench, flights, force } = await handler()
   const txid = await committed(bench)
@@ -295,13 +282,10 @@ test.each([
   'P1: under a guard, an override must follow a database’s proof that a sibling %s',
   async (end, same, opposite) => {
     const txid = newTxid()
-    const { flights, hotels, show, force } = await handler(
-      [],
-      [
-        { kind: 'prepared', txid, timeoutMs: 1_000, branches: [...LOCAL, branch(2, 'mail', 'service')] },
-        { kind: 'guard', beforeMs: txidTimeMs(txid) + 1, reason: 'a backup was restored' },
-      ],
-    )
+    const { flights, hotels, show, force } = await handler([
+      { kind: 'prepared', txid, timeoutMs: 1_000, branches: [...LOCAL, branch(2, 'mail', 'service')] },
+      { kind: 'guard', beforeMs: txidTimeMs(txid) + 1, reason: 'a backup was restored' },
+    ])
     const gid = flights.prepare(txid, 0)
     hotels.witnessed = async () => []
     hotels.evidenceOf.set(makeGid(CLUSTER, txid, 1 as BranchId), end)

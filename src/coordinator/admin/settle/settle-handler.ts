@@ -58,7 +58,6 @@ export class SettleHandler {
       throw new NothingToAcknowledgeError(
         `${txid} has nothing to acknowledge, so nothing was changed. To see which transactions have: concordat in-doubt`,
       )
-    await settleLog.assertSupported()
     await settleLog.record({ kind: 'acknowledged', txid, by: `${by} (${from})`, reason, atMs: clock.wallMs() })
     return { settlements: coordinator.settlements.filter((each) => each.txid === txid) }
   }

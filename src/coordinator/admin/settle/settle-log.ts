@@ -2,8 +2,8 @@ import { type BranchId, type Clock, type ClusterId, parseGid, type Txid } from '
 import type { DecisionLog } from '../../../consensus/decision-log/index.ts'
 import type { Evidence, Resource } from '../../../databases/sql/index.ts'
 import { type Decision, databaseOf, type Settlement } from '../../../protocol/index.ts'
-import type { EndedBranch, FeatureSupport, InDoubtBranch, KnownDecision } from '../../admin-api/index.ts'
-import { SettleMixedVersionsError, SettleNotRecordedError } from '../../admin-api/index.ts'
+import type { EndedBranch, InDoubtBranch, KnownDecision } from '../../admin-api/index.ts'
+import { SettleNotRecordedError } from '../../admin-api/index.ts'
 import type { Coordinator, OperatorRecord } from '../../commit/index.ts'
 import type { InDoubtSurvey } from '../in-doubt/in-doubt-survey.ts'
 import type { TransactionTimes } from '../status/transaction-times.ts'
@@ -21,8 +21,6 @@ export interface SettleParts {
   /** Undefined if no console is configured. */
   readonly times?: Pick<TransactionTimes, 'of' | 'recent' | 'sinceMs'> | undefined
   readonly clock: Clock
-  /** Asks the other coordinators whether they support settlement records. */
-  readonly probeSupport: () => Promise<readonly FeatureSupport[]>
 }
 
 /** Reads and writes settlements in the replicated log. */
@@ -99,23 +97,6 @@ export class SettleLog {
     const { coordinator, clock } = this.#parts
     const token = coordinator.transaction(txid)?.branches.find((each) => each.branch === branch)?.evidence
     return withTimeout(clock, ms, name, inDoubt.evidence({ cluster: this.clusterOf(txid, []), txid, branch }, token))
-  }
-
-  /**
-   * Checks that no member runs an older release. Such a member stops when it reads a settlement record, and a majority
-   * of them would stop the fleet.
-   *
-   * @returns the addresses that do not answer
-   * @throws SettleMixedVersionsError
-   */
-  async assertSupported(): Promise<readonly string[]> {
-    const answers = await this.#parts.probeSupport()
-    const old = answers.filter(({ isSupported }) => isSupported === false).map(({ address }) => address)
-    if (old.length > 0)
-      throw new SettleMixedVersionsError(
-        `the coordinators at ${old.join(', ')} run a release before 0.2.0 and would stop when they read this record. Nothing was changed. Upgrade them first`,
-      )
-    return answers.filter(({ isSupported }) => isSupported === undefined).map(({ address }) => address)
   }
 }
 

@@ -8,7 +8,6 @@ import type {
   NodeStatus,
   ParticipantStatus,
 } from '../../admin-api/index.ts'
-import { SETTLEMENTS } from '../../admin-api/index.ts'
 import type { CoordinatorStatus } from '../../commit/index.ts'
 import type { ServerConfig } from '../../config/index.ts'
 import { databaseLocationOf } from '../../config/index.ts'
@@ -103,7 +102,7 @@ export function makeStatus({
     })),
     participants: withLate(participants, late),
     accessDigest,
-    features: [SETTLEMENTS],
+    features: ['settlements'],
   }
 }
 

@@ -41,7 +41,7 @@ function print(answers: readonly StatusAnswer[]): void {
   printGuard(leader)
 }
 
-function printParticipants({ participants = [] }: NodeStatus): void {
+function printParticipants({ participants }: NodeStatus): void {
   if (participants.length === 0) return
   printLine('')
   printTable(
@@ -62,7 +62,7 @@ function describeLate(name: string, { count, oldestMs }: LateDecisions): string 
   return `${name} has not acknowledged ${what}: its branches keep their locks. See: concordat in-doubt`
 }
 
-function printOrphans({ orphans = [], logId }: NodeStatus): void {
+function printOrphans({ orphans, logId }: NodeStatus): void {
   for (const { name, count } of orphans) {
     const what = count === 1 ? '1 orphaned branch keeps its' : `${count} orphaned branches keep their`
     printLine(
@@ -109,7 +109,7 @@ function roleOf({ removed, role, serving }: NodeStatus): string {
 }
 
 function printTransactions({ cluster, logId, transactions }: NodeStatus): void {
-  const { preparing, decided, finished, committed, aborted, heuristics, settlements = 0 } = transactions
+  const { preparing, decided, finished, committed, aborted, heuristics, settlements } = transactions
   printLine(bold(`\nTransactions of ${cluster}`), logId ? ` (log ${logId})` : '')
   printLine(`  open: ${preparing} waiting for votes, ${decided} decided but not acknowledged by every branch`)
   printLine(`  finished and remembered: ${finished}; decided in this log: ${committed} committed, ${aborted} aborted`)
@@ -127,7 +127,7 @@ function printTransactions({ cluster, logId, transactions }: NodeStatus): void {
     )
 }
 
-function printDatabases({ transactions, resources, participants = [], unconfigured = [] }: NodeStatus): void {
+function printDatabases({ transactions, resources, participants, unconfigured }: NodeStatus): void {
   if (resources.length === 0 && participants.length === 0) {
     if (transactions.decided > 0) printLine(red(`\n${NO_RESOURCES}`))
     return

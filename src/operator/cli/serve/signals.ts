@@ -49,7 +49,7 @@ export async function runSupervised(work: () => Promise<void>): Promise<void> {
   try {
     await work()
   } finally {
-    if (process.connected) process.disconnect()
+    if (process.connected) process.disconnect?.()
   }
 }
 

@@ -99,7 +99,6 @@ function isDatabase({ kind }: InDoubtResource): boolean {
 
 /** Lists what needs an operator, until the operator acknowledges it. */
 function printAttention({ attention }: InDoubtAnswer): void {
-  if (attention === undefined) return
   const isOpen = ({ standing }: Settlement): boolean => standing === 'ordered'
   const unconfirmed = attention.settlements.filter(isOpen).map(describeOverride)
   printSection('Manual overrides, result unknown', 'repeat the command to learn the result', unconfirmed)

@@ -46,8 +46,6 @@ export class SettleCallError extends ConcordatError {
   readonly code = 'SETTLE_CALL_INVALID'
 }
 
-const NONE = { orders: [] }
-
 /** How long to wait for a participant to apply an override. Participants poll every five seconds. */
 const PARTICIPANT_MS = 12_000
 const POLL_MS = 250
@@ -136,8 +134,7 @@ async function list(flags: SettleFlags): Promise<void> {
     throw new SettleCallError('this needs a transaction: give its txid or gid')
   const answer = await askWithRetry(flags, { method: 'settle.list', limit: flags.limit })
   if (flags.json) return printJson(answer.settlements)
-  // An older leader does not support this request, and has no pending approvals.
-  const { orders } = await askOnce(flags, { method: 'approvals' }).catch(() => NONE)
+  const { orders } = await askOnce(flags, { method: 'approvals' })
   printPendingApprovals(orders)
   printSettlements(answer.settlements)
 }

@@ -64,16 +64,12 @@ export function printSettlements(settlements: readonly Settlement[]): void {
 }
 
 /** Prints how a forced branch ended. */
-export function printForced({ settlement, unasked }: ForceAnswer): void {
+export function printForced({ settlement }: ForceAnswer): void {
   const { txid, branch, standing } = settlement
   const line = `\nbranch ${branch} of ${txid}: ${describeSettlement(settlement)}. The log records this with your name and reason.`
   printLine(standing === 'asDecided' ? line : red(line))
   if (standing !== 'asDecided')
     printLine(`concordat in-doubt reports it until you run: concordat settle ${txid} --acknowledge --reason "…"`)
-  if (unasked.length > 0)
-    printLine(
-      `These coordinators did not answer, so their release is unknown: ${unasked.join(', ')}. Releases before 0.2.0 stop at this record: upgrade them before they start.`,
-    )
 }
 
 /** Prints which branches an operator can settle, and which only their participant can end. */

@@ -17,7 +17,6 @@ export interface HealthFacts {
    * For each of these members, the number of applications that are connected here but cannot connect to that member.
    */
   readonly clientsMiss: ReadonlyMap<NodeId, number>
-  /** Undefined from older releases. */
   readonly stop?: StopFacts | undefined
 }
 

@@ -11,13 +11,12 @@ const id = (value: number): NodeId => parseNodeId(value)
 
 /** Node 1 is told to stop. @param others what nodes 2, 3, … answered; undefined: it does not answer */
 function adviceFor(
-  others: readonly (Partial<StopFacts> | 'older release' | undefined)[],
+  others: readonly (Partial<StopFacts> | undefined)[],
   { connected = others.length, isPatient = false, self = 1 } = {},
 ): Advice {
   const voters = [1, ...others.map((_, at) => at + 2)].map(id)
   const reports = others.flatMap((stop, at) => {
     if (stop === undefined) return []
-    if (stop === 'older release') return [[id(at + 2), {}] as const]
     return [
       [
         id(at + 2),
@@ -54,7 +53,6 @@ test.each<[string, Advice, Advice]>([
   ['it is alone', adviceFor([]), 'pointless'],
   ['its wish has not arrived at the others', adviceFor([{ heard: [] }, { heard: [] }]), 'wait'],
   ['the others do not answer in time', adviceFor([undefined, undefined], { isPatient: true }), 'pointless'],
-  ['members with older releases count while they report', adviceFor(['older release', 'older release']), 'safe'],
   ['it has no vote', adviceFor([stays, undefined], { self: 9 }), 'safe'],
 ])('a member that is told to stop, when %s', (_, found, expected) => {
   expect(found).toBe(expected)

@@ -20,7 +20,7 @@ export interface StopView {
   /** Whether the voters for which `holds` is true are a majority. */
   readonly hasQuorum: (holds: (voter: NodeId) => boolean) => boolean
   readonly isConnected: (member: NodeId) => boolean
-  /** The latest reports. Members with older releases report no `stop`. */
+  /** The latest reports. */
   readonly reports: ReadonlyMap<NodeId, { readonly stop?: StopFacts | undefined }>
   /** The members have had time to answer: those that did not are presumed dead. */
   readonly isPatient: boolean
@@ -49,11 +49,8 @@ export function reviewStop(view: StopView): 'safe' | 'pointless' | 'wait' {
   const others = voters.filter((voter) => voter !== self && isConnected(voter))
   const wishes = new Map<NodeId, StopFacts['wish']>()
   for (const other of others) {
-    const report = reports.get(other)
-    if (report === undefined) continue
-    const { stop } = report
-    const hasHeard = stop === undefined || stop.heard.some(([node, ms]) => node === self && ms === askedMs)
-    if (hasHeard) wishes.set(other, stop?.wish ?? 'stays')
+    const stop = reports.get(other)?.stop
+    if (stop?.heard.some(([node, ms]) => node === self && ms === askedMs)) wishes.set(other, stop.wish)
   }
   const behind = new Set([...reports.values()].flatMap(({ stop }) => stop?.behind ?? []))
   const staysLonger = (voter: NodeId): boolean => {

@@ -32,8 +32,7 @@ import { displayName, sequenceOf } from './sequence.ts'
 const ROWS_MAX = 50
 const ELECTIONS_MAX = 8
 const NO_SPACE = `${ETCD_IS_FULL}. Free space in etcd first.`
-const NOT_RECORDING =
-  'The leader records no history, because it runs an older release or its configuration has no http.listen.'
+const NOT_RECORDING = 'The leader records no history, because its configuration has no http.listen.'
 
 export function fleetSummary(
   seen: FleetObservation,

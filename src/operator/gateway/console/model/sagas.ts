@@ -54,7 +54,7 @@ export async function sagasView(
   const errors = new Map(unread.map((each) => [each.name, each.error]))
   const orNote = <T>({ database }: ObservedJournal, result: T | Error): T | undefined => {
     if (!(result instanceof Error)) return result
-    if (!errors.has(database)) errors.set(database, result.message)
+    errors.getOrInsert(database, result.message)
     return undefined
   }
   const reads: Aged[] = journals.flatMap(({ open, ended }) => [open, ended])

@@ -89,8 +89,7 @@ export function Fleet(view: FleetView) {
             <Card title="Leader changes">
               {elections === undefined || elections.length === 0 ? (
                 <Empty title="None recorded">
-                  {elections === undefined &&
-                    'The coordinators run an older release, or their configuration has no http.listen.'}
+                  {elections === undefined && 'The configuration of the coordinators has no http.listen.'}
                 </Empty>
               ) : (
                 <ul class="lines">

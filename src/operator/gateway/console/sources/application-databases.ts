@@ -82,7 +82,7 @@ export class ApplicationDatabases {
   }
 
   #journalOf({ name, pools }: Opened, table: string): ObservedJournal {
-    return kept(this.#journals, `${name}/${table}`, () => {
+    return this.#journals.getOrInsertComputed(`${name}/${table}`, () => {
       const on = (pool: UrlDatabase): StoredSagas => new StoredSagas(pool, table)
       const stored = { scans: on(pools.scans), details: on(pools.details), changes: on(pools.changes) }
       return new ObservedJournal(name, table, stored, this.#clock)
@@ -90,14 +90,9 @@ export class ApplicationDatabases {
   }
 
   #outboxOf({ name, pools }: Opened, table: string): ObservedOutbox {
-    return kept(this.#outboxes, `${name}/${table}`, () => {
+    return this.#outboxes.getOrInsertComputed(`${name}/${table}`, () => {
       const stored = new StoredOutbox(pools.scans, table)
       return { database: name, table, status: new SharedRead(this.#clock, () => stored.status()) }
     })
   }
-}
-
-function kept<T>(map: Map<string, T>, key: string, make: () => T): T {
-  if (!map.has(key)) map.set(key, make())
-  return map.get(key)!
 }

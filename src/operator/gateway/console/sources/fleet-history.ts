@@ -43,14 +43,13 @@ export class FleetHistory {
   /** @param nowMs this process's clock, to which all times are converted */
   add({ node, history, wallMs }: NodeStatus, nowMs: number): void {
     if (history === undefined) return
-    const skewMs = wallMs === undefined || Math.abs(nowMs - wallMs) < SKEW_MS_MIN ? 0 : nowMs - wallMs
+    const skewMs = Math.abs(nowMs - wallMs) < SKEW_MS_MIN ? 0 : nowMs - wallMs
     // Two requests may overlap, and return the same samples.
     for (const [endMs, ...values] of history.samples.filter(([endMs]) => endMs > this.knownMs(node))) {
       this.#samples.push([endMs + skewMs, ...values])
       this.#knownMs.set(node, endMs)
     }
-    for (const { term, atMs } of history.terms)
-      if (!this.#elections.has(term)) this.#elections.set(term, { term, node, atMs: atMs + skewMs })
+    for (const { term, atMs } of history.terms) this.#elections.getOrInsert(term, { term, node, atMs: atMs + skewMs })
     this.#samples = this.#samples.filter(([endMs]) => endMs > nowMs - HISTORY_MS)
   }
 }

@@ -6,8 +6,8 @@ import { FleetObserver, type FleetObserverParts } from './fleet-observer.ts'
 
 type Member = FleetObserverParts['members'][number]
 
-/** Observes a server that answers every request with the status of a leader of this version, the only member. */
-async function startObserver(version: string, perSecond: number, others: readonly Member[] = []) {
+/** Observes a server that answers every request with the status of a leader, the only member. */
+async function startObserver(perSecond: number, others: readonly Member[] = []) {
   const seen = { connections: 0 }
   const listener = await listen({
     ...{ network: tcpNetwork(undefined), host: '127.0.0.1', port: 0, clock: systemClock },
@@ -17,7 +17,7 @@ async function startObserver(version: string, perSecond: number, others: readonl
       seen.connections++
       const history = { samples: [[clock.wallMs(), perSecond, 0, 1, 1, 0]], terms: [] }
       const json = JSON.stringify({
-        version,
+        wallMs: clock.wallMs(),
         node: 1,
         term: 1,
         serving: true,
@@ -39,8 +39,8 @@ async function startObserver(version: string, perSecond: number, others: readonl
 }
 
 /** The number of connections in twenty seconds. */
-async function observeLeader(version: string, perSecond = 0): Promise<number> {
-  const { observer, clock, seen } = await startObserver(version, perSecond)
+async function observeLeader(perSecond: number): Promise<number> {
+  const { observer, clock, seen } = await startObserver(perSecond)
   for (let second = 0; second < 20; second++) {
     await observer.observe()
     await clock.advance(1_000)
@@ -49,16 +49,10 @@ async function observeLeader(version: string, perSecond = 0): Promise<number> {
   return seen.connections
 }
 
-test('a leader of 0.3.0, which scans its databases whenever a connection ends, is asked only every five seconds', async () => {
-  // Each observation is a status and a survey.
-  expect(await observeLeader('0.3.0')).toBeLessThanOrEqual(2 * 5)
-  expect(await observeLeader('0.4.0')).toBeGreaterThanOrEqual(2 * 20)
-})
-
 test('the branches of a busy leader are surveyed only every five seconds', async () => {
   // The history is still copied every second.
-  expect(await observeLeader('0.4.0', 500)).toBeLessThanOrEqual(21 + 2 * 5)
-  expect(await observeLeader('0.4.0', 499)).toBeGreaterThanOrEqual(2 * 20)
+  expect(await observeLeader(500)).toBeLessThanOrEqual(21 + 2 * 5)
+  expect(await observeLeader(499)).toBeGreaterThanOrEqual(2 * 20)
 })
 
 test('a configured node that is no longer a member is not reported as down', async () => {
@@ -69,7 +63,7 @@ test('a configured node that is no longer a member is not reported as down', asy
     onConnection: () => {},
   })
   const address = `127.0.0.1:${stopped.port}`
-  const { observer } = await startObserver('0.4.0', 0, [{ id: 2, address }])
+  const { observer } = await startObserver(0, [{ id: 2, address }])
   await stopped.close()
   expect((await observer.observe()).coordinators.map(({ node }) => node)).toEqual([1])
 })

@@ -41,11 +41,6 @@ export interface FleetObservation {
 const FRESH_MS = 900
 /** A busy leader has less time to spare, so it is asked less often. */
 const BUSY_LEADER = { perSecond: 500, freshMs: 5_000 }
-/**
- * Before 0.4.0, a leader scans all its databases whenever a connection ends. It records no history, so while no page
- * is open it is asked only to notice its successor.
- */
-const OLD_LEADER = { version: /^0\.[0-3]\./, freshMs: 5_000, copyMs: 60_000 }
 const STATUS_MS_MAX = 1_000
 const SURVEY_MS_MAX = 1_500
 /** How long a page about one transaction waits for the leader. */
@@ -74,7 +69,6 @@ export class FleetObserver {
   readonly #timer: Timer
   #last: { readonly atMs: number; readonly seen: Promise<FleetObservation> } | undefined
   #askedMs = Number.NEGATIVE_INFINITY
-  #hasOldLeader = false
   #freshMs = FRESH_MS
   #cluster: string | undefined
   #addresses: ReadonlyMap<number, string>
@@ -89,8 +83,7 @@ export class FleetObserver {
     this.#parts = parts
     this.#addresses = new Map(members.flatMap(({ id, address }) => (id === undefined ? [] : [[id, address]])))
     this.#timer = clock.every(copyMs, () => {
-      const restMs = this.#hasOldLeader ? OLD_LEADER.copyMs : copyMs / 2
-      if (clock.monotonicMs() - this.#askedMs >= restMs) void this.#askAll()
+      if (clock.monotonicMs() - this.#askedMs >= copyMs / 2) void this.#askAll()
     })
   }
 
@@ -99,7 +92,7 @@ export class FleetObserver {
     return this.#cluster
   }
 
-  /** Returns an observation that is at most a second old, or five if the leader is busy or of an older release. */
+  /** Returns an observation that is at most a second old, or five if the leader is busy. */
   observe(): Promise<FleetObservation> {
     const nowMs = this.#parts.clock.monotonicMs()
     if (this.#last === undefined || nowMs - this.#last.atMs > this.#freshMs)
@@ -122,7 +115,7 @@ export class FleetObserver {
     return askLeader(await this.answering(), question, this.#options(SETTLE_MS_MAX)).catch(explain)
   }
 
-  /** The answers of the coordinators that have led since they started. Older releases have no history, and are not asked. */
+  /** The answers of the coordinators that have led since they started. */
   async recent(question: Parameters<typeof askRecent>[1]): Promise<readonly (RecentAnswer | Error)[]> {
     const leaders = (await this.observe()).coordinators.filter(({ status }) => status?.history?.terms.length)
     const asking = leaders.map(async ({ address }) => {
@@ -160,9 +153,8 @@ export class FleetObserver {
     if (leader !== undefined) this.#learn(leader)
     // A former member is not down, and after a forced recovery it must not be started again.
     const coordinators = asked.filter(({ node, status }) => status !== undefined || this.#addresses.has(node))
-    this.#hasOldLeader = OLD_LEADER.version.test(leader?.version ?? '')
     const isBusy = leader !== undefined && this.history.latestPerSecond >= BUSY_LEADER.perSecond
-    this.#freshMs = this.#hasOldLeader ? OLD_LEADER.freshMs : isBusy ? BUSY_LEADER.freshMs : FRESH_MS
+    this.#freshMs = isBusy ? BUSY_LEADER.freshMs : FRESH_MS
     return { coordinators, error }
   }
 

@@ -77,7 +77,6 @@ export class ObservedJournal {
         .finally(() => this.#pending[lane]--)
     }
     const key = JSON.stringify(question)
-    if (!this.#reads.has(key)) this.#reads.set(key, new SharedRead(this.#clock, work))
-    return this.#reads.get(key) as SharedRead<T>
+    return this.#reads.getOrInsertComputed(key, () => new SharedRead(this.#clock, work)) as SharedRead<T>
   }
 }
