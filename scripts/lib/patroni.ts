@@ -6,8 +6,8 @@ import { CACHE } from './cache.ts'
 import { installPackages } from './debian.ts'
 import { run } from './unstable.ts'
 
-const PACKAGE = 'patroni[etcd3,psycopg2-binary]==4.1.5'
-const FOLDER = join(CACHE, 'patroni')
+const PACKAGE = 'patroni[etcd3,psycopg2-binary]==5.0.0'
+const FOLDER = join(CACHE, 'patroni-5')
 /** A virtual environment can't be renamed, so this file says that it is complete. */
 const MARK = join(FOLDER, '.complete')
 /** Not the one on PATH, which may be in root's home: servers run as `nobody`. */

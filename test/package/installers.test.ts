@@ -11,7 +11,7 @@ import { attempt, type Ended, env, repository, run, succeed } from './installing
 /** pnpm and Bun are native programs, with one package for each platform. */
 const PNPM = `@pnpm/exe.${process.platform}-${process.arch}`
 const BUN = `@oven/bun-${process.platform}-${process.arch.replace('arm64', 'aarch64')}`
-const VERSIONS = { [PNPM]: '12.30.1', [BUN]: '1.5.0', yarn: '1.22.22', '@yarnpkg/cli-dist': '4.19.0' }
+const VERSIONS = { [PNPM]: '12.32.0', [BUN]: '1.5.0', yarn: '1.22.22', '@yarnpkg/cli-dist': '4.19.0' }
 
 const tool = (path: string): string => join(installedPackages('package-managers', VERSIONS, env), 'node_modules', path)
 const yarn1 = () => [process.execPath, tool('yarn/bin/yarn.js'), '--silent']

@@ -6,7 +6,7 @@ import { testFolder } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { env, packed, succeed } from './installing.support.ts'
 
-const LINTERS = { publint: '0.3.25', '@arethetypeswrong/cli': '0.18.5' }
+const LINTERS = { publint: '0.3.25', '@arethetypeswrong/cli': '0.18.6' }
 const linter = (name: string): string =>
   join(installedPackages('package-linters', LINTERS, env), 'node_modules/.bin', name)
 

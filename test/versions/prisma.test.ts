@@ -10,7 +10,7 @@ import { pgPool, protectPrisma } from '../../src/exports/prisma.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 
 /** Its packages have other names than those of Prisma 7, so the test installs them beside the others. */
-const PRISMA_8 = { '@prisma/orm-postgres': '8.0.1', pg: '8.23.1' }
+const PRISMA_8 = { '@prisma/orm-postgres': '8.1.0', pg: '8.23.1' }
 const BREAK = new Error('the application changed its mind')
 
 async function start(max: number) {
