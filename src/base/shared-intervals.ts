@@ -55,8 +55,7 @@ const intervals = new Map<number, SharedInterval[]>()
  * @returns a function that cancels the task
  */
 export function shareInterval(periodMs: number, task: () => void): () => void {
-  const all = intervals.get(periodMs) ?? []
-  intervals.set(periodMs, all)
+  const all = intervals.getOrInsert(periodMs, [])
   const interval = all.find(({ isFull }) => !isFull) ?? new SharedInterval(periodMs)
   if (!all.includes(interval)) all.push(interval)
   // Each task keeps the context of its caller, as with a timer of its own.

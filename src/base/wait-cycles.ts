@@ -52,13 +52,8 @@ export function cyclesOf<Edge extends WaitEdge>(edges: Iterable<Edge>): readonly
  */
 function pruneAcyclic<Edge extends WaitEdge>(edges: readonly Edge[]): readonly Edge[] {
   const waitsLeft = new Map<Txid, number>()
-  const towards = new Map<Txid, WaitEdge[]>()
-  for (const edge of edges) {
-    waitsLeft.set(edge.waiter, (waitsLeft.get(edge.waiter) ?? 0) + 1)
-    const others = towards.get(edge.blocker)
-    if (others === undefined) towards.set(edge.blocker, [edge])
-    else others.push(edge)
-  }
+  for (const { waiter } of edges) waitsLeft.set(waiter, (waitsLeft.get(waiter) ?? 0) + 1)
+  const towards = Map.groupBy(edges, ({ blocker }) => blocker)
   const free = [...towards.keys()].filter((txid) => !waitsLeft.has(txid))
   for (const txid of free) {
     for (const { waiter } of towards.get(txid) ?? []) {

@@ -26,14 +26,8 @@ export class WaitForGraph {
    * @returns a deadlock that includes the waiter. There may be more: call `deadlockOf` after removing its victim
    */
   add(wait: string, waiter: Txid, blockers: readonly Txid[]): Deadlock | undefined {
-    let waits = this.#waits.get(waiter)
-    if (waits === undefined) {
-      waits = new Map()
-      this.#waits.set(waiter, waits)
-    }
-    const known = waits.get(wait) ?? new Set()
+    const known = this.#waits.getOrInsertComputed(waiter, () => new Map()).getOrInsertComputed(wait, () => new Set())
     for (const blocker of blockers) if (blocker !== waiter) known.add(blocker)
-    waits.set(wait, known)
     this.#waiterOf.set(wait, waiter)
     return this.deadlockOf(waiter)
   }

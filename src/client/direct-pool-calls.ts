@@ -40,8 +40,7 @@ export function noteRawUse(tx: SurroundingTransaction, use: RawUse, clock: Clock
 function holdsUpPool({ txid, isOpen, branches }: SurroundingTransaction, use: RawUse): boolean {
   const own = databasesIn(branches).find(({ resource }) => resource.name === use.resource)
   if (own === undefined) return false
-  const waiting = waitingForSession.get(own.resource) ?? new Set()
-  waitingForSession.set(own.resource, waiting)
+  const waiting = waitingForSession.getOrInsertComputed(own.resource, () => new Set())
   // If a statement still runs, it may be the last one. Then the transaction ends and frees its session.
   const isStuck = isOpen && !use.isOver && use.session === undefined && own.session?.isBusy === false
   if (isStuck) waiting.add(txid)

@@ -45,7 +45,7 @@ export interface Step {
   tracer?: Tracer | undefined
 }
 
-const steps = tracingChannel<unknown, Step>('concordat:step')
+const steps = tracingChannel<Step>('concordat:step')
 
 /** Publishes transactions and their steps. Without a subscriber or a tracer it only runs the work. */
 export class Tracing {

@@ -14,8 +14,7 @@ const collected = new FinalizationRegistry<() => void>((forget) => forget())
  */
 export function followSignal(signal: AbortSignal, controller: AbortController): void {
   if (signal.aborted) return controller.abort(signal.reason)
-  const followers = followersOf.get(signal) ?? new Followers()
-  followersOf.set(signal, followers)
+  const followers = followersOf.getOrInsertComputed(signal, () => new Followers())
   if (followers.size === 0) signal.addEventListener('abort', followers)
   const follower = new WeakRef(controller)
   followers.add(follower)

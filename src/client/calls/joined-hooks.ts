@@ -50,7 +50,7 @@ export class JoinedHooks {
 
   /** Notes the end of some branches. The first one of each counts. */
   ended(branches: readonly BranchId[], ending: BranchEnding): void {
-    for (const branch of branches) if (!this.#endings.has(branch)) this.#endings.set(branch, ending)
+    for (const branch of branches) this.#endings.getOrInsert(branch, ending)
     if (this.#phase !== 'waiting' || !this.#parts.branches.every((branch) => this.#endings.has(branch))) return
     const [first, second] = new Set([...this.#endings.values(), ending].filter((each) => each !== 'readOnly'))
     if (first === undefined) this.#ask()

@@ -32,11 +32,10 @@ export class SharedIssuer {
 
   /** Begins to claim one of its txids in a database. @returns the issuer that holds the claims there */
   claimIn(database: ClaimTaker, txid: Txid): Issuer {
-    let issuer = this.#issuers.get(database)
-    if (issuer === undefined) {
-      issuer = new Issuer({ ...this.#parts, coordinators: database }, this.#random, this.#sinceMs, undefined)
-      this.#issuers.set(database, issuer)
-    }
+    const issuer = this.#issuers.getOrInsertComputed(
+      database,
+      () => new Issuer({ ...this.#parts, coordinators: database }, this.#random, this.#sinceMs, undefined),
+    )
     issuer.adopt(txid)
     return issuer
   }

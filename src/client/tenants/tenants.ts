@@ -96,8 +96,7 @@ export class Tenants<Database extends AnyResource<unknown> = AnyResource<unknown
     const { txid, transaction } = ambient
     if (transaction === undefined) throw new TransactionEndedError(txid)
     const { signal } = transaction as Transaction
-    const holder = transactions.get(ambient) ?? { parent: uses.getStore(), leases: 0 }
-    transactions.set(ambient, holder)
+    const holder = transactions.getOrInsert(ambient, { parent: uses.getStore(), leases: 0 })
     // Like a statement, so that a callback which does not await it can't commit the rest of its work.
     const lease = await this.#lease(name, holder, signal).finally(ambient.started(String(name)))
     if (ambient.transaction === undefined) {

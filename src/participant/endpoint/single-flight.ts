@@ -27,7 +27,7 @@ export class SingleFlight<Result> {
   ask(key: string, asker: object, reply: OnResult<Result>, work: Work<Result>): void {
     const flight = this.#flights.get(key)
     if (flight === undefined) return this.#start(key, { askers: new Map([[asker, reply]]), later: undefined }, work)
-    if (!flight.askers.has(asker)) flight.askers.set(asker, reply)
+    flight.askers.getOrInsert(asker, reply)
     flight.later = work
   }
 

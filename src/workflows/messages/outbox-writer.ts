@@ -59,9 +59,8 @@ export class OutboxWriter {
   async #follow(tx: Transaction, caller: Send, messages: readonly WaitingMessage[]): Promise<void> {
     const { table, database, onCommitted } = this.#parts
     const send = await table.sendForHook(tx, caller)
-    const ids = this.#unmarked.get(tx) ?? []
+    const ids = this.#unmarked.getOrInsert(tx, [])
     const isFirst = ids.length === 0
-    this.#unmarked.set(tx, ids)
     for (const { id } of messages) ids.push(id)
     if (!isFirst) return
     let isMarked = false

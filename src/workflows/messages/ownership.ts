@@ -57,8 +57,7 @@ export class Ownership {
 
   #otherInProcess(): string | undefined {
     const { database, table, publish } = this.#settings
-    const others = started.get(database) ?? new Set()
-    started.set(database, others.add(this.#settings))
+    const others = started.getOrInsertComputed(database, () => new Set()).add(this.#settings)
     const isShared = [...others].some((other) => other.table === table && other.publish !== publish)
     return isShared ? 'another outbox of this process with a different publish function' : undefined
   }

@@ -38,7 +38,7 @@ export async function findApplicationTables(
     // The option `table` allows no other names, and these need no escaping.
     if (!/^\w+$/.test(table!) || (schema !== own && !/^[^"`.$]+$/.test(schema!))) continue
     const name = schema === own ? table! : `${schema}.${table}`
-    columnsByTable.set(name, [...(columnsByTable.get(name) ?? []), column!])
+    columnsByTable.getOrInsert(name, []).push(column!)
   }
   return [...columnsByTable].flatMap(([table, found]) =>
     (Object.keys(COLUMNS) as TableKind[])

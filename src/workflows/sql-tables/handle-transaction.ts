@@ -40,7 +40,7 @@ export class HandleTransaction {
     const { tracker, isSingleUse } = connection
     if (tracker !== undefined && isSingleUse) {
       if (tracker.isOpen === false) throw refusedHandle(ENDED)
-      if (!firstSeen.has(handle as object)) firstSeen.set(handle as object, tracker.ended)
+      firstSeen.getOrInsert(handle as object, tracker.ended)
     }
     return new HandleTransaction(connection, resource, firstSeen.get(handle as object) ?? tracker?.ended)
   }
@@ -79,8 +79,7 @@ export class HandleTransaction {
     const { identity, tracker, branchOf } = this.connection
     if (branchOf !== undefined) return branchOf === this.#resource.name
     if (tracker?.pool !== undefined && tracker.pool === sessions.watch?.open) return true
-    const known = verified.get(this.#resource) ?? new WeakSet()
-    verified.set(this.#resource, known)
+    const known = verified.getOrInsertComputed(this.#resource, () => new WeakSet())
     if (known.has(identity)) return true
     const isSame = await sessions
       .isSameDatabase(askThrough(send))

@@ -34,8 +34,7 @@ export function announcementsOf(
       const here = (branches: readonly DatabaseBranch[]): readonly number[] =>
         branches.filter((branch) => serverOf(branch) === server).flatMap((branch) => sessionOf(branch) ?? [])
       const [idle, waiting] = [here(idleBranches(waiter)), here(statementsOf(waiter))]
-      if (idle.length + waiting.length > 0)
-        byServer.set(server, [...(byServer.get(server) ?? []), { ...shared, idle, waiting }])
+      if (idle.length + waiting.length > 0) byServer.getOrInsert(server, []).push({ ...shared, idle, waiting })
     }
   }
   return byServer

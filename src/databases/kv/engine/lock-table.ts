@@ -60,9 +60,7 @@ export class LockTable {
     const waiting = new Promise<void>((resolve, reject) => {
       const timer = this.#options.clock.after(this.#options.timeoutMs, () => this.#timeOut(owner))
       this.#waits.set(id, { owner, sinceMs: this.#options.clock.monotonicMs(), resolve, reject, timer })
-      const requests = this.#requestsOf.get(owner)
-      if (requests === undefined) this.#requestsOf.set(owner, new Set([id]))
-      else requests.add(id)
+      this.#requestsOf.getOrInsertComputed(owner, () => new Set()).add(id)
     })
     this.#carryOut([first, ...more])
     return waiting

@@ -235,12 +235,7 @@ export class LockManager {
   }
 
   #ownerOf(txid: Txid): Owner {
-    let owner = this.#owners.get(txid)
-    if (owner === undefined) {
-      owner = { bytes: 0, held: new Set(), waiting: new Set() }
-      this.#owners.set(txid, owner)
-    }
-    return owner
+    return this.#owners.getOrInsertComputed(txid, () => ({ bytes: 0, held: new Set(), waiting: new Set() }))
   }
 }
 

@@ -53,9 +53,7 @@ export class SpanIndex<T extends { readonly span: Span }> {
       this.#ranges.add(item)
       return
     }
-    const there = this.#keys.get(item.span.from)
-    if (there === undefined) this.#keys.set(item.span.from, new Set([item]))
-    else there.add(item)
+    this.#keys.getOrInsertComputed(item.span.from, () => new Set()).add(item)
   }
 
   remove(item: T): void {

@@ -80,7 +80,7 @@ export class Receipts {
     const { step, state } = row
     this.#rows.set(step, row)
     this.#lastPlace = Math.max(this.#lastPlace, row.place)
-    if (!this.#spellings.has(unpadded(step))) this.#spellings.set(unpadded(step), step)
+    this.#spellings.getOrInsert(unpadded(step), step)
     const mustBeReached = state !== 'refused' && !step.endsWith(confirmationOf('')) && !this.#isRemoved(step)
     if (mustBeReached && !this.#reached.has(step)) this.#unreached.add(step)
   }
