@@ -1,24 +1,30 @@
 // Generates one page of the API reference for each import path, from the doc comments in `src`.
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { Application, Comment, CommentTag, Converter, ReflectionKind } from 'typedoc'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import {
+  Application,
+  Comment,
+  CommentTag,
+  Converter,
+  type ParameterReflection,
+  type ProjectReflection,
+  ReflectionKind,
+} from 'typedoc'
 import { PAGES, root } from './places.ts'
 
 const FOLDER = join(PAGES, 'reference/api')
-const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const NAMES = readdirSync(join(root, 'src/exports')).map((file) => basename(file, '.ts'))
 
-/** The import paths. `name` is that of the file in `src/exports`, and of the page. */
-export const MODULES = Object.keys(exports)
-  .filter((path) => !path.endsWith('.json'))
-  .map((path) => ({ name: path === '.' ? 'concordat' : path.slice(2), importPath: `concordat${path.slice(1)}` }))
+/** The import paths, and the names of their pages. `concordat` is first, because TypeDoc describes a name in the first module that has it. */
+export const MODULES = [...new Set(['concordat', ...NAMES])].map((name) => ({
+  name,
+  importPath: name === 'concordat' ? name : `concordat/${name}`,
+}))
 
-const sourceOf = (name) => join(root, `src/exports/${name}.ts`)
-
-export async function writeApiPages() {
+export async function writeApiPages(): Promise<void> {
   const application = await Application.bootstrapWithPlugins({
     plugin: ['typedoc-plugin-markdown'],
-    // TypeDoc describes a name in the first module that exports it, and `saga` has deprecated copies of the names in `testing`.
-    entryPoints: [...new Set(['testing', ...MODULES.map(({ name }) => name)])].map(sourceOf),
+    entryPoints: MODULES.map(({ name }) => join(root, `src/exports/${name}.ts`)),
     tsconfig: join(root, 'tsconfig.build.json'),
     out: FOLDER,
     readme: 'none',
@@ -41,7 +47,7 @@ export async function writeApiPages() {
     sanitizeComments: true,
     parametersFormat: 'table',
   })
-  application.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => tidy(project))
+  application.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => groupErrors(project))
   const project = await application.convert()
   if (project === undefined || application.logger.hasErrors()) throw new Error('TypeDoc failed; see its messages above')
   hideSeams(project)
@@ -59,32 +65,18 @@ export async function writeApiPages() {
   }
 }
 
-/** Removes what applications should not use, and moves the errors to the end of each page. */
-function tidy(project) {
-  for (const member of project.getReflectionsByKind(ReflectionKind.SomeMember)) {
-    if (member.isDeprecated()) project.removeReflection(member)
-  }
-  for (const module of project.children) {
-    const deprecated = deprecatedIn(module.name)
-    for (const child of [...module.children]) {
-      if (deprecated.includes(child.name) || child.isDeprecated()) project.removeReflection(child)
-      else if (child.kindOf(ReflectionKind.Class) && child.name.endsWith('Error')) {
-        child.comment ??= new Comment()
-        child.comment.blockTags.push(new CommentTag('@group', [{ kind: 'text', text: 'Errors' }]))
-      }
-    }
+/** Moves the errors to the end of each page. */
+function groupErrors(project: ProjectReflection): void {
+  for (const type of project.getReflectionsByKind(ReflectionKind.Class)) {
+    if (!type.name.endsWith('Error')) continue
+    type.comment ??= new Comment()
+    type.comment.blockTags.push(new CommentTag('@group', [{ kind: 'text', text: 'Errors' }]))
   }
 }
 
 /** Only the simulator passes these parameters. */
-function hideSeams(project) {
+function hideSeams(project: ProjectReflection): void {
   for (const parameter of project.getReflectionsByKind(ReflectionKind.Parameter)) {
-    if (String(parameter.type).includes('Seams')) project.removeReflection(parameter)
+    if (String((parameter as ParameterReflection).type).includes('Seams')) project.removeReflection(parameter)
   }
-}
-
-/** Earlier names, and those that were exported by accident. The tag stands on the export, because the declaration itself is still in use. */
-function deprecatedIn(name) {
-  const marked = readFileSync(sourceOf(name), 'utf8').matchAll(/@deprecated.*\*\/\s*(?:type )?(?:\w+ as )?(\w+)/g)
-  return [...marked].map(([, exported]) => exported)
 }

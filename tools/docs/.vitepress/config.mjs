@@ -21,7 +21,7 @@ export default defineConfig({
   head: [['link', { rel: 'icon', href: 'data:,' }]],
   srcDir: PAGES,
   outDir: SITE,
-  // `dead-links.mjs` checks them more thoroughly.
+  // `dead-links.ts` checks them more thoroughly.
   ignoreDeadLinks: true,
   // Otherwise each page holds a copy of the sidebar's data.
   metaChunk: true,
