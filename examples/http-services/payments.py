@@ -1,4 +1,4 @@
-"""A service that takes part in transactions over HTTP, in Python with nothing but its standard library.
+"""A service that takes part in transactions over HTTP, in Python 3.15 with nothing but its standard library.
 
     CLUSTER=trips NAME=payments DATABASE=./payments.db TOKEN=… PORT=8090 python3 payments.py
 
@@ -6,7 +6,6 @@ It keeps accounts in SQLite. SECRET=… instead of TOKEN expects signed requests
 database: each process finds every branch. docs/guides/services.md in the repository explains the protocol.
 """
 
-import hashlib
 import hmac
 import json
 import os
@@ -198,7 +197,7 @@ def in_doubt(cluster):
              from branches where state in ('joined', 'prepared') order by wait limit 1000"""
     keys = ("txid", "branch", "gid", "state", "dueInMs")
     rows = in_one_transaction(lambda db: db.execute(sql, (now_ms(),)).fetchall())
-    return {"participant": NAME, "branches": [dict(zip(keys, row)) for row in rows]}
+    return {"participant": NAME, "branches": [dict(zip(keys, row, strict=True)) for row in rows]}
 
 
 DECISIONS = {"/v1/prepare": prepare, "/v1/commit": commit, "/v1/abort": abort}
@@ -222,7 +221,7 @@ def check_credentials(method, target, body, headers):
         match = SIGNATURE.match(headers.get("concordat-signature", ""))
         if match is not None:
             signed = f"{match[1]}.{method}.{target}.".encode() + body
-            expected = hmac.new(SECRET.encode(), signed, hashlib.sha256).hexdigest()
+            expected = hmac.new(SECRET.encode(), signed, "sha256").hexdigest()
             is_recent = abs(time.time() - int(match[1])) <= SIGNATURE_SECONDS_MAX
             if hmac.compare_digest(expected, match[2]) and is_recent:
                 return
@@ -298,7 +297,6 @@ def main():
         db.execute("insert or ignore into accounts values (?, ?)", account.split("="))
     db.close()
     server = ThreadingHTTPServer(("127.0.0.1", int(os.environ.get("PORT", "8090"))), Handler)
-    server.daemon_threads = True
     print(f"{NAME} listens on {server.server_address[1]}", flush=True)
     server.serve_forever()
 

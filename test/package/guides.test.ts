@@ -19,7 +19,7 @@ function projectOfGuides(): string {
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
   mkdirSync(join(folder, 'node_modules'))
   symlinkSync(root, join(folder, 'node_modules/concordat'))
-  for (const name of ['pg', 'mysql2', 'drizzle-orm', 'tsx'])
+  for (const name of ['pg', 'mysql2', 'drizzle-orm'])
     symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name))
   for (const page of readdirSync(GUIDES)) {
     for (const [, code = '', name = ''] of guide(page).matchAll(NAMED_BLOCK)) {
@@ -75,17 +75,17 @@ test('the order service of the guides resumes a killed saga and compensates a re
   cpSync(join(root, 'examples/drizzle-saga-outbox'), cwd, { recursive: true })
   const env = { DATABASE_URL: (await testServers().startPostgres()).url() }
   const pool = testPool({ connectionString: env.DATABASE_URL })
-  await pool.query(await TestProcess.node(['--import', 'tsx', 'print-schema.ts'], { cwd, env }).outputAt(0))
+  await pool.query(await TestProcess.node(['print-schema.ts'], { cwd, env }).outputAt(0))
   await pool.query(`create table stock (item text primary key, available int not null);
     create table orders (id text primary key, item text not null, state text not null);
     insert into stock values ('lamp', 2)`)
 
-  const first = await startServer(['--import', 'tsx', 'server.ts'], cwd, env)
+  const first = await startServer(['server.ts'], cwd, env)
   const request = first.post({ id: 'paid', item: 'lamp', card: 'good' }).catch(() => {})
   await first.process.says(/charging/)
   await Promise.all([first.process.kill(), request])
 
-  const second = await startServer(['--import', 'tsx', 'server.ts'], cwd, env)
+  const second = await startServer(['server.ts'], cwd, env)
   expect(await second.post({ id: 'paid', item: 'lamp', card: 'good' })).toBe(200)
   expect(await second.post({ id: 'unpaid', item: 'lamp', card: 'declined' })).toBe(409)
   await second.process.says(/published orders {"id":"unpaid","state":"cancelled"}/)
