@@ -1,8 +1,8 @@
+import { join } from 'node:path'
 // A new process that has already imported `pg` imports Concordat and makes one transfer between two PostgreSQL servers, one of which is the
 // deciding database. The time includes opening the connections, without TLS or passwords.
 
 import { execFile } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { openAccounts } from './lib/accounts.ts'
 import { ms, progress, type Report, report, table } from './lib/report.ts'
@@ -10,7 +10,7 @@ import { profileFlags, type Run } from './lib/run.ts'
 import { startPostgres } from './lib/servers.ts'
 import { median } from './lib/statistics.ts'
 
-const PROGRAM = fileURLToPath(new URL('first-transaction-process.mjs', import.meta.url))
+const PROGRAM = join(import.meta.dirname, 'first-transaction-process.mjs')
 const PROCESSES = 21
 
 /** What one process measured. */

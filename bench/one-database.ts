@@ -23,7 +23,7 @@ import { type Median, median, medianRatio } from './lib/statistics.ts'
 import type * as oneDatabaseLoad from './one-database-load.ts'
 import type { Side, Workload } from './one-database-load.ts'
 
-/** Not in package.json: only this benchmark needs it. It needs Node.js 22.12. */
+/** Not in package.json: only this benchmark needs it. */
 const RIVALS = { 'pg-boss': '12.45.0' }
 
 const CALLERS = [32, 8, 1]

@@ -22,15 +22,14 @@ import type * as sagasLoad from './sagas-load.ts'
 
 /** Not in package.json: only this benchmark needs them. */
 const RIVALS = {
-  // The newest release with a data source for `postgres`.
-  '@dbos-inc/dbos-sdk': '4.27.6',
+  '@dbos-inc/dbos-sdk': '5.3.0',
   '@dbos-inc/postgres-datasource': '4.24.16',
-  '@restatedev/restate-sdk': '1.17.2',
-  '@restatedev/restate-sdk-clients': '1.17.2',
+  '@restatedev/restate-sdk': '1.18.4',
+  '@restatedev/restate-sdk-clients': '1.18.4',
   '@restatedev/restate-server': '1.8.1',
-  '@temporalio/client': '1.27.0',
-  '@temporalio/worker': '1.27.0',
-  '@temporalio/workflow': '1.27.0',
+  '@temporalio/client': '1.29.0',
+  '@temporalio/worker': '1.29.0',
+  '@temporalio/workflow': '1.29.0',
 }
 
 const CALLERS = [8, 1]

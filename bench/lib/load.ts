@@ -1,6 +1,6 @@
 import { type ForkOptions, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { APPLICATION_FLAGS, profileFlags, type Run } from './run.ts'
 
 /**
@@ -38,7 +38,7 @@ export async function startLoad<Module extends LoadModule>(
   flags: readonly string[] = [],
   program: Pick<ForkOptions, 'execPath' | 'env'> = {},
 ): Promise<Load<Module>> {
-  const child = fork(fileURLToPath(new URL('load-process.ts', import.meta.url)), [file], {
+  const child = fork(join(import.meta.dirname, 'load-process.ts'), [file], {
     ...program,
     execArgv: [...APPLICATION_FLAGS, ...flags, ...profileFlags(run)],
     // Stdout carries our tables.

@@ -1,7 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { LocalServer } from '../../src/demo/local-databases/index.ts'
 import type { Coordinators } from '../../src/demo/local-fleet/index.ts'
 import { openAccountsIn } from '../lib/accounts.ts'
@@ -124,7 +123,7 @@ function jdbcUrl({ kind, host, port, user }: LocalServer, database: string): str
 }
 
 function node(run: Run, entry: Entry, args: readonly string[]): Omit<Command, 'logFile'> {
-  const file = fileURLToPath(new URL('node-application.ts', import.meta.url))
+  const file = join(import.meta.dirname, 'node-application.ts')
   const flags = [...APPLICATION_FLAGS, ...LONG_WAIT_FLAGS, ...profileFlags(run)]
   return { program: entry.node ?? process.execPath, args: [...flags, file, entry.name, ...args] }
 }

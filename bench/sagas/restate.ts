@@ -28,19 +28,8 @@ interface Context {
   run(name: string, work: () => Promise<unknown>): Promise<unknown>
 }
 
-/** Restate's SDK expects it, and Node 20 lacks it. */
-function addWithResolvers(): void {
-  const promise = Promise as unknown as { withResolvers?: () => object }
-  promise.withResolvers ??= () => {
-    const parts: Record<string, unknown> = {}
-    parts.promise = new Promise((resolve, reject) => Object.assign(parts, { resolve, reject }))
-    return parts
-  }
-}
-
 /** Handlers of Restate, with its own server. The steps note their ids in the application's database. */
 export async function openRestate({ urls, sessions, directory, packages }: Setting): Promise<Contender> {
-  addWithResolvers()
   const load = createRequire(join(packages, 'package.json'))
   const sdk = load('@restatedev/restate-sdk') as Sdk
   const { connect, rpc } = load('@restatedev/restate-sdk-clients') as Clients

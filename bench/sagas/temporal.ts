@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { until } from '../../src/demo/local-fleet/index.ts'
 import { Processes } from '../lib/processes.ts'
@@ -45,7 +44,7 @@ export async function openTemporal({ urls, sessions, directory, packages }: Sett
   const connection = await until('Temporal answers', () => NativeConnection.connect({ address }).catch(() => undefined))
   // Its sandbox finds packages only from where the file lies.
   const workflows = join(packages, 'workflows.cjs')
-  copyFileSync(fileURLToPath(new URL('temporal-workflows.cjs', import.meta.url)), workflows)
+  copyFileSync(join(import.meta.dirname, 'temporal-workflows.cjs'), workflows)
   const worker = await Worker.create({
     connection,
     taskQueue: QUEUE,

@@ -1,5 +1,5 @@
 // The message brokers that the outbox is tested with, and their clients.
-import { existsSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { CACHE } from './cache.ts'
 import { hasProgram, installPackages } from './debian.ts'
@@ -18,20 +18,23 @@ export const BROKER_CLIENTS = {
   'pg-boss': '12.45.0',
 }
 
-const KAFKA = join(CACHE, 'kafka')
+const POM = join(root, 'test/messages/brokers/pom.xml')
+const KAFKA_VERSION = /<kafka\.version>(.+?)</.exec(readFileSync(POM, 'utf8'))![1]
+/** Named after the version, so that a new one is fetched. */
+const KAFKA = join(CACHE, `kafka-${KAFKA_VERSION}`)
 
 /** The class path of Kafka's server if it was fetched before. */
-export function fetchedKafka() {
+export function fetchedKafka(): string | undefined {
   return existsSync(KAFKA) && hasProgram('java') ? join(KAFKA, '*') : undefined
 }
 
 /** Kafka's server comes from Maven Central. */
-export function fetchKafka() {
+export function fetchKafka(): void {
   if (!hasProgram('java') || !hasProgram('mvn')) installPackages(['default-jre-headless', 'maven'])
   const draft = `${KAFKA}.${process.pid}`
   try {
     const goal = ['dependency:copy-dependencies', '-DincludeScope=runtime', `-DoutputDirectory=${draft}`]
-    run('mvn', ['-q', '-B', '-f', join(root, 'test/messages/brokers'), ...goal])
+    run('mvn', ['-q', '-B', '-f', POM, ...goal])
     rmSync(KAFKA, { recursive: true, force: true })
     renameSync(draft, KAFKA)
   } finally {

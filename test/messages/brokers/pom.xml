@@ -5,11 +5,15 @@
   <artifactId>kafka</artifactId>
   <version>1</version>
 
+  <properties>
+    <kafka.version>4.4.0</kafka.version>
+  </properties>
+
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka_2.13</artifactId>
-      <version>4.1.0</version>
+      <version>${kafka.version}</version>
     </dependency>
   </dependencies>
 </project>
