@@ -45,10 +45,8 @@ test.each<[string, readonly string[], Call]>([
   ['inbox', ['retentionMs'], (more, { concordat, database }) => inbox(concordat, { database, name: 'a', ...more })],
 ])('%s() refuses the unknown options %j', async (_, keys, call) => {
   for (const key of keys) {
-    await expect(Promise.try(call, { [key]: 1 }, application())).rejects.toMatchObject({
-      code: 'INVALID_OPTIONS',
-      key,
-      message: expect.stringContaining('it is unknown'),
-    })
+    await expect(Promise.try(call, { [key]: 1 }, application())).rejects.toThrow(
+      new RegExp(`option ${key} .*it is unknown`),
+    )
   }
 })

@@ -119,6 +119,13 @@ describe('a signal that the application passes to all its calls', () => {
     await expect(reader.read()).rejects.toThrow('shutting down')
   })
 
+  test('is not fired when the misleading answer to an optional call is discarded', async () => {
+    answer = (request, response) => report(request, response, { state: 'failed', used: 0 })
+    const { signal } = new AbortController()
+    const { status } = await concordat.transaction((tx) => tx.fetch(url, { signal }, { optional: true }))
+    expect([status, signal.aborted]).toEqual([502, false])
+  })
+
   test('ends a call that waits for its answer, and refuses the next one', async () => {
     const stop = new AbortController()
     answer = () => void collectGarbage().then(() => stop.abort(new Error('shutting down')))

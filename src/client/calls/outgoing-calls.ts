@@ -18,7 +18,6 @@ import { notAwaited } from '../not-awaited.ts'
 import { mayRunAgain } from '../retryable.ts'
 import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
-import { followSignal } from './follow-signal.ts'
 import { type Carried, unpackReport } from './portable-report.ts'
 import { ServiceEscapes } from './service-escapes.ts'
 
@@ -70,9 +69,6 @@ interface OpenCall {
 
 /** Keeps a call's number short, because a ticket has room for only seven digits. */
 const CALLS_MAX = 1_000_000
-
-/** Keeps a call's controller while its answer can be read, which may be after the transaction. */
-const enders = new WeakMap<ReadableStream, AbortController>()
 
 /**
  * A transaction's calls to services that join it.
@@ -163,7 +159,7 @@ export class OutgoingCalls {
   async #call<T>(send: SendCall<T>, options: CallOptions): Promise<T> {
     if (typeof send !== 'function') throw new InvalidOptionsError('send', 'a function that sends the request', send)
     const { call, headers } = await this.#begin(options)
-    const { signal } = this.#enderOf(call, undefined)
+    const { signal } = this.#enderOf(call)
     const reports: CallReport[] = []
     const report = (carried: Carried): void => {
       const read = this.#read(unpackReport(carried))
@@ -204,16 +200,16 @@ export class OutgoingCalls {
     const headers = new Headers(init.headers ?? (input instanceof Request ? input.headers : undefined))
     for (const [name, value] of Object.entries(own)) headers.set(name, value)
     const given = init.signal ?? (input instanceof Request ? input.signal : undefined)
-    const ender = this.#enderOf(call, given ?? undefined)
+    const ender = this.#enderOf(call)
+    const signal = given ? AbortSignal.any([ender.signal, given]) : ender.signal
     const redirect = init.redirect ?? 'manual'
     let answer: Response
     try {
-      answer = await fetch(input, { ...init, headers, signal: ender.signal, redirect })
+      answer = await fetch(input, { ...init, headers, signal, redirect })
     } catch (error) {
       this.#failed(call, 'got no answer', true, error)
       throw error
     }
-    if (answer.body instanceof Object) enders.set(answer.body, ender)
     const report = this.#read(answer.headers)
     const { status } = answer
     const isReported = report?.call === call
@@ -284,17 +280,16 @@ export class OutgoingCalls {
   }
 
   /**
-   * Returns a controller that ends the call when the transaction aborts, or the application's signal fires. If this call itself caused
-   * the abort, it does not, so the caller can still read the answer.
+   * Returns a controller that ends the call when the transaction aborts. If this call itself caused the abort, it does not, so the
+   * caller can still read the answer.
    */
-  #enderOf(call: number, given: AbortSignal | undefined): AbortController {
+  #enderOf(call: number): AbortController {
     const own = new AbortController()
     const { signal } = this.#tx
     const end = (): void => {
       if (this.#abortedBy !== call) own.abort(signal.reason)
     }
     signal.addEventListener('abort', end, { once: true })
-    if (given !== undefined) followSignal(given, own)
     return own
   }
 

@@ -53,7 +53,9 @@ export class SpanIndex<T extends { readonly span: Span }> {
       this.#ranges.add(item)
       return
     }
-    this.#keys.getOrInsertComputed(item.span.from, () => new Set()).add(item)
+    const there = this.#keys.get(item.span.from)
+    if (there === undefined) this.#keys.set(item.span.from, new Set([item]))
+    else there.add(item)
   }
 
   remove(item: T): void {
