@@ -9,7 +9,9 @@ import {
   type ParameterReflection,
   type ProjectReflection,
   ReflectionKind,
+  type TypeDocOptions,
 } from 'typedoc'
+import type { PluginOptions } from 'typedoc-plugin-markdown'
 import { PAGES, root } from './places.ts'
 
 const FOLDER = join(PAGES, 'reference/api')
@@ -22,7 +24,7 @@ export const MODULES = [...new Set(['concordat', ...NAMES])].map((name) => ({
 }))
 
 export async function writeApiPages(): Promise<void> {
-  const application = await Application.bootstrapWithPlugins({
+  const options: TypeDocOptions & PluginOptions = {
     plugin: ['typedoc-plugin-markdown'],
     entryPoints: MODULES.map(({ name }) => join(root, `src/exports/${name}.ts`)),
     tsconfig: join(root, 'tsconfig.build.json'),
@@ -46,7 +48,8 @@ export async function writeApiPages(): Promise<void> {
     useCodeBlocks: true,
     sanitizeComments: true,
     parametersFormat: 'table',
-  })
+  }
+  const application = await Application.bootstrapWithPlugins(options)
   application.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => groupErrors(project))
   const project = await application.convert()
   if (project === undefined || application.logger.hasErrors()) throw new Error('TypeDoc failed; see its messages above')

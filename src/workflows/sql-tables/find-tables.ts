@@ -33,7 +33,7 @@ export async function findApplicationTables(
   const columns = withDenied && kind === 'postgres' ? ALL_COLUMNS : 'information_schema.columns'
   const { rows } = await send(`SELECT table_schema, table_name, column_name, ${current} FROM ${columns}
     WHERE column_name IN (${names.join(', ')}) ${scope} ORDER BY table_schema, table_name`)
-  const columnsByTable = new Map<string, readonly string[]>()
+  const columnsByTable = new Map<string, string[]>()
   for (const [schema, table, column, own] of rows.map((row) => row.map(String))) {
     // The option `table` allows no other names, and these need no escaping.
     if (!/^\w+$/.test(table!) || (schema !== own && !/^[^"`.$]+$/.test(schema!))) continue
