@@ -8,7 +8,6 @@ import {
   type MongoSessionShape,
   writeErrorOf,
 } from './driver.ts'
-import { usesCallbacks } from './internals.ts'
 import { OwnTransactions } from './own-transactions.ts'
 
 /** The fields of the driver's three command events that this file uses. */
@@ -44,7 +43,6 @@ const WARNED_MAX = 1_000
 /** Tells each branch about the commands of its session, and detects operations in a transaction that lack the session. */
 export class CommandMonitor {
   readonly #resource: string
-  readonly #losesContext: boolean
   readonly #ownTransactions: OwnTransactions
   /** By session id. */
   readonly #listeners = new Map<string, { readonly listener: CommandListener; readonly gid: Gid | undefined }>()
@@ -54,7 +52,6 @@ export class CommandMonitor {
 
   private constructor(client: MongoClientShape, resource: string) {
     this.#resource = resource
-    this.#losesContext = usesCallbacks(client)
     this.#ownTransactions = new OwnTransactions(client)
     client.on('commandStarted', (event: CommandEvent) => this.#started(event))
     client.on('commandSucceeded', ({ requestId, reply }: CommandEvent) => this.#take(requestId)?.(writeErrorOf(reply)))
@@ -78,13 +75,9 @@ export class CommandMonitor {
   }
 
   #started(event: CommandEvent): void {
-    const tx = this.#losesContext && isWrite(event) ? ambientTransaction() : undefined
-    if (tx?.isStrict)
-      throw forDriver(refuseUnsafe(tx, 'the option strict needs version 6.4 or later of the mongodb driver'))
     const branch = this.#listeners.size === 0 ? undefined : this.#listeners.get(idOf(event.command.lsid))
     if (branch === undefined) return this.#checkWithoutSession(event)
-    const refusal =
-      branch.gid && !this.#losesContext && isWrite(event) && refuseForeignWrite(this.#resource, branch.gid)
+    const refusal = branch.gid && isWrite(event) && refuseForeignWrite(this.#resource, branch.gid)
     if (refusal) throw forDriver(refusal)
     this.#running.set(event.requestId, branch.listener())
   }
@@ -106,8 +99,7 @@ export class CommandMonitor {
     const collection = command[commandName]
     const target = typeof collection === 'string' ? `${databaseName}.${collection}` : databaseName
     const what = `${commandName} on ${target} in "${this.#resource}"`
-    const isReliable = tx.transaction !== undefined && !this.#losesContext
-    if (isReliable && isWrite(event) && this.#ownTransactions.beganOutside(command, tx.txid))
+    if (tx.transaction !== undefined && isWrite(event) && this.#ownTransactions.beganOutside(command, tx.txid))
       throw forDriver(refuseUnsafe(tx, `${what} ${BEGAN_OUTSIDE}`))
     if (tx.isStrict && isWrite(event))
       throw forDriver(

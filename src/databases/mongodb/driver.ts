@@ -44,7 +44,7 @@ export const CODES = {
   duplicateKey: 11_000,
 } as const
 
-/** @param timeoutMs the driver closes the connection after it, from version 6.11 on. 0 for none */
+/** @param timeoutMs the driver closes the connection after it. 0 for none */
 export function commandIn(client: MongoClientShape, session?: MongoSessionShape, timeoutMs = CALL_MS_MAX): Command {
   const options = timeoutMs === 0 ? { ...COMMAND, session } : { ...COMMAND, session, timeoutMS: timeoutMs }
   return async (database, command) => {

@@ -1,6 +1,6 @@
 // The private members of the mongodb driver that Concordat uses, except for the `owner` of a guarded session.
-import { type Method, mayUseInternals } from '../sql/index.ts'
-import type { MongoClientShape, MongoSessionShape } from './driver.ts'
+import { DriverMissingError, type Method, mayUseInternals } from '../sql/index.ts'
+import type { MongoClientShape } from './driver.ts'
 
 /** By the session as the driver sees it. */
 const gates = new WeakMap<object, FirstCommandGate>()
@@ -63,8 +63,7 @@ export class FirstCommandGate {
  */
 export async function installGates(client: MongoClientShape): Promise<void> {
   const version = versionIn(await Object(client.options).metadata)
-  if (!mayUseInternals(version, [6, 0, 99], [7, 0, 99], [8, 0, 99])) return
-  const takesCallback = usesCallbacks(client)
+  if (!mayUseInternals(version, [6, 19, 99], [7, 0, 99], [8, 0, 99])) return
   const { topology } = client as { readonly topology?: { readonly s?: { readonly servers?: unknown } } }
   const [server] = Object(topology?.s?.servers).values?.() ?? []
   const prototype = Object.getPrototypeOf(server ?? {}) as { command?: Method }
@@ -72,53 +71,28 @@ export async function installGates(client: MongoClientShape): Promise<void> {
   if (typeof command !== 'function' || gatedServers.has(prototype)) return
   gatedServers.add(prototype)
   prototype.command = function (this: unknown, ...args: unknown[]) {
-    // The arguments are `(namespace, command, options)`, and in later versions `(operation)`.
-    const gate = gateOf(args[2]) ?? gateOf(args[0])
-    if (gate === undefined) return command.apply(this, args)
-    if (!takesCallback) return gate.pass(() => command.apply(this, args) as Promise<unknown>)
-    const callback = args[3] as Method
-    const { session } = args[2] as { readonly session: MongoSessionShape }
-    const options = { ...(args[2] as object), session: withoutThrowing(session) }
-    const send = (): Promise<unknown> =>
-      new Promise((resolve, reject) =>
-        command.call(this, args[0], args[1], options, (error: unknown, reply: unknown) =>
-          error ? reject(error) : resolve(reply),
-        ),
-      )
-    return void gate.pass(send).then((reply) => callback(undefined, reply), callback)
+    const gate = gates.get((args[0] as { readonly session: object }).session)
+    const send = (): Promise<unknown> => command.apply(this, args) as Promise<unknown>
+    return gate === undefined ? send() : gate.pass(send)
   }
 }
 
 /**
- * A guarded session refuses a late command by throwing. Before version 6.4 that would happen in a callback of the pool, end the process
- * or stall the pool for good. This session appears to have ended instead, which the driver checks just before it sends.
+ * Earlier drivers send their commands past the gates, and some in the async context of another caller. Their metadata names the version
+ * in a bundle too.
+ *
+ * @throws DriverMissingError
  */
-function withoutThrowing(session: MongoSessionShape): MongoSessionShape {
-  const ask = (): boolean | 'refused' => {
-    try {
-      return session.inTransaction()
-    } catch {
-      return 'refused'
-    }
-  }
-  return new Proxy(session, {
-    get(target, key, receiver) {
-      if (key === 'hasEnded') return target.hasEnded === true || ask() === 'refused'
-      return key === 'inTransaction' ? () => ask() !== false : Reflect.get(target, key, receiver)
-    },
-  })
-}
-
-/** True before version 6.4, whose pool may therefore send a command in the async context of another caller. */
-export function usesCallbacks({ options }: MongoClientShape): boolean {
-  return /^6\.[0-3]\./.test(versionIn(Object(options).metadata))
+export function assertSupportedDriver({ options }: MongoClientShape): void {
+  const version = versionIn(Object(options).metadata)
+  if (/^(?:[0-5]|6\.(?:\d|1[0-8]))\./.test(version))
+    throw new DriverMissingError(
+      `Concordat needs version 6.19 or later of the mongodb driver, but got ${version}. ` +
+        'Run "npm install mongodb@8", or "npm install mongoose@9" if the client is that of Mongoose',
+    )
 }
 
 /** The client's metadata is a promise from version 7 on. Mongoose appends its own version after a `|`. */
 function versionIn(metadata?: { readonly driver?: { readonly version?: string } }): string {
   return metadata?.driver?.version?.split('|')[0] ?? ''
-}
-
-function gateOf(argument: unknown): FirstCommandGate | undefined {
-  return gates.get((argument as { readonly session: object } | undefined)?.session as object)
 }

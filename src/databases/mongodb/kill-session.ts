@@ -39,8 +39,7 @@ export async function killSession(client: MongoClientShape, session: MongoSessio
 
 /** Concurrent callers share one client of one connection. */
 async function withSpare(client: MongoClientShape, work: (spare: MongoClientShape) => Promise<unknown>): Promise<void> {
-  const spare = spares.get(client) ?? { client: connectLike(client), users: 0 }
-  spares.set(client, spare)
+  const spare = spares.getOrInsertComputed(client, () => ({ client: connectLike(client), users: 0 }))
   spare.users += 1
   try {
     await waitAtMost(systemClock, CALL_MS_MAX, work(spare.client))

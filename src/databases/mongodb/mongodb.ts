@@ -19,7 +19,7 @@ import { MongodbBranch } from './branch.ts'
 import { CommandMonitor } from './command-monitor.ts'
 import { MongodbDecisionStore } from './decision-store.ts'
 import { commandIn, type Document, type MongoClientShape, type MongoSessionShape } from './driver.ts'
-import { installGates } from './internals.ts'
+import { assertSupportedDriver, installGates } from './internals.ts'
 import { MongodbKeyStore } from './keys.ts'
 import { trackLoadedMongoose } from './mongoose-internals.ts'
 import { assertReplicaSet, explainAccess, hello, problemOf } from './server.ts'
@@ -52,7 +52,7 @@ const checkOptions = option.object({ name: option.participantName } satisfies op
  * A MongoDB replica set (5.0 or newer) as a participant. It can't prepare, so it must be the deciding database, or a transaction's only one.
  *
  * @param client a `MongoClient` with `monitorCommands: true`; the application stays its owner and closes it
- * @throws DriverMissingError when `client` is of another kind, or does not monitor commands
+ * @throws DriverMissingError when `client` is of another kind or too old, or does not monitor commands
  * @example
  * import { Concordat } from 'concordat'
  * import { mongodb } from 'concordat/mongodb'
@@ -74,6 +74,7 @@ export function mongodb<Session extends MongoSessionShape>(
     throw new DriverMissingError(
       'mongodb() needs a MongoClient. For Mongoose, use mongooseDatabase() from concordat/mongoose',
     )
+  assertSupportedDriver(client)
   if (client.options?.monitorCommands !== true) {
     throw new DriverMissingError(
       'mongodb() needs a MongoClient with the option monitorCommands: true. Otherwise a transaction could commit without an operation that failed, still runs, or lacks the session',

@@ -1,4 +1,4 @@
-// Every private member of Mongoose that Concordat uses. Tested with 8.3 and 9.15.
+// Every private member of Mongoose that Concordat uses.
 import { Module } from 'node:module'
 import {
   ambientTransaction,
@@ -25,7 +25,7 @@ export interface MongooseLibrary {
   readonly Schema: Class
 }
 
-/** A document of Mongoose 8 or 9, with the private members that hold its state. */
+/** A document of Mongoose, with the private members that hold its state. */
 interface MongooseDocument {
   readonly $__: { readonly activePaths: object }
   readonly $isSubdocument?: boolean
@@ -111,7 +111,7 @@ export function assertSupportedMongoose(library: MongooseLibrary): void {
   const missing = isTested ? missingIn(library) : undefined
   if (isTested && missing === undefined) return
   throw new DriverMissingError(
-    `mongooseDatabase() needs Mongoose 8 or 9, but got ${library.version}${missing ? `, without ${missing}` : ''}. ` +
+    `mongooseDatabase() needs Mongoose 9, or 8 from 8.19, but got ${library.version}${missing ? `, without ${missing}` : ''}. ` +
       'Use mongodb(connection.getClient()), and pass the session to every operation',
   )
 }
@@ -137,7 +137,7 @@ export function trackDocuments(library: MongooseLibrary, client: object, session
 export function trackLoadedMongoose(client: object): void {
   for (const [path, loaded] of Object.entries(Module.createRequire(process.execPath).cache ?? {})) {
     const library = MAIN_FILE.test(path) ? (loaded?.exports as MongooseLibrary) : undefined
-    if (library === undefined || !mayUseInternals(library.version, [8, 0, 99], [9, 0, 99])) continue
+    if (library === undefined || !mayUseInternals(library.version, [8, 19, 99], [9, 0, 99])) continue
     if (missingIn(library) === undefined) trackDocuments(library, client, 'explicit')
   }
 }

@@ -32,7 +32,7 @@ const connections = new WeakSet<object>()
 const adapted = new WeakSet<object>()
 
 /**
- * A connection of Mongoose 8 or 9 as a participant. From now on, its models work in the surrounding transaction without a `session`
+ * A connection of Mongoose as a participant. From now on, its models work in the surrounding transaction without a `session`
  * option, and its documents are restored when an attempt fails. The rules of `mongodb()` apply.
  *
  * @param connection an open connection with `monitorCommands: true`, or the module for its default connection
@@ -61,7 +61,7 @@ export function mongooseDatabase<Session extends MongoSessionShape>(
     throw new DriverMissingError('mongooseDatabase() needs a connection of Mongoose, or the mongoose module')
   assertSupportedMongoose(library)
   const client = (own as MongooseConnectionShape<Session>).getClient()
-  // The client exists before the connection is open. Mongoose 8 would buffer writes until then, and send them outside the transaction.
+  // The client exists before the connection is open. Writes that Mongoose buffers until then could run outside the transaction.
   if (!client || !own.db)
     throw new DriverMissingError(
       'mongooseDatabase() needs an open connection. Await mongoose.connect() or connection.asPromise() first',
@@ -96,14 +96,10 @@ function joinOperations(library: MongooseLibrary): void {
     return collection && tx && database ? joinedCollection(collection, tx, database) : collection
   })
   const { prototype } = library.Connection
-  interceptMethods<MongooseConnectionShape>(
-    prototype,
-    'bulkWrite' in prototype ? ['bulkWrite'] : [],
-    (self, call, args) => {
-      const [tx, database] = [ambientTransaction(), participantOf(self)]
-      return tx && database ? inBranch(tx, database, (session) => call(withSession(tx, args, 1, session))) : call()
-    },
-  )
+  interceptMethods<MongooseConnectionShape>(prototype, ['bulkWrite'], (self, call, args) => {
+    const [tx, database] = [ambientTransaction(), participantOf(self)]
+    return tx && database ? inBranch(tx, database, (session) => call(withSession(tx, args, 1, session))) : call()
+  })
   interceptMethods<MongooseConnectionShape>(prototype, ['transaction'], (self, call, [work]) => {
     const [tx, database] = [ambientTransaction(), participantOf(self)]
     if (!tx || !database) return call()
