@@ -67,12 +67,6 @@ export interface MysqlDriver<Client> {
   acquire(): Promise<MysqlPooledSession<Client>>
 }
 
-/**
- * These need no options, so they are sent as strings. On Node.js 20, V8 creates new hidden classes for each copy that mysql2 makes of
- * options. On Node.js 26 it makes no difference.
- */
-const WITHOUT_ROWS = /^(?:XA (?!RECOVER)|INSERT |BEGIN NOT ATOMIC )(?!.*\bSELECT\b)/s
-
 const ROLLBACK = /^(?:XA )?ROLLBACK\b/
 
 /** How many sessions one request may close. A listener of the pool could make every new one unusable. */
@@ -332,7 +326,6 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   }
 
   #send(sql: string): Promise<unknown> {
-    const query = WITHOUT_ROWS.test(sql) ? sql : ownQuery(sql)
     return new Promise((resolve, reject) => {
       const answer = (error: unknown, result: unknown): void => {
         if (this.#unanswered === sql) this.#unanswered = undefined
@@ -341,7 +334,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
         resolve(result)
       }
       this.#unanswered = sql
-      this.#watched.pass('concordat', 'query', [query, [], answer])
+      this.#watched.pass('concordat', 'query', [ownQuery(sql), [], answer])
     })
   }
 

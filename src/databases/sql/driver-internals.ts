@@ -32,8 +32,7 @@ const versions = new WeakMap<object, string | undefined>()
  */
 export function versionOf(name: string, instance: object, exported?: string): string | undefined {
   const prototype = Object.getPrototypeOf(instance) as object
-  if (!versions.has(prototype)) versions.set(prototype, findVersion(name, instance, exported))
-  return versions.get(prototype)
+  return versions.getOrInsertComputed(prototype, () => findVersion(name, instance, exported))
 }
 
 function findVersion(name: string, instance: object, exported: string | undefined): string | undefined {

@@ -109,9 +109,7 @@ export class SessionAllocator {
 
   /** Notes that transactions may want `resource` through this pool. */
   register({ key, max }: SharedPool, resource: string): void {
-    const pool = this.#pools.get(key) ?? new Pool(max)
-    this.#pools.set(key, pool)
-    pool.resources.add(resource)
+    this.#pools.getOrInsertComputed(key, () => new Pool(max)).resources.add(resource)
   }
 
   /** Keeps transactions from taking the pool's last session, unless it has only one. @returns ends the reservation */

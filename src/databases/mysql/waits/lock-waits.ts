@@ -27,11 +27,10 @@ export async function allMysqlWaits(run: Run, onMariadb: boolean): Promise<reado
   const found = new Map<string, { session: string; wait: string; blockers: Set<string>; isForPrepared?: true }>()
   for (const row of await run(MYSQL)) {
     const [session, blocker, wait] = [row.session, row.blocker, row.wait].map(String) as [string, string, string]
-    const known = found.get(session) ?? { session, wait, blockers: new Set() }
+    const known = found.getOrInsert(session, { session, wait, blockers: new Set() })
     // 0 is a prepared branch whose session has ended.
     if (blocker === '0') known.isForPrepared = true
     else known.blockers.add(blocker)
-    found.set(session, known)
   }
   const forRows = [...found.values()].map((each) => ({ ...each, blockers: [...each.blockers] }))
   return [...forRows, ...(await metadataLockWaits(run)).filter(({ session }) => !found.has(session))]

@@ -46,7 +46,7 @@ export function checkSentQuery(
 const used = new WeakMap<AmbientTransaction, Set<object>>()
 
 export function noteHelperCall(tx: AmbientTransaction | undefined, connection: object): void {
-  if (tx !== undefined) used.set(tx, (used.get(tx) ?? new Set()).add(connection))
+  if (tx !== undefined) used.getOrInsertComputed(tx, () => new Set()).add(connection)
 }
 
 /** Code that outlives a transaction may use the original pool, and get the same connection again. */

@@ -14,7 +14,7 @@ const latest = new WeakMap<AmbientTransaction, Map<string, NestedTransaction>>()
 /** Records that a savepoint was created for a nested transaction. */
 export function beginNested(tx: AmbientTransaction, resource: string, session: object): NestedTransaction {
   const nested: NestedTransaction = { session, state: 'open' }
-  latest.set(tx, (latest.get(tx) ?? new Map()).set(resource, nested))
+  latest.getOrInsertComputed(tx, () => new Map()).set(resource, nested)
   return nested
 }
 

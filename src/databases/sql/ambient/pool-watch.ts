@@ -46,9 +46,7 @@ export class PoolWatch {
 
   /** A pool has one watch, however many resources use it. */
   static ofPool(pool: object, driver: WatchedDriver): PoolWatch {
-    const watch = watches.get(pool) ?? new PoolWatch(driver)
-    watches.set(pool, watch)
-    return watch
+    return watches.getOrInsertComputed(pool, () => new PoolWatch(driver))
   }
 
   /** Also finds the watch of a pool. Undefined for a resource that was not made of an application's pool. */

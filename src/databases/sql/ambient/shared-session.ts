@@ -138,6 +138,6 @@ export class SharedSession {
     this.#values.set(state, value)
     if (sender === 'guest') return
     this.#expected ??= new WeakMap()
-    this.#expected.set(sender, (this.#expected.get(sender) ?? new Map()).set(state, value))
+    this.#expected.getOrInsertComputed(sender, () => new Map()).set(state, value)
   }
 }

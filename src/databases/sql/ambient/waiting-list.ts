@@ -29,8 +29,7 @@ export class WaitingList<Sender, Waiter extends { readonly sender: Sender }> {
   /** @returns removes it; call it once */
   add(waiter: Waiter): () => void {
     const entry: Entry<Waiter> = { arrival: this.#arrivals++, waiter }
-    const own = this.#bySender.get(waiter.sender) ?? new Line()
-    this.#bySender.set(waiter.sender, own)
+    const own = this.#bySender.getOrInsertComputed(waiter.sender, () => new Line())
     own.entries.push(entry)
     this.#all.entries.push(entry)
     return () => {

@@ -159,8 +159,7 @@ export class Restorer<T extends object> {
     if (tx?.hooks === undefined || this.#building.has(object)) return []
     const ofAttempt = this.#entryIn((this.#attempts.get(tx) ?? this.#begin(tx)).entries, object)
     if (tx.scope === undefined) return [ofAttempt]
-    const entries = this.#scopes.get(tx.scope) ?? new WeakMap<T, Entry>()
-    this.#scopes.set(tx.scope, entries)
+    const entries = this.#scopes.getOrInsertComputed(tx.scope, () => new WeakMap())
     const known = entries.get(object)
     const ofScope = this.#entryIn(entries, object)
     // After the method's rollback the attempt goes on, and may save the object again.

@@ -43,11 +43,6 @@ export class TableLocation {
 
   qualify(text: string | Frequent): string | Frequent {
     if (typeof text === 'string') return this.qualifyText(text)
-    let qualified = this.#qualified.get(text)
-    if (qualified === undefined) {
-      qualified = frequent(this.qualifyText(text.text))
-      this.#qualified.set(text, qualified)
-    }
-    return qualified
+    return this.#qualified.getOrInsertComputed(text, () => frequent(this.qualifyText(text.text)))
   }
 }
