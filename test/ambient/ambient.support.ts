@@ -16,12 +16,13 @@ import { LocalServers } from '../../src/demo/local-databases/index.ts'
  * (what varchar) in which a test writes what it did.
  */
 export class AmbientWorld {
-  static async start(): Promise<AmbientWorld> {
+  /** @param mariadb false saves its start */
+  static async start({ mariadb = has('mariadb') } = {}): Promise<AmbientWorld> {
     const servers = new LocalServers()
     try {
       const [server, east] = await Promise.all([
         servers.startPostgres(),
-        has('mariadb') ? servers.startMariadb({ settings: { innodb_lock_wait_timeout: '2' } }) : undefined,
+        mariadb ? servers.startMariadb({ settings: { innodb_lock_wait_timeout: '2' } }) : undefined,
       ])
       const admin = new pg.Pool({ connectionString: server.url(), max: 3 })
       admin.on('error', () => {})
@@ -45,6 +46,9 @@ export class AmbientWorld {
   readonly #servers: LocalServers
   readonly #folder = mkdtempSync(join(tmpdir(), 'concordat-ambient-'))
   readonly #closers: (() => Promise<unknown>)[] = []
+  /** Their sessions stay open, because a new one costs more than most tests. */
+  readonly #observers: readonly pg.Pool[]
+  readonly #eastObserver: promiseMysql.Pool | undefined
   #concordat: Concordat | undefined
 
   private constructor(servers: LocalServers, first: string, second: string, east: string | undefined, admin: pg.Pool) {
@@ -53,6 +57,9 @@ export class AmbientWorld {
     this.secondUrl = second
     this.eastUrl = east
     this.admin = admin
+    const observer = (connectionString: string) => new pg.Pool({ connectionString, max: 1 }).on('error', () => {})
+    this.#observers = [first, second].map((url) => this.#closing(observer(url)))
+    this.#eastObserver = east === undefined ? undefined : this.#closing(promiseMysql.createPool(east))
   }
 
   get concordat(): Concordat {
@@ -102,38 +109,18 @@ export class AmbientWorld {
 
   /** What was noted under this beginning, in all databases, sorted. */
   async notes(beginning: string): Promise<readonly string[]> {
-    const like = `${beginning}%`
-    const all: string[] = []
-    for (const url of [this.firstUrl, this.secondUrl]) {
-      const { rows } = await withClient(url, (client) =>
-        client.query('SELECT what FROM notes WHERE what LIKE $1', [like]),
-      )
-      all.push(...rows.map(({ what }) => what as string))
-    }
-    if (this.eastUrl !== undefined) {
-      const connection = await promiseMysql.createConnection(this.eastUrl)
-      const [rows] = await connection.query('SELECT what FROM notes WHERE what LIKE ?', [like])
-      all.push(...(rows as { what: string }[]).map(({ what }) => what))
-      await connection.end()
-    }
-    return all.sort()
+    const found = await this.#everywhere(`SELECT what FROM notes WHERE what LIKE '${beginning}%'`)
+    return found.map(({ what }) => what as string).sort()
   }
 
   /** Makes a table in every database. */
   async createTable(definition: string): Promise<void> {
-    const table = `CREATE TABLE ${definition}`
-    await Promise.all([this.firstUrl, this.secondUrl].map((url) => withClient(url, (client) => client.query(table))))
-    if (this.eastUrl === undefined) return
-    const connection = await promiseMysql.createConnection(this.eastUrl)
-    await connection.query(`${table} ENGINE=InnoDB`)
-    await connection.end()
+    await this.#everywhere(`CREATE TABLE ${definition}`)
   }
 
-  /** Forgets all notes. */
+  /** Forgets the notes in PostgreSQL. */
   async clear(): Promise<void> {
-    await Promise.all(
-      [this.firstUrl, this.secondUrl].map((url) => withClient(url, (client) => client.query('DELETE FROM notes'))),
-    )
+    await Promise.all(this.#observers.map((pool) => pool.query('DELETE FROM notes')))
   }
 
   async close(): Promise<void> {
@@ -142,6 +129,12 @@ export class AmbientWorld {
     await this.admin.end()
     await this.#servers.close()
     rmSync(this.#folder, { recursive: true, force: true })
+  }
+
+  async #everywhere(sql: string): Promise<readonly Record<string, unknown>[]> {
+    const inPostgres = this.#observers.map(async (pool) => (await pool.query(sql)).rows)
+    const inMariadb = this.#eastObserver?.query(sql).then(([rows]) => rows)
+    return (await Promise.all([...inPostgres, inMariadb ?? []])).flat()
   }
 
   async #prepare(): Promise<void> {
@@ -157,14 +150,4 @@ export class AmbientWorld {
 
 function named<Database>(database: Database): { readonly database: Database } {
   return { database }
-}
-
-async function withClient<T>(url: string, work: (client: pg.Client) => Promise<T>): Promise<T> {
-  const client = new pg.Client({ connectionString: url })
-  await client.connect()
-  try {
-    return await work(client)
-  } finally {
-    await client.end()
-  }
 }

@@ -112,7 +112,7 @@ const start = fc.constantFrom(...Object.keys(STARTS))
 const isVisible = (each) => setup !== 'copies' || each.start !== 'shared' || each.steps[0] !== 'coroutine'
 const caller = fc.record({ start, steps, isInside: fc.boolean() }).filter(isVisible)
 const callers = fc.array(caller, { minLength: 2, maxLength: 6 })
-for (const round of fc.sample(callers, { seed: Number(seed), numRuns: ROUNDS })) {
+for (const round of await fc.sample(callers, { seed: Number(seed), numRuns: ROUNDS })) {
   Bluebird = copies.pop() ?? Bluebird
   shared = Bluebird.delay(1)
   await Promise.all(round.map((each) => (each.isInside ? concordat.transaction(() => run(each)) : run(each))))

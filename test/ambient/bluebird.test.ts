@@ -1,3 +1,4 @@
+// @module-tag slow
 // Each test with Bluebird has its own process, because Concordat changes Bluebird for the rest of it.
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -8,18 +9,17 @@ import { promisify } from 'node:util'
 import { runInThisContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SEED } from '../../lab/support/base/extent.ts'
-import { nodeOfMajor } from '../../scripts/lib/node-versions.ts'
 import { bindBluebird } from '../../src/databases/sql/ambient/bluebird-internals.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { root } from '../support/program.support.ts'
 
-function runChains(node: string, setup: string, library = 'bluebird') {
+function runChains(setup: string, library = 'bluebird') {
   const program = javascriptOf(join(root, 'test/ambient/bluebird-chains.mjs'))
-  return promisify(execFile)(node, [program, setup, String(SEED), library])
+  return promisify(execFile)(process.execPath, [program, setup, String(SEED), library])
 }
 
-async function expectOwnTransactions(node: string, setup: string, library?: string) {
-  const { stdout, stderr } = await runChains(node, setup, library)
+async function expectOwnTransactions(setup: string, library?: string) {
+  const { stdout, stderr } = await runChains(setup, library)
   expect(stderr).toBe('')
   const { checks, misplaced } = JSON.parse(stdout)
   expect(misplaced).toEqual([])
@@ -28,18 +28,12 @@ async function expectOwnTransactions(node: string, setup: string, library?: stri
 
 test.for(['before', 'asyncHooks', 'after', 'copies', 'synchronous'])(
   'P10: each callback and lazy query of a Bluebird chain runs in the transaction of its caller (%s)',
-  (setup) => expectOwnTransactions(process.execPath, setup),
+  (setup) => expectOwnTransactions(setup),
 )
 
-test(
-  'P10: Node.js 20 finds a Bluebird that is loaded after the first transaction',
-  { tags: ['slow', 'node-versions'] },
-  () => expectOwnTransactions(nodeOfMajor(20)!, 'after'),
-)
-
-test('Bluebird 3.5 keeps the context too, and a private copy of it causes a warning', { tags: ['slow'] }, async () => {
-  await expectOwnTransactions(process.execPath, 'after', 'bluebird-3.5')
-  const { stderr } = await runChains(process.execPath, 'copies', 'bluebird-3.5')
+test('Bluebird 3.5 keeps the context too, and a private copy of it causes a warning', async () => {
+  await expectOwnTransactions('after', 'bluebird-3.5')
+  const { stderr } = await runChains('copies', 'bluebird-3.5')
   expect(stderr).toContain('the first callbacks of a private copy')
 })
 

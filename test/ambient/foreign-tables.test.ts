@@ -1,3 +1,4 @@
+// @module-tag slow
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -95,7 +96,7 @@ describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
     test('P10: aborts under strict if it has written to a foreign table, however new that is', () =>
       expectOnlyWritesToAbort())
 
-    test('P10: does so behind a pooler', { tags: ['slow', 'pgbouncer'] }, async () =>
+    test('P10: does so behind a pooler', { tags: ['pgbouncer'] }, async () =>
       expectOnlyWritesToAbort(await startPgBouncer(server.url(), 4)),
     )
 

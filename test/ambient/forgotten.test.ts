@@ -1,10 +1,10 @@
+// @module-tag slow
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import * as drizzle from '../../examples/orm/drizzle.ts'
 import * as knex from '../../examples/orm/knex.ts'
 import * as kysely from '../../examples/orm/kysely.ts'
 import { AmbientWorld } from './ambient.support.ts'
-import * as typeorm from './released-recipes/typeorm.support.ts'
 
 let world: AmbientWorld
 const unhandled: unknown[] = []
@@ -118,7 +118,6 @@ describe('one forgotten await aborts the transaction, says so, and does nothing 
     ['Drizzle', drizzle.overPostgres],
     ['Knex', knex.overPostgres],
     ['Kysely', kysely.overPostgres],
-    ['TypeORM', typeorm.overPostgres],
   ])('what %s has begun', async (_name, over) => {
     const orm = await over(world.pg().pool)
     // Knex sends when a listener is there.

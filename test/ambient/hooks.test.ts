@@ -1,3 +1,4 @@
+// @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises'
 import { sql } from 'drizzle-orm'
 import { drizzle as drizzleMysql } from 'drizzle-orm/mysql2'
@@ -67,7 +68,7 @@ const FAILURE = Object.assign(new Error('a conflict'), { retryable: true })
 let runs = 0
 
 async function expectHooksToFollowRows(root: Handle): Promise<void> {
-  const property = fc.asyncProperty(block, fc.boolean(), async ({ steps, fails }, retries) => {
+  const property = fc.property(block, fc.boolean(), async ({ steps, fails }, retries) => {
     const prefix = `run ${runs++}:`
     const [written, committed, rolledBack]: string[][] = [[], [], []]
     const run = async (handle: Handle, steps: readonly Step[], fails: boolean): Promise<void> => {

@@ -1,9 +1,10 @@
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
 beforeAll(async () => {
-  world = await AmbientWorld.start()
+  world = await AmbientWorld.start({ mariadb: false })
 })
 afterAll(() => world?.close())
 

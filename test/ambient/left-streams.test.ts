@@ -1,3 +1,4 @@
+// @module-tag slow
 // A reader that finds its row leaves the loop over a stream, and its callback returns before the stream has closed.
 import { pipeline } from 'node:stream/promises'
 import knex from 'knex'

@@ -1,3 +1,4 @@
+// @module-tag slow
 // `mysql_fdw` has no transactions: it commits each write at once.
 import { pipeline } from 'node:stream/promises'
 import mysql2 from 'mysql2/promise'
@@ -16,7 +17,7 @@ const IN_FUNCTION = 'SELECT note()'
 const TRANSACTIONAL = 'INSERT INTO far VALUES (1)'
 const CREATE = "CREATE FOREIGN TABLE brief (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes')"
 
-describe('mysql_fdw', { tags: ['slow', 'mariadb', 'mysql-fdw'] }, () => {
+describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
   const servers = new LocalServers()
   let server: LocalServer
   let admin: pg.Pool

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { PrismaPg } from '@prisma/adapter-pg'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import type { Bookings } from '../../examples/orm/bookings.ts'
@@ -17,8 +18,6 @@ import { outbox } from '../../src/workflows/messages/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 import { DRIVER_TRANSACTIONS, testHandles } from './handles.contract.ts'
 import { createFailingTriggers, testOrmErrors } from './orm-errors.contract.ts'
-import * as mikroOrmPool from './released-recipes/mikro-orm.support.ts'
-import * as typeormPool from './released-recipes/typeorm.support.ts'
 
 let world: AmbientWorld
 beforeAll(async () => {
@@ -45,10 +44,6 @@ const CASES: readonly Case[] = [
   { name: 'Drizzle over mysql2', mariadb: true, open: () => drizzle.overMysql(world.promises().pool) },
   { name: 'Knex over pg', mariadb: false, open: () => knex.overPostgres(world.pg().pool) },
   { name: 'Knex over mysql2', mariadb: true, open: () => knex.overMysql(world.callbacks().pool) },
-  { name: 'TypeORM over pg', mariadb: false, open: () => typeormPool.overPostgres(world.pg().pool) },
-  { name: 'TypeORM over mysql2', mariadb: true, open: () => typeormPool.overMysql(world.callbacks().pool) },
-  { name: 'MikroORM over pg', mariadb: false, open: () => mikroOrmPool.overPostgres(world.pg().pool) },
-  { name: 'MikroORM over mysql2', mariadb: true, open: () => mikroOrmPool.overMysql(world.callbacks().pool) },
   { name: 'typeorm()', mariadb: false, open: () => typeorm.open('postgres', world.firstUrl) },
   { name: 'mikroOrm()', mariadb: false, open: () => mikroOrm.open('postgres', world.firstUrl) },
   { name: 'Sequelize over pg', mariadb: false, open: () => sequelize.overPostgres(world.firstUrl) },
@@ -73,9 +68,6 @@ const CASES: readonly Case[] = [
       ),
   },
 ]
-
-/** The cases whose handles and errors `npm test` tries. The others, and the drivers' own handles, are slow tests. */
-const QUICK: ReadonlySet<string> = new Set(['Drizzle over pg', 'Kysely over mysql2', 'Prisma over pg'])
 
 const BREAK = new Error('the application changed its mind')
 let last = 0
@@ -114,15 +106,13 @@ for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open
     afterAll(() => orm?.close())
     afterEach(() => world.clear())
 
-    const tags = QUICK.has(name) ? [] : ['slow']
-    describe('handles', { tags }, () =>
-      testHandles(() => ({ concordat: world.concordat, database, transaction: orm.transaction })),
-    )
+    describe('handles', () =>
+      testHandles(() => ({ concordat: world.concordat, database, transaction: orm.transaction })))
 
     const otherAdds = (key: number) => other.database.query('INSERT INTO notes VALUES ($1)', [`orm ${key}`])
     const found = (...ids: number[]) => Promise.all(ids.map((one) => orm.who(one)))
 
-    test('P1: its database can decide a transaction', { tags: ['slow'] }, async () => {
+    test('P1: its database can decide a transaction', async () => {
       await using concordat = new Concordat({ decideIn: database, resources: [other.database], create: true })
       const id = freshId()
       const txid = await concordat.transaction(async (tx) => {
@@ -187,24 +177,24 @@ for (const { name, mariadb, takenCode = mariadb ? 'ER_DUP_ENTRY' : '23505', open
 
     test('after the end of the transaction it is refused', async () => {
       const late = freshId()
-      const gate = withResolvers()
+      const gate = Promise.withResolvers<void>()
       let writing: Promise<unknown> | undefined
       await world.concordat.transaction(() => {
         writing = gate.promise.then(() => orm.add(late, 'late'))
         writing.catch(() => {})
       })
-      gate.resolve(undefined)
+      gate.resolve()
       expect(codes(await writing?.catch((error: unknown) => error))).toContain('TXN_ENDED')
       expect(await orm.who(late)).toBeUndefined()
     })
 
-    describe('errors', { tags }, () => testOrmErrors(() => ({ concordat: world.concordat, orm, freshId })))
+    describe('errors', () => testOrmErrors(() => ({ concordat: world.concordat, orm, freshId })))
   })
 }
 
 /** The drivers' own transactions, without an ORM. */
 for (const { name, mariadb, open } of DRIVER_TRANSACTIONS) {
-  describe(name, { tags: mariadb ? ['slow', 'mariadb'] : ['slow'] }, () => {
+  describe(name, { tags: mariadb ? ['mariadb'] : [] }, () => {
     let opened: ReturnType<typeof open>
     beforeAll(() => {
       opened = open(world)
@@ -225,21 +215,21 @@ test('an ORM itself, and a transaction in another database that has an outbox to
   expect([await events.list(), await others.list()]).toEqual([[], []])
 })
 
-/** The released recipe, without `protectPrisma()`, and its alternatives to a direct `findUnique()`. */
+/** Prisma without `protectPrisma()`, and the alternatives to a direct `findUnique()`. */
 test('concurrent transactions read their own writes with Prisma’s findFirst(), and with findUnique() in $transaction', async () => {
   const adapter = new PrismaPg(world.pg().database.pool)
   await using client = disposing(new PrismaClient({ adapter }))
   const { booking } = client.prisma
   /** How many of two transactions at the same time see what they wrote themselves. */
   const seenBy = async (find: (id: number) => Promise<unknown>): Promise<number> => {
-    const gate = withResolvers()
+    const gate = Promise.withResolvers<void>()
     let written = 0
     const run = () =>
       world.concordat.transaction(async () => {
         const id = freshId()
         await booking.create({ data: { id, who: 'ann' } })
         written += 1
-        if (written === 2) gate.resolve(undefined)
+        if (written === 2) gate.resolve()
         await gate.promise
         return find(id)
       })
@@ -252,12 +242,4 @@ test('concurrent transactions read their own writes with Prisma’s findFirst(),
 
 function disposing(prisma: PrismaClient) {
   return { prisma, [Symbol.asyncDispose]: () => prisma.$disconnect() }
-}
-
-function withResolvers() {
-  let resolve = (_value: unknown): void => {}
-  const promise = new Promise((given) => {
-    resolve = given
-  })
-  return { promise, resolve }
 }

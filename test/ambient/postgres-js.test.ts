@@ -1,3 +1,4 @@
+// @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,7 +19,7 @@ import { AmbientWorld } from './ambient.support.ts'
 let world: AmbientWorld
 let strict: Concordat
 beforeAll(async () => {
-  world = await AmbientWorld.start()
+  world = await AmbientWorld.start({ mariadb: false })
   const dataDir = mkdtempSync(join(tmpdir(), 'concordat-strict-'))
   strict = await Concordat.embedded({ data: dataDir, cluster: 'strict', strict: true })
   return () => strict.close().finally(() => rmSync(dataDir, { recursive: true, force: true }))
@@ -573,7 +574,7 @@ describe('the wrapped function', () => {
 })
 
 describe('streams, batches and signals', () => {
-  test('under strict, a statement waits behind a COPY only while that is read', { tags: ['slow'] }, async () => {
+  test('under strict, a statement waits behind a COPY only while that is read', async () => {
     const copying = (work: (rows: Readable, send: () => Promise<unknown>) => Promise<unknown>, count = 300_000) => {
       const { sql } = open()
       const copy = `COPY (SELECT repeat('x', 20) FROM generate_series(1, ${count})) TO STDOUT`
@@ -593,9 +594,7 @@ describe('streams, batches and signals', () => {
     await Promise.all([expect(stalled).rejects.toMatchObject(UNSAFE), steady, over])
   })
 
-  test('under strict, a statement is refused behind a COPY whose first packet fills the buffer', {
-    tags: ['slow'],
-  }, async () => {
+  test('under strict, a statement is refused behind a COPY whose first packet fills the buffer', async () => {
     const { sql } = open()
     const unread = strict.transaction({ timeoutMs: 600_000 }, async () => {
       await sql`SELECT 1`

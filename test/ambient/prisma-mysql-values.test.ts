@@ -1,3 +1,4 @@
+// @module-tag slow
 import { PrismaMariaDb } from '@prisma/adapter-mariadb'
 import { createConnection } from 'mariadb'
 import mysql2 from 'mysql2/promise'
@@ -151,7 +152,7 @@ async function restoreJsonColumns(address: object): Promise<void> {
 }
 
 describe.each(['mariadb', 'mysql'] as const)('Prisma on %s', (kind) => {
-  describe('through mariadbPool()', { tags: ['slow', kind] }, () => {
+  describe('through mariadbPool()', { tags: [kind] }, () => {
     const servers = new LocalServers()
     const zone = process.env.TZ
     let admin: mysql2.Connection

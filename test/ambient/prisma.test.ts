@@ -1,3 +1,4 @@
+// @module-tag slow
 import { PrismaMariaDb } from '@prisma/adapter-mariadb'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -54,7 +55,7 @@ function disconnecting(client: Client): Client {
 }
 
 for (const kind of ['postgres', 'mariadb'] as const) {
-  describe(`a protected client on ${kind}`, { tags: kind === 'postgres' ? ['slow'] : ['slow', kind] }, () => {
+  describe(`a protected client on ${kind}`, { tags: kind === 'postgres' ? [] : [kind] }, () => {
     const open = () => {
       const { database } = kind === 'postgres' ? world.pg(6) : world.callbacks()
       const adapter =
@@ -373,7 +374,7 @@ for (const kind of ['postgres', 'mariadb'] as const) {
   })
 }
 
-describe('mistakes in the set-up', { tags: ['slow'] }, () => {
+describe('mistakes in the set-up', () => {
   test('without strict, a client of the released recipe works, with a warning', async () => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { outside } from '../../src/databases/sql/index.ts'
 import { AmbientWorld } from './ambient.support.ts'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -65,7 +66,7 @@ const IDIOMS: Readonly<Record<string, (account: Untyped, owner: Untyped) => Prom
   associate: async (account, owner) => (await account.save()).setOwner(await owner.save()),
 }
 
-describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['slow', 'mariadb'] }, (dialect) => {
+describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['mariadb'] }, (dialect) => {
   test('P10: an inner transaction may undo its own writes, but not a parallel one of the outer transaction', async () => {
     const { sequelize, Owner } = await open(dialect)
     const beside = (other: (transaction: Transaction) => Promise<unknown>) =>
@@ -94,7 +95,7 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['slow', 'maria
       if (typeof found?.data === 'string') found.dataValues.data = JSON.parse(found.data)
     })
     const steps = fc.array(fc.constantFrom(...Object.keys(IDIOMS)), { minLength: 1, maxLength: 4 })
-    const property = fc.asyncProperty(steps, fc.boolean(), async (names, isStored) => {
+    const property = fc.property(steps, fc.boolean(), async (names, isStored) => {
       const prepare = async () => {
         const [account, owner] = [Account.build({ cents: 1, data: { n: 0, list: [] } }), Owner.build()]
         if (isStored) await account.save()
@@ -229,7 +230,7 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['slow', 'maria
       return fails ? [] : kept
     }
     const level = (fails: boolean, ...steps: Block[]): Block => ({ steps, fails, isManaged: true })
-    const property = fc.asyncProperty(block, async (root) => {
+    const property = fc.property(block, async (root) => {
       await Owner.destroy({ where: {} })
       let kept: string[] = []
       heard = []
@@ -245,7 +246,7 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['slow', 'maria
   })
 })
 
-describe('Sequelize', { tags: ['slow'] }, () => {
+describe('Sequelize', () => {
   test('with CLS, a commit hook waits for the commit, and outside of a transaction runs as before', async () => {
     const { sequelize, Owner } = await open('postgres')
     const storage = new AsyncLocalStorage<Map<string, unknown>>()

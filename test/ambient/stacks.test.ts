@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { testEach } from '../../lab/support/base/tags.ts'
 import { usualSite } from '../../src/databases/sql/call-sites.ts'

@@ -1,10 +1,11 @@
+// @module-tag slow
+// @module-tag mariadb
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect } from 'vitest'
-import { tagsOf, testEach } from '../../lab/support/base/tags.ts'
+import { afterAll, beforeAll, expect, test } from 'vitest'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { root } from '../support/program.support.ts'
 import { AmbientWorld } from './ambient.support.ts'
@@ -27,7 +28,7 @@ const TRACERS = [
   ['none', 0],
 ] as const
 
-testEach(TRACERS, ([tracer]) => tagsOf('MariaDB', tracer === 'opentelemetry'))(
+test.for(TRACERS)(
   'an application books over drivers that a tracing library has wrapped (%s)',
   async ([tracer, traced]) => {
     const { firstUrl, secondUrl, eastUrl } = world

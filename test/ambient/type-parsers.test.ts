@@ -1,3 +1,4 @@
+// @module-tag slow
 import { setImmediate } from 'node:timers/promises'
 import mysql2 from 'mysql2'
 import { afterAll, expect, onTestFinished, test } from 'vitest'

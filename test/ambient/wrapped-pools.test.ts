@@ -1,3 +1,4 @@
+// @module-tag slow
 import { once } from 'node:events'
 import { promisify } from 'node:util'
 import knex from 'knex'
@@ -14,7 +15,6 @@ import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
-import { testAgainstDrivers } from './differential.contract.ts'
 import { testNoRawObjects } from './raw-objects.contract.ts'
 
 let world: AmbientWorld
@@ -30,7 +30,6 @@ const aborted = (work: () => Promise<unknown>) =>
   expect(transaction(() => work().then(() => Promise.reject(BREAK)))).rejects.toBe(BREAK)
 
 testNoRawObjects(() => world)
-testAgainstDrivers(() => world)
 
 test("P1: a stream's listeners and a cursor's callbacks work in the transaction", { tags: ['mariadb'] }, async () => {
   const [{ database }, other] = [world.pg(), world.second().database]

@@ -49,7 +49,7 @@ async function checksConnections({ admin }: Shop): Promise<boolean> {
 }
 
 /** Twice fills a pool of two with statements that wait for row 0, and aborts them. */
-async function expectStopped(shop: Shop, database: Database, canStop = true): Promise<void> {
+export async function expectStopped(shop: Shop, database: Database, canStop = true): Promise<void> {
   await blockRow(shop)
   for (const round of [1, 2]) {
     const blocked = await Promise.all([blockedBranch(database), blockedBranch(database)])
@@ -89,20 +89,19 @@ async function timedOut(servers: Servers, shop: Shop, { query }: Database, count
 }
 
 export function cancelContract(servers: Servers): void {
-  eachOf(DRIVERS)('%s', (driver) => {
-    // The private MariaDB has no certificate.
+  // test/drivers has this test for the others. The private MariaDB has no certificate.
+  eachOf(['pg.native', 'MariaDB'])('%s', (driver) => {
     test.each(driver === 'MariaDB' ? [false] : [false, true])(
       'an abort stops a waiting statement although the pool is full (TLS: %s)',
       async (hasTls) => {
         const shop = await servers.shop(driver)
-        await expectStopped(
-          shop,
-          connect(driver, shop.url, { hasTls }),
-          driver !== 'pg.native' || (await checksConnections(shop)),
-        )
+        const canStop = driver !== 'pg.native' || (await checksConnections(shop))
+        await expectStopped(shop, connect(driver, shop.url, { hasTls }), canStop)
       },
     )
+  })
 
+  eachOf(DRIVERS)('%s', (driver) => {
     test('a timeout names the prepared branch that its transaction waited for', async () => {
       const shop = await servers.shop(driver)
       const gid = await blockRow(shop)
@@ -208,7 +207,7 @@ export function cancelContract(servers: Servers): void {
     })
   })
 
-  test('a cursor of pg that waits for a row is stopped', { tags: ['slow'] }, async () => {
+  test('a cursor of pg that waits for a row is stopped', async () => {
     const shop = await servers.shop('pg')
     await blockRow(shop)
     const clock = new VirtualClock()

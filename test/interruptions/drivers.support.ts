@@ -25,11 +25,7 @@ export function isPostgres(driver: Driver): boolean {
 }
 
 export function eachOf(drivers: readonly Driver[], ...tags: string[]) {
-  return describeEach(drivers, (driver) => [
-    'slow',
-    ...tags,
-    ...(driver === 'pg.native' ? ['pg-native'] : needsOf(driver)),
-  ])
+  return describeEach(drivers, (driver) => [...tags, ...(driver === 'pg.native' ? ['pg-native'] : needsOf(driver))])
 }
 
 export function nativePg(): typeof pg {
@@ -84,7 +80,8 @@ export function connect(driver: Driver, url: string, options: PoolOptions = {}):
   return { ...database, end }
 }
 
-function open(driver: Driver, url: string, { max = 2, hasTls, own, ...rest }: PoolOptions): Database {
+/** A pool that the caller closes. */
+export function open(driver: Driver, url: string, { max = 2, hasTls, own, ...rest }: PoolOptions): Database {
   const options = { name: 'shop', clock: patientClock, ...rest }
   const tls = hasTls && { ssl: { rejectUnauthorized: false } }
   if (driver === 'pg' || driver === 'pg.native') {
@@ -133,15 +130,15 @@ export interface Shop {
 /** The servers of one test file. They accept TLS. */
 export class Servers {
   readonly #servers = new LocalServers()
-  readonly #started = new Map<string, Promise<LocalServer>>()
+  readonly #started = new Map<Driver, Promise<LocalServer>>()
   #count = 0
 
   close(): Promise<void> {
     return this.#servers.close()
   }
 
-  server(kind: Driver): Promise<LocalServer> {
-    return this.#started.get(kind) ?? this.#started.set(kind, this.#start(kind)).get(kind)!
+  server(driver: Driver): Promise<LocalServer> {
+    return this.#started.getOrInsertComputed(isPostgres(driver) ? 'pg' : driver, (kind) => this.#start(kind))
   }
 
   /** Replaces the previous one. */
@@ -172,11 +169,9 @@ export class Servers {
     const settings = { innodb_lock_wait_timeout: '3600' }
     if (kind === 'MySQL')
       return this.#servers.startMysql({ settings: { ...settings, gtid_mode: 'OFF', enforce_gtid_consistency: 'OFF' } })
-    const server = await (kind === 'pg'
-      ? this.#servers.startPostgres({ settings: { fsync: 'off' } })
-      : this.#servers.startMariadb({ settings }))
+    const server = await (kind === 'pg' ? this.#servers.startPostgres() : this.#servers.startMariadb({ settings }))
     if (kind !== 'pg') return server
-    const { query } = connect(kind, server.url())
+    const { query, end } = open(kind, server.url(), {})
     const data = String((await query('SHOW data_directory'))[0]?.data_directory)
     for (const [from, to] of Object.entries({ node: 'server.crt', 'node-key': 'server.key' })) {
       copyFileSync(pemFile(from), join(data, to))
@@ -185,6 +180,7 @@ export class Servers {
     }
     await query('CREATE DATABASE shop')
     await query('ALTER SYSTEM SET ssl = on')
+    await end()
     await server.restart()
     return server
   }

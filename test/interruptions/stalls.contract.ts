@@ -9,9 +9,7 @@ import { sendIn } from '../../src/workflows/sql-tables/table-sessions.ts'
 import {
   connect,
   type Database,
-  DRIVERS,
   type Driver,
-  eachOf,
   hurried,
   isPostgres,
   type Servers,
@@ -134,21 +132,19 @@ async function stallAt(message: number, driver: Driver, shop: Shop, told: Told):
   return client !== undefined
 }
 
-export function stallsContract(servers: Servers): void {
-  eachOf(DRIVERS)('%s', (driver) => {
-    test('P7: whichever message is the last that a connection passes, it is closed, its pool ends, and no answer is wrong', async () => {
-      const shop = await servers.shop(driver)
-      const { resource } = connect(driver, shop.url, { witness: true })
-      // Afterwards every case has the same messages.
-      await resource.check()
-      await resource.decisionStore!({ table: 'decisions', create: true }).transact(async () => {})
-      const told: Told = new Map()
-      let message = SEED % STRIDE
-      while (await stallAt(message, driver, shop, told)) message += STRIDE
-      expect(message).toBeGreaterThan(isPostgres(driver) ? 40 : 80)
-      const ids = await shop.ids()
-      expect([...told].filter(([id, exists]) => exists === !ids.includes(id))).toEqual([])
-      for (const branch of await resource.inDoubt.list(CONTRACT_CLUSTER)) await resource.inDoubt.abort(branch)
-    })
+export function testStalls(servers: Servers, driver: Driver): void {
+  test('P7: whichever message is the last that a connection passes, it is closed, its pool ends, and no answer is wrong', async () => {
+    const shop = await servers.shop(driver)
+    const { resource } = connect(driver, shop.url, { witness: true })
+    // Afterwards every case has the same messages.
+    await resource.check()
+    await resource.decisionStore!({ table: 'decisions', create: true }).transact(async () => {})
+    const told: Told = new Map()
+    let message = SEED % STRIDE
+    while (await stallAt(message, driver, shop, told)) message += STRIDE
+    expect(message).toBeGreaterThan(isPostgres(driver) ? 40 : 80)
+    const ids = await shop.ids()
+    expect([...told].filter(([id, exists]) => exists === !ids.includes(id))).toEqual([])
+    for (const branch of await resource.inDoubt.list(CONTRACT_CLUSTER)) await resource.inDoubt.abort(branch)
   })
 }

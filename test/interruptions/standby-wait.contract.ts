@@ -120,7 +120,9 @@ async function shopAt(servers: Servers, driver: Driver, level: string) {
 
 export function standbyWaitContract(servers: Servers): void {
   eachOf(POSTGRES_DRIVERS)('%s', (driver) => {
-    const cases = Object.keys(COMMANDS).flatMap((name) => ['notice', 'error'].map((level) => [name, level] as const))
+    // pg-native hides warnings at every level.
+    const levels = driver === 'pg.native' ? ['notice'] : ['notice', 'error']
+    const cases = Object.keys(COMMANDS).flatMap((name) => levels.map((level) => [name, level] as const))
 
     test.each(cases)(
       'P3: after a cancelled wait, %s succeeds only when a later write has waited (client_min_messages = %s)',
@@ -247,7 +249,7 @@ export function standbyWaitContract(servers: Servers): void {
     })
   })
 
-  test('a service’s vote in its journal waits for the standby too', { tags: ['slow'] }, async () => {
+  test('a service’s vote in its journal waits for the standby too', async () => {
     const shop = await servers.shop('pg')
     const journal = new LocalDatabase(
       'journal',

@@ -1,7 +1,8 @@
+// @module-tag slow
 // P8: a terminated session proves an abort only if the server's error precedes the tag COMMIT.
 import { once } from 'node:events'
 import { type AddressInfo, createServer, connect as dial } from 'node:net'
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
 import { amount } from '../../lab/support/base/extent.ts'
 import type { DecidingSession } from '../../src/databases/sql/index.ts'
@@ -60,18 +61,22 @@ async function proxy(edit: (chunk: Buffer) => Buffer | 'cut'): Promise<string> {
 }
 
 eachOf(POSTGRES_DRIVERS)('%s', (driver) => {
-  const seesOrder = driver !== 'pg.native' && process.env.CONCORDAT_DRIVER_INTERNALS !== 'off'
-
-  test(`a termination before the commit is ${seesOrder ? '' : 'not '}recognized`, async () => {
-    const [admin, relay] = [await administrator(), await Relay.before(url())]
-    for (const id of [++ids, ++ids]) {
-      const branch = await branchWith(connect(driver, relay.url), id)
-      const [holding, committing] = [relay.hold(TAG), failure(branch.commitOnePhase())]
-      await holding
-      await admin.query(TERMINATE)
-      expect([(await committing).code, branch.wasTerminated]).toEqual(['BRANCH_OUTCOME_UNKNOWN', seesOrder])
-    }
-  })
+  test.each(['on', 'off'])(
+    'a termination before the commit is recognized only with internals (%s)',
+    async (internals) => {
+      vi.stubEnv('CONCORDAT_DRIVER_INTERNALS', internals === 'on' ? undefined : internals)
+      onTestFinished(() => void vi.unstubAllEnvs())
+      const seesOrder = driver !== 'pg.native' && internals === 'on'
+      const [admin, relay] = [await administrator(), await Relay.before(url())]
+      for (const id of [++ids, ++ids]) {
+        const branch = await branchWith(connect(driver, relay.url), id)
+        const [holding, committing] = [relay.hold(TAG), failure(branch.commitOnePhase())]
+        await holding
+        await admin.query(TERMINATE)
+        expect([(await committing).code, branch.wasTerminated]).toEqual(['BRANCH_OUTCOME_UNKNOWN', seesOrder])
+      }
+    },
+  )
 
   test.each(['terminated after the tag', 'cut before the tag'])('a commit proves nothing if %s', async (how) => {
     const admin = await administrator()

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
@@ -34,7 +35,7 @@ function abortOpenTransactions({ server }: Shop): Promise<unknown> {
   return server.admin({ killAllSessions: [] }).catch(() => {})
 }
 
-describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
+describe('MongoDB', { tags: ['mongodb'] }, () => {
   test.each([1, 10])('an abort stops a running operation, and no other (maxPoolSize: %i)', async (maxPoolSize) => {
     const { server, ordersUrl, collection, client: other, orders } = await shops.open()
     await collection.insertOne({ _id: 1 })

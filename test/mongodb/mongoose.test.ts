@@ -1,3 +1,4 @@
+// @module-tag slow
 import { AsyncLocalStorage } from 'node:async_hooks'
 import * as fc from 'fast-check'
 import mongoose from 'mongoose'
@@ -13,15 +14,15 @@ import { Shops } from './shop.support.ts'
 const shops = new Shops()
 afterAll(() => shops.close())
 
-describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
+describe('Mongoose', { tags: ['mongodb'] }, () => {
   test.for([
     ['mongooseDatabase', 35],
     ['mongodb', 30],
   ] as const)(
     'P10: with %s(), generated programs store what they store without a transaction, or nothing',
     { timeout: 1_800_000 },
-    ([recipe, count]) =>
-      checkPrograms(shops, recipe, fc.sample(program, { seed: SEED, numRuns: amount(count, 10_000) })),
+    async ([recipe, count]) =>
+      checkPrograms(shops, recipe, await fc.sample(program, { seed: SEED, numRuns: amount(count, 10_000) })),
   )
 
   test('the generated programs fail if documents are not restored', async () => {
@@ -29,7 +30,7 @@ describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
     onTestFinished(() => restore.mockRestore())
     // Only stored documents, whose mistakes raise no error.
     const retried = program.filter(({ isStored, deletes, end }) => isStored && !deletes && end === 'is retried')
-    const checking = checkPrograms(shops, 'mongooseDatabase', fc.sample(retried, { seed: 0, numRuns: 8 }))
+    const checking = checkPrograms(shops, 'mongooseDatabase', await fc.sample(retried, { seed: 0, numRuns: 8 }))
     await expect(checking).rejects.toMatchObject({
       name: 'AssertionError',
       message: expect.stringContaining('"steps"'),
@@ -99,9 +100,6 @@ describe('Mongoose', { tags: ['slow', 'mongodb'] }, () => {
       const raw = () => Guest.collection.find().sort({ visits: 1 }).batchSize(1)
       const cursors = [Guest.find().sort('visits').cursor({ batchSize: 1 }), Guest.aggregate().sort('visits').cursor()]
       for (const cursor of [...cursors, raw(), raw().stream()]) expect(await collect(cursor)).toEqual([1, 2, 4])
-      // Only version 6 of the driver has this option.
-      const transformed = await collect((raw() as Untyped).stream({ transform: () => ({ visits: 0 }) }))
-      expect(transformed).toEqual(mongoose.version.startsWith('8.') ? [0, 0, 0] : [1, 2, 4])
       expect([await Guest.distinct('visits'), await Other.countDocuments()]).toEqual([[1, 2, 4], 1])
       expect(await outside(() => Guest.countDocuments())).toBe(0)
       throw CONFLICT

@@ -11,6 +11,14 @@ export function connectMongodb(url: string, options: MongoClientOptions = {}): M
   return client
 }
 
+export function collectWarnings(): readonly string[] {
+  const warnings: string[] = []
+  const listener = ({ name, message }: Error): void => void (name === 'ConcordatWarning' && warnings.push(message))
+  process.on('warning', listener)
+  onTestFinished(() => void process.off('warning', listener))
+  return warnings
+}
+
 export type Shop = Awaited<ReturnType<Shops['open']>>
 
 /** The servers of one test file. */

@@ -1,3 +1,4 @@
+// @module-tag slow
 import type { ClientSession, MongoClientOptions } from 'mongodb'
 import { afterAll, describe } from 'vitest'
 import { decisionStoreContract } from '../../lab/contracts/decision-store.contract.ts'
@@ -26,7 +27,7 @@ function ignoreExisting(error: { readonly codeName?: string }): void {
   if (error.codeName !== 'NamespaceExists') throw error
 }
 
-describe.each(Object.entries(OPTIONS))(`MongoDB with %s options`, { tags: ['slow', 'mongodb'] }, (name, options) => {
+describe.each(Object.entries(OPTIONS))(`MongoDB with %s options`, { tags: ['mongodb'] }, (name, options) => {
   decisionStoreContract<ClientSession>(
     async () => {
       const url = (await shops.server()).url(name)

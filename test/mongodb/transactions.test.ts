@@ -1,14 +1,12 @@
+// @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
-import * as fc from 'fast-check'
 import { type ClientSession, MongoClient } from 'mongodb'
 import mongoose from 'mongoose'
 import pg from 'pg'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { openShop } from '../../examples/orm/mongoose.ts'
-import { packageVersion } from '../../lab/support/base/package-version.ts'
 import { LocalMongodb } from '../../lab/support/databases/mongodb.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mongodb } from '../../src/databases/mongodb/index.ts'
@@ -16,108 +14,13 @@ import { outside } from '../../src/databases/sql/index.ts'
 import { inbox, outbox } from '../../src/exports/messages.ts'
 import { sagas } from '../../src/exports/saga.ts'
 import { testKeys } from './keys.contract.ts'
-import { checkPrograms, program } from './mongoose.support.ts'
-import { both, connectMongodb, Shops } from './shop.support.ts'
+import { both, collectWarnings, connectMongodb, Shops } from './shop.support.ts'
 
 const shops = new Shops()
 afterAll(() => shops.close())
 
-/** Without internals, parallel first operations race, and may abort their transaction. */
-const hasGate = process.env.CONCORDAT_DRIVER_INTERNALS !== 'off'
-
-function collectWarnings(): readonly string[] {
-  const warnings: string[] = []
-  const listener = ({ name, message }: Error): void => void (name === 'ConcordatWarning' && warnings.push(message))
-  process.on('warning', listener)
-  onTestFinished(() => void process.off('warning', listener))
-  return warnings
-}
-
-describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
+describe('MongoDB', { tags: ['mongodb'] }, () => {
   testKeys(shops)
-
-  test('commits and rolls back together with PostgreSQL, with majority write concern', async () => {
-    const { book, state, concordat, client, warnings } = await shops.open()
-    const [concerns, emitted] = [new Set<string>(), collectWarnings()]
-    client.on('commandStarted', ({ commandName, command }) => {
-      if (commandName === 'commitTransaction') concerns.add(`${command.writeConcern.w} ${command.writeConcern.j}`)
-    })
-    const txid = await book(1)
-    await expect(book(2, () => Promise.reject(new Error('sold out')))).rejects.toThrow('sold out')
-    expect([await state(), await concordat.outcome(txid)]).toEqual([both(1), 'committed'])
-    expect([[...concerns], warnings, emitted]).toEqual([['majority true'], [], []])
-  })
-
-  test('the first operations may run in parallel, and without internals are still atomic', async () => {
-    const { concordat, order, orders, collection, stay, state } = await shops.open()
-    const ids = Array.from({ length: 8 }, (_, id) => id)
-    const booking = concordat.transaction(() => Promise.allSettled(ids.flatMap((id) => [order(id), stay(id)])))
-    const kept = await booking.then(
-      () => ids,
-      (error) => (hasGate ? Promise.reject(error) : []),
-    )
-    await concordat.transaction(async (tx) => {
-      const session = await tx.enlist(orders)
-      if (!hasGate) await collection.findOne({}, { session })
-      const reads = [1, 2].map((_id) => collection.find({ _id }, { session }).toArray())
-      expect((await Promise.all(reads)).flat()).toEqual(kept.slice(1, 3).map((_id) => ({ _id })))
-    })
-    expect(await state()).toEqual(both(...kept))
-  })
-
-  test('parallel first operations end, and stay atomic, if the driver refuses the very first', async () => {
-    const { concordat, book, order, orders, collection, stay, state } = await shops.open()
-    const ids = Array.from({ length: 8 }, (_, id) => id)
-    const cyclic = { _id: -1, list: [] as unknown[] }
-    cyclic.list.push(cyclic)
-    let operations: Promise<unknown>[] = []
-    const booking = concordat.transaction(async (tx) => {
-      const first = collection.insertOne(cyclic, { session: await tx.enlist(orders) }).catch(() => 'refused')
-      operations = [first, ...ids.map(order)]
-      await Promise.all(operations)
-      await Promise.all(ids.map(stay))
-    })
-    // Some versions of the driver then take the transaction for started, so the server refuses the others.
-    const kept = await booking.then(
-      () => ids,
-      () => [],
-    )
-    expect(await Promise.allSettled(operations)).toContainEqual({ status: 'fulfilled', value: 'refused' })
-    await book(8)
-    expect(await state()).toEqual(both(...kept, 8))
-  })
-
-  test('operations that wait for the first are refused once the transaction has failed, and the client goes on', async () => {
-    const { concordat, book, order, client, state } = await shops.open()
-    await book(1)
-    let operations: Promise<unknown> | undefined
-    const booking = concordat.transaction(() => {
-      operations = Promise.allSettled([2, 3, 4].map(order))
-      return new Promise((_, reject) =>
-        client.on('commandStarted', ({ command }) => command.insert === 'bookings' && reject(new Error('sold out'))),
-      )
-    })
-    await expect(booking).rejects.toThrow('sold out')
-    await operations
-    await book(5)
-    expect(await state()).toEqual(both(1, 5))
-  })
-
-  test('a cursor that outlives its transaction reads no more, but it and the client can be closed', async () => {
-    const { concordat, order, orders, collection, client } = await shops.open({ resources: [] })
-    const { session, cursors } = await concordat.transaction(async (tx) => {
-      for (const id of [1, 2, 3]) await order(id)
-      const session = await tx.enlist(orders)
-      const cursors = [1, 2, 3].map(() => collection.find({}, { session, batchSize: 1 }))
-      for (const cursor of cursors) await cursor.next()
-      return { session, cursors }
-    })
-    await expect(cursors[0]!.next()).rejects.toThrow(/ended|expired/)
-    await cursors[1]!.close()
-    await expect(collection.insertOne({ _id: 4 }, { session })).rejects.toMatchObject({ code: 'BRANCH_ENDED' })
-    await concordat.close()
-    await client.close()
-  })
 
   test('is rolled back when PostgreSQL refuses to prepare', async () => {
     const { book, state, hotels } = await shops.open()
@@ -236,47 +139,6 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     expect(await state()).toEqual(both())
   })
 
-  test('an operation without the session gets one warning for its line, and none in outside()', async () => {
-    const { book, collection } = await shops.open()
-    const warnings = collectWarnings()
-    await book(1, async () => {
-      for (const _id of [7, 8]) await collection.insertOne({ _id })
-      await outside(() => collection.findOne({ _id: 7 }))
-    })
-    await collection.deleteOne({ _id: 7 })
-    await setTimeout(0)
-    expect(warnings).toEqual([
-      expect.stringMatching(/^insert on shop_\d+\.bookings in "orders" .* without its session/),
-    ])
-    // Version 6.0 of the driver uses callbacks, so the caller is not on the stack.
-    const place = packageVersion('mongodb').startsWith('6.0.') ? /session: / : /session \(.*transactions\.test\.ts:\d+/
-    expect(warnings[0]).toMatch(place)
-  })
-
-  test('strict refuses a write without the session before it is sent, and aborts even if the error is caught', async () => {
-    const { book, state, collection, client } = await shops.open({ strict: true })
-    if (packageVersion('mongodb').startsWith('6.0.')) return expect(book(1)).rejects.toThrow('needs version 6.4')
-    await book(1, () => collection.findOne())
-    const writes: readonly (() => Promise<unknown>)[] = [
-      () => collection.insertOne({ _id: 7 }, { writeConcern: { w: 0 } }),
-      () => collection.insertMany([{ _id: 7 }, { _id: 8 }], { ordered: false }),
-      () => collection.updateOne({ _id: 7 }, { $set: { paid: true } }, { upsert: true }),
-      () => collection.findOneAndDelete({ _id: 1 }),
-      () => collection.aggregate([{ $set: { _id: 7 } }, { $merge: 'bookings' }]).toArray(),
-      () => collection.drop(),
-      () =>
-        client.withSession((session) => session.withTransaction(() => collection.deleteOne({ _id: 1 }, { session }))),
-    ]
-    for (const write of writes)
-      await expect(book(2, () => write().catch(() => {}))).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
-    expect(await state()).toEqual(both(1))
-    await Promise.all([
-      book(2, () => outside(() => collection.insertOne({ _id: 7 }))),
-      collection.insertOne({ _id: 8 }),
-    ])
-    expect((await state()).orders).toEqual([1, 2, 7, 8])
-  })
-
   test('P10: a write in a transaction that is open around transaction() is refused, also without strict', async () => {
     const { book, state, collection, client } = await shops.open()
     collectWarnings()
@@ -285,8 +147,6 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     await book(1, () => inOwn((session) => collection.insertOne({ _id: 7 }, { session })))
     await inOwn((session) => book(2, () => outside(() => collection.insertOne({ _id: 8 }, { session }))))
     const around = inOwn((session) => book(3, () => collection.insertOne({ _id: 9 }, { session })))
-    // This version of the driver does not keep the async context, so it could refuse another caller's write.
-    if (packageVersion('mongodb').startsWith('6.0.')) return void (await around)
     await expect(around).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
     expect(await state()).toEqual({ ...both(1, 2), orders: [1, 2, 7, 8] })
   })
@@ -294,8 +154,6 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
   test.each([true, false])(
     'P10: a write with the session of another transaction is refused under strict, or causes a warning (strict: %s)',
     async (strict) => {
-      // This version of the driver does not keep the async context.
-      if (packageVersion('mongodb').startsWith('6.0.')) return
       const { book, state, collection, orders } = await shops.open({ strict })
       const warnings = collectWarnings()
       await book(1, async (tx) => {
@@ -331,13 +189,6 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
     expect(await Order.countDocuments()).toBe(0)
   })
 
-  // This file also runs with the oldest versions, and so with Mongoose 8. The seed is fixed, because in 8.3 a save after
-  // `bulkSave` of an array can throw a VersionError, also without Concordat.
-  test('P10: generated programs of Mongoose are atomic with this version of it', { timeout: 1_800_000 }, () => {
-    const usable = program.filter(({ steps }) => hasGate || steps.every(([, save]) => !/parallel|populate/.test(save)))
-    return checkPrograms(shops, 'mongooseDatabase', fc.sample(usable, { seed: 0, numRuns: 15 }))
-  })
-
   test('examples/orm/mongoose.ts commits and rolls back an order with its charge', async () => {
     const { ordersUrl, hotelsUrl, hotels } = await shops.open({ resources: [] })
     const warnings = collectWarnings()
@@ -355,6 +206,13 @@ describe('MongoDB', { tags: ['slow', 'mongodb'] }, () => {
   })
 
   describe('is refused', () => {
+    test.each(['5.9.2', '6.0.0', '6.18.0|8.18.3'])('with version %s of the driver', (version) => {
+      const client = new MongoClient('mongodb://127.0.0.1:1', { monitorCommands: true })
+      const options = { ...client.options, metadata: { driver: { version } } }
+      const earlier = Object.create(client, { options: { value: options } })
+      expect(() => mongodb(earlier, { name: 'orders' })).toThrow(/6\.19 or later.*npm install mongodb@8/)
+    })
+
     test.each(['another database', 'a coordinator'])(
       'beside others when %s decides, but not alone',
       async (decider) => {

@@ -1,3 +1,4 @@
+// @module-tag slow
 import promiseMysql, { type Pool, type RowDataPacket } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CONTRACT_CLUSTER, newIdentity } from '../../../lab/contracts/resource.contract.ts'
@@ -11,7 +12,7 @@ const SETTINGS = [
   "sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES', completion_type = 'CHAIN', autocommit = 0, max_sp_recursion_depth = 0",
 ]
 
-describe('MariaDB writes the witness row and prepares in one compound statement', { tags: ['slow', 'mariadb'] }, () => {
+describe('MariaDB writes the witness row and prepares in one compound statement', { tags: ['mariadb'] }, () => {
   const servers = new LocalServers()
   let primary: LocalServer
   let replica: LocalServer

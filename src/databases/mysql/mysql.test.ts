@@ -1,3 +1,4 @@
+// @module-tag slow
 import mysql2, { type Pool, type PoolConnection } from 'mysql2'
 import promiseMysql, { type PoolConnection as PromiseConnection, type Pool as PromisePool } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
@@ -8,7 +9,6 @@ import {
   newIdentity,
   resourceContract,
 } from '../../../lab/contracts/resource.contract.ts'
-import { tagsOf } from '../../../lab/support/base/tags.ts'
 import { eachProduct } from '../../../lab/support/databases/products.ts'
 import { parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
@@ -104,13 +104,12 @@ eachProduct((product) => {
     await pool.end()
   })
 
-  resourceContract('mysql over mysql2 promises, with a witness', () => promiseWorld(true, false))
-  describe('with multipleStatements', { tags: ['slow'] }, () =>
-    resourceContract('mysql over mysql2 promises', () => promiseWorld(false, true)),
-  )
-  describe('with callbacks', { tags: tagsOf(product.name, product.name === 'MariaDB') }, () =>
-    resourceContract('mysql over mysql2', callbackWorld),
-  )
+  resourceContract('mysql over mysql2 promises, with multipleStatements', () => promiseWorld(false, true))
+  // For MySQL, test/drivers has a witness. Callbacks do not depend on the server.
+  describe('in other configurations', { tags: product.name === 'MySQL' ? ['long'] : [] }, () => {
+    resourceContract('mysql over mysql2 promises, with a witness', () => promiseWorld(true, false))
+    resourceContract('mysql over mysql2', callbackWorld)
+  })
 
   async function callbackWorld(): Promise<ContractWorld<PoolConnection>> {
     const pool: Pool = mysql2.createPool({ uri: server.url(), connectionLimit: 5 })

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { randomBytes } from 'node:crypto'
 import pg from 'pg'
 import postgresJs from 'postgres'

@@ -76,29 +76,9 @@ async function pgWorld(pool: pg.Pool): Promise<ContractWorld<pg.PoolClient>> {
 }
 
 resourceContract('postgres over pg', () => pgWorld(quietPool(server.url())))
-resourceContract('postgres over pg in pipeline mode', () => pgWorld(quietPool(server.url(), { pipeline: true })))
-resourceContract('postgres over postgres.js', jsWorld)
-
-async function jsWorld(): Promise<ContractWorld<postgresJs.ReservedSql>> {
-  const sql = postgresJs(server.url(), { max: 5, onnotice: () => {} })
-  const resolver = await postgresInDoubtFromUrl(server.url(), { name: 'resolver' })
-  return {
-    resource: postgres(sql, { name: 'test' }),
-    resolver,
-    write: async (session, key) => session`INSERT INTO t VALUES (${key})`,
-    fail: async (session) => session`SELECT nonsense`,
-    send: async (session, text) => session.unsafe(text),
-    count,
-    crash,
-    slow: 'SELECT pg_sleep(30)',
-    hasEvidence: true,
-    detaches: true,
-    close: async () => {
-      await resolver.close()
-      await sql.end({ timeout: 1 })
-    },
-  }
-}
+describe('in pipeline mode', { tags: ['slow'] }, () =>
+  resourceContract('postgres over pg', () => pgWorld(quietPool(server.url(), { pipeline: true }))),
+)
 
 test('a branch over postgres.js is in its transaction before its first statement can be sent', async () => {
   const sql = postgresJs(server.url(), { max: 1, onnotice: () => {} })
@@ -389,133 +369,137 @@ describe('PostgreSQL', () => {
   })
 })
 
-describe.each(['pg', 'postgres.js'] as const)('a PostgreSQL connection lost, over %s,', (driver) => {
-  let proxy: CuttingProxy
-  let resource: Resource<unknown>
-  let write: (session: unknown, key: string) => Promise<unknown>
-  let close: () => Promise<void>
-  beforeAll(async () => {
-    proxy = await CuttingProxy.start(server.port)
-    const url = server.url().replace(String(server.port), String(proxy.port))
-    if (driver === 'pg') {
-      const pool = quietPool(url)
-      resource = postgres(pool, { name: 'far' })
-      write = (session, key) => (session as pg.PoolClient).query('INSERT INTO t VALUES ($1)', [key])
-      close = () => pool.end()
-    } else {
-      const sql = postgresJs(url, { max: 5, onnotice: () => {}, backoff: () => 0.01 })
-      resource = postgres(sql, { name: 'far' })
-      write = async (session, key) => (session as postgresJs.ReservedSql)`INSERT INTO t VALUES (${key})`
-      close = () => sql.end({ timeout: 1 })
-    }
-  })
-  afterAll(async () => {
-    await close()
-    await proxy.close()
-  })
-  const beginWriting = async () => {
-    const identity = newIdentity()
-    const branch = await resource.begin(identity)
-    await write(branch.session, identity.txid)
-    return { identity, branch }
-  }
-
-  if (driver === 'pg')
-    test('and not noticed does not use up a resolver’s sessions (P7)', async () => {
-      const small = new pg.Pool({
-        connectionString: server.url().replace(String(server.port), String(proxy.port)),
-        max: 1,
-      })
-      const access = {
-        resource: 'far',
-        driver: pgDriver(small as unknown as PgPoolShape),
-        errors: POSTGRES_ERRORS,
-        clock: systemClock,
+describe.each(['pg', 'postgres.js'] as const)(
+  'a PostgreSQL connection lost, over %s,',
+  { tags: ['slow'] },
+  (driver) => {
+    let proxy: CuttingProxy
+    let resource: Resource<unknown>
+    let write: (session: unknown, key: string) => Promise<unknown>
+    let close: () => Promise<void>
+    beforeAll(async () => {
+      proxy = await CuttingProxy.start(server.port)
+      const url = server.url().replace(String(server.port), String(proxy.port))
+      if (driver === 'pg') {
+        const pool = quietPool(url)
+        resource = postgres(pool, { name: 'far' })
+        write = (session, key) => (session as pg.PoolClient).query('INSERT INTO t VALUES ($1)', [key])
+        close = () => pool.end()
+      } else {
+        const sql = postgresJs(url, { max: 5, onnotice: () => {}, backoff: () => 0.01 })
+        resource = postgres(sql, { name: 'far' })
+        write = async (session, key) => (session as postgresJs.ReservedSql)`INSERT INTO t VALUES (${key})`
+        close = () => sql.end({ timeout: 1 })
       }
-      const inDoubt = new PostgresInDoubt(access, undefined, () => small.end(), 2_000)
-      proxy.stallAt('pg_prepared_xacts')
-      await expect(inDoubt.list(CONTRACT_CLUSTER)).rejects.toThrow(ResourceUnavailableError)
-      expect(await inDoubt.list(parseClusterId('other'))).toEqual([])
-      await inDoubt.close()
+    })
+    afterAll(async () => {
+      await close()
+      await proxy.close()
+    })
+    const beginWriting = async () => {
+      const identity = newIdentity()
+      const branch = await resource.begin(identity)
+      await write(branch.session, identity.txid)
+      return { identity, branch }
+    }
+
+    if (driver === 'pg')
+      test('and not noticed does not use up a resolver’s sessions (P7)', async () => {
+        const small = new pg.Pool({
+          connectionString: server.url().replace(String(server.port), String(proxy.port)),
+          max: 1,
+        })
+        const access = {
+          resource: 'far',
+          driver: pgDriver(small as unknown as PgPoolShape),
+          errors: POSTGRES_ERRORS,
+          clock: systemClock,
+        }
+        const inDoubt = new PostgresInDoubt(access, undefined, () => small.end(), 2_000)
+        proxy.stallAt('pg_prepared_xacts')
+        await expect(inDoubt.list(CONTRACT_CLUSTER)).rejects.toThrow(ResourceUnavailableError)
+        expect(await inDoubt.list(parseClusterId('other'))).toEqual([])
+        await inDoubt.close()
+      })
+
+    test('or led through a proxy that numbers sessions itself, tells no number: it may belong to another client', async () => {
+      const { branch } = await beginWriting()
+      expect(branch.sessionId).toMatch(/^\d+$/)
+      await branch.abort()
+      proxy.renumbers = true
+      const pool = quietPool(server.url().replace(String(server.port), String(proxy.port)))
+      const shared = await postgres(pool, { name: 'shared' }).begin(newIdentity())
+      expect(shared.sessionId).toBeUndefined()
+      await shared.abort()
+      await pool.end()
+      proxy.renumbers = false
     })
 
-  test('or led through a proxy that numbers sessions itself, tells no number: it may belong to another client', async () => {
-    const { branch } = await beginWriting()
-    expect(branch.sessionId).toMatch(/^\d+$/)
-    await branch.abort()
-    proxy.renumbers = true
-    const pool = quietPool(server.url().replace(String(server.port), String(proxy.port)))
-    const shared = await postgres(pool, { name: 'shared' }).begin(newIdentity())
-    expect(shared.sessionId).toBeUndefined()
-    await shared.abort()
-    await pool.end()
-    proxy.renumbers = false
-  })
+    test('P7: amid PREPARE, without a sign, does not keep an abort waiting, nor the session', async () => {
+      const { branch } = await beginWriting()
+      proxy.stallAt('PREPARE TRANSACTION')
+      const vote = branch.prepare()
+      expect(await branch.abort()).toEqual({ kind: 'unknownGid' })
+      expect(await vote).toMatchObject({ kind: 'unknown' })
+    })
 
-  test('P7: amid PREPARE, without a sign, does not keep an abort waiting, nor the session', async () => {
-    const { branch } = await beginWriting()
-    proxy.stallAt('PREPARE TRANSACTION')
-    const vote = branch.prepare()
-    expect(await branch.abort()).toEqual({ kind: 'unknownGid' })
-    expect(await vote).toMatchObject({ kind: 'unknown' })
-  })
+    test('after PREPARE arrived votes commit, because the branch is listed, with its xid as evidence', async () => {
+      const { identity, branch } = await beginWriting()
+      proxy.cutAt('PREPARE TRANSACTION', 'answer')
+      const vote = await branch.prepare()
+      expect(vote).toMatchObject({ kind: 'commit', evidence: expect.stringMatching(/^\d+@/) })
+      expect(await branch.commit()).toEqual({ kind: 'done' })
+      expect(await count(identity.txid)).toBe(1)
+      expect(await resource.inDoubt.evidence(identity, vote.kind === 'commit' ? vote.evidence : undefined)).toBe(
+        'committed',
+      )
+    })
 
-  test('after PREPARE arrived votes commit, because the branch is listed, with its xid as evidence', async () => {
-    const { identity, branch } = await beginWriting()
-    proxy.cutAt('PREPARE TRANSACTION', 'answer')
-    const vote = await branch.prepare()
-    expect(vote).toMatchObject({ kind: 'commit', evidence: expect.stringMatching(/^\d+@/) })
-    expect(await branch.commit()).toEqual({ kind: 'done' })
-    expect(await count(identity.txid)).toBe(1)
-    expect(await resource.inDoubt.evidence(identity, vote.kind === 'commit' ? vote.evidence : undefined)).toBe(
-      'committed',
-    )
-  })
+    test('before PREPARE arrived is unknown, and the branch is gone', async () => {
+      const { identity, branch } = await beginWriting()
+      proxy.cutAt('PREPARE TRANSACTION', 'request')
+      expect(await branch.prepare()).toMatchObject({ kind: 'unknown' })
+      expect(await branch.abort()).toEqual({ kind: 'unknownGid' })
+      expect(await count(identity.txid)).toBe(0)
+    })
 
-  test('before PREPARE arrived is unknown, and the branch is gone', async () => {
-    const { identity, branch } = await beginWriting()
-    proxy.cutAt('PREPARE TRANSACTION', 'request')
-    expect(await branch.prepare()).toMatchObject({ kind: 'unknown' })
-    expect(await branch.abort()).toEqual({ kind: 'unknownGid' })
-    expect(await count(identity.txid)).toBe(0)
-  })
+    test('in phase two is unavailable; the retry finds the gid unknown, and the evidence says committed', async () => {
+      const { identity, branch } = await beginWriting()
+      const vote = await branch.prepare()
+      proxy.cutAt('COMMIT PREPARED', 'answer')
+      await expect(branch.commit()).rejects.toThrow(ResourceUnavailableError)
+      expect(await branch.commit()).toEqual({ kind: 'unknownGid' })
+      const token = vote.kind === 'commit' ? vote.evidence : undefined
+      expect(await resource.inDoubt.evidence(identity, token)).toBe('committed')
+    })
 
-  test('in phase two is unavailable; the retry finds the gid unknown, and the evidence says committed', async () => {
-    const { identity, branch } = await beginWriting()
-    const vote = await branch.prepare()
-    proxy.cutAt('COMMIT PREPARED', 'answer')
-    await expect(branch.commit()).rejects.toThrow(ResourceUnavailableError)
-    expect(await branch.commit()).toEqual({ kind: 'unknownGid' })
-    const token = vote.kind === 'commit' ? vote.evidence : undefined
-    expect(await resource.inDoubt.evidence(identity, token)).toBe('committed')
-  })
+    test('in phase two before the statement arrived is unavailable, and the retry commits', async () => {
+      const { identity, branch } = await beginWriting()
+      await branch.prepare()
+      proxy.cutAt('COMMIT PREPARED', 'request')
+      await expect(branch.commit()).rejects.toThrow(ResourceUnavailableError)
+      expect(await branch.commit()).toEqual({ kind: 'done' })
+      expect(await count(identity.txid)).toBe(1)
+    })
 
-  test('in phase two before the statement arrived is unavailable, and the retry commits', async () => {
-    const { identity, branch } = await beginWriting()
-    await branch.prepare()
-    proxy.cutAt('COMMIT PREPARED', 'request')
-    await expect(branch.commit()).rejects.toThrow(ResourceUnavailableError)
-    expect(await branch.commit()).toEqual({ kind: 'done' })
-    expect(await count(identity.txid)).toBe(1)
-  })
+    test('while it commits in one phase leaves the outcome unknown', async () => {
+      const { branch } = await beginWriting()
+      proxy.cutAt('COMMIT', 'answer')
+      await expect(branch.commitOnePhase()).rejects.toThrow(BranchOutcomeUnknownError)
+    })
 
-  test('while it commits in one phase leaves the outcome unknown', async () => {
-    const { branch } = await beginWriting()
-    proxy.cutAt('COMMIT', 'answer')
-    await expect(branch.commitOnePhase()).rejects.toThrow(BranchOutcomeUnknownError)
-  })
+    test('in the middle of the work refuses every later statement and aborts', async () => {
+      const { identity, branch } = await beginWriting()
+      proxy.cutAt('lost', 'request')
+      await expect(write(branch.session, 'lost')).rejects.toThrow()
+      await expect(write(branch.session, 'later')).rejects.toThrow()
+      expect(await branch.prepare()).toMatchObject({ kind: 'abort' })
+      expect([await count(identity.txid), await count('later')]).toEqual([0, 0])
+    })
+  },
+)
 
-  test('in the middle of the work refuses every later statement and aborts', async () => {
-    const { identity, branch } = await beginWriting()
-    proxy.cutAt('lost', 'request')
-    await expect(write(branch.session, 'lost')).rejects.toThrow()
-    await expect(write(branch.session, 'later')).rejects.toThrow()
-    expect(await branch.prepare()).toMatchObject({ kind: 'abort' })
-    expect([await count(identity.txid), await count('later')]).toEqual([0, 0])
-  })
-})
-
-describe('PostgreSQL without room for prepared branches', () => {
+describe('PostgreSQL without room for prepared branches', { tags: ['slow'] }, () => {
   test('max_prepared_transactions = 0 is said in plain words by check, by a second branch, and by PREPARE (55000)', async () => {
     const off = await servers.startPostgres({ settings: { max_prepared_transactions: '0' } })
     const pool = quietPool(off.url())

@@ -1,9 +1,10 @@
+// @module-tag slow
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { newIdentity } from '../../../lab/contracts/resource.contract.ts'
-import { describeEach, has, needsOf, tagsOf } from '../../../lab/support/base/tags.ts'
+import { describeEach, has, needsOf } from '../../../lab/support/base/tags.ts'
 import { PRODUCTS, type Product } from '../../../lab/support/databases/products.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import { mysql, mysqlFromUrl } from '../mysql/index.ts'
@@ -144,7 +145,7 @@ describeEach(Object.keys(worlds), (name) => needsOf(name))('with %s', (name) => 
   })
 })
 
-describeEach(PRODUCTS, ({ name }) => tagsOf(name, name === 'MariaDB'))('with share locks in $name', ({ name }) => {
+describeEach(PRODUCTS, ({ name }) => needsOf(name))('with share locks in $name', ({ name }) => {
   const share = (id: number): string => `SELECT n FROM t WHERE id = ${id} LOCK IN SHARE MODE`
   /** What MariaDB leaves open, MySQL tells. */
   const unlessAmbiguous = (...blockers: string[]): string[] => (name === 'MySQL' ? blockers : [])

@@ -8,7 +8,7 @@ const anyEvent = fc.oneof<fc.Arbitrary<WorkEvent>[]>(
   fc.constant({ kind: 'error', cause, isFatal: false }),
 )
 
-test('work is sound only if rollbacks have undone every error', () => {
+test('work is sound only if rollbacks have undone every error', async () => {
   const holds = fc.property(fc.array(anyEvent, { maxLength: 30, size: 'max' }), (events) => {
     let state = SOUND
     // What the server still has. Like PostgreSQL, it keeps savepoints with the same name.
@@ -24,14 +24,14 @@ test('work is sound only if rollbacks have undone every error', () => {
       expect(state.kind === 'sound' && kept.includes('error')).toBe(false)
     }
   })
-  fc.assert(holds, { numRuns: 1_000 })
+  await fc.assert(holds, { numRuns: 1_000 })
 })
 
 test.each<[string, WorkEvent]>([
   ['failed', { kind: 'error', cause, isFatal: true }],
   ['escaped', { kind: 'escape', cause }],
-])('nothing leads out of %s after %o', (kind, final) => {
+])('nothing leads out of %s after %o', async (kind, final) => {
   const ends = (before: WorkEvent[], after: WorkEvent[]) =>
     [...before, final, ...after].reduce(nextWorkState, SOUND).kind === kind
-  fc.assert(fc.property(fc.array(anyEvent), fc.array(anyEvent), ends))
+  await fc.assert(fc.property(fc.array(anyEvent), fc.array(anyEvent), ends))
 })

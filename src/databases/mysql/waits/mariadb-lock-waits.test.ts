@@ -10,8 +10,8 @@ const WRITER = { kind: 'transaction', id: 7, requested: '7:5:3:2', session: 99, 
 /** A reader's lock structures on the writer's row, and on other rows. */
 const reader = fc.record({ here: fc.nat(2), elsewhere: fc.nat(2), waitsElsewhere: fc.boolean() })
 
-test('a reader is named only if it has a lock on the row, and always if no other reader has a granted lock', () => {
-  fc.assert(
+test('a reader is named only if it has a lock on the row, and always if no other reader has a granted lock', async () => {
+  await fc.assert(
     fc.property(fc.array(reader, { maxLength: 4 }), (readers) => {
       const rows: Row[] = readers.map(({ here, elsewhere, waitsElsewhere }, index) => ({
         ...WRITER,

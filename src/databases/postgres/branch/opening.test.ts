@@ -1,3 +1,4 @@
+// @module-tag slow
 import pg from 'pg'
 import Cursor from 'pg-cursor'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import pg from 'pg'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../../lab/contracts/resource.contract.ts'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import postgres from 'postgres'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { LocalServers } from '../../../demo/local-databases/index.ts'

@@ -2,13 +2,13 @@ import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { WaitingList } from './waiting-list.ts'
 
-test('a waiting list agrees with a filtered array, whoever arrives and leaves', () => {
+test('a waiting list agrees with a filtered array, whoever arrives and leaves', async () => {
   const step = fc.record({
     sender: fc.nat(3),
     leaves: fc.option(fc.nat(3), { freq: 2, nil: undefined }),
     asked: fc.option(fc.uniqueArray(fc.nat(3)), { nil: undefined }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 40 }), (steps) => {
       const list = new WaitingList<number, { sender: number; id: number }>()
       const model: { waiter: { sender: number; id: number }; remove: () => void }[] = []

@@ -43,7 +43,7 @@ test('a comment before a statement ends at its own end, not at that of a later o
   expect(ends.test('/* MySQL /* does not */ end')).toBe(true)
 })
 
-test('every start of a statement that a backtracking search finds is marked', () => {
+test('every start of a statement that a backtracking search finds is marked', async () => {
   const comment = String.raw`/\*(?:(?!\*/|/\*)[\s\S])*(?:\*/|/(?=\*)[\s\S]*?\*/)`
   const reference = new RegExp(String.raw`(?:^|;)(?:\s|;|--[^\n]*\n|#[^\n]*\n|${comment})*set`)
   const part = fc.constantFrom(';', '--', '-', '#', '/*', '*/', '/', '*', '\n', ' ', 'x', "'")
@@ -51,7 +51,7 @@ test('every start of a statement that a backtracking search finds is marked', ()
     const text = `${parts.join('')}set`
     return !reference.test(text) || new RegExp(`${START}set`).test(markStarts(text))
   })
-  fc.assert(property, { seed: SEED, numRuns: amount(10_000, 2_000_000) })
+  await fc.assert(property, { seed: SEED, numRuns: amount(10_000, 2_000_000) })
 })
 
 // With quadratic time each of these would take minutes.

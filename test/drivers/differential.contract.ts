@@ -3,20 +3,20 @@ import mysql2, { type PoolConnection } from 'mysql2'
 import pg from 'pg'
 import Cursor from 'pg-cursor'
 import QueryStream from 'pg-query-stream'
-import type postgresJs from 'postgres'
-import { expect, test } from 'vitest'
+import postgresJs from 'postgres'
+import { expect, onTestFinished, test } from 'vitest'
 import { amount, seeds } from '../../lab/support/base/extent.ts'
-import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
 import { Prng } from '../../src/base/index.ts'
-import type { AmbientWorld } from './ambient.support.ts'
+import { Concordat } from '../../src/client/index.ts'
+import { mysql } from '../../src/databases/mysql/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
+import type { Servers } from '../interruptions/drivers.support.ts'
 
 /** One way to send a statement. It must make its call before it returns. */
 type Style<Connection> = (connection: Connection, text: string, values: unknown[]) => Promise<unknown>
 
 interface Driver<Connection> {
   readonly isMysql: boolean
-  /** The driver's own pool, and the wrapped one. */
-  open(world: AmbientWorld): { readonly pool: unknown; readonly database: { readonly pool: unknown } }
   take(pool: never): Promise<Connection>
   readonly styles: Readonly<Record<string, Style<Connection>>>
   /** The styles with which BEGIN, COMMIT and ROLLBACK are sent. */
@@ -42,7 +42,6 @@ function pgResult(result: unknown): unknown {
 
 const PG: Driver<pg.PoolClient> = {
   isMysql: false,
-  open: (world) => world.pg(1),
   take: (pool: pg.Pool) => pool.connect(),
   controlStyles: ['promise', 'callback', 'callback in the configuration'],
   styles: {
@@ -74,7 +73,6 @@ function mysqlResult(result: unknown): unknown {
 
 const MYSQL: Driver<PoolConnection> = {
   isMysql: true,
-  open: (world) => world.callbacks(),
   take: (pool: mysql2.Pool) => promisify(pool.getConnection).call(pool),
   controlStyles: ['callback', 'promise', 'events', 'method'],
   styles: {
@@ -108,7 +106,6 @@ const jsResult = (rows: postgresJs.RowList<postgresJs.Row[]>): unknown => [rows.
 
 const JS: Driver<postgresJs.ReservedSql> = {
   isMysql: false,
-  open: (world) => world.js(),
   take: (sql: postgresJs.Sql) => sql.reserve(),
   controlStyles: ['unsafe', 'tag'],
   styles: {
@@ -186,26 +183,35 @@ async function play<Connection extends { release(): void }>(
   return Promise.all(results).finally(() => connection.release())
 }
 
-/** Random call sequences give the same results through the driver alone and in a transaction. */
-export function testAgainstDrivers(getWorld: () => AmbientWorld): void {
-  const drivers = { pg: PG, 'postgres.js': JS, mysql2: MYSQL }
-  describeEach(Object.entries(drivers), ([name]) => needsOf(name))('%s', ([, given]) => {
-    const driver = given as unknown as Driver<never>
-    test('random call sequences have the same results as with the driver alone', async () => {
-      const world = getWorld()
-      const { pool, database } = driver.open(world)
-      const run = (text: string) => play(driver, pool, [{ style: driver.controlStyles[0]!, text, values: [] }])
-      const andNotes = async (playing: () => Promise<unknown>) => {
-        await run('DELETE FROM notes')
-        return [await playing(), await run('SELECT what FROM notes ORDER BY what')]
-      }
-      for (const seed of seeds(amount(12, 400))) {
-        const steps = generate(new Prng(seed), driver)
-        const alone = await andNotes(() => play(driver, pool, steps))
-        const wrapped = await andNotes(() => world.concordat.transaction(() => play(driver, database.pool, steps)))
-        expect(wrapped, `seed ${seed}`).toEqual(alone)
-      }
+function open(name: keyof typeof DRIVERS, url: string) {
+  if (name === 'MySQL') {
+    const pool = mysql2.createPool({ uri: url, connectionLimit: 4 })
+    return { pool, database: mysql(pool, { name: 'shop' }), end: () => pool.promise().end() }
+  }
+  const pool = name === 'pg' ? new pg.Pool({ connectionString: url, max: 1 }) : postgresJs(url, { onnotice() {} })
+  return { pool, database: postgres(pool as pg.Pool, { name: 'shop' }), end: () => pool.end() }
+}
+
+const DRIVERS = { pg: PG, 'postgres.js': JS, MySQL: MYSQL }
+
+export function testAgainstDriver(servers: Servers, name: keyof typeof DRIVERS): void {
+  test('random call sequences have the same results in a transaction as with the driver alone', async () => {
+    const driver = DRIVERS[name] as unknown as Driver<never>
+    const shop = await servers.shop(name)
+    await shop.admin.query('CREATE TABLE notes (what varchar(80) PRIMARY KEY)')
+    const { pool, database, end } = open(name, shop.url)
+    const concordat = new Concordat({ decideIn: database, create: true })
+    onTestFinished(() => concordat.close().then(end))
+    const run = (text: string) => play(driver, pool, [{ style: driver.controlStyles[0]!, text, values: [] }])
+    const andNotes = async (playing: () => Promise<unknown>) => {
       await run('DELETE FROM notes')
-    })
+      return [await playing(), await run('SELECT what FROM notes ORDER BY what')]
+    }
+    for (const seed of seeds(amount(12, 400))) {
+      const steps = generate(new Prng(seed), driver)
+      const alone = await andNotes(() => play(driver, pool, steps))
+      const wrapped = await andNotes(() => concordat.transaction(() => play(driver, database.pool, steps)))
+      expect(wrapped, `seed ${seed}`).toEqual(alone)
+    }
   })
 }

@@ -1,0 +1,5 @@
+// @module-tag slow
+// @module-tag mysql
+import { sqlDriverContract } from './sql-driver.contract.ts'
+
+sqlDriverContract('MySQL')

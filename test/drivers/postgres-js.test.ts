@@ -1,0 +1,4 @@
+// @module-tag slow
+import { sqlDriverContract } from './sql-driver.contract.ts'
+
+sqlDriverContract('postgres.js')
