@@ -1,6 +1,5 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { Clock } from '../../src/base/index.ts'
 import { freePorts } from '../../src/demo/local-databases/free-ports.ts'
 import type { Untyped } from './stacks/client.ts'
 
@@ -23,7 +22,6 @@ export const logger = { debug() {}, info() {}, warn() {}, error() {}, child: () 
 export async function startCoordinator(
   load: (entry: string) => Promise<Untyped>,
   settings: object,
-  clock?: Clock,
 ): Promise<LoneCoordinator> {
   const { CoordinatorServer, loadConfig } = await load('server')
   const directory = mkdtempSync(resolve('log-'))
@@ -31,7 +29,7 @@ export async function startCoordinator(
   const file = join(directory, 'concordat.yaml')
   const identity = { cluster, node: 1, data: join(directory, 'data'), members: [{ id: 1, address }] }
   writeFileSync(file, JSON.stringify({ ...identity, raft: { segmentBytes: 4 * 2 ** 20 }, ...settings }))
-  const server = await CoordinatorServer.start(loadConfig(file), logger, { clock })
+  const server = await CoordinatorServer.start(loadConfig(file), logger)
   const stop = async (): Promise<void> => {
     await server.stop()
     rmSync(directory, { recursive: true })

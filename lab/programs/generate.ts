@@ -179,7 +179,8 @@ function isPossible(
       return isStrict && !hasProxy
     case 'entity':
       // With only the client, and without internals, Concordat cannot see an assignment to a document of Mongoose.
-      if (server === 'mongodb') return isStrict && (orm === 'mongoose' || cell.internals === 'on')
+      if (server === 'mongodb')
+        return isStrict && driver === 'mongoose-driver' && (orm === 'mongoose' || cell.internals === 'on')
       return isStrict && (orm === 'sequelize' || orm === 'mikro-orm')
     case 'unflushed':
       return isStrict && orm === 'mikro-orm'

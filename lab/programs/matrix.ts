@@ -1,6 +1,7 @@
 export type SqlServer = 'postgres' | 'mariadb' | 'mysql'
 export type Server = SqlServer | 'mongodb'
-export type DriverName = 'pg' | 'postgres-js' | 'mysql2-promise' | 'mysql2-callback' | 'mongodb'
+/** `mongoose-driver` is Mongoose's own copy of `mongodb`, the only one whose clients it accepts. */
+export type DriverName = 'pg' | 'postgres-js' | 'mysql2-promise' | 'mysql2-callback' | 'mongodb' | 'mongoose-driver'
 export type OrmName =
   'no-orm' | 'drizzle' | 'kysely' | 'knex' | 'typeorm' | 'mikro-orm' | 'sequelize' | 'prisma' | 'mongoose'
 
@@ -45,7 +46,8 @@ export const STACKS: readonly Stack[] = [
   ...stacks(['postgres'], 'postgres-js', ['drizzle']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-promise', ['drizzle', 'prisma']),
   ...stacks(['mariadb', 'mysql'], 'mysql2-callback', ['kysely', 'knex', 'typeorm', 'mikro-orm', 'sequelize']),
-  ...stacks(['mongodb'], 'mongodb', ['mongoose']),
+  ...stacks(['mongodb'], 'mongodb', []),
+  ...stacks(['mongodb'], 'mongoose-driver', ['mongoose']),
 ]
 
 export function cellsOf(stack: Stack): Cell[] {

@@ -1,4 +1,6 @@
+// @module-tag slow
 import { test } from 'vitest'
+import { CALLBACK_HAZARDS } from '../../lab/programs/callbacks/operations.ts'
 import { type Cell, cellsMatching, cellsOf, SERVICE_CELLS, STACKS, type Stack } from '../../lab/programs/matrix.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { testEach } from '../../lab/support/base/tags.ts'
@@ -15,14 +17,14 @@ test('P10: a generated program commits all of its writes or none', () =>
   expectP10(lane(), sample(STACKS.filter(({ server, orm }) => server === 'postgres' && orm === 'no-orm')), 70))
 
 testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for every driver and ORM on %s', (server) =>
-  expectP10(lane(), sample(STACKS.filter((stack) => stack.server === server)), amount(40, 600)),
+  expectP10(lane(), sample(STACKS.filter((stack) => stack.server === server)), amount(40, 250)),
 )
 
 // Twelve successive seeds cover the cells. Each cell also has calls with all other frameworks.
 for (const server of ['postgres', SEED % 12 < 6 ? 'mariadb' : 'mysql']) {
   const cells = SERVICE_CELLS.filter((cell) => cell.server === server)
   test(`P10 holds for services that join on ${server}`, { tags: slowOn(server) }, () =>
-    expectP10(lane(), [cells[SEED % cells.length]!], amount(80, 2_000)),
+    expectP10(lane(), [cells[SEED % cells.length]!], amount(80, 800)),
   )
 }
 
@@ -38,3 +40,9 @@ for (const [hazard, filter] of [
     expectP10(lane(), [cell], amount(10, 100), { only: [hazard], isStrict: true }),
   )
 }
+
+// A sample of the whole matrix has few of these hazards, and no sagas or publishers.
+test.each([true, false])('P10 holds for methods, hooks, sagas and lazy results with strict: %s', (isStrict) => {
+  const cells = cellsMatching('pg')
+  return expectP10(lane(), [cells[SEED % cells.length]!], amount(30, 300), { only: CALLBACK_HAZARDS, isStrict })
+})

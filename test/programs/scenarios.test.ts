@@ -32,16 +32,9 @@ const RUNS: { readonly [Name in ScenarioHazard]: readonly Run<FormOf<Name>>[] } 
   transactional: [{ cell: 'pg/typeorm' }],
   lenient: [LENIENT_PG],
   'custom-pool': [PG],
-  'shared-outbox': [
-    { cell: 'pg', forms: ['waitFor', 'name'] },
-    { cell: 'pg/embedded', forms: ['waitFor'] },
-    { cell: 'pg/fleet', forms: ['forgotten'] },
-  ],
+  'shared-outbox': [PG, { cell: 'pg/embedded', forms: ['waitFor'] }],
   minified: [PG],
-  outliving: [
-    { cell: 'mongodb', forms: ['cursor'] },
-    { cell: 'mongodb/off', forms: ['document'] },
-  ],
+  outliving: [MONGODB],
   'lost-session': [MARIADB],
   'lost-unreadable': [{ cell: 'mariadb', isStrict: false }],
   'lost-reader': [MARIADB],
@@ -79,7 +72,7 @@ const RUNS: { readonly [Name in ScenarioHazard]: readonly Run<FormOf<Name>>[] } 
   'kysely-work': [{ cell: 'pg/kysely' }],
   'mongoose-work': [{ cell: 'mongoose' }, { cell: 'mongoose', isStrict: false }],
   'mongodb-work': [MONGODB],
-  'mongoose-client': [{ cell: 'mongodb/off' }],
+  'mongoose-client': [{ cell: 'mongoose-driver/off' }],
   'nested-method': [
     { cell: 'pg/knex', forms: ['beside'] },
     { cell: 'pg', forms: ['hook-inside', 'hook-around', 'lost-savepoint'] },

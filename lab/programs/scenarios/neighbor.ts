@@ -1,9 +1,10 @@
+import { mkdtempSync, rmSync } from 'node:fs'
 import { Socket } from 'node:net'
+import { resolve } from 'node:path'
 import type { Concordat } from '../../../src/exports/concordat.ts'
 import type { Application } from '../application.ts'
 import { delayWrites } from '../delay-writes.ts'
 import type { Untyped } from '../stacks/client.ts'
-import type { OpenLog } from './logs.ts'
 import { SIDE } from './operations.ts'
 
 /** Another application with its own log. It uses the database `a`, and one on a server that the first application does not search. */
@@ -15,8 +16,8 @@ export interface Neighbor {
 }
 
 /** @param mayCommit until it resolves, no prepared branch commits in `elsewhere` */
-export async function openNeighbor(app: Application, mayCommit: Promise<void>, openLog: OpenLog): Promise<Neighbor> {
-  const { load, environment } = app
+export async function openNeighbor(app: Application, mayCommit: Promise<void>): Promise<Neighbor> {
+  const { load, logger, environment } = app
   const { Pool } = (await import('pg')).default
   const { postgres } = await load('postgres')
   const pools = [
@@ -25,12 +26,15 @@ export async function openNeighbor(app: Application, mayCommit: Promise<void>, o
   ]
   const [shared, elsewhere] = [SIDE, 'elsewhere'].map((name, index) => postgres(pools[index], { name }))
   await elsewhere.query('create table if not exists orders (id uuid)')
-  const log = await openLog(app, [shared, elsewhere])
+  const data = mkdtempSync(resolve('log-'))
+  const options = { data, resources: [shared, elsewhere], logger, strict: true }
+  const concordat: Concordat = await (await load('concordat')).Concordat.embedded(options)
   const close = async (): Promise<void> => {
-    await log.close()
+    await concordat.close()
+    rmSync(data, { recursive: true })
     await Promise.all(pools.map((pool) => pool.end()))
   }
-  return { concordat: log.concordat, shared, elsewhere, close }
+  return { concordat, shared, elsewhere, close }
 }
 
 function holdingCommits(mayCommit: Promise<void>): Socket {

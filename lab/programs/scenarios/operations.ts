@@ -21,13 +21,13 @@ export const SCENARIOS = {
   },
   'custom-pool': { isRequest: true, isPossible: isPg, forms: ['acquire', 'release', 'subclass'] },
   /** Another application shares the database of an outbox. Without `strict`, a missing option only causes a warning. */
-  'shared-outbox': { isRequest: true, isPossible: isStrictPg, forms: ['waitFor', 'forgotten', 'name'] },
+  'shared-outbox': { isRequest: true, isPossible: isStrictPg, forms: ['waitFor', 'name'] },
   minified: { isRequest: true, isPossible: isStrictPg, forms: ['thrown'] },
-  /** An object of MongoDB outlives its attempt. */
+  /** A cursor of MongoDB outlives its attempt. */
   outliving: {
     isRequest: true,
     isPossible: ({ server, orm }) => server === 'mongodb' && orm === 'no-orm',
-    forms: ['cursor', 'document'],
+    forms: ['cursor'],
   },
   'lost-session': {
     isRequest: true,

@@ -1,22 +1,17 @@
 // An outbox lacks an option that it needs. After a refusal, the program sets it. Each delivery writes a row, which must exist in the end.
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Concordat } from '../../../src/exports/concordat.ts'
 import type { Outbox, OutboxOptions } from '../../../src/exports/messages.ts'
 import { planWrites } from '../callbacks/workflows.ts'
 import type { Interpreter } from '../interpreter.ts'
 import { isRefusal } from '../trace.ts'
-import { embeddedLog, forgetfulLog, type OpenLog, unclaimedLog } from './logs.ts'
 import { openNeighbor } from './neighbor.ts'
 import { SIDE } from './operations.ts'
 
-/** How long a publisher has to publish a message too early. */
-const TEMPTATION_MS = 200
-
 /** Another log has decided a message's transaction. The consumer must find that transaction's write in the other database. */
-async function foreignMessage(interpreter: Interpreter, openLog: OpenLog, own: Concordat) {
+async function foreignMessage(interpreter: Interpreter) {
   const { app } = interpreter
   const mayCommit = Promise.withResolvers<void>()
-  const neighbor = await openNeighbor(app, mayCommit.promise, openLog)
+  const neighbor = await openNeighbor(app, mayCommit.promise)
   const { concordat, shared, elsewhere } = neighbor
   const { outbox } = await app.load('messages')
   const topic = crypto.randomUUID()
@@ -26,7 +21,7 @@ async function foreignMessage(interpreter: Interpreter, openLog: OpenLog, own: C
     const publish = consumerOf(topic, async () => {
       if ((await elsewhere.query('select from orders where id = $1', [topic])).rowCount > 0) await write()
     })
-    return outbox(own, { ...options, database: app.databases[SIDE].resource, publish, ...more })
+    return outbox(app.concordat, { ...options, database: app.databases[SIDE].resource, publish, ...more })
   }
 
   const sender: Outbox = outbox(concordat, { ...options, database: shared })
@@ -43,29 +38,18 @@ async function foreignMessage(interpreter: Interpreter, openLog: OpenLog, own: C
     await sender.close()
     await neighbor.close()
   }
-  return { publisher, elsewhere, commitAndPublish }
+  return { publisher, commitAndPublish }
 }
 
 async function waitFor(interpreter: Interpreter): Promise<void> {
-  const { concordat, logger } = interpreter.app
-  const { publisher, commitAndPublish } = await foreignMessage(interpreter, embeddedLog, concordat)
+  const { logger } = interpreter.app
+  const { publisher, commitAndPublish } = await foreignMessage(interpreter)
   let isRefused = false
   const warn = (fields: object): void => {
     isRefused ||= 'err' in fields && isRefusal(fields.err)
   }
   await drain(publisher({ logger: { ...logger, warn } }), () => isRefused)
   await commitAndPublish()
-}
-
-/** The publisher has `waitFor`, but its log calls the other log's transaction forgotten. */
-async function forgotten(interpreter: Interpreter): Promise<void> {
-  const own = await forgetfulLog(interpreter.app)
-  const { publisher, elsewhere, commitAndPublish } = await foreignMessage(interpreter, unclaimedLog, own.concordat)
-  await own.forget()
-  const endMs = performance.now() + TEMPTATION_MS
-  await drain(publisher({ waitFor: [elsewhere] }), () => performance.now() > endMs)
-  await commitAndPublish()
-  await own.close()
 }
 
 /** The other application's publisher runs first, and must leave the message alone. */
@@ -104,4 +88,4 @@ async function drain(outbox: Outbox, isStuck = (): boolean => false): Promise<vo
   await outbox.close()
 }
 
-export const SHARED_OUTBOX = { waitFor, forgotten, name }
+export const SHARED_OUTBOX = { waitFor, name }

@@ -18,7 +18,7 @@ export interface Database {
   close(): Promise<unknown>
 }
 
-const DRIVERS: Readonly<Record<Exclude<DriverName, 'mongodb'>, () => Promise<Driver>>> = {
+const DRIVERS: Readonly<Record<Exclude<DriverName, 'mongodb' | 'mongoose-driver'>, () => Promise<Driver>>> = {
   pg: async () => (await import('./pg.ts')).PG,
   'postgres-js': async () => (await import('./postgres-js.ts')).POSTGRES_JS,
   'mysql2-promise': async () => (await import('./mysql2.ts')).mysqlDriver(true),
@@ -43,7 +43,8 @@ export async function openDatabase(
   name: string,
 ): Promise<Database> {
   if (stack.orm === 'mongoose') return (await import('./mongoose.ts')).openMongoose(url, name, await load('mongoose'))
-  if (stack.driver === 'mongodb') return (await import('./mongodb.ts')).openMongodb(url, wrap)
+  if (stack.driver === 'mongodb' || stack.driver === 'mongoose-driver')
+    return (await import('./mongodb.ts')).openMongodb(stack.driver, url, wrap)
   const driver = await DRIVERS[stack.driver]()
   const sequelize = stack.orm === 'sequelize' ? await openSequelize(url, size) : undefined
   const createPool = (): Untyped => driver.createPool(url, size)

@@ -23,9 +23,9 @@ export interface Joined {
 
 /** A subscriber that fails the program if it learns of an outcome before there is one. */
 export function impatientSubscriber(currentTransaction: () => unknown): object {
-  const check = ({ queryRunner }: Untyped): void => {
-    // TypeORM also reports the savepoints within its own transaction.
-    if (queryRunner?.isTransactionActive) return
+  const check = ({ queryRunner, transaction }: Untyped): void => {
+    // TypeORM and MikroORM also report the savepoints within their own transactions.
+    if (queryRunner?.isTransactionActive || transaction?.savepointName !== undefined) return
     if (currentTransaction() !== undefined) throw new RangeError('a subscriber ran before the end of the transaction')
   }
   return { afterTransactionCommit: check, afterTransactionRollback: check }

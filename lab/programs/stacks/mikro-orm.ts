@@ -82,7 +82,7 @@ export async function joinMikroOrm({ stack, name, url, size, load }: Joining): P
     requests.set(row.who, { em, tx, id: row.id })
   }
   async function afterLazyLoad(em: Untyped, row: Row): Promise<void> {
-    await em.getReference(Booking, -1, { wrapped: true }).load({ dataloader: true })
+    await em.getReference(Booking, -1, { wrapped: true }).load()
     await flush(em, row)
   }
   async function edit(em: Untyped, { id, who }: Row, isSaved: boolean): Promise<() => Promise<void>> {

@@ -1,13 +1,19 @@
 // MongoDB has no SQL, savepoints or outbox, so its programs only write and read documents. See `withoutSql`.
 import { MongoClient } from 'mongodb'
 import mongoose from 'mongoose'
+import type { DriverName } from '../matrix.ts'
 import { PlannedError } from '../trace.ts'
 import type { Client, Entity, Untyped, Work } from './client.ts'
 import type { Database } from './database.ts'
 
 /** @param wrap calls `mongodb()` */
-export async function openMongodb(url: string, wrap: (client: MongoClient) => Untyped): Promise<Database> {
-  const client = await new MongoClient(url, { monitorCommands: true }).connect()
+export async function openMongodb(
+  driver: DriverName,
+  url: string,
+  wrap: (client: MongoClient) => Untyped,
+): Promise<Database> {
+  const Class = (driver === 'mongodb' ? MongoClient : mongoose.mongo.MongoClient) as typeof MongoClient
+  const client = await new Class(url, { monitorCommands: true }).connect()
   const bookings: Untyped = client.db().collection('bookings')
   const resource = wrap(client)
   const clientOf = (options: () => unknown): Client => ({

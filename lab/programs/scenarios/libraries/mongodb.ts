@@ -1,6 +1,6 @@
 import type { Interpreter } from '../../interpreter.ts'
 import { BLANK, type Untyped } from '../../stacks/client.ts'
-import { type Reply, replied } from '../../trace.ts'
+import { isRefusal, PlannedError, type Reply, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { fail, ignorePlanned } from './calls.ts'
 
@@ -42,5 +42,21 @@ async function aborted(interpreter: Interpreter): Promise<void> {
   await booking.save()
 }
 
+/** Each attempt changes and saves an older document. Without internals, Concordat can't restore it, and must refuse the retry. */
+async function retried(interpreter: Interpreter): Promise<void> {
+  const { concordat, databases, setup } = interpreter.app
+  const { pool } = databases[SIDE]
+  let attempts = 0
+  await replied(async (reply) => {
+    const row = interpreter.newRow(SIDE, reply, {})
+    await pool.insert({ ...row, who: BLANK }, 'query')
+    const save = await pool.edit!(row, { isSaved: true })
+    await concordat.transaction({ attempts: 2 }, async () => {
+      await save()
+      if (++attempts === 1) throw new PlannedError(true)
+    })
+  }).catch((error) => (setup.cell.internals === 'off' && isRefusal(error)) || Promise.reject(error))
+}
+
 export const MONGODB_WORK = { parallel }
-export const MONGOOSE_CLIENT = { aborted }
+export const MONGOOSE_CLIENT = { aborted, retried }

@@ -41,7 +41,11 @@ export const LIBRARY_SCENARIOS = {
   'mongoose-work': { isRequest: true, isPossible: uses('mongoose'), forms: ['unmarked'] },
   'mongodb-work': { isRequest: true, isPossible: isMongodb, forms: ['parallel'] },
   /** Only the client is a participant. Mongoose must use the same copy of the driver. */
-  'mongoose-client': { isRequest: true, isPossible: isMongodb, forms: ['aborted'] },
+  'mongoose-client': {
+    isRequest: true,
+    isPossible: ({ driver, orm }) => driver === 'mongoose-driver' && orm === 'no-orm',
+    forms: ['aborted', 'retried'],
+  },
   /** A nested method of NestJS meets the application's own transactions and savepoints. */
   'nested-method': {
     isRequest: false,
