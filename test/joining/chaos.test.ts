@@ -1,37 +1,28 @@
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import type pg from 'pg'
 import { expect, onTestFailed, test } from 'vitest'
-import { SEED } from '../../lab/support/base/extent.ts'
+import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { Prng } from '../../src/base/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
-import { Killer, type Victim } from '../../src/demo/local-fleet/index.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 
-const RUN_MS = 30_000
-/** On a slow machine it goes on until enough has happened to prove something. */
-const RUN_MS_MAX = 600_000
-const MOVED_MIN = 20
-const KILLS_MIN = 4
+const KILLS = amount(12, 100)
+/** Transfers between two kills. */
+const MOVED_MIN = 2
 const ACCOUNTS = 16
 
 /** A process that is killed and started again; resolves when it is at work. */
-class Program implements Victim {
-  readonly name: string
+class Program {
   readonly #program: string
   readonly #orders: object
   #process: TestProcess | undefined
 
   constructor(program: string, orders: object) {
-    this.#program = fileURLToPath(new URL(program, import.meta.url))
+    this.#program = join(import.meta.dirname, program)
     this.#orders = orders
-    this.name = program
-  }
-
-  get isRunning(): boolean {
-    return this.#process?.isRunning === true
   }
 
   async start(): Promise<void> {
@@ -80,23 +71,17 @@ test('P1, P7: callers and called services are killed at random, and no money is 
     Promise.all(pools.map((pool) => numberOf(pool, 'select sum(balance) as n from accounts')))
   const whole = ACCOUNTS * 1_000_000
 
-  const begunMs = performance.now()
-  let kills = 0
-  const goesOn = async (): Promise<boolean> => {
-    const ranMs = performance.now() - begunMs
-    if (ranMs < RUN_MS) return true
-    return ranMs < RUN_MS_MAX && (kills < KILLS_MIN || whole - (await totals())[0]! < MOVED_MIN)
+  const movedNow = async (): Promise<number> => whole - (await totals())[0]!
+
+  // Each kill waits for transfers to succeed again, so that it interrupts work however slow the machine is.
+  for (let kill = 0; kill < KILLS; kill++) {
+    const before = await movedNow()
+    await until('money moves', async () => (await movedNow()) >= before + MOVED_MIN)
+    await pause(prng.below(100))
+    const victim = prng.pick(victims)
+    await victim.kill()
+    await victim.start()
   }
-  const killer = new Killer({ victims })
-  killer.repeat(
-    () => 200 + prng.below(600),
-    () => {
-      kills += 1
-      return killer.bounce(prng.pick(victims), 0)
-    },
-  )
-  while (!killer.isStopped && (await goesOn())) await pause(200)
-  await killer.stop()
   await Promise.all(victims.map((victim) => victim.kill()))
 
   // Whatever the dead left is settled by the coordinators alone.
@@ -107,9 +92,8 @@ test('P1, P7: callers and called services are killed at random, and no money is 
   })
   const [kept = 0, got = 0] = await totals()
   const moved = whole - kept
-  console.info(`moved ${moved} with ${kills} kills`)
+  console.info(`moved ${moved} with ${KILLS} kills`)
   expect(got - whole).toBe(moved)
-  expect(moved).toBeGreaterThanOrEqual(MOVED_MIN)
-  expect(kills).toBeGreaterThanOrEqual(KILLS_MIN)
+  expect(moved).toBeGreaterThanOrEqual(KILLS * MOVED_MIN)
   expect((await fleet.leader()).transactions.heuristics).toBe(0)
 })

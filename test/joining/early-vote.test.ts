@@ -12,7 +12,7 @@ const SECRET = 'a secret of the payments service'
 
 let places: Places
 beforeAll(async () => {
-  places = await Places.start(() => undefined)
+  places = await Places.start()
 })
 afterAll(() => places.close())
 

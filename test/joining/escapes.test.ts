@@ -9,15 +9,16 @@ import knex from 'knex'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { SERIES } from '../../lab/programs/scenarios/streams/streams.ts'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { eachProduct } from '../../lab/support/databases/products.ts'
-import { silentLogger } from '../../src/base/index.ts'
+import { needsOf } from '../../lab/support/base/tags.ts'
+import { PRODUCTS, type Product } from '../../lab/support/databases/products.ts'
+import { type Clock, silentLogger } from '../../src/base/index.ts'
 import { RemoteCoordinators } from '../../src/client/connection/remote-coordinators.ts'
 import { Concordat, currentTransaction, type Transaction } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import type { Joining, JoiningOptions } from '../../src/participant/joining/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
-import { joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
+import { expiringClock, joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
 
 type Handler = () => Promise<unknown>
 /** Calls the service, whatever its response says. */
@@ -69,22 +70,27 @@ const TRANSPORTS: Record<string, (joins: Joining, handler: Handler) => Call | Pr
 
 const transient = (): Error => Object.assign(new Error('try again'), { retryable: true })
 
-eachProduct((product) => {
+function suite(product: Product): void {
   let places: Places
   let fleet: LoneCoordinator
   let concordat: Concordat
   let joins: Joining
   let mail: Places['mail']
   let attempts: number
+  let clock: ReturnType<typeof expiringClock>
 
-  const service = (options: Partial<JoiningOptions> = {}): Promise<Joining> =>
-    joiningOf(fleet, {
-      resources: [mail, places.stock],
-      strict: true,
-      timeoutMaxMs: NEVER_MS,
-      logger: { ...silentLogger },
-      ...options,
-    })
+  const service = (options: Partial<JoiningOptions> = {}, own?: Clock): Promise<Joining> =>
+    joiningOf(
+      fleet,
+      {
+        resources: [mail, places.stock],
+        strict: true,
+        timeoutMaxMs: NEVER_MS,
+        logger: { ...silentLogger },
+        ...options,
+      },
+      own,
+    )
 
   /** Its trigger writes to the non-transactional table `audit`. */
   const escaping = () => mail.query('insert into audited values (1)')
@@ -114,6 +120,11 @@ eachProduct((product) => {
       await call(tx)
       if (attempts === 1) throw transient()
     })
+  }
+
+  async function expireCall(): Promise<void> {
+    clock.expire()
+    await until('the call is rolled back', () => joins.openCount === 0)
   }
 
   async function expectEscape(work: Promise<unknown>, table = 'audit'): Promise<void> {
@@ -157,7 +168,8 @@ eachProduct((product) => {
     attempts = 0
     concordat = new Concordat({ coordinators: fleet.addresses, strict: true, timeoutMs: NEVER_MS, closeTimeoutMs: 500 })
     onTestFinished(() => concordat.close())
-    joins = await service()
+    clock = expiringClock()
+    joins = await service({}, clock)
   })
 
   test('P10: a service reports such a write although it has lost its connection', async () => {
@@ -322,21 +334,19 @@ eachProduct((product) => {
     })
 
     test('if the service has rolled the call back at its own time limit', async () => {
-      joins = await service({ timeoutMaxMs: 2_000 })
       await expectEscape(
         transaction(async (tx) => {
           await run(escaping)(tx)
-          await until('the call is rolled back', () => joins.openCount === 0)
+          await expireCall()
         }),
       )
     })
 
     test('in its vote, if the response has lost that part of the report', async () => {
-      joins = await service({ timeoutMaxMs: 2_000 })
       await expectEscape(
         transaction(async (tx) => {
           await tx.call(async ({ ticket, report }) => report((await joins.run(ticket, escaping)).report?.split(' ')[0]))
-          await until('the call is rolled back', () => joins.openCount === 0)
+          await expireCall()
         }),
       )
     })
@@ -344,22 +354,20 @@ eachProduct((product) => {
     test('in its vote, also if another service has reported an escape of its own', async () => {
       const post = mysql(places.mailPool!, { name: 'post' })
       const other = await service({ resources: [post] })
-      joins = await service({ timeoutMaxMs: 2_000 })
       const work = transaction(async (tx) => {
         await run(() => post.query('insert into audited values (1)'), other)(tx)
         await tx.call(async ({ ticket, report }) => report((await joins.run(ticket, escaping)).report?.split(' ')[0]))
-        await until('the call is rolled back', () => joins.openCount === 0)
+        await expireCall()
       })
       expect(await failure(work)).toMatchObject({ code: 'BRANCH_ESCAPED', resources: ['mail', 'post'] })
       await until('the other call has ended', () => other.openCount === 0)
     })
 
     test('and names no other database of the call, whichever votes first', async () => {
-      joins = await service({ timeoutMaxMs: 2_000 })
       await expectEscape(
         transaction(async (tx) => {
           await run(() => places.stock.query("insert into entries values ('service')").then(escaping))(tx)
-          await until('the call is rolled back', () => joins.openCount === 0)
+          await expireCall()
         }),
       )
     })
@@ -398,4 +406,10 @@ eachProduct((product) => {
         await expectEscape(failingOnceAfter(run(() => mail.query('insert into to_aria values (1)'))), 'aria')
       })
   })
-}, [])
+}
+
+// How a service reports an escape does not depend on the server. test/ambient shows how each server reveals one.
+for (const product of PRODUCTS) {
+  const tags = ['slow', ...needsOf(product.name), ...(product.name === 'MySQL' ? ['long'] : [])]
+  describe(product.name, { tags }, () => suite(product))
+}

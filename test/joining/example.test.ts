@@ -18,10 +18,11 @@ async function started(file: string, env: Readonly<Record<string, string>>): Pro
 }
 
 test('the shop’s money, the order and the stock change together, or not at all', { tags: ['slow'] }, async () => {
-  const servers = testServers()
-  const databases = await Promise.all(['money', 'orders', 'stock'].map(() => servers.startPostgres()))
-  const [money = '', orders = '', stock = ''] = databases.map((server) => server.url())
+  const server = await testServers().startPostgres()
+  const [money, orders, stock] = [server.url('money'), server.url('orders'), server.url('stock')]
   const urls = { money, orders, stock }
+  const admin = testPool({ connectionString: server.url(), max: 1 })
+  for (const name of Object.keys(urls)) await admin.query(`create database ${name}`)
   const fleet = await fleetOver(urls)
   const pools = Object.values(urls).map((connectionString) => testPool({ connectionString, max: 1 }))
   const ask = async (place: number, sql: string): Promise<unknown[]> => (await pools[place]!.query(sql)).rows

@@ -13,7 +13,7 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { currentTransaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
-import { joiningOf, serve } from './joining.support.ts'
+import { expiringClock, joiningOf, serve } from './joining.support.ts'
 import { Shop } from './shop.support.ts'
 
 const shop = new Shop()
@@ -117,7 +117,7 @@ const order = (url: string): Promise<unknown> =>
     await (await tx.fetch(url)).text()
   })
 
-describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (_, start) => {
+describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (framework, start) => {
   test('reports its own work if it returns the response of its own call', async () => {
     const last = await serve(await lastListener())
     await order(await start(() => note('middle').then(() => currentTransaction()!.fetch(last))))
@@ -175,7 +175,7 @@ describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (_, start)
     },
   )
 
-  describe.each(Object.entries(PROXIES))('that forwards its ticket without strict with %s', (_, proxyTo) => {
+  describe.each(Object.entries(PROXIES))('that forwards its ticket without strict with %s', (way, proxyTo) => {
     beforeEach(withoutStrict)
 
     test('commits the other service’s work', async () => {
@@ -183,7 +183,10 @@ describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (_, start)
       await expectEntries('caller', 'last')
     })
 
-    test('fails if both have work', async () => {
+    // It waits for the other service's inquiry, so CI pairs each framework with one proxy.
+    const ways = Object.keys(PROXIES)
+    const isPaired = ways[Object.keys(FRAMEWORKS).indexOf(framework) % ways.length] === way
+    test('fails if both have work', { tags: isPaired ? [] : ['long'] }, async () => {
       const proxy = await proxyTo(await lastListener())
       const url = await start((ticket) => note('middle').then(() => proxy(ticket)))
       await expect(order(url)).rejects.toMatchObject({ reason: 'callFailed' })
@@ -327,11 +330,13 @@ test('it also warns if the commit had one phase', async () => {
 test('it warns at the deadline if nothing has decided the transaction', async () => {
   const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warning.mockRestore())
-  const last = await joiningOf(shop.fleet, { resources: [shop.stock], timeoutMaxMs: 500 })
+  const clock = expiringClock()
+  const last = await joiningOf(shop.fleet, { resources: [shop.stock], timeoutMaxMs: NEVER_MS }, clock)
   await shop.concordat.transaction(async (tx) => {
     await tx.call(async ({ ticket, report }) =>
       report((await shop.joins.run(ticket, () => last.run(ticket, () => note('last')))).report),
     )
+    clock.expire()
     await outside(expectEntries)
   })
   expect(warning).toHaveBeenCalledWith(expect.stringContaining('without a call that had succeeded'), expect.anything())

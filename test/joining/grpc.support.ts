@@ -1,4 +1,4 @@
-import { connect, constants, createServer } from 'node:http2'
+import { connect, constants, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import * as grpc from '@grpc/grpc-js'
 import { onTestFinished } from 'vitest'
@@ -57,7 +57,7 @@ export function grpcClient(address: string, methodConfig: object = {}) {
 export async function refusingOnce(address: string): Promise<{ address: string; streams: () => number }> {
   const upstream = connect(`http://${address}`).on('error', () => {})
   let streams = 0
-  const server = createServer().on('stream', (stream, headers) => {
+  const server = createServer().on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
     stream.on('error', () => {})
     if (++streams === 1) return stream.close(constants.NGHTTP2_REFUSED_STREAM)
     const forwarded = upstream.request(headers).on('error', () => {})

@@ -10,7 +10,7 @@ import type { JoinHandler, Joining } from '../../src/participant/joining/index.t
 import { participant } from '../../src/participant/service/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
-import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
+import { joiningOf, LoneCoordinator, Places, withMariadb } from './joining.support.ts'
 
 describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
   const logger = { ...silentLogger, warn: vi.fn() }
@@ -23,7 +23,7 @@ describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
   let events: string[]
 
   beforeAll(async () => {
-    places = await Places.start()
+    places = await Places.start(withMariadb)
     fleet = await LoneCoordinator.start(places)
     ;({ stock, mail } = places)
   })

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { type IncomingMessage, type RequestListener, request as send } from 'node:http'
 import { finished, pipeline, Writable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'

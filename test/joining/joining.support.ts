@@ -6,16 +6,21 @@ import { join } from 'node:path'
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { onTestFinished } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { has } from '../../lab/support/base/tags.ts'
-import { silentLogger } from '../../src/base/index.ts'
+import { type Clock, silentLogger, systemClock } from '../../src/base/index.ts'
 import { configSchema } from '../../src/coordinator/config/config.ts'
 import { CoordinatorServer } from '../../src/coordinator/server/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
-import { freePorts, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { freePorts, type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { type Joining, type JoiningOptions, joining } from '../../src/participant/joining/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
+
+type StartMail = (servers: LocalServers) => Promise<LocalServer> | undefined
+
+export const withMariadb: StartMail = (servers) => (has('mariadb') ? servers.startMariadb() : undefined)
 
 /** One server of each kind, with a table of entries: what a branch wrote, and who wrote it. */
 export class Places {
@@ -34,11 +39,10 @@ export class Places {
     this.mailPool = mailUrl === undefined ? undefined : mysql2.createPool({ uri: mailUrl, connectionLimit: 20 })
   }
 
-  static async start(
-    startMail = (servers: LocalServers) => (has('mariadb') ? servers.startMariadb() : undefined),
-  ): Promise<Places> {
+  /** @param startMail without it, there is only PostgreSQL */
+  static async start(startMail?: StartMail): Promise<Places> {
     const servers = new LocalServers()
-    const [stock, mail] = await Promise.all([servers.startPostgres(), startMail(servers)])
+    const [stock, mail] = await Promise.all([servers.startPostgres(), startMail?.(servers)])
     const places = new Places(servers, stock.url(), mail?.url())
     await places.stockPool.query('create table entries (what text primary key)')
     await places.stockPool.query(
@@ -173,15 +177,34 @@ export class LoneCoordinator implements Deciding {
 export async function joiningOf(
   fleet: Deciding,
   options: Pick<JoiningOptions, 'resources'> & Partial<JoiningOptions>,
+  clock = systemClock,
 ): Promise<Joining> {
-  const joins = await joining({
-    coordinators: fleet.addresses,
-    cluster: fleet.cluster,
-    closeTimeoutMs: 300,
-    ...options,
-  })
+  const joins = await joining(
+    {
+      coordinators: fleet.addresses,
+      cluster: fleet.cluster,
+      closeTimeoutMs: 300,
+      ...options,
+    },
+    { clock },
+  )
   onTestFinished(() => joins.close())
   return joins
+}
+
+/** For a service whose calls have the time limit `NEVER_MS`. `expire()` ends the time of those that have joined. */
+export function expiringClock(): Clock & { expire(): void } {
+  const deadlines: (() => void)[] = []
+  return {
+    ...systemClock,
+    after(ms, task) {
+      if (ms > NEVER_MS / 2) deadlines.push(task)
+      return systemClock.after(ms, task)
+    },
+    expire() {
+      for (const task of deadlines.splice(0)) task()
+    },
+  }
 }
 
 /** A server on loopback; closed with the test. @returns its URL */

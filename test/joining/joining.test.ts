@@ -13,14 +13,14 @@ import type { Joining, JoinResult } from '../../src/participant/joining/index.ts
 import { participant } from '../../src/participant/service/index.ts'
 import { formatCallTicket, parseCallReport, REPORT_HEADER } from '../../src/protocol/index.ts'
 import { pause, until } from '../support/waiting.support.ts'
-import { type Deciding, fleetFor, joiningOf, LoneCoordinator, Places, serve } from './joining.support.ts'
+import { type Deciding, fleetFor, joiningOf, LoneCoordinator, Places, serve, withMariadb } from './joining.support.ts'
 
 let places: Places
 let fleet: LoneCoordinator
 let concordat: Concordat
 
 beforeAll(async () => {
-  places = await Places.start()
+  places = await Places.start(withMariadb)
   fleet = await LoneCoordinator.start(places)
 })
 afterAll(async () => {

@@ -1,6 +1,7 @@
 // @module-tag slow
+
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { fileURLToPath } from 'node:url'
 import { beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { Concordat, type Transaction } from '../../src/client/index.ts'
 import type { KeyValueStore } from '../../src/databases/kv/index.ts'
@@ -12,7 +13,7 @@ import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { Places, serve } from './joining.support.ts'
 
-const SERVICE = fileURLToPath(new URL('./key-value-service.mjs', import.meta.url))
+const SERVICE = join(import.meta.dirname, 'key-value-service.mjs')
 
 let places: Places
 let participant: KvProcess

@@ -2,12 +2,12 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { type Clock, silentLogger, systemClock } from '../../src/base/index.ts'
+import { silentLogger } from '../../src/base/index.ts'
 import { Concordat, Tenants, type Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
-import { type Joining, joining } from '../../src/participant/joining/index.ts'
+import type { Joining } from '../../src/participant/joining/index.ts'
 import { until } from '../support/waiting.support.ts'
-import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
+import { expiringClock, joiningOf, LoneCoordinator, Places } from './joining.support.ts'
 
 const ANNOUNCE = `create function announce(text) returns void language sql as $$ select pg_notify('news', $1) $$`
 /** `refused` fails at the commit, and takes long enough for a reader to vote first. */
@@ -38,7 +38,7 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
   let shop: Places['stock']
 
   beforeAll(async () => {
-    places = await Places.start(() => undefined)
+    places = await Places.start()
     fleet = await LoneCoordinator.start(places)
     stock = places.stock
     await stock.query(ANNOUNCE)
@@ -161,17 +161,9 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
   test.for(['at the deadline', 'when its service closes'])(
     'in a joined call is given up %s if the outcome stays unknown',
     async (when) => {
-      const deadlines: (() => void)[] = []
-      const clock: Clock = {
-        ...systemClock,
-        after: (ms, task) => systemClock.after(ms > NEVER_MS / 2 && deadlines.push(task) > 0 ? NEVER_MS : ms, task),
-      }
-      const { addresses: coordinators, cluster } = fleet
-      const joins = await joining(
-        { coordinators, cluster, resources: [stock], strict: true, logger, timeoutMaxMs: NEVER_MS, closeTimeoutMs: 50 },
-        { clock },
-      )
-      onTestFinished(() => joins.close())
+      const clock = expiringClock()
+      const options = { resources: [stock], strict: true, logger, timeoutMaxMs: NEVER_MS, closeTimeoutMs: 50 }
+      const joins = await joiningOf(fleet, options, clock)
       const other = await joiningOf(fleet, { resources: [shop], strict: true, logger, timeoutMaxMs: NEVER_MS })
       const concordat = MODES.coordinators()
       onTestFinished(() => concordat.close())
@@ -186,7 +178,7 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
       const voted =
         "select from pg_stat_activity where datname <> 'shop' and state = 'idle in transaction' and query not like '%announce%'"
       await until('the reader has voted', async () => (await gate.query(voted)).rowCount === 1)
-      if (when === 'at the deadline') for (const expire of deadlines) expire()
+      if (when === 'at the deadline') clock.expire()
       else await joins.close()
       await until('the reader has ended', async () => (await gate.query(voted)).rowCount === 0, 20_000).finally(() =>
         gate.release(true),

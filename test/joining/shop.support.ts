@@ -16,9 +16,9 @@ export class Shop {
   concordat!: Concordat
   joins!: Joining
 
-  constructor(startPlaces = () => Places.start(() => undefined)) {
+  constructor() {
     beforeAll(async () => {
-      this.places = await startPlaces()
+      this.places = await Places.start()
       this.fleet = await LoneCoordinator.start(this.places)
       this.stock = this.places.stock
     })

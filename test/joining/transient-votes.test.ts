@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import mysql2 from 'mysql2/promise'
 import { of } from 'rxjs'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { Concordat, service, type Transaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
 import { httpParticipant } from '../../src/participant/http/index.ts'
@@ -14,7 +15,7 @@ import { mysqlJournal, postgresJournal } from '../../src/participant/sql-journal
 import { refusalMessageOf } from '../../src/workflows/saga/execution/refusal.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
-import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
+import { expiringClock, joiningOf, LoneCoordinator, Places, withMariadb } from './joining.support.ts'
 
 /** SQLSTATEs: a serialization failure, a deadlock, a lock timeout, a full disk, a violated constraint and a trigger's exception. */
 const FAILURES = [
@@ -31,7 +32,7 @@ let fleet: LoneCoordinator
 let concordat: Concordat
 
 beforeAll(async () => {
-  places = await Places.start()
+  places = await Places.start(withMariadb)
   fleet = await LoneCoordinator.start(places)
   await places.stockPool.query(`
     create function fail(state text) returns void language plpgsql as $$ begin raise 'failed' using errcode = state; end $$;
@@ -101,10 +102,12 @@ describe('a service that joins', () => {
   })
 
   test('the abort is retryable if the service has rolled the call back at its own time limit', async () => {
-    const joins = await joiningOf(fleet, { resources: [places.stock], strict: true, timeoutMaxMs: 2_000 })
-    const work = concordat.transaction({ timeoutMs: 120_000 }, async (tx) => {
+    const clock = expiringClock()
+    const joins = await joiningOf(fleet, { resources: [places.stock], strict: true, timeoutMaxMs: NEVER_MS }, clock)
+    const work = concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
       await note('caller')
       await call(tx, joins, () => note('service'))
+      clock.expire()
       await until('the call is rolled back', () => joins.openCount === 0)
     })
     await expectAbort(work, true)

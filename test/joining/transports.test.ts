@@ -15,11 +15,11 @@ import type { Joining, JoinResult } from '../../src/participant/joining/index.ts
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { grpcClient, refusingOnce, serveGrpc } from './grpc.support.ts'
-import { joiningOf, Places } from './joining.support.ts'
+import { joiningOf } from './joining.support.ts'
 import { Shop } from './shop.support.ts'
 
 describe('joining without HTTP', { tags: ['slow'] }, () => {
-  const shop = new Shop(() => Places.start())
+  const shop = new Shop()
   const { note, expectEntries } = shop
 
   /** A transaction that writes an entry itself, and makes one call. */
