@@ -2,6 +2,7 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describeEach } from '../../lab/support/base/tags.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Concordat, outside } from '../../src/exports/concordat.ts'
@@ -62,7 +63,9 @@ function connect(driver: string, name: string, url = server.url().replace('postg
 }
 
 describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
-  describe.each(['the only branch', 'the deciding branch', 'the home of a key'])('%s', (role) => {
+  // With postgres.js, CI tries one role, because all of them commit in one phase.
+  const tagsOf = (role: string) => (driver === 'pg' || role === 'the deciding branch' ? [] : ['long'])
+  describeEach(['the only branch', 'the deciding branch', 'the home of a key'], tagsOf)('%s', (role) => {
     const others = role === 'the deciding branch' ? 1 : 0
 
     function open(strict: boolean, url?: string) {

@@ -6,6 +6,7 @@ import pg from 'pg'
 import { from as copyFrom } from 'pg-copy-streams'
 import postgresJs from 'postgres'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describeEach } from '../../lab/support/base/tags.ts'
 import { type Clock, systemClock } from '../../src/base/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
@@ -70,7 +71,9 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
   }
 
   describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
-    describe.each(['the only branch', 'the deciding branch', 'a prepared branch', 'the home of a key'])(
+    // With postgres.js, CI tries one role that commits in one phase, and one that prepares.
+    const tagsOf = (_: string, index: number) => (driver === 'pg' || index < 2 ? [] : ['long'])
+    describeEach(['the deciding branch', 'a prepared branch', 'the only branch', 'the home of a key'], tagsOf)(
       '%s',
       (role) => {
         function run(...statements: string[]) {

@@ -67,6 +67,9 @@ const IDIOMS: Readonly<Record<string, (account: Untyped, owner: Untyped) => Prom
 }
 
 describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['mariadb'] }, (dialect) => {
+  /** Instances and hooks do not depend on the server, so CI generates programs for one. */
+  const anyServer = { tags: dialect === 'mysql' ? ['long'] : [] }
+
   test('P10: an inner transaction may undo its own writes, but not a parallel one of the outer transaction', async () => {
     const { sequelize, Owner } = await open(dialect)
     const beside = (other: (transaction: Transaction) => Promise<unknown>) =>
@@ -88,45 +91,49 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['mariadb'] }, 
     expect(await Owner.findAll()).toMatchObject([{ name: 'kept' }])
   })
 
-  test('P10: a retried transaction stores what a single run stores, and a failed one leaves its instances as they were', async () => {
-    const { Account, Owner } = await open(dialect)
-    // MariaDB returns JSON as a string.
-    Account.afterFind((found: Untyped) => {
-      if (typeof found?.data === 'string') found.dataValues.data = JSON.parse(found.data)
-    })
-    const steps = fc.array(fc.constantFrom(...Object.keys(IDIOMS)), { minLength: 1, maxLength: 4 })
-    const property = fc.property(steps, fc.boolean(), async (names, isStored) => {
-      const prepare = async () => {
-        const [account, owner] = [Account.build({ cents: 1, data: { n: 0, list: [] } }), Owner.build()]
-        if (isStored) await account.save()
-        account.cents = 100
-        const work = async (): Promise<void> => {
-          for (const name of names) await IDIOMS[name]!(account, owner)
+  test(
+    'P10: a retried transaction stores what a single run stores, and a failed one leaves its instances as they were',
+    anyServer,
+    async () => {
+      const { Account, Owner } = await open(dialect)
+      // MariaDB returns JSON as a string.
+      Account.afterFind((found: Untyped) => {
+        if (typeof found?.data === 'string') found.dataValues.data = JSON.parse(found.data)
+      })
+      const steps = fc.array(fc.constantFrom(...Object.keys(IDIOMS)), { minLength: 1, maxLength: 4 })
+      const property = fc.property(steps, fc.boolean(), async (names, isStored) => {
+        const prepare = async () => {
+          const [account, owner] = [Account.build({ cents: 1, data: { n: 0, list: [] } }), Owner.build()]
+          if (isStored) await account.save()
+          account.cents = 100
+          const work = async (): Promise<void> => {
+            for (const name of names) await IDIOMS[name]!(account, owner)
+          }
+          const stored = async (): Promise<unknown> => {
+            const { cents, data, version, deletedAt, OwnerId } = await Account.findByPk(account.id, { paranoid: false })
+            return [
+              cents,
+              data,
+              version,
+              deletedAt === null,
+              OwnerId === owner.id,
+              await Owner.count({ where: { id: OwnerId } }),
+            ]
+          }
+          return { work, stored, state: () => [account, owner].map(stateOf) }
         }
-        const stored = async (): Promise<unknown> => {
-          const { cents, data, version, deletedAt, OwnerId } = await Account.findByPk(account.id, { paranoid: false })
-          return [
-            cents,
-            data,
-            version,
-            deletedAt === null,
-            OwnerId === owner.id,
-            await Owner.count({ where: { id: OwnerId } }),
-          ]
-        }
-        return { work, stored, state: () => [account, owner].map(stateOf) }
-      }
-      const [plain, repeated] = [await prepare(), await prepare()]
-      await plain.work()
-      const before = repeated.state()
-      const failing = world.concordat.transaction(() => repeated.work().then(() => Promise.reject(CONFLICT)))
-      await expect(failing).rejects.toBe(CONFLICT)
-      expect(repeated.state()).toEqual(before)
-      await retried(repeated.work)
-      expect(await repeated.stored()).toEqual(await plain.stored())
-    })
-    await fc.assert(property, { seed: SEED, numRuns: amount(20, 300) })
-  })
+        const [plain, repeated] = [await prepare(), await prepare()]
+        await plain.work()
+        const before = repeated.state()
+        const failing = world.concordat.transaction(() => repeated.work().then(() => Promise.reject(CONFLICT)))
+        await expect(failing).rejects.toBe(CONFLICT)
+        expect(repeated.state()).toEqual(before)
+        await retried(repeated.work)
+        expect(await repeated.stored()).toEqual(await plain.stored())
+      })
+      await fc.assert(property, { seed: SEED, numRuns: amount(20, 300) })
+    },
+  )
 
   test('a retry inserts included instances again, but not one that was saved in outside()', async () => {
     const { Account, Owner } = await open(dialect)
@@ -197,53 +204,63 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['mariadb'] }, 
     expect([await Owner.count(), await Account.count()]).toEqual([4, 2])
   })
 
-  test('P10: the hooks of nested transactions at any depth run after the commit, if and only if their rows exist', async () => {
-    const { sequelize, Owner } = await open(dialect)
-    type Block = { readonly steps: readonly (Block | 'write')[]; readonly fails: boolean; readonly isManaged: boolean }
-    const { block } = fc.letrec<{ step: Block | 'write'; block: Block }>((tie) => ({
-      step: fc.oneof({ maxDepth: 3 }, fc.constant('write' as const), tie('block')),
-      block: fc.record({
-        steps: fc.array(tie('step'), { minLength: 1, maxLength: 2 }),
-        fails: fc.boolean(),
-        isManaged: fc.boolean(),
-      }),
-    }))
-    let [heard, written]: [string[], number] = [[], 0]
-    Owner.afterCreate(({ name }: Untyped, { transaction }: Untyped) => transaction.afterCommit(() => heard.push(name)))
-    /** @returns the names that it keeps */
-    const run = async ({ steps, fails, isManaged }: Block, parent?: Transaction): Promise<string[]> => {
-      const kept: string[] = []
-      const work = async (transaction: Transaction): Promise<void> => {
-        for (const step of ['write' as const, ...steps]) {
-          if (step !== 'write') kept.push(...(await run(step, transaction)))
-          else kept.push((await Owner.create({ name: `${++written}` }, { transaction })).name)
+  test(
+    'P10: the hooks of nested transactions at any depth run after the commit, if and only if their rows exist',
+    anyServer,
+    async () => {
+      const { sequelize, Owner } = await open(dialect)
+      type Block = {
+        readonly steps: readonly (Block | 'write')[]
+        readonly fails: boolean
+        readonly isManaged: boolean
+      }
+      const { block } = fc.letrec<{ step: Block | 'write'; block: Block }>((tie) => ({
+        step: fc.oneof({ maxDepth: 3 }, fc.constant('write' as const), tie('block')),
+        block: fc.record({
+          steps: fc.array(tie('step'), { minLength: 1, maxLength: 2 }),
+          fails: fc.boolean(),
+          isManaged: fc.boolean(),
+        }),
+      }))
+      let [heard, written]: [string[], number] = [[], 0]
+      Owner.afterCreate(({ name }: Untyped, { transaction }: Untyped) =>
+        transaction.afterCommit(() => heard.push(name)),
+      )
+      /** @returns the names that it keeps */
+      const run = async ({ steps, fails, isManaged }: Block, parent?: Transaction): Promise<string[]> => {
+        const kept: string[] = []
+        const work = async (transaction: Transaction): Promise<void> => {
+          for (const step of ['write' as const, ...steps]) {
+            if (step !== 'write') kept.push(...(await run(step, transaction)))
+            else kept.push((await Owner.create({ name: `${++written}` }, { transaction })).name)
+          }
+          if (fails && isManaged) throw CONFLICT
         }
-        if (fails && isManaged) throw CONFLICT
+        const options = { transaction: parent ?? null }
+        if (isManaged) await sequelize.transaction(options, work).catch((error) => expect(error).toBe(CONFLICT))
+        else {
+          const transaction = await sequelize.transaction(options)
+          await work(transaction)
+          await (fails ? transaction.rollback() : transaction.commit())
+        }
+        return fails ? [] : kept
       }
-      const options = { transaction: parent ?? null }
-      if (isManaged) await sequelize.transaction(options, work).catch((error) => expect(error).toBe(CONFLICT))
-      else {
-        const transaction = await sequelize.transaction(options)
-        await work(transaction)
-        await (fails ? transaction.rollback() : transaction.commit())
-      }
-      return fails ? [] : kept
-    }
-    const level = (fails: boolean, ...steps: Block[]): Block => ({ steps, fails, isManaged: true })
-    const property = fc.property(block, async (root) => {
-      await Owner.destroy({ where: {} })
-      let kept: string[] = []
-      heard = []
-      await retried(async () => {
-        kept = await run(root)
-        expect(heard).toEqual([])
+      const level = (fails: boolean, ...steps: Block[]): Block => ({ steps, fails, isManaged: true })
+      const property = fc.property(block, async (root) => {
+        await Owner.destroy({ where: {} })
+        let kept: string[] = []
+        heard = []
+        await retried(async () => {
+          kept = await run(root)
+          expect(heard).toEqual([])
+        })
+        const names = (await Owner.findAll({ order: ['id'] })).map(({ name }: Untyped) => name)
+        expect([heard, names]).toEqual([kept, kept])
       })
-      const names = (await Owner.findAll({ order: ['id'] })).map(({ name }: Untyped) => name)
-      expect([heard, names]).toEqual([kept, kept])
-    })
-    const examples: [Block][] = [[level(false, level(true, level(false)))]]
-    await fc.assert(property, { seed: SEED, numRuns: amount(20, 300), examples })
-  })
+      const examples: [Block][] = [[level(false, level(true, level(false)))]]
+      await fc.assert(property, { seed: SEED, numRuns: amount(20, 300), examples })
+    },
+  )
 })
 
 describe('Sequelize', () => {
