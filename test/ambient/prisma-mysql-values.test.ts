@@ -1,9 +1,9 @@
 // @module-tag slow
 import { PrismaMariaDb } from '@prisma/adapter-mariadb'
-import { createConnection } from 'mariadb'
 import mysql2 from 'mysql2/promise'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
+import { testEach } from '../../lab/support/base/tags.ts'
 import { prismaClass } from '../../lab/support/prisma-client.ts'
 import { Prng } from '../../src/base/prng.ts'
 import { Concordat } from '../../src/client/index.ts'
@@ -139,8 +139,9 @@ const outcomeOf = (call: Promise<unknown>): Promise<{ value?: unknown; code?: un
  * unparsed. `mariadbPool()` supplies the property, and this does the same for the plain adapter.
  */
 async function restoreJsonColumns(address: object): Promise<void> {
-  const connection = await createConnection(address)
-  const { meta } = await connection.query('select 1').finally(() => connection.end())
+  // The adapter may have its own copy of the driver.
+  const pool = (await new PrismaMariaDb(address).connect()).underlyingDriver()
+  const { meta } = await pool.query('select 1').finally(() => pool.end())
   const column = Object.getPrototypeOf(meta[0])
   Object.defineProperty(column, 'dataTypeFormat', {
     configurable: true,
@@ -173,10 +174,10 @@ describe.each(['mariadb', 'mysql'] as const)('Prisma on %s', (kind) => {
       await servers.close()
     })
 
-    test.each([
-      ['default', {}],
-      ['unusual', UNUSUAL],
-    ])('returns the values and errors of the plain adapter, with %s options of the pool', async (label, options) => {
+    // The options concern the driver, so CI tries them on one server.
+    testEach(Object.entries({ default: {}, unusual: UNUSUAL }), ([label]) =>
+      kind === 'mysql' && label === 'unusual' ? ['long'] : [],
+    )('returns the values and errors of the plain adapter, with %s options of the pool', async ([label, options]) => {
       const [own, wrapped] = [`own_${label}`, `wrapped_${label}`]
       for (const name of [own, wrapped]) await admin.query(`create database ${name}; use ${name}; ${TABLE}`)
       await restoreJsonColumns(address)
