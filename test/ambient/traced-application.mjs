@@ -48,7 +48,7 @@ if (tracer === 'opentelemetry') withOpenTelemetry()
 if (tracer === 'datadog') likeDatadog()
 const pg = require('pg')
 const mysql2 = require('mysql2')
-const postgresJs = require('postgres')
+const postgresJs = require('postgres').default
 
 const plainSql = postgresJs(urls.second, { max: 2, onnotice: () => {} })
 const sql = tracer === 'sentry' ? instrumentPostgresJsSql(plainSql, { requireParentSpan: false }) : plainSql

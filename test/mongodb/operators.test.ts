@@ -1,6 +1,6 @@
 // @module-tag slow
 // @module-tag mongodb
-import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { type IssuerId, issueTxid, type Txid } from '../../src/base/index.ts'
@@ -87,7 +87,7 @@ test('without the driver, a command says what to install', async () => {
   const folder = testFolder()
   for (const path of ['bin', 'package.json']) cpSync(join(root, path), join(folder, path), { recursive: true })
   mkdirSync(join(folder, 'node_modules'))
-  for (const name of ['commander', 'yaml', 'zod'])
+  for (const name of Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).dependencies))
     symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name))
   const [port] = await freePorts(1)
   const args = ['in-doubt', '--decide-in', `mongodb://127.0.0.1:${port}/shop`]
