@@ -56,6 +56,7 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignSta
 /** Without a named profile, more than half of the runs have another profile than `databases`. */
 function profileOf(seed: number): Profile {
   if (seed % 16 === 2) return 'clocks'
+  if (seed % 16 === 6) return 'targeted'
   if (seed % 16 === 10) return 'deciding'
   if (seed % 8 === 3) return 'logs'
   if (seed % 4 !== 0) return 'databases'

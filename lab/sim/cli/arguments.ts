@@ -34,7 +34,7 @@ export const HELP = `Breaks a simulated fleet of coordinators, and says how.
   --profile P       databases; participants: key-value stores and services as well; joining: calls that join, too;
                     consensus: scenes of known mistakes in consensus; clocks: the leader's wall clock jumps;
                     logs: fleets are wiped, copied and restored, or have a twin;
-                    deciding: a deciding database instead of a fleet.
+                    targeted: one scene for a mistake that is rarely found; deciding: a deciding database instead of a fleet.
                     Without it, nearly half of a campaign's runs are of the first, and the rest of the others
   --no-shrink       only name the seeds that fail         --failures N  stop after N failures (20)
 

@@ -8,6 +8,7 @@ import { drawLogFaults } from './draw-log-faults.ts'
 import type { Fault } from './fault.ts'
 import { PARTICIPANT_FAULTS } from './participant-faults.ts'
 import { drawScenes } from './scenes.ts'
+import { sceneOf, TARGETED_SCENES } from './targeted-scenes.ts'
 
 /** Everything that determines a run, as data. It is drawn from the seed, and shrinking reduces it. */
 export interface Plan {
@@ -30,6 +31,7 @@ export interface Plan {
  * - `participants`: also key-value stores and services, with faults of their own and audits;
  * - `joining`: the same, and one database is behind a service that joins the transactions of its callers;
  * - `consensus`: five coordinators and few transactions, in scenes that each belong to a known mistake in consensus;
+ * - `targeted`: one short scene for a known mistake that random faults rarely find;
  * - `clocks`: as `databases`, and the leader's wall clock jumps again and again;
  * - `logs`: fleets are wiped, copied and restored, twins share their databases, and clients move between them;
  * - `deciding`: no fleet, but a deciding database that fails over, and is copied and restored.
@@ -37,7 +39,16 @@ export interface Plan {
  * The same seed gives another run in each profile, so a new profile changes no existing run.
  */
 export type Profile = (typeof PROFILES)[number]
-export const PROFILES = ['databases', 'participants', 'joining', 'consensus', 'clocks', 'logs', 'deciding'] as const
+export const PROFILES = [
+  'databases',
+  'participants',
+  'joining',
+  'consensus',
+  'targeted',
+  'clocks',
+  'logs',
+  'deciding',
+] as const
 
 /** A branch without an inquiry waits until its transaction's time is over, and after a restart for 40 s. */
 const PARTICIPANTS_LIVENESS_MS = 120_000
@@ -59,6 +70,8 @@ export function planOf(seed: number, profile: Profile = 'databases'): Plan {
     }
     case 'consensus':
       return withScenesAlone(plan)
+    case 'targeted':
+      return withTargetedScene(plan)
     case 'clocks':
       return withLeaderJumps(plan)
     case 'logs':
@@ -97,6 +110,31 @@ function withScenesAlone(plan: Plan): Plan {
     workload: { kind: 'decisions', applications, transactions: 20, durationMs: faultsMs },
     faults: drawConsensusScenes(prng, { nodes, databases: 0, applications }, faultsMs),
     faultsMs,
+  }
+}
+
+function withTargetedScene(plan: Plan): Plan {
+  const { seed, fleet } = plan
+  const {
+    nodes = 3,
+    faultsMs = 5_000,
+    workload,
+    coordination,
+    cues,
+  } = TARGETED_SCENES[sceneOf(seed)](new Prng(seedOf(seed, 'targeted')))
+  return {
+    ...plan,
+    fleet: {
+      ...fleet,
+      nodes,
+      tuning: { ...fleet.tuning, electionTimeoutMs: 300 },
+      coordination: { ...fleet.coordination, ...coordination },
+      resolver: { ...fleet.resolver, graceMs: 200 },
+    },
+    workload: { kind: 'decisions', applications: 1, transactions: 100, durationMs: faultsMs, ...workload },
+    faults: cues.map((cue, id) => ({ id, ...cue })),
+    faultsMs,
+    livenessMs: LOGS_LIVENESS_MS,
   }
 }
 

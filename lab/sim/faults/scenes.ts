@@ -243,6 +243,6 @@ export function crashOf(target: FaultTarget, downMs: number): FaultAction {
 }
 
 /** Cut off from the other coordinators, but not from applications and databases. */
-function alone(target: string, forMs: number): FaultAction {
+export function alone(target: string, forMs: number): FaultAction {
   return { kind: 'partition', side: [target], oneWay: false, reachable: true, forMs }
 }

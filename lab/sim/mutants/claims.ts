@@ -1,4 +1,4 @@
-import { edit, type Mutant, mutant, variantOf } from './mutant.ts'
+import { edit, type Mutant, mutant, targeted, variantOf } from './mutant.ts'
 
 const RECORDER = 'src/coordinator/commit/claim-recorder.ts'
 const OWNERSHIP = 'src/coordinator/ledger/ownership.ts'
@@ -95,24 +95,33 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     'a span that may have reached one log is offered to the next',
     edit(ISSUER, 'Math.max(this.#claimedMs, this.#offeredMs)', 'this.#claimedMs'),
   ),
-  variantOf(
-    'restore-keeps-claims',
-    'logs',
-    'a restored log keeps its claims, and relies on the time of its guard',
-    edit(OWNERSHIP, 'for (const claim of claims.values()) {', 'for (const claim of []) {'),
+  targeted(
+    'restoredBesideTheOriginal',
+    variantOf(
+      'restore-keeps-claims',
+      'targeted',
+      'a restored log keeps its claims, and relies on the time of its guard',
+      edit(OWNERSHIP, 'for (const claim of claims.values()) {', 'for (const claim of []) {'),
+    ),
   ),
-  variantOf(
-    'restore-keeps-log-id',
-    'logs',
-    'a restored log keeps the id of its original',
-    edit(OWNERSHIP, '    logId: hasher.hex(),\n', ''),
+  targeted(
+    'restoredBesideTheOriginal',
+    variantOf(
+      'restore-keeps-log-id',
+      'targeted',
+      'a restored log keeps the id of its original',
+      edit(OWNERSHIP, '    logId: hasher.hex(),\n', ''),
+    ),
   ),
-  mutant(
-    'deposed-leader-refuses-foreign',
-    'a leader refuses a txid as foreign without confirming that it still leads',
-    'src/coordinator/commit/leading-coordinator.ts',
-    '    const deposed = (): void =>',
-    "    if (!this.#ended) return refusal('TXN_FOREIGN')\n    const deposed = (): void =>",
+  targeted(
+    'commitsAtAFrozenLeader',
+    mutant(
+      'deposed-leader-refuses-foreign',
+      'a leader refuses a txid as foreign without confirming that it still leads',
+      'src/coordinator/commit/leading-coordinator.ts',
+      '    const deposed = (): void =>',
+      "    if (!this.#ended) return refusal('TXN_FOREIGN')\n    const deposed = (): void =>",
+    ),
   ),
   {
     profile: 'participants',

@@ -1,4 +1,4 @@
-import { type Mutant, mutant } from './mutant.ts'
+import { type Mutant, mutant, targeted } from './mutant.ts'
 
 /** The run's scenes find these mutants, so they need the profile `consensus`. */
 const inScenes = (found: Mutant): Mutant => ({ ...found, profile: 'consensus' })
@@ -28,12 +28,15 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     '    this.effects.writeHardState()\n',
     '    if (votedFor === undefined || votedFor === this.nodeId) this.effects.writeHardState()\n',
   ),
-  mutant(
-    'acknowledged-before-durable',
-    'a follower acknowledges entries while they are on their way to its disk',
-    'src/consensus/raft/effects.ts',
-    '    if (this.hasWrite) this.#unlocks.push(message)\n',
-    "    if (this.hasWrite && message.kind === 'appendEntriesResponse') this.send(message)\n    else if (this.hasWrite) this.#unlocks.push(message)\n",
+  targeted(
+    'blackoutWithSlowDisks',
+    mutant(
+      'acknowledged-before-durable',
+      'a follower acknowledges entries while they are on their way to its disk',
+      'src/consensus/raft/effects.ts',
+      '    if (this.hasWrite) this.#unlocks.push(message)\n',
+      "    if (this.hasWrite && message.kind === 'appendEntriesResponse') this.send(message)\n    else if (this.hasWrite) this.#unlocks.push(message)\n",
+    ),
   ),
   inScenes(
     mutant(
@@ -65,26 +68,35 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     'lower(message.leaderCommit, lastNewIndex)',
     'lower(message.leaderCommit, core.log.lastIndex)',
   ),
-  mutant(
-    'consistency-check-skipped',
-    'entries are appended without asking whether the one before them matches',
-    'src/consensus/raft/following.ts',
-    'if (core.log.matches(aligned.prevLogIndex, aligned.prevLogTerm)) accept(core, aligned)',
-    'if (aligned.prevLogIndex <= core.log.lastIndex) accept(core, aligned)',
+  targeted(
+    'staleTail',
+    mutant(
+      'consistency-check-skipped',
+      'entries are appended without asking whether the one before them matches',
+      'src/consensus/raft/following.ts',
+      'if (core.log.matches(aligned.prevLogIndex, aligned.prevLogTerm)) accept(core, aligned)',
+      'if (aligned.prevLogIndex <= core.log.lastIndex) accept(core, aligned)',
+    ),
   ),
-  mutant(
-    'reads-without-a-quorum-round',
-    'a leader answers reads without asking whether it still leads',
-    'src/consensus/raft/reads/read-index.ts',
-    'if (!hasQuorum(core.configuration, echoed)) return',
-    'void echoed',
+  targeted(
+    'readsAtAFrozenLeader',
+    mutant(
+      'reads-without-a-quorum-round',
+      'a leader answers reads without asking whether it still leads',
+      'src/consensus/raft/reads/read-index.ts',
+      'if (!hasQuorum(core.configuration, echoed)) return',
+      'void echoed',
+    ),
   ),
-  mutant(
-    'lease-survives-a-pause',
-    'a leader trusts its own ticks for a lease, which stop while the process is frozen',
-    'src/consensus/raft/reads/read-index.ts',
-    'if (!hasQuorum(core.configuration, echoed)) return',
-    'if (core.electionElapsedTicks >= core.options.electionTimeoutTicks && !hasQuorum(core.configuration, echoed)) return',
+  targeted(
+    'readsAtAFrozenLeader',
+    mutant(
+      'lease-survives-a-pause',
+      'a leader trusts its own ticks for a lease, which stop while the process is frozen',
+      'src/consensus/raft/reads/read-index.ts',
+      'if (!hasQuorum(core.configuration, echoed)) return',
+      'if (core.electionElapsedTicks >= core.options.electionTimeoutTicks && !hasQuorum(core.configuration, echoed)) return',
+    ),
   ),
   inScenes(
     mutant(
@@ -95,12 +107,15 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
       '  add(read: WaitingRead): void {\n    ;(this.#asked ?? this.#waiting).push(read)',
     ),
   ),
-  mutant(
-    'read-key-reused',
-    'a forwarded read goes under the key of the one before it, whose answer may still come',
-    'src/consensus/raft/reads/forwarded-reads.ts',
-    'this.#nextKey = (readKey + 1) as ReadKey',
-    'this.#nextKey = readKey',
+  targeted(
+    'repeatedAnswersToReads',
+    mutant(
+      'read-key-reused',
+      'a forwarded read goes under the key of the one before it, whose answer may still come',
+      'src/consensus/raft/reads/forwarded-reads.ts',
+      'this.#nextKey = (readKey + 1) as ReadKey',
+      'this.#nextKey = readKey',
+    ),
   ),
   mutant(
     'no-barrier-after-election',

@@ -1,4 +1,4 @@
-import { edit, type Mutant, variantOf } from './mutant.ts'
+import { edit, type Mutant, targeted, variantOf } from './mutant.ts'
 
 const LEADER = 'src/coordinator/commit/leading-coordinator.ts'
 const APPLY = 'src/coordinator/ledger/apply.ts'
@@ -15,19 +15,22 @@ export const FINALITY_MUTANTS: readonly Mutant[] = [
       "if (reply.kind !== 'refused' || reply.code !== 'OUTCOME_PENDING' || !mayTakeEffect) {",
     ),
   ),
-  variantOf(
-    'commit-behind-watermark',
-    'databases',
-    'a commit is accepted behind the watermark, where its abort may have been forgotten (P5)',
-    edit(
-      LEADER,
-      "      case 'forgotten':\n        return refusal('TXN_TOO_OLD')\n",
-      "      case 'forgotten':\n        return this.#commitNew(request, reply)\n",
-    ),
-    edit(
-      APPLY,
-      'if (!isBehindWatermark(state, txid)) return false',
-      'if (named !== undefined || !isBehindWatermark(state, txid)) return false',
+  targeted(
+    'lateCommits',
+    variantOf(
+      'commit-behind-watermark',
+      'targeted',
+      'a commit is accepted behind the watermark, where its abort may have been forgotten (P5)',
+      edit(
+        LEADER,
+        "      case 'forgotten':\n        return refusal('TXN_TOO_OLD')\n",
+        "      case 'forgotten':\n        return this.#commitNew(request, reply)\n",
+      ),
+      edit(
+        APPLY,
+        'if (!isBehindWatermark(state, txid)) return false',
+        'if (named !== undefined || !isBehindWatermark(state, txid)) return false',
+      ),
     ),
   ),
   variantOf(

@@ -1,10 +1,11 @@
 import { WorkerPool } from '../campaign/worker-pool.ts'
 import type { Profile } from '../faults/plan.ts'
+import { sceneOf } from '../faults/targeted-scenes.ts'
 import type { Mutant } from './index.ts'
 import RECORDED from './seeds.json' with { type: 'json' }
 
 /** The default limit of runs for one mutant. */
-export const SEEDS_MAX = 1_000
+export const SEEDS_MAX = 200
 
 /** A run that failed a check. */
 export interface Finding {
@@ -27,14 +28,13 @@ export class MutantHunter implements Disposable {
   /** Many mutants are found by the same seed, which runs only once without them. */
   readonly #withoutMutant = new Map<string, Promise<Finding | undefined>>()
 
-  /** Simulates the mutant's recorded seed, and then 1, 2, 3 …, until one fails that passes without the mutant. */
-  async hunt({ name, profile = 'databases' }: Mutant, seedsMax = SEEDS_MAX): Promise<HuntResult> {
-    const recorded = (RECORDED as Readonly<Record<string, number>>)[name] ?? 1
-    const seeds = new Set([recorded, ...Array.from({ length: seedsMax }, (_, index) => index + 1)])
+  /** Simulates seeds until one fails that passes without the mutant. */
+  async hunt(mutant: Mutant, seedsMax = SEEDS_MAX): Promise<HuntResult> {
+    const { name, profile = 'databases' } = mutant
     using mutated = new WorkerPool(1, ['--import', `${import.meta.resolve('./plant.ts')}?mutant=${name}`])
     const broken: Finding[] = []
     let runs = 0
-    for (const seed of seeds.values().take(seedsMax)) {
+    for (const seed of seedsOf(mutant).take(seedsMax)) {
       runs++
       const found = await simulateIn(mutated, profile, seed)
       if (found === undefined) continue
@@ -49,6 +49,13 @@ export class MutantHunter implements Disposable {
   [Symbol.dispose](): void {
     this.#original[Symbol.dispose]()
   }
+}
+
+/** The recorded seed, and then 1, 2, 3 …. If the mutant has a scene, only the seeds with that scene. */
+function* seedsOf({ name, scene }: Mutant): Generator<number> {
+  const recorded = (RECORDED as Readonly<Record<string, number>>)[name]
+  if (recorded !== undefined) yield recorded
+  for (let seed = 1; ; seed++) if (seed !== recorded && (scene === undefined || sceneOf(seed) === scene)) yield seed
 }
 
 async function simulateIn(pool: WorkerPool, profile: Profile, seed: number): Promise<Finding | undefined> {

@@ -1,4 +1,5 @@
 import type { Profile } from '../faults/plan.ts'
+import type { SceneName } from '../faults/targeted-scenes.ts'
 
 /** One change to the source. */
 export interface Edit {
@@ -18,6 +19,8 @@ export interface Mutant {
   readonly edits: readonly Edit[]
   /** The profile whose runs can find it. Default: `databases`. */
   readonly profile?: Profile
+  /** In the profile `targeted`, the scene that finds it. */
+  readonly scene?: SceneName
   /** The variant of the model that makes the same mistake (docs/internals/models.md). */
   readonly variant?: string
 }
@@ -25,6 +28,11 @@ export interface Mutant {
 /** Creates a mutant with one edit. */
 export function mutant(name: string, mistake: string, file: string, find: string, replace: string): Mutant {
   return { name, mistake, edits: [{ file, find, replace }] }
+}
+
+/** Notes that a scene of the profile `targeted` finds a mutant. */
+export function targeted(scene: SceneName, planted: Mutant): Mutant {
+  return { ...planted, profile: 'targeted', scene }
 }
 
 export function edit(file: string, find: string, replace: string): Edit {

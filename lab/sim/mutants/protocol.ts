@@ -1,4 +1,4 @@
-import { asVariant, type Mutant, mutant } from './mutant.ts'
+import { asVariant, type Mutant, mutant, targeted } from './mutant.ts'
 
 /** Mistakes in two-phase commit, in the ledger, and around the databases. */
 export const PROTOCOL_MUTANTS: readonly Mutant[] = [
@@ -91,19 +91,25 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     '    this.#parts.unknownOutcomes.resolve(all, deciding)\n    return new OutcomeUnknownError(all.txid, what, { cause })',
     "    void this.#parts.finisher.finish(all, 'abort').catch(() => undefined)\n    return new OutcomeUnknownError(all.txid, what, { cause })",
   ),
-  mutant(
-    'resolver-presumes-without-asking',
-    'the resolver rolls back the branch of a transaction that it has not heard of',
-    'src/coordinator/resolver/branch-settler.ts',
-    "    case 'preparing':\n    case 'unknown':\n      return undefined\n    default:",
-    "    case 'preparing':\n      return undefined\n    case 'unknown':\n      return 'abort'\n    default:",
+  targeted(
+    'pausedApplications',
+    mutant(
+      'resolver-presumes-without-asking',
+      'the resolver rolls back the branch of a transaction that it has not heard of',
+      'src/coordinator/resolver/branch-settler.ts',
+      "    case 'preparing':\n    case 'unknown':\n      return undefined\n    default:",
+      "    case 'preparing':\n      return undefined\n    case 'unknown':\n      return 'abort'\n    default:",
+    ),
   ),
-  mutant(
-    'resolver-takes-absence-for-success',
-    'a committed branch that is not listed any more is acknowledged without evidence',
-    'src/coordinator/resolver/branch-settler.ts',
-    "return decision === 'commit' ? evidence === 'committed' : evidence !== 'committed'",
-    'return true',
+  targeted(
+    'meddlingAdministrator',
+    mutant(
+      'resolver-takes-absence-for-success',
+      'a committed branch that is not listed any more is acknowledged without evidence',
+      'src/coordinator/resolver/branch-settler.ts',
+      "return decision === 'commit' ? evidence === 'committed' : evidence !== 'committed'",
+      'return true',
+    ),
   ),
   {
     name: 'poisoned-branch-commits',
@@ -124,7 +130,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    profile: 'clocks',
+    profile: 'targeted',
+    scene: 'clockSetBack',
     ...mutant(
       'wall-clock-deadline',
       'deadlines and re-sends follow the wall clock, which jumps',

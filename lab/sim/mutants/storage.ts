@@ -1,4 +1,4 @@
-import { type Mutant, mutant } from './mutant.ts'
+import { type Mutant, mutant, targeted } from './mutant.ts'
 
 /** Mistakes in the durable log, in snapshots and in recovery. */
 export const STORAGE_MUTANTS: readonly Mutant[] = [
@@ -18,15 +18,20 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     '  await disk.rename(temporary, path)\n  await disk.syncDirectory(directory)\n',
     '  await disk.rename(temporary, path)\n',
   ),
-  mutant(
-    'failed-write-retried',
-    'a failed write is not the end: the log goes on as if it had been done again, and had helped',
-    'src/wal/wal.ts',
-    'if (error === null) this.#written(batch, segment)\n      else',
-    'this.#written(batch, segment)\n      if (this.#failure !== undefined)',
+  targeted(
+    'failedWrites',
+    mutant(
+      'failed-write-retried',
+      'a failed write is not the end: the log goes on as if it had been done again, and had helped',
+      'src/wal/wal.ts',
+      'if (error === null) this.#written(batch, segment)\n      else',
+      'this.#written(batch, segment)\n      if (this.#failure !== undefined)',
+    ),
   ),
   {
     name: 'damaged-middle-cut-off',
+    profile: 'targeted',
+    scene: 'rotInTheMiddle',
     mistake: 'damage in the midst of the log is taken for a torn end, and everything behind it is cut',
     // Two checks see flipped bits there: a later batch is valid, and a torn write would have left zeros.
     edits: [
