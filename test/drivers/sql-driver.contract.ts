@@ -56,10 +56,14 @@ export function sqlDriverContract(driver: Driver): Servers {
     })
   })
 
-  test.each([false, true])('an abort stops a waiting statement although the pool is full (TLS: %s)', async (hasTls) => {
-    const shop = await servers.shop(driver)
-    await expectStopped(shop, connect(driver, shop.url, { hasTls }))
-  })
+  // The oldest mysql2 can't open TLS to an IP address, so test/interruptions has that case.
+  test.each(driver === 'MySQL' ? [false] : [false, true])(
+    'an abort stops a waiting statement although the pool is full (TLS: %s)',
+    async (hasTls) => {
+      const shop = await servers.shop(driver)
+      await expectStopped(shop, connect(driver, shop.url, { hasTls }))
+    },
+  )
 
   testStalls(servers, driver)
   testAgainstDriver(servers, driver)

@@ -89,9 +89,9 @@ async function timedOut(servers: Servers, shop: Shop, { query }: Database, count
 }
 
 export function cancelContract(servers: Servers): void {
-  // test/drivers has this test for the others. The private MariaDB has no certificate.
-  eachOf(['pg.native', 'MariaDB'])('%s', (driver) => {
-    test.each(driver === 'MariaDB' ? [false] : [false, true])(
+  // test/drivers has the other cases. The private MariaDB has no certificate.
+  eachOf(['pg.native', 'MariaDB', 'MySQL'])('%s', (driver) => {
+    test.each(driver === 'pg.native' ? [false, true] : [driver === 'MySQL'])(
       'an abort stops a waiting statement although the pool is full (TLS: %s)',
       async (hasTls) => {
         const shop = await servers.shop(driver)
