@@ -115,7 +115,7 @@ test('over postgres.js, who waits for a session gets one, also when the connecti
 test('postgres.js 3 is refused by its members, because a bundle hides its version', () => {
   const { unsafe, file, reserve, begin, end, options } = postgresJs(server.url())
   const earlier = Object.assign(() => {}, { unsafe, file, reserve, begin, end, options })
-  expect(() => postgres(earlier, { name: 'test' })).toThrow(/postgres\.js 4\.1 or later.*npm install postgres@4/)
+  expect(() => postgres(earlier, { name: 'test' })).toThrow(/postgres\.js 3 or earlier.*npm install postgres@4/)
 })
 
 describe('PostgreSQL', () => {

@@ -13,7 +13,7 @@ interface Kind {
 }
 
 const NEEDED: Readonly<Record<Database, string>> = {
-  postgres: 'a pg Pool (new pg.Pool()), the sql function of postgres.js 4.1 or later, or a Sequelize 6 instance',
+  postgres: 'a pg Pool (new pg.Pool()), the sql function of postgres.js 4, or a Sequelize 6 instance',
   mysql: 'a mysql2 pool (mysql2.createPool(), also for MariaDB), or a Sequelize 6 instance',
 }
 
@@ -36,9 +36,9 @@ const KINDS: readonly Kind[] = [
   { name: 'a pg Pool', members: ['connect', 'idleCount'], serves: 'postgres' },
   // Recognized by its members, so that a bundled one is refused too. Its pool loses connections and reservations.
   {
-    name: 'the sql function of an earlier postgres.js',
+    name: 'the sql function of postgres.js 3 or earlier',
     members: ['unsafe', 'options', 'end'],
-    lacks: 'batch',
+    lacks: 'stats',
     advice: 'Run "npm install postgres@4".',
   },
   { name: 'a postgres.js function', members: ['unsafe', 'reserve'], serves: 'postgres' },
