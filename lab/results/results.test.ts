@@ -77,8 +77,8 @@ test('the time of a folder is that of its files in all parts', () => {
   ])
 })
 
-test('a shell passes the seed, the file and a pattern that matches the title, whatever characters it has', () => {
-  fc.assert(
+test('a shell passes the seed, the file and a pattern that matches the title, whatever characters it has', async () => {
+  await fc.assert(
     fc.property(fc.string({ minLength: 1 }), (title) => {
       const command = repeatCommand({ part: 'slow', seed: 7, file: FILE, titles: ['suite', title] })
       const script = `npm() { printf '%s\\n' "$CONCORDAT_SEED" "$@"; }; ${command}`

@@ -39,7 +39,7 @@ test('no transaction waits for itself', () => {
   expect(new WaitForGraph().add('1', A, [A])).toBeUndefined()
 })
 
-test('the youngest is the one made last, and of two made in one millisecond the one with the greater txid', () => {
+test('the youngest is the one made last, and of two made in one millisecond the one with the greater txid', async () => {
   const time = fc.integer({ min: 0, max: 2 ** 48 - 1 })
   const txid = fc
     .tuple(
@@ -47,7 +47,7 @@ test('the youngest is the one made last, and of two made in one millisecond the 
       fc.uint8Array({ minLength: 10, maxLength: 10 }),
     )
     .map(([ms, random]) => makeTxid(ms, random))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(txid, { minLength: 1, maxLength: 8 }), (txids) => {
       const latest = Math.max(...txids.map(txidTimeMs))
       const made = txids
@@ -73,8 +73,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('remove' as const), txid: node }) },
 )
 
-test('over any waits, a cycle is found exactly when a naive search finds one', () => {
-  fc.assert(
+test('over any waits, a cycle is found exactly when a naive search finds one', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const graph = new WaitForGraph()
       let edges: { wait: string; from: Txid; to: Txid }[] = []

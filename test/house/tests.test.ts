@@ -26,6 +26,9 @@ const TIME_LIMIT = new RegExp(
   String.raw`expect\(${ELAPSED}.*${UPPER_BOUND}|\b(\w+) = ${ELAPSED}[^]*?expect\(\1\b.*${UPPER_BOUND}`,
 )
 
+/** Its result is a promise, also for a synchronous property. */
+const FLOATING_PROPERTY = /(?<=(?:^|\n) *)(?<!=>\s*)fc\.assert\(/
+
 function placesOf(pattern: RegExp): string[] {
   expect(files.length).toBeGreaterThan(100)
   return files.flatMap(({ path, text }) =>
@@ -43,7 +46,12 @@ test('no test asserts an upper bound on elapsed wall-clock time', () => {
   expect(placesOf(TIME_LIMIT), 'use a virtual clock, or lab/support/base/never.ts; measure in bench/').toEqual([])
 })
 
+test('every property test awaits its result', () => {
+  expect(placesOf(FLOATING_PROPERTY)).toEqual([])
+})
+
 test.each([
+  [FLOATING_PROPERTY, "test('a', () => {\n  fc.assert(property)\n})"],
   [NOT_RUN_ONCE, "describe.concurrent.skipIf(isSlow)('a', () => {})"],
   [NOT_RUN_ONCE, "test('a', {\n  tags: ['slow'],\n  retry: 2,\n}, async () => {})"],
   [NOT_RUN_ONCE, "test('a', ({ skip }) => skip())"],

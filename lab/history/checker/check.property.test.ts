@@ -28,8 +28,8 @@ function historyOf(seed: number, shape: Shape): History {
   return new SerialDatabase(new Prng(seed), shape).run()
 }
 
-test('whatever a database does that runs one transaction at a time is strictly serializable', () => {
-  fc.assert(
+test('whatever a database does that runs one transaction at a time is strictly serializable', async () => {
+  await fc.assert(
     fc.property(seeds, shapes, (seed, shape) => {
       expect(checkHistory(historyOf(seed, shape)).anomalies).toEqual([])
     }),
@@ -37,9 +37,9 @@ test('whatever a database does that runs one transaction at a time is strictly s
   )
 })
 
-test('on small histories the verdict is that of trying every order, for good ones and for damaged ones', () => {
+test('on small histories the verdict is that of trying every order, for good ones and for damaged ones', async () => {
   const verdicts = { right: 0, wrong: 0 }
-  fc.assert(
+  await fc.assert(
     fc.property(seeds, small, fc.integer({ min: 0, max: 3 }), (seed, shape, mutations) => {
       const prng = new Prng(seed + 1)
       let history = historyOf(seed, shape)

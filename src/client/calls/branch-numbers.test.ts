@@ -18,9 +18,9 @@ test('a call gets a share that leaves most numbers here, and at least one while 
   expect(numbers.take()).toBeUndefined()
 })
 
-test('no number is in two hands, whatever is taken, given away and given back, through calls of calls', () => {
+test('no number is in two hands, whatever is taken, given away and given back, through calls of calls', async () => {
   const step = fc.record({ holder: fc.nat(), what: fc.constantFrom('take', 'share', 'giveBack'), count: fc.nat(9) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const holders = [new BranchNumbers()]
       const used = new Set<BranchId>()

@@ -25,8 +25,8 @@ const { result } = fc.letrec((tie) => ({
   ),
 }))
 
-test('a result is equal to its stored copy, which is base64', () => {
-  fc.assert(
+test('a result is equal to its stored copy, which is base64', async () => {
+  await fc.assert(
     fc.property(result, (value) => {
       expect(encodeResult(value)).toMatch(/^[\w+/=]+$/)
       expect(copyOf(value)).toStrictEqual(value)
@@ -34,8 +34,8 @@ test('a result is equal to its stored copy, which is base64', () => {
   )
 })
 
-test('different keys have different digests', () => {
-  fc.assert(fc.property(anyString, anyString, (a, b) => (digestOf(a) === digestOf(b)) === (a === b)))
+test('different keys have different digests', async () => {
+  await fc.assert(fc.property(anyString, anyString, (a, b) => (digestOf(a) === digestOf(b)) === (a === b)))
 })
 
 test('the stored forms stay the same in every release', () => {

@@ -64,8 +64,8 @@ describe('commands read back as they were written', () => {
     expect(decodeCommands(encode(...commands))).toEqual(commands)
   })
 
-  test('for any log', () => {
-    fc.assert(
+  test('for any log', async () => {
+    await fc.assert(
       fc.property(log, (commands) => {
         expect(decodeCommands(encode(...commands))).toEqual(commands)
       }),
@@ -136,8 +136,8 @@ describe('bad bytes', () => {
     }
   })
 
-  test('any bytes give CodecError or commands that can be written again', () => {
-    fc.assert(
+  test('any bytes give CodecError or commands that can be written again', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (noise) => {
         const bytes = Buffer.concat([Buffer.from([1, 0, 0, 0, 1]), noise])
         const commands = tryDecode(bytes)

@@ -63,8 +63,8 @@ describe('whatever the bytes are, a ledger comes out that holds its invariants, 
     }
   })
 
-  test('several flipped bits are found, in the snapshot of any log', () => {
-    fc.assert(
+  test('several flipped bits are found, in the snapshot of any log', async () => {
+    await fc.assert(
       fc.property(log, fc.integer(), (commands, seed) => {
         const prng = new Prng(seed)
         const ledger = new Ledger()
@@ -77,8 +77,8 @@ describe('whatever the bytes are, a ledger comes out that holds its invariants, 
     )
   })
 
-  test('parts cut out, doubled, moved, overwritten', () => {
-    fc.assert(
+  test('parts cut out, doubled, moved, overwritten', async () => {
+    await fc.assert(
       fc.property(fc.integer(), fc.integer({ min: 1, max: 3 }), (seed, times) => {
         const prng = new Prng(seed)
         let bytes = whole
@@ -92,8 +92,8 @@ describe('whatever the bytes are, a ledger comes out that holds its invariants, 
     )
   })
 
-  test('random bytes, and random payloads under every type', () => {
-    fc.assert(
+  test('random bytes, and random payloads under every type', async () => {
+    await fc.assert(
       fc.property(fc.integer(), fc.nat(7), fc.nat(300), (seed, type, size) => {
         const prng = new Prng(seed)
         const payload = randomBytes(size, prng)

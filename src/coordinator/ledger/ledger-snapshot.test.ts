@@ -55,8 +55,8 @@ function seen(ledger: Ledger, txids: readonly Txid[] = TXIDS): unknown {
 }
 
 describe('over any log, frozen at any place', () => {
-  test('a restored ledger is the one that was frozen, however the pieces are cut and whatever came later', () => {
-    fc.assert(
+  test('a restored ledger is the one that was frozen, however the pieces are cut and whatever came later', async () => {
+    await fc.assert(
       fc.property(frozenLog, ({ commands, at, seed }) => {
         const ledger = new Ledger()
         effectsOf(ledger, commands.slice(0, at))
@@ -72,8 +72,8 @@ describe('over any log, frozen at any place', () => {
     )
   })
 
-  test('a restored ledger goes on like the one that was frozen: the same effects and digests', () => {
-    fc.assert(
+  test('a restored ledger goes on like the one that was frozen: the same effects and digests', async () => {
+    await fc.assert(
       fc.property(frozenLog, ({ commands, at }) => {
         const ledger = new Ledger()
         effectsOf(ledger, commands.slice(0, at))
@@ -89,8 +89,8 @@ describe('over any log, frozen at any place', () => {
     )
   })
 
-  test('exactly once: a decision that is retried after a restore is told again, and changes nothing', () => {
-    fc.assert(
+  test('exactly once: a decision that is retried after a restore is told again, and changes nothing', async () => {
+    await fc.assert(
       fc.property(frozenLog, ({ commands, at }) => {
         const ledger = new Ledger()
         effectsOf(ledger, commands.slice(0, at))

@@ -14,8 +14,8 @@ const RUNS = { numRuns: amount(50, 3_000) }
 test.each([
   ['log', log],
   ['log of one transaction that operators meddle with', settlementLog],
-])('the ledger answers every %s as the reference model does', (_, logs) => {
-  fc.assert(
+])('the ledger answers every %s as the reference model does', async (_, logs) => {
+  await fc.assert(
     fc.property(logs, (commands) => {
       const ledger = new Ledger()
       const reference = new ReferenceLedger()
@@ -28,8 +28,8 @@ test.each([
   )
 })
 
-test('P2: over any log, an operator’s records change no decision, and no answer', () => {
-  fc.assert(
+test('P2: over any log, an operator’s records change no decision, and no answer', async () => {
+  await fc.assert(
     fc.property(settlementLog, (commands) => {
       const [meddled, plain] = [new Ledger(), new Ledger()]
       // What an operator has acknowledged may be forgotten, so no watermark here.
@@ -44,8 +44,8 @@ test('P2: over any log, an operator’s records change no decision, and no answe
   )
 })
 
-test('P2: over any log, a transaction is decided at most once and is never told anything else', () => {
-  fc.assert(
+test('P2: over any log, a transaction is decided at most once and is never told anything else', async () => {
+  await fc.assert(
     fc.property(log, (commands) => {
       const ledger = new Ledger()
       const told = new Map<Txid, string>()
@@ -62,8 +62,8 @@ test('P2: over any log, a transaction is decided at most once and is never told 
   )
 })
 
-test('P5: over any log, once a txid was answered with aborted or forgotten it never commits', () => {
-  fc.assert(
+test('P5: over any log, once a txid was answered with aborted or forgotten it never commits', async () => {
+  await fc.assert(
     fc.property(log, (commands) => {
       const ledger = new Ledger()
       const dead = new Set<Txid>()
@@ -82,8 +82,8 @@ test('P5: over any log, once a txid was answered with aborted or forgotten it ne
   )
 })
 
-test('P1: over any log, a transaction whose branches are known to differ is marked heuristicMixed as long as it is known', () => {
-  fc.assert(
+test('P1: over any log, a transaction whose branches are known to differ is marked heuristicMixed as long as it is known', async () => {
+  await fc.assert(
     fc.property(log, (commands) => {
       const ledger = new Ledger()
       for (const command of commands) {
@@ -98,8 +98,8 @@ test('P1: over any log, a transaction whose branches are known to differ is mark
   )
 })
 
-test('P7: over any log, what is decided and not completed is told by a new leader, to just the same branches', () => {
-  fc.assert(
+test('P7: over any log, what is decided and not completed is told by a new leader, to just the same branches', async () => {
+  await fc.assert(
     fc.property(log, (commands) => {
       const ledger = new Ledger()
       const open = new Map<Txid, string>()
@@ -114,8 +114,8 @@ test('P7: over any log, what is decided and not completed is told by a new leade
   )
 })
 
-test('replicas that applied the same log are equal, also when it went through bytes', () => {
-  fc.assert(
+test('replicas that applied the same log are equal, also when it went through bytes', async () => {
+  await fc.assert(
     fc.property(log, (commands) => {
       const [first, second, third] = [new Ledger(), new Ledger(), new Ledger()]
       for (const command of commands) {
@@ -130,8 +130,8 @@ test('replicas that applied the same log are equal, also when it went through by
   )
 })
 
-test('two ledgers with any difference have different digests', () => {
-  fc.assert(
+test('two ledgers with any difference have different digests', async () => {
+  await fc.assert(
     fc.property(log, log, (one, other) => {
       const [a, b] = [new Ledger(), new Ledger()]
       for (const command of one) step(a, command)

@@ -42,7 +42,7 @@ function expectSame(table: OutcomeTable, reference: ReferenceTable): void {
   expect(visited.sort()).toEqual([...reference.entries.keys()].sort())
 }
 
-test('the table agrees with a map whatever is added and forgotten', () => {
+test('the table agrees with a map whatever is added and forgotten', async () => {
   const adding = fc.record({
     timeMs: fc.nat({ max: 10 * BUCKET_SPAN_MS }),
     word: fc.integer({ min: 1 }),
@@ -50,7 +50,7 @@ test('the table agrees with a map whatever is added and forgotten', () => {
   })
   const forgetting = fc.record({ beforeMs: fc.nat({ max: 10 * BUCKET_SPAN_MS }) })
   const steps = fc.array(fc.oneof({ weight: 20, arbitrary: adding }, forgetting), { maxLength: 200, size: 'max' })
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fc.integer(), (list, seed) => {
       const prng = new Prng(seed)
       const [table, reference] = [new OutcomeTable(), new ReferenceTable()]

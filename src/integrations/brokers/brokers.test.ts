@@ -14,9 +14,9 @@ test.each([toBullMq, toKafka, toNats, toRabbitMq, pgBossIn])('$name refuses a wr
   }
 })
 
-test('a message shares a request with an earlier one of its key only if the broker takes them together', () => {
+test('a message shares a request with an earlier one of its key only if the broker takes them together', async () => {
   const message = fc.record({ key: fc.constantFrom('a', 'b', undefined), topic: fc.constantFrom('x', 'y') })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message), (batch) => {
       const messages = batch.map((each, id) => ({ ...each, id: `${id}`, body: '1', headers: {} }) as WaitingMessage)
       const requests = requestsOf(messages, (previous, next) => previous.topic === next.topic)

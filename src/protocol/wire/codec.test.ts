@@ -46,8 +46,8 @@ const tenBranches: Message = {
 }
 
 describe('each kind of message decodes to the value that was encoded', () => {
-  test.each(Object.keys(arbitraries) as Message['kind'][])('%s', (kind) => {
-    fc.assert(
+  test.each(Object.keys(arbitraries) as Message['kind'][])('%s', async (kind) => {
+    await fc.assert(
       fc.property(arbitraries[kind] as fc.Arbitrary<Message>, (message) => {
         expect(decode(encode(message))).toEqual(message)
       }),
@@ -61,8 +61,8 @@ describe('each kind of message decodes to the value that was encoded', () => {
     expect(Object.keys(FrameKind).sort()).toEqual(Object.keys(arbitraries).sort())
   })
 
-  test('a frame among others decodes to the same message', () => {
-    fc.assert(
+  test('a frame among others decodes to the same message', async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(40), fc.nat(40), (message, before, after) => {
         const frame = encode(message)
         const padded = Buffer.concat([Buffer.alloc(before, 7), frame, Buffer.alloc(after, 9)])
@@ -74,8 +74,8 @@ describe('each kind of message decodes to the value that was encoded', () => {
 })
 
 describe('damaged bytes cause a CodecError or decode to a valid message, never another exception', () => {
-  test('every prefix of a frame is refused', () => {
-    fc.assert(
+  test('every prefix of a frame is refused', async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         const frame = encode(message)
         for (let size = 0; size < frame.length; size++) {
@@ -91,8 +91,8 @@ describe('damaged bytes cause a CodecError or decode to a valid message, never a
     )
   })
 
-  test('a flipped bit anywhere', () => {
-    fc.assert(
+  test('a flipped bit anywhere', async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         const frame = encode(message)
         for (let bit = 0; bit < Math.min(frame.length, 400) * 8; bit++) {
@@ -106,9 +106,9 @@ describe('damaged bytes cause a CodecError or decode to a valid message, never a
     )
   })
 
-  test('random bytes under every kind', () => {
+  test('random bytes under every kind', async () => {
     const kind = fc.constantFrom(...Object.values(FrameKind), 0, 0x7f, 0xff)
-    fc.assert(
+    await fc.assert(
       fc.property(kind, fc.uint8Array({ maxLength: 200 }), (kindByte, body) => {
         const frame = Buffer.alloc(5 + body.length)
         frame.writeUInt32BE(body.length + 1, 0)
@@ -121,8 +121,8 @@ describe('damaged bytes cause a CodecError or decode to a valid message, never a
     )
   })
 
-  test('extra bytes at the end are refused', () => {
-    fc.assert(
+  test('extra bytes at the end are refused', async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         // The handshake's own rule for newer versions is tested with the handshake.
         fc.pre(!['hello', 'welcome', 'rejected'].includes(message.kind))

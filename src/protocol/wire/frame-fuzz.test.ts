@@ -44,8 +44,8 @@ function check(bytes: Buffer, prng: Prng): void {
   expect(encoded(messages).length).toBeLessThanOrEqual(3 * bytes.length)
 }
 
-test('a stream of frames with random damage', () => {
-  fc.assert(
+test('a stream of frames with random damage', async () => {
+  await fc.assert(
     fc.property(
       fc.array(anyMessage, { minLength: 1, maxLength: 6 }),
       fc.integer(),
@@ -61,8 +61,8 @@ test('a stream of frames with random damage', () => {
   )
 })
 
-test('the largest number instead of any four bytes of any frame', () => {
-  fc.assert(
+test('the largest number instead of any four bytes of any frame', async () => {
+  await fc.assert(
     fc.property(anyMessage, fc.integer(), (message, seed) => {
       const prng = new Prng(seed)
       const frame = encoded([message])
@@ -76,9 +76,9 @@ test('the largest number instead of any four bytes of any frame', () => {
   )
 })
 
-test('random bodies after a valid header', () => {
+test('random bodies after a valid header', async () => {
   const kind = fc.constantFrom(...Object.values(FrameKind))
-  fc.assert(
+  await fc.assert(
     fc.property(kind, fc.integer(), fc.nat(400), (kindByte, seed, size) => {
       const prng = new Prng(seed)
       const head = Buffer.alloc(FRAME_HEADER_BYTES, kindByte)

@@ -20,8 +20,8 @@ function encodeAll(messages: readonly Message[]): Buffer {
   return Buffer.from(writer.finish())
 }
 
-test('a stream split at any offsets gives the same messages', () => {
-  fc.assert(
+test('a stream split at any offsets gives the same messages', async () => {
+  await fc.assert(
     fc.property(fc.array(anyMessage, { maxLength: 8 }), fc.array(fc.nat(60), { minLength: 1 }), (messages, sizes) => {
       const bytes = encodeAll(messages)
       const reader = new FrameReader(FRAME_BODY_BYTES_MAX)

@@ -18,13 +18,13 @@ describe('notices', () => {
   const announcements = fc.array(fc.record({ txid, idle: words, waiting: words, waitsIn: words, holders: words }))
   const notices = fc.record({ serial: fc.nat(), announcements })
 
-  test('a notice is read as it was posted, and not at all if it lacks a word', () => {
+  test('a notice is read as it was posted, and not at all if it lacks a word', async () => {
     const property = fc.property(notices, fc.nat(), (notice, missing) => {
       const encoded = encodeNotice(notice)
       expect(decodeNotice(encoded)).toEqual(notice)
       expect(decodeNotice(encoded.toSpliced(missing % encoded.length, 1))).toBeUndefined()
     })
-    fc.assert(property)
+    await fc.assert(property)
   })
 })
 
@@ -89,7 +89,7 @@ describe('victims', () => {
     }),
   )
 
-  test('there is a victim if and only if some transactions are stuck, each victim is one of them, and order does not matter', () => {
+  test('there is a victim if and only if some transactions are stuck, each victim is one of them, and order does not matter', async () => {
     const property = fc.property(graphs, (all) => {
       const numbersIn = (state: NamedState): readonly number[] => {
         const { cycles, starved } = victimsOf([state])
@@ -101,6 +101,6 @@ describe('victims', () => {
       expect(stuck).toEqual(expect.arrayContaining([...victims]))
       expect(numbersIn({ ...state, announcements: state.announcements.toReversed() })).toEqual(victims)
     })
-    fc.assert(property, { numRuns: 500 })
+    await fc.assert(property, { numRuns: 500 })
   })
 })

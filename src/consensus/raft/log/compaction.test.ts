@@ -25,7 +25,7 @@ function leaderOf(count: number, overrides = {}): OneNode {
   return node
 }
 
-test('a compacted log answers as before from its base on, and has nothing below it', () => {
+test('a compacted log answers as before from its base on, and has nothing below it', async () => {
   const terms = fc.array(fc.nat(2), { minLength: 1, maxLength: 20 }).map((steps) =>
     steps.map(
       (
@@ -34,7 +34,7 @@ test('a compacted log answers as before from its base on, and has nothing below 
       )(1),
     ),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(terms, fc.array(fc.nat(20)), (array, cuts) => {
       const log = new Log(emptyRecoveredState())
       log.append(entriesOf(array))

@@ -16,8 +16,8 @@ const terms = fc.array(fc.nat(3), { maxLength: 20 }).map((steps) => {
   })
 })
 
-test('term runs give the same answers as an array of terms', () => {
-  fc.assert(
+test('term runs give the same answers as an array of terms', async () => {
+  await fc.assert(
     fc.property(terms, fc.nat(25), fc.nat(12), (array, index, bound) => {
       const runs = new TermRuns(at(0), term(0), recoveredLog(array).termRuns)
       for (const [position, value] of array.entries()) expect(runs.termAt(at(position + 1))).toBe(value)
@@ -29,13 +29,13 @@ test('term runs give the same answers as an array of terms', () => {
   )
 })
 
-test('appending and truncating keep the runs, the cache and the end of the log consistent', () => {
+test('appending and truncating keep the runs, the cache and the end of the log consistent', async () => {
   const step = fc.oneof(
     fc.record({ kind: fc.constant('append' as const), count: fc.integer({ min: 1, max: 4 }), newTerm: fc.boolean() }),
     fc.record({ kind: fc.constant('cut' as const), keep: fc.nat(20) }),
     fc.record({ kind: fc.constant('evict' as const), through: fc.nat(20), bytesMax: fc.nat(300) }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const log = new Log(emptyRecoveredState())
       const model: number[] = []

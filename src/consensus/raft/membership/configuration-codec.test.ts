@@ -7,8 +7,8 @@ import { decodeConfiguration, encodeConfiguration } from './configuration-codec.
 
 const NO_CONTEXT = new Uint8Array(0)
 
-test('a decoded configuration equals the encoded one', () => {
-  fc.assert(
+test('a decoded configuration equals the encoded one', async () => {
+  await fc.assert(
     fc.property(configurations, fc.uint8Array({ maxLength: 40 }), (configuration, context) => {
       expect(decodeConfiguration(encodeConfiguration({ configuration, context }))).toEqual({ configuration, context })
     }),
@@ -35,8 +35,8 @@ test('a decoded context does not keep the buffer of its entry alive', () => {
   expect(context).toEqual(Uint8Array.of(7))
 })
 
-test('a truncated configuration is refused, and so is one with an extra byte', () => {
-  fc.assert(
+test('a truncated configuration is refused, and so is one with an extra byte', async () => {
+  await fc.assert(
     fc.property(configurations, fc.uint8Array({ maxLength: 10 }), (configuration, context) => {
       const bytes = encodeConfiguration({ configuration, context })
       for (let length = 0; length < bytes.length; length++) {
@@ -55,7 +55,7 @@ test('another version, the node id 0, and members that contradict each other are
   expect(() => decodeConfiguration(bytes.map((byte, at) => (at === 6 ? 1 : byte)))).toThrow('named twice')
 })
 
-test('any bytes either decode to a configuration that encodes to the same bytes, or are refused as malformed', () => {
+test('any bytes either decode to a configuration that encodes to the same bytes, or are refused as malformed', async () => {
   const noise = fc.oneof(
     fc.uint8Array({ maxLength: 60 }),
     // Near misses get further into the decoder.
@@ -65,7 +65,7 @@ test('any bytes either decode to a configuration that encodes to the same bytes,
       return bytes
     }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(noise, (bytes) => {
       try {
         expect(Buffer.from(encodeConfiguration(decodeConfiguration(bytes)))).toEqual(Buffer.from(bytes))

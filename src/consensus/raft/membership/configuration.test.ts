@@ -19,8 +19,8 @@ import {
 } from './configuration.ts'
 import { hasQuorum } from './quorum.ts'
 
-test('each step of a change is a valid configuration, and the last one equals the target', () => {
-  fc.assert(
+test('each step of a change is a valid configuration, and the last one equals the target', async () => {
+  await fc.assert(
     fc.property(changes, ({ present, target }) => {
       const next = configurationTowards(present, target)
       expect(configurationFault(next)).toBeUndefined()
@@ -33,8 +33,8 @@ test('each step of a change is a valid configuration, and the last one equals th
   )
 })
 
-test('a node that is no longer a member is retired for ever, and no other node is', () => {
-  fc.assert(
+test('a node that is no longer a member is retired for ever, and no other node is', async () => {
+  await fc.assert(
     fc.property(changes, ({ present, target }) => {
       const next = configurationTowards(present, target)
       const last = isJoint(next) ? leaveJoint(next) : next
@@ -44,9 +44,9 @@ test('a node that is no longer a member is retired for ever, and no other node i
   )
 })
 
-test('quorums of a configuration and of the one that follows it always share a node', () => {
+test('quorums of a configuration and of the one that follows it always share a node', async () => {
   const subsets = subsetsOf(NODES)
-  fc.assert(
+  await fc.assert(
     fc.property(changes, ({ present, target }) => {
       const next = configurationTowards(present, target)
       const steps = isJoint(next) ? [present, next, leaveJoint(next)] : [present, next]
@@ -95,8 +95,8 @@ test('a voter that is rebuilt is a learner until it is promoted, whatever else c
   expect(configurationTowards(grown, { voters: ids(1, 2), learners: ids(4) }).rebuilding).toEqual([])
 })
 
-test('a target that equals the current members changes nothing', () => {
-  fc.assert(
+test('a target that equals the current members changes nothing', async () => {
+  await fc.assert(
     fc.property(changes, ({ present }) => {
       expect(sameConfiguration(configurationTowards(present, targetOf(present)), present)).toBe(true)
     }),

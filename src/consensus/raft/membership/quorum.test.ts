@@ -25,8 +25,8 @@ function quorumsOf({ voters, votersOutgoing }: Voters): NodeId[][] {
   )
 }
 
-test('a set of nodes is a quorum exactly when the slow reference implementation says so', () => {
-  fc.assert(
+test('a set of nodes is a quorum exactly when the slow reference implementation says so', async () => {
+  await fc.assert(
     fc.property(configurations, (configuration) => {
       const quorums = quorumsOf(configuration)
       for (const set of ALL_SUBSETS)
@@ -35,8 +35,8 @@ test('a set of nodes is a quorum exactly when the slow reference implementation 
   )
 })
 
-test('the value reached by a quorum equals that of the slow reference implementation', () => {
-  fc.assert(
+test('the value reached by a quorum equals that of the slow reference implementation', async () => {
+  await fc.assert(
     fc.property(configurations, fc.array(fc.nat(6), { minLength: 6, maxLength: 6 }), (configuration, values) => {
       const reached = (voter: NodeId) => values[voter - 1]!
       const { voters, votersOutgoing } = configuration
@@ -48,9 +48,9 @@ test('the value reached by a quorum equals that of the slow reference implementa
   )
 })
 
-test('the tally of an election equals the result of trying all possible votes of the silent voters', () => {
+test('the tally of an election equals the result of trying all possible votes of the silent voters', async () => {
   const ballots = fc.array(fc.option(fc.boolean()), { minLength: 6, maxLength: 6 })
-  fc.assert(
+  await fc.assert(
     fc.property(configurations, ballots, (configuration, cast) => {
       const votes = new Map<NodeId, boolean>()
       for (const [at, ballot] of cast.entries()) if (ballot !== null) votes.set(NODES[at]!, ballot)
@@ -65,8 +65,8 @@ test('the tally of an election equals the result of trying all possible votes of
   )
 })
 
-test('thesis §4.3: a joint quorum overlaps every quorum of its old and every quorum of its new voters', () => {
-  fc.assert(
+test('thesis §4.3: a joint quorum overlaps every quorum of its old and every quorum of its new voters', async () => {
+  await fc.assert(
     fc.property(fc.subarray(NODES, { minLength: 1 }), fc.subarray(NODES, { minLength: 1 }), (before, after) => {
       const joint = quorumsOf({ voters: after, votersOutgoing: before })
       for (const voters of [before, after]) {

@@ -21,8 +21,8 @@ const anyState = fc
   })
   .map((value) => ({ value }))
 
-test('any state of plain data is restored exactly, and keeps its digest', () => {
-  fc.assert(
+test('any state of plain data is restored exactly, and keeps its digest', async () => {
+  await fc.assert(
     fc.property(anyState, (state) => {
       expect(shown(copyOf(state))).toBe(shown(state))
       expect(stateDigest(copyOf(state))).toBe(stateDigest(state))

@@ -81,8 +81,8 @@ test('a transaction of many unique values looks at each of them a few times, how
 const value = fc.option(fc.constantFrom<KvValue>('a', 'b', 1, '1', 0, -0, Buffer.from('a')), { nil: undefined })
 const key = fc.constantFrom('mail/1', 'mail/2', 'mail/3', 'else/1')
 
-test('over any transactions, the unique rule refuses exactly those that leave a value twice, and its index tells all', () => {
-  fc.assert(
+test('over any transactions, the unique rule refuses exactly those that leave a value twice, and its index tells all', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.dictionary(key, value, { maxKeys: 3 }), { maxLength: 12 }), (transactions) => {
       const table = new Map<string, KvValue>()
       let index: { value: KvValue; key: string }[] = []

@@ -74,8 +74,8 @@ class Pair {
   }
 }
 
-test('the lock manager grants, queues and wakes as the slow reference does, and always knows what each transaction waits for', () => {
-  fc.assert(
+test('the lock manager grants, queues and wakes as the slow reference does, and always knows what each transaction waits for', async () => {
+  await fc.assert(
     fc.property(events, (script) => {
       const pair = new Pair()
       for (const event of script) {
@@ -90,8 +90,8 @@ test('the lock manager grants, queues and wakes as the slow reference does, and 
   )
 })
 
-test('over any schedule, of two locks that are held on a key by two transactions none is exclusive', () => {
-  fc.assert(
+test('over any schedule, of two locks that are held on a key by two transactions none is exclusive', async () => {
+  await fc.assert(
     fc.property(events, (script) => {
       const held: { owner: Txid; keys: ReadonlySet<string>; mode: LockMode }[] = []
       const asked: { owner: Txid; keys: ReadonlySet<string>; mode: LockMode }[] = []
@@ -114,8 +114,8 @@ test('over any schedule, of two locks that are held on a key by two transactions
   )
 })
 
-test('among requests that conflict, only a transaction for which the other waits anyway may overtake', () => {
-  fc.assert(
+test('among requests that conflict, only a transaction for which the other waits anyway may overtake', async () => {
+  await fc.assert(
     fc.property(events, (script) => {
       const pair = new Pair()
       /** For each request, the requests that it may overtake, because they waited for its owner when it arrived. */
@@ -142,8 +142,8 @@ test('among requests that conflict, only a transaction for which the other waits
   )
 })
 
-test('no transaction starves: when transactions end as soon as they wait no more, and victims at once, all of them end', () => {
-  fc.assert(
+test('no transaction starves: when transactions end as soon as they wait no more, and victims at once, all of them end', async () => {
+  await fc.assert(
     fc.property(events, (script) => {
       const locks = new LockManager()
       const graph = new WaitForGraph()

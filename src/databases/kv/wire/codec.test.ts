@@ -53,14 +53,14 @@ const answer: fc.Arbitrary<KvAnswer> = fc.oneof(
   fc.record({ kind: fc.constant('refused' as const), code: key, message: key, retryable: fc.boolean() }),
 )
 
-test('every request and every answer is read as it was written', () => {
-  fc.assert(
+test('every request and every answer is read as it was written', async () => {
+  await fc.assert(
     fc.property(request, (given) => {
       expect(decodeRequest(encodeRequest(given))).toEqual(given)
     }),
     { numRuns: 500 },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(answer, (given) => {
       expect(decodeAnswer(encodeAnswer(given))).toEqual(given)
     }),
@@ -68,7 +68,7 @@ test('every request and every answer is read as it was written', () => {
   )
 })
 
-test('any bytes either decode or give a CodecError', () => {
+test('any bytes either decode or give a CodecError', async () => {
   const payload = fc
     .oneof(request.map(encodeRequest), answer.map(encodeAnswer), fc.uint8Array({ maxLength: 60 }))
     .chain((bytes) =>
@@ -78,7 +78,7 @@ test('any bytes either decode or give a CodecError', () => {
         return changed
       }),
     )
-  fc.assert(
+  await fc.assert(
     fc.property(payload, (bytes) => {
       for (const decode of [decodeRequest, decodeAnswer]) {
         try {
