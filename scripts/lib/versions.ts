@@ -5,8 +5,8 @@ import { condaProgram, installFromConda } from './conda.ts'
 import { installedPackages, type Versions } from './packages.ts'
 import { root } from './prepare.ts'
 
-export const CONTRACT_NEEDS = ['mariadb', 'mysql', 'mongodb']
-export const FALLBACK_SUITES: string[] = []
+export const CONTRACT_NEEDS = ['mysql', 'mongodb']
+export const FALLBACK_SUITES = ['test/drivers/']
 export const OLDEST_SUITES = [...FALLBACK_SUITES, 'test/versions/versions.test.ts']
 
 /** From npm. All other packages are the same as in the other tests. */
@@ -16,7 +16,8 @@ export const OLDEST_PACKAGES: Versions = {
   'pg-pool': '3.6.0',
   postgres: '4.0.0',
   mysql2: '3.11.0',
-  mongodb: '7.0.0',
+  mongodb: '6.19.0',
+  mongoose: '8.19.0',
 }
 
 interface OldProgram {
