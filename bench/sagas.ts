@@ -22,7 +22,8 @@ import type * as sagasLoad from './sagas-load.ts'
 
 /** Not in package.json: only this benchmark needs them. */
 const RIVALS = {
-  '@dbos-inc/dbos-sdk': '5.3.0',
+  // The data source for `postgres` fails to start with version 5.
+  '@dbos-inc/dbos-sdk': '4.27.6',
   '@dbos-inc/postgres-datasource': '4.24.16',
   '@restatedev/restate-sdk': '1.18.4',
   '@restatedev/restate-sdk-clients': '1.18.4',
