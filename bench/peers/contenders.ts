@@ -119,7 +119,9 @@ function java({ name }: Entry, classPath: string, args: readonly string[]): Omit
 }
 
 function jdbcUrl({ kind, host, port, user }: LocalServer, database: string): string {
-  return `jdbc:${kind === 'postgres' ? 'postgresql' : 'mariadb'}://${host}:${port}/${database}?user=${user}`
+  const rest = `//${host}:${port}/${database}?user=${user}`
+  // MariaDB's driver requires TLS by default, and no contender uses it.
+  return kind === 'postgres' ? `jdbc:postgresql:${rest}` : `jdbc:mariadb:${rest}&sslMode=disable`
 }
 
 function node(run: Run, entry: Entry, args: readonly string[]): Omit<Command, 'logFile'> {
