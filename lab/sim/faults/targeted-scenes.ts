@@ -30,17 +30,23 @@ export const TARGETED_SCENES = {
   lateCommits,
   restoredBesideTheOriginal,
   commitsAtAFrozenLeader,
+  restoredWithLegacyTxids,
 } satisfies Record<string, (prng: Prng) => TargetedScene>
 
 export type SceneName = keyof typeof TARGETED_SCENES
 
+/** The limit of scenes. With a fixed cycle, a scene that is appended leaves each other one its first seed in every cycle. */
+const CYCLE = 17
+
 /** Successive seeds take the scenes in turn. */
 export function sceneOf(seed: number): SceneName {
   const names = Object.keys(TARGETED_SCENES) as SceneName[]
-  return names[seed % names.length]!
+  return names[(seed % CYCLE) % names.length]!
 }
 
 const NODES = [1, 2, 3]
+/** Outcomes are forgotten as soon as the watermark moves, which it does in steps of eight seconds. */
+const FORGETTING = { keepMs: 100, keepCount: 0, fenceMs: 1_000, watermarkPeriodMs: 100 }
 
 /** The power fails while entries are on their way to the disks. */
 function blackoutWithSlowDisks(prng: Prng): TargetedScene {
@@ -143,10 +149,9 @@ function clockSetBack(prng: Prng): TargetedScene {
 /** Requests to commit are lost, and are repeated after the coordinators have presumed an abort and forgotten it. */
 function lateCommits(): TargetedScene {
   return {
-    // The watermark moves in steps of eight seconds.
     faultsMs: 15_000,
     workload: { kind: 'raw', applications: 2, transactions: 300, durationMs: 4_000 },
-    coordination: { keepMs: 100, keepCount: 0, fenceMs: 1_000, watermarkPeriodMs: 100 },
+    coordination: FORGETTING,
     cues: times(1_000, 100, 25).map((atMs, index) => ({
       atMs,
       action: { kind: 'reset', a: `application:${1 + (index % 2)}`, b: 'leader' },
@@ -173,6 +178,18 @@ function restoredBesideTheOriginal(prng: Prng): TargetedScene {
 /** A leader is paused, and then gets requests for txids that were claimed at its successor. */
 function commitsAtAFrozenLeader(): TargetedScene {
   return { ...readsAtAFrozenLeader(), workload: { kind: 'raw', applications: 2 } }
+}
+
+/** A backup replaces the log. Legacy txids have no claims, so only the guard protects the transactions that it lacks. */
+function restoredWithLegacyTxids(prng: Prng): TargetedScene {
+  const liftMs = prng.pick([undefined, 0])
+  return {
+    nodes: 1,
+    faultsMs: 12_000,
+    workload: { kind: 'logs', applications: 2, legacyApplications: 2 },
+    coordination: FORGETTING,
+    cues: [{ atMs: 1_500, action: { kind: 'copy', guarded: true, replaces: true, startMs: 3_000, liftMs } }],
+  }
 }
 
 function times(firstMs: number, everyMs: number, count: number): number[] {

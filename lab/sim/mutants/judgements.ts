@@ -1,4 +1,4 @@
-import { type Edit, edit, type Mutant, variantOf } from './mutant.ts'
+import { type Edit, edit, type Mutant, targeted, variantOf } from './mutant.ts'
 
 // A log must not judge a txid that is foreign, guarded, or in the span of a lifted guard. There are four ways to judge
 // one: to presume abort, to accept a commit or an abort request, and to answer "forgotten".
@@ -72,11 +72,14 @@ export const JUDGEMENT_MUTANTS: readonly Mutant[] = [
     skipLeaderGuard('    const participant ='),
     LEDGER_ABORTS_GUARDED,
   ),
-  variantOf(
-    'forgotten-guarded',
-    'logs',
-    'a restored log takes a guarded transaction for forgotten when the watermark has passed it',
-    edit('src/coordinator/ledger/knowledge.ts', "  if (isGuarded(state, txid)) return { kind: 'unknown' }\n", ''),
+  targeted(
+    'restoredWithLegacyTxids',
+    variantOf(
+      'forgotten-guarded',
+      'targeted',
+      'a restored log takes a guarded transaction for forgotten when the watermark has passed it',
+      edit('src/coordinator/ledger/knowledge.ts', "  if (isGuarded(state, txid)) return { kind: 'unknown' }\n", ''),
+    ),
   ),
   variantOf(
     'presume-lifted',
@@ -84,11 +87,14 @@ export const JUDGEMENT_MUTANTS: readonly Mutant[] = [
     'a restored log presumes abort once its guard is lifted',
     edit(LEADER, MAY_PRESUME, ': !isForeign && !running.has(txid)'),
   ),
-  variantOf(
-    'commit-lifted',
-    'logs',
-    'a restored log commits a transaction of the lost part once its guard is lifted',
-    edit(LEADER, "    if (this.#parts.ledger.isLost(txid)) return refusal('TXN_TOO_OLD')\n", ''),
+  targeted(
+    'restoredWithLegacyTxids',
+    variantOf(
+      'commit-lifted',
+      'targeted',
+      'a restored log commits a transaction of the lost part once its guard is lifted',
+      edit(LEADER, "    if (this.#parts.ledger.isLost(txid)) return refusal('TXN_TOO_OLD')\n", ''),
+    ),
   ),
   variantOf(
     'abort-lifted',
