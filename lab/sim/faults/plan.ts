@@ -134,7 +134,7 @@ function withTargetedScene(plan: Plan): Plan {
     workload: { kind: 'decisions', applications: 1, transactions: 100, durationMs: faultsMs, ...workload },
     faults: cues.map((cue, id) => ({ id, ...cue })),
     faultsMs,
-    livenessMs: LOGS_LIVENESS_MS,
+    livenessMs: PARTICIPANTS_LIVENESS_MS,
   }
 }
 

@@ -31,6 +31,8 @@ export const TARGETED_SCENES = {
   restoredBesideTheOriginal,
   commitsAtAFrozenLeader,
   restoredWithLegacyTxids,
+  abandonedServices,
+  overtakenPrepares,
 } satisfies Record<string, (prng: Prng) => TargetedScene>
 
 export type SceneName = keyof typeof TARGETED_SCENES
@@ -189,6 +191,29 @@ function restoredWithLegacyTxids(prng: Prng): TargetedScene {
     workload: { kind: 'logs', applications: 2, legacyApplications: 2 },
     coordination: FORGETTING,
     cues: [{ atMs: 1_500, action: { kind: 'copy', guarded: true, replaces: true, startMs: 3_000, liftMs } }],
+  }
+}
+
+/** Services vote in their responses, and restart. The applications die too, so no coordinator knows of these branches. */
+function abandonedServices(prng: Prng): TargetedScene {
+  const targets = [1, 2, 3, 4, 5, 6].map((number) => `participant:${number}`).concat('application:1', 'application:2')
+  const slow: FaultAction = { kind: 'network', conditions: { latencyMs: 10 }, forMs: 7_000 }
+  const crashes = times(prng.between(1_500, 2_000), 1_200, 5).flatMap((atMs) =>
+    targets.map((target) => ({ atMs, action: crashOf(target, 50) })),
+  )
+  return {
+    faultsMs: 8_000,
+    workload: { kind: 'mixed', applications: 2 },
+    cues: [{ atMs: 1_000, action: slow }, ...crashes],
+  }
+}
+
+/** Many participants vote to abort, and the decision overtakes the delayed PREPARE of another one. */
+function overtakenPrepares(): TargetedScene {
+  const action: FaultAction = { kind: 'network', conditions: { spike: 0.05, spikeMs: 60 }, forMs: 4_000 }
+  return {
+    workload: { kind: 'mixed', applications: 2, transactions: 150, calm: true },
+    cues: [{ atMs: 1_000, action }],
   }
 }
 

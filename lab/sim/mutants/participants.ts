@@ -1,4 +1,4 @@
-import { mutant as changed, type Mutant } from './mutant.ts'
+import { mutant as changed, type Mutant, targeted } from './mutant.ts'
 
 /** Creates a mutant with one edit, for runs with participants. */
 function mutant(...parts: Parameters<typeof changed>): Mutant {
@@ -63,12 +63,15 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
     '    await this.#append(key, STATE_OF[vote])\n',
     '    void this.#append(key, STATE_OF[vote])\n',
   ),
-  mutant(
-    'service-loses-prepared-branches',
-    'an instance of a service forgets its branches in doubt when it restarts (P4)',
-    'src/participant/service/local-journal.ts',
-    '    return this.#log.found\n',
-    "    return this.#log.found.filter(({ state }) => state !== 'prepared')\n",
+  targeted(
+    'abandonedServices',
+    mutant(
+      'service-loses-prepared-branches',
+      'an instance of a service forgets its branches in doubt when it restarts (P4)',
+      'src/participant/service/local-journal.ts',
+      '    return this.#log.found\n',
+      "    return this.#log.found.filter(({ state }) => state !== 'prepared')\n",
+    ),
   ),
   mutant(
     'service-abort-beside-work',
@@ -77,12 +80,15 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
     '    open.decision = decision\n    await open.drain()\n',
     '    open.decision = decision\n',
   ),
-  mutant(
-    'service-votes-after-abort',
-    'a PREPARE that comes after the abort is answered with "commit"',
-    'src/participant/service/branch-manager.ts',
-    '    if (end !== undefined) return { vote: VOTE_OF[end] }\n',
-    "    if (end !== undefined) return { vote: end === 'readOnly' ? end : 'commit' }\n",
+  targeted(
+    'overtakenPrepares',
+    mutant(
+      'service-votes-after-abort',
+      'a PREPARE that comes after the abort is answered with "commit"',
+      'src/participant/service/branch-manager.ts',
+      '    if (end !== undefined) return { vote: VOTE_OF[end] }\n',
+      "    if (end !== undefined) return { vote: end === 'readOnly' ? end : 'commit' }\n",
+    ),
   ),
   mutant(
     'service-aborts-by-itself',
