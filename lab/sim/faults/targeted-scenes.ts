@@ -33,6 +33,7 @@ export const TARGETED_SCENES = {
   restoredWithLegacyTxids,
   abandonedServices,
   overtakenPrepares,
+  longOutage,
 } satisfies Record<string, (prng: Prng) => TargetedScene>
 
 export type SceneName = keyof typeof TARGETED_SCENES
@@ -214,6 +215,18 @@ function overtakenPrepares(): TargetedScene {
   return {
     workload: { kind: 'mixed', applications: 2, transactions: 150, calm: true },
     cues: [{ atMs: 1_000, action }],
+  }
+}
+
+/** The coordinators are down for so long that the inquiries of participants in doubt time out. */
+function longOutage(prng: Prng): TargetedScene {
+  return {
+    faultsMs: 25_000,
+    workload: { kind: 'mixed', applications: 2, durationMs: 3_000, calm: true },
+    cues: [
+      { atMs: 1_000, action: { kind: 'network', conditions: { latencyMs: 10 }, forMs: 2_000 } },
+      { atMs: prng.between(1_500, 2_000), action: { kind: 'blackout', downMs: 20_000 } },
+    ],
   }
 }
 

@@ -90,12 +90,15 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
       "    if (end !== undefined) return { vote: end === 'readOnly' ? end : 'commit' }\n",
     ),
   ),
-  mutant(
-    'service-aborts-by-itself',
-    'an instance in doubt takes a coordinator that can not answer yet for an abort (P4)',
-    'src/participant/endpoint/inquirer.ts',
-    "  if (reply.kind === 'refused') return undefined\n",
-    "  if (reply.kind === 'refused') return 'abort'\n",
+  targeted(
+    'longOutage',
+    mutant(
+      'service-aborts-by-itself',
+      'an instance in doubt takes a coordinator that can not answer yet for an abort (P4)',
+      'src/participant/endpoint/inquirer.ts',
+      "  if (reply.kind === 'refused') return undefined\n",
+      "  if (reply.kind === 'refused') return 'abort'\n",
+    ),
   ),
   mutant(
     'http-acknowledges-before-done',
