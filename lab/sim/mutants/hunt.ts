@@ -5,7 +5,7 @@ import type { Mutant } from './index.ts'
 import RECORDED from './seeds.json' with { type: 'json' }
 
 /** The default limit of runs for one mutant. */
-export const SEEDS_MAX = 200
+export const SEEDS_MAX = 1_000
 
 /** A run that failed a check. */
 export interface Finding {
