@@ -61,7 +61,7 @@ export const RACE_SCENES: readonly Scene[] = [
     async play(w) {
       const tx = await w.abandon('decide')
       await w.sleep(30 * KEEP_MS)
-      const [other, restore] = [w.replica(), w.script.dropAll('settle')]
+      const [other, restore] = [w.replica(), w.script.dropAll('lock')]
       await other.resolve()
       restore()
       w.expect(await other.outcome(tx), 'aborted')
