@@ -1,6 +1,6 @@
 // Writes the fixtures of one release, with the code of that release. See README.md beside this file.
 //
-//   npx tsx test/compat/make-fixtures.mjs <checkout of the release> <output directory>
+//   node test/compat/make-fixtures.mjs <checkout of the release> <output directory>
 
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,7 @@ import { gzipSync } from 'node:zlib'
 
 const [release, target] = process.argv.slice(2)
 if (release === undefined || target === undefined) {
-  console.error('usage: npx tsx test/compat/make-fixtures.mjs <checkout of the release> <output directory>')
+  console.error('usage: node test/compat/make-fixtures.mjs <checkout of the release> <output directory>')
   process.exit(2)
 }
 
