@@ -1,3 +1,5 @@
+// Applications whose `lib` is older need this for the declarations.
+/// <reference lib="es2024.promise" preserve="true" />
 import { assert, unreachable } from '../../base/index.ts'
 import type { PhaseTwoVerb } from './branch-steps.ts'
 import type { SettleResult } from './prepared-branches.ts'
