@@ -17,7 +17,7 @@ export {
   hasCommittedEverywhere,
   isJoined,
 } from './commit/commit-order.ts'
-export { Concordat, type ConcordatSeams } from './concordat.ts'
+export { Concordat } from './concordat.ts'
 export type { ParticipantOrder } from './connection/coordinator-connections.ts'
 export { connectParticipant } from './connection/participant-connection.ts'
 export { RemoteCoordinators } from './connection/remote-coordinators.ts'

@@ -67,6 +67,4 @@ export type {
   MemberStatus,
   NodeStatus,
   ParticipantStatus,
-  ResourceStatus,
-  TransactionCounts,
 } from './status.ts'

@@ -8,5 +8,3 @@ export {
   runDoctor,
 } from './doctor.ts'
 export type { Finding, Level } from './finding.ts'
-export type { ServiceAnswer } from './service-checks.ts'
-export { askServices } from './service-checks.ts'
