@@ -45,10 +45,16 @@ test('each import path leads to its own module, as an ES module and as CommonJS'
   for (const path of ${JSON.stringify(PATHS)}) {
     const built = names(await import('./dist/exports/' + path.split('/').at(-1) + '.js'))
     if (names(await import(path)) !== built) console.log('import', path)
-    if (path !== 'concordat/server' && names(require(path)) !== built) console.log('require', path)
+    if (path === 'concordat/server') continue
+    // NestJS itself has only ES modules, so its users' tools must be able to require those.
+    const needsModules = path.startsWith('concordat/nestjs')
+    if (needsModules !== process.features.require_module) continue
+    if (names(require(needsModules ? './dist/commonjs/exports/' + path.split('/')[1] : path)) !== built) console.log('require', path)
   }`
-  const flags = ['--no-experimental-require-module', '--input-type=commonjs', '-e']
-  expect(await succeed(root, [process.execPath, ...flags, `(async () => { ${code} })()`])).toBe('')
+  for (const flags of [[], ['--no-experimental-require-module']]) {
+    const node = [process.execPath, ...flags, '--input-type=commonjs', '-e']
+    expect(await succeed(root, [...node, `(async () => { ${code} })()`])).toBe('')
+  }
 })
 
 test('publint finds neither errors nor warnings', { tags: ['slow'] }, async () => {
