@@ -1,6 +1,7 @@
 import type { Reporter, TestCase, TestModule, TestSuite } from 'vitest/node'
 import { NEEDS } from '../../scripts/lib/needs.ts'
 import { belongsTo, type Part } from '../../scripts/lib/parts.ts'
+import { RESULTS_FOLDER } from '../../scripts/lib/prepare.ts'
 import { SEED } from '../support/base/extent.ts'
 import { repeatCommand } from './repeat-command.ts'
 import { type Result, writeResults } from './results.ts'
@@ -51,7 +52,7 @@ function record(part: Part, modules: readonly TestModule[], tests: readonly Test
     return part === 'slow' && test.tags.includes('long') ? [{ ...name, state: 'long' }] : []
   })
   const durationsMs = Object.fromEntries(modules.map((module) => [module.relativeModuleId, durationMsOf(module)]))
-  writeResults(process.env.CONCORDAT_RESULTS!, { part, tests: results, durationsMs })
+  writeResults(process.env.CONCORDAT_RESULTS ?? RESULTS_FOLDER, { part, tests: results, durationsMs })
 }
 
 function durationMsOf(module: TestModule): number {

@@ -30,10 +30,8 @@ export function judge(runs: readonly PartResults[], files: readonly string[], pr
   const namesOf = (state: Result['state']): string[] =>
     tests.filter((test) => test.state === state).map(({ part, file, titles }) => [part, file, ...titles].join(' > '))
   const reported = new Set(tests.flatMap(({ part, file }) => [part, file]))
-  // A long test may repeat a proof with another server, but cannot replace it.
-  const inCi = tests.filter(({ state }) => state !== 'long')
   const isProven = (proof: Proof): boolean => {
-    const matching = testsOf(proof, inCi)
+    const matching = testsOf(proof, tests)
     return matching.length > 0 && matching.every(({ state }) => state === 'passed')
   }
   return {

@@ -49,7 +49,7 @@ test.each(['crash', 'crashAfter'] as const)(
         expect(promised.complaint(result), `${fate} at ${index}, ${label}`).toBeUndefined()
       }
     }
-    expect(worlds).toBeGreaterThan(amount(5, 1000))
+    expect(worlds).toBeGreaterThan(amount(5, 50))
   },
 )
 

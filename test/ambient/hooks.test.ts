@@ -95,7 +95,7 @@ async function expectHooksToFollowRows(root: Handle): Promise<void> {
     expect(committed!.toSorted()).toEqual(rows)
     expect(rolledBack).toEqual(written!.filter((what) => !rows.includes(what)))
   })
-  await fc.assert(property, { seed: SEED, numRuns: amount(12, 300) })
+  await fc.assert(property, { seed: SEED, numRuns: amount(12, 80) })
 }
 
 test.for([

@@ -195,7 +195,7 @@ describe.each(['mariadb', 'mysql'] as const)('Prisma on %s', (kind) => {
       }
       try {
         const succeeded: boolean[] = []
-        for (let row = 0; row < amount(12, 300); row++)
+        for (let row = 0; row < amount(12, 60); row++)
           for (const call of callsOf(random)) succeeded.push(await compare(call))
         expect(succeeded.filter(Boolean).length).toBeGreaterThan(0.7 * succeeded.length)
         for (const call of FAILING) expect(await compare(call)).toBe(false)

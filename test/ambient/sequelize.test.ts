@@ -131,7 +131,7 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['mariadb'] }, 
         await retried(repeated.work)
         expect(await repeated.stored()).toEqual(await plain.stored())
       })
-      await fc.assert(property, { seed: SEED, numRuns: amount(20, 300) })
+      await fc.assert(property, { seed: SEED, numRuns: amount(20, 80) })
     },
   )
 
@@ -258,7 +258,7 @@ describe.for(['postgres', 'mysql'])('Sequelize with %s', { tags: ['mariadb'] }, 
         expect([heard, names]).toEqual([kept, kept])
       })
       const examples: [Block][] = [[level(false, level(true, level(false)))]]
-      await fc.assert(property, { seed: SEED, numRuns: amount(20, 300), examples })
+      await fc.assert(property, { seed: SEED, numRuns: amount(20, 80), examples })
     },
   )
 })

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { type IssuerId, issueTxid, MalformedIdError } from '../../src/base/index.ts'
 import { Concordat, TransactionAbortedError, TransactionEndedError } from '../../src/client/index.ts'

@@ -9,7 +9,7 @@ import { ACCOUNTS, BALANCE, FourBanks } from './banks.support.ts'
 const WORKERS = 6
 
 test('P1, P4, P7: money goes round four kinds of banks while participants and leaders are killed; every audit sees all of it', {
-  tags: ['slow'],
+  tags: ['long'],
 }, async () => {
   const seed = SEED + 1
   const prng = new Prng(seed)

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'

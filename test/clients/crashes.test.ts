@@ -1,3 +1,4 @@
+// @module-tag slow
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { Concordat } from '../../src/client/index.ts'
@@ -55,9 +56,7 @@ async function expectEnd(transfer: string, end: 'all' | 'none' | 'either'): Prom
   return booked.length === 0 ? 'none' : 'all'
 }
 
-test('P1, P7: whenever an application is killed, the coordinators finish what it began, in all databases or in none', {
-  tags: ['slow'],
-}, async () => {
+test('P1, P7: whenever an application is killed, the coordinators finish what it began, in all databases or in none', async () => {
   const fleet = await Fleet.start({ config: { resources: banks.configured } })
   // One table in one fleet: the applications follow each other as they would in a bad night.
   for (const { point, where, end } of POINTS) {
@@ -81,9 +80,7 @@ test('P1, P7: whenever an application is killed, the coordinators finish what it
   expect(findings, 'nothing is left for an operator to look at').toEqual([])
 })
 
-test('P6, P7: the coordinators finish it even when their leader dies together with the application', {
-  tags: ['slow'],
-}, async () => {
+test('P6, P7: the coordinators finish it even when their leader dies together with the application', async () => {
   const fleet = await Fleet.start({ config: { resources: banks.configured } })
   const { node } = await fleet.leader()
   await crash({ point: 'afterDecision', transfer: 'both', urls: banks.urls, coordinators: fleet.addresses })

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { VirtualClock } from '../../lab/support/base/virtual-clock.ts'

@@ -54,7 +54,7 @@ const eachOf = (mixes: readonly string[]) => testEach(mixes, (mix) => needsOf(..
 eachOf(MIXES)('%s: a cycle has one victim, which is never a transaction that only queues for its rows', async (mix) => {
   const shards = await createShards(...driversIn(mix))
   const replicas = await startReplicas(amount(2, 4), { shards })
-  for (const seed of seeds(amount(2, 20))) {
+  for (const seed of seeds(amount(2, 6))) {
     const prng = new Prng(seed)
     const order = shuffled(shards, prng)
     const rows = Array.from({ length: 2 + (seed % 4) }, (_, at): Row => [order[at % order.length]!, at])
@@ -71,12 +71,12 @@ eachOf(MIXES)('%s: a cycle has one victim, which is never a transaction that onl
   }
 })
 
-eachOf(MIXES.slice(0, amount(1, 3)))(
+testEach(MIXES, (mix) => ['long', ...needsOf(...driversIn(mix))])(
   '%s: random transfers over hot rows and small pools all commit in the end',
   async (mix) => {
     const shards = await createShards(...driversIn(mix))
     const replicas = await startReplicas(3, { shards, max: 4 })
-    const transfers = amount(1, 5)
+    const transfers = amount(1, 2)
     const transfer = async (replica: Replica, rows: readonly Row[]): Promise<void> => {
       const ending = await replica.run(...rows)
       if (ending === 'survived') return

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { json } from 'node:stream/consumers'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'

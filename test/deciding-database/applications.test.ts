@@ -9,7 +9,7 @@ import { Refused, sagas } from '../../src/workflows/saga/index.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { program, root } from '../support/program.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
-import { connect, Deployment, eachDriver, Servers } from './deployment.support.ts'
+import { connect, Deployment, eachDialect, Servers } from './deployment.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
@@ -26,7 +26,7 @@ test('the README’s first example runs as written, and exits by itself', { tags
   ])
 })
 
-eachDriver(['pg'])('%s decides', (driver) => {
+eachDialect(['pg'])('%s decides', (driver) => {
   test('a saga runs its steps in both databases, and compensates them', async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, hotels } = app.replica()

@@ -1,7 +1,7 @@
 // The rows of docs/internals/deciding-database.md in which an application or a connection fails.
 import { afterAll, describe, expect, test } from 'vitest'
 import { failure } from '../support/fixtures.support.ts'
-import { connect, eachDriver, Servers } from './deployment.support.ts'
+import { connect, eachDialect, Servers } from './deployment.support.ts'
 import { Relay } from './relay.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
 import { commitOf, expectSettled, idsIn } from './scenes.support.ts'
@@ -11,7 +11,7 @@ afterAll(() => servers.close())
 
 const ABORTED = { code: 'TXN_ABORTED', retryable: true }
 
-eachDriver(['pg'])('%s decides, and a replica is killed', (driver) => {
+eachDialect(['pg'])('%s decides, and a replica is killed', (driver) => {
   test('D1: before PREPARE, the databases roll back', { tags: ['slow'] }, async () => {
     const app = await servers.deployment(driver)
     const txid = await new ReplicaProcess(app).dieAt('client.prepare.before', booking(1))
@@ -90,7 +90,7 @@ describe('MariaDB is one of the databases that prepare', { tags: ['slow', 'maria
   })
 })
 
-eachDriver()('%s decides', (driver) => {
+eachDialect()('%s decides', (driver) => {
   test('D4: a replica that stalls before its insert is aborted, and its insert is refused', async () => {
     const app = await servers.deployment(driver)
     const relay = await Relay.before(app.flightsUrl)

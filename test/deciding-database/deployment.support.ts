@@ -2,7 +2,7 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { onTestFinished } from 'vitest'
-import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
+import { describeEach, perDialect, tagsOf } from '../../lab/support/base/tags.ts'
 import { type Clock, systemClock } from '../../src/base/index.ts'
 import { Concordat, type DecidingDatabaseOptions } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
@@ -18,6 +18,11 @@ export const DRIVERS: readonly Driver[] = ['pg', 'postgres.js', 'MariaDB', 'MySQ
 /** Runs a suite with each driver of the deciding database. @param quick those that `npm test` tries */
 export function eachDriver(quick: readonly Driver[] = []) {
   return describeEach(DRIVERS, (driver) => tagsOf(driver, quick.includes(driver)))
+}
+
+/** The same for a suite that CI runs with one driver of each SQL dialect. */
+export function eachDialect(quick: readonly Driver[] = []) {
+  return describeEach(DRIVERS, (driver) => perDialect(driver, quick.includes(driver)))
 }
 
 export function isPostgres(driver: Driver): boolean {

@@ -8,7 +8,7 @@ import { programOf } from '../../scripts/lib/needs.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
 import type { Failure } from './application.support.ts'
-import { Deployment, type Driver, eachDriver, isPostgres, Servers } from './deployment.support.ts'
+import { Deployment, type Driver, eachDialect, eachDriver, isPostgres, Servers } from './deployment.support.ts'
 import { Relay } from './relay.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
 import { claimsEnd, commitOf, copyOf, dataDirectoryOf, expectSettled, idsIn, lockWaitsIn } from './scenes.support.ts'
@@ -28,6 +28,7 @@ async function expectNoPresumption(replica: ReplicaProcess, txid: string, reason
   expect(await replica.outcome(txid)).toBe('unknown')
 }
 
+// Each server has its own way to tell a promoted standby or a copy from the original.
 eachDriver()('%s decides', (driver) => {
   test('D14: after a failover that lost nothing, only synchronousFailover presumes an abort', async () => {
     const { app, server } = await start(driver)
@@ -47,6 +48,31 @@ eachDriver()('%s decides', (driver) => {
     expect(await trusting.outcome(txid)).toBe('aborted')
   })
 
+  test('D17: a raw copy and its original leave the branches of the other alone', async () => {
+    const { app, server } = await start(driver)
+    const first = new ReplicaProcess(app)
+    await first.book(1)
+    await first.process.kill()
+    const copy = new Deployment(driver, await copyOf(server, app.flightsUrl, 'copy'), app.hotelsUrl)
+    for (const [id, own, other] of [
+      [2, app, copy],
+      [3, copy, app],
+    ] as const) {
+      const { txid, resume } = await new ReplicaProcess(own).stallAt('client.prepare.voted', booking(id))
+      await expectNoPresumption(new ReplicaProcess(other), txid, 'foreign')
+      await resume()
+    }
+    expect([await app.bookings(), await idsIn(copy.flights)]).toEqual([
+      [
+        [1, 2],
+        [1, 2, 3],
+      ],
+      [1, 3],
+    ])
+  })
+})
+
+eachDialect()('%s decides', (driver) => {
   test('D14: a running replica aborts its open transaction, and continues on the promoted server', async () => {
     const { app, server } = await start(driver)
     const relay = await Relay.before(app.flightsUrl)
@@ -117,29 +143,6 @@ eachDriver()('%s decides', (driver) => {
     await replica.book(2)
     await expectNoPresumption(replica, txid, 'foreign')
     expect(await app.bookings()).toEqual([[1, 2], [2]])
-  })
-
-  test('D17: a raw copy and its original leave the branches of the other alone', async () => {
-    const { app, server } = await start(driver)
-    const first = new ReplicaProcess(app)
-    await first.book(1)
-    await first.process.kill()
-    const copy = new Deployment(driver, await copyOf(server, app.flightsUrl, 'copy'), app.hotelsUrl)
-    for (const [id, own, other] of [
-      [2, app, copy],
-      [3, copy, app],
-    ] as const) {
-      const { txid, resume } = await new ReplicaProcess(own).stallAt('client.prepare.voted', booking(id))
-      await expectNoPresumption(new ReplicaProcess(other), txid, 'foreign')
-      await resume()
-    }
-    expect([await app.bookings(), await idsIn(copy.flights)]).toEqual([
-      [
-        [1, 2],
-        [1, 2, 3],
-      ],
-      [1, 3],
-    ])
   })
 
   test.each(['its commit row', 'a later claim'])(

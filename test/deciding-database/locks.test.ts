@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, test } from 'vitest'
 import { failure } from '../support/fixtures.support.ts'
 import type { Statement } from './application.support.ts'
-import { connect, Deployment, type Driver, eachDriver, isPostgres, Servers } from './deployment.support.ts'
+import { connect, Deployment, type Driver, eachDialect, isPostgres, Servers } from './deployment.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
 import { expectSettled, idsIn, lockWaitsIn } from './scenes.support.ts'
 
@@ -20,7 +20,7 @@ async function withHotRow(driver: Driver): Promise<Deployment> {
   return app
 }
 
-eachDriver()('%s decides', (driver) => {
+eachDialect()('%s decides', (driver) => {
   test('a replica recovers while all the sessions that its transactions may take wait for a dead one', async () => {
     const app = await withHotRow(driver)
     const dying = new ReplicaProcess(app)

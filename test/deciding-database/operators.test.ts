@@ -6,7 +6,7 @@ import { Decisions } from '../../src/client/index.ts'
 import type { Finding } from '../../src/operator/doctor/index.ts'
 import { testServers } from '../support/fixtures.support.ts'
 import { concordat, LONG_TIMEOUT } from '../support/program.support.ts'
-import { connect, Deployment, eachDriver, Servers } from './deployment.support.ts'
+import { connect, Deployment, eachDialect, Servers } from './deployment.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
@@ -54,7 +54,7 @@ async function witness({ hotels }: Deployment, ...gids: string[]): Promise<void>
   await hotels.query(`INSERT INTO concordat_witness VALUES ${gids.map((gid) => `('${gid}')`).join(', ')}`)
 }
 
-eachDriver(['pg'])('%s decides', (driver) => {
+eachDialect(['pg'])('%s decides', (driver) => {
   test('in-doubt and outcome only read, and settle ends each transaction as the table says', async () => {
     const app = await servers.deployment(driver)
     const { run, json, refusal } = operatorOf(app)

@@ -3,12 +3,12 @@ import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { silentLogger } from '../../src/base/index.ts'
 import { Concordat, type DecidingDatabaseOptions } from '../../src/client/index.ts'
 import { type OutboxOptions, outbox } from '../../src/workflows/messages/index.ts'
-import { connect, eachDriver, Servers } from './deployment.support.ts'
+import { connect, eachDialect, Servers } from './deployment.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
 
-eachDriver(['pg'])('an outbox in %s', (driver) => {
+eachDialect(['pg'])('an outbox in %s', (driver) => {
   async function open() {
     const preparing = await servers.preparing()
     const server = driver === 'pg' || driver === 'postgres.js' ? preparing : await servers.deciding(driver)

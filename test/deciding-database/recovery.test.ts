@@ -1,8 +1,8 @@
 // The rows of docs/internals/deciding-database.md in which a database is down, or recovery itself fails.
 import { afterAll, describe, expect, test } from 'vitest'
-import { needsOf, testEach } from '../../lab/support/base/tags.ts'
+import { perDialect, testEach } from '../../lab/support/base/tags.ts'
 import { failure } from '../support/fixtures.support.ts'
-import { connect, DRIVERS, eachDriver, Servers } from './deployment.support.ts'
+import { connect, DRIVERS, eachDialect, Servers } from './deployment.support.ts'
 import { Relay } from './relay.support.ts'
 import { booking, ReplicaProcess } from './replica-process.support.ts'
 import { ages, expectSettled, idsIn } from './scenes.support.ts'
@@ -10,7 +10,7 @@ import { ages, expectSettled, idsIn } from './scenes.support.ts'
 const servers = new Servers()
 afterAll(() => servers.close())
 
-eachDriver()('%s decides', (driver) => {
+eachDialect()('%s decides', (driver) => {
   test('D9: while it is down transactions abort and branches wait; afterwards they end as decided', async () => {
     const app = await servers.deployment(driver)
     const server = await servers.deciding(driver)
@@ -119,7 +119,7 @@ eachDriver()('%s decides', (driver) => {
 })
 
 describe('a script that never calls close()', { tags: ['slow'] }, () => {
-  testEach(DRIVERS, (driver) => needsOf(driver))(
+  testEach(DRIVERS, (driver) => perDialect(driver))(
     'exits when it has ended its pools, with %s deciding',
     async (driver) => {
       const app = await servers.deployment(driver)

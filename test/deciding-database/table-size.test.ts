@@ -1,13 +1,13 @@
 import pg from 'pg'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { amount } from '../../lab/support/base/extent.ts'
-import { tagsOf, testEach } from '../../lab/support/base/tags.ts'
+import { perDialect, testEach } from '../../lab/support/base/tags.ts'
 import { TransactionAbortedError } from '../../src/client/index.ts'
 import { pause, until } from '../support/waiting.support.ts'
 import { DRIVERS, type Replica, Servers } from './deployment.support.ts'
 
 /** They share one thread. On a busy machine, the scans of twenty would leave it almost no time for transactions. */
-const REPLICAS = amount(6, 20)
+const REPLICAS = amount(6, 10)
 /** The load runs until it has committed this many times the most rows that the table ever had. */
 const TURNOVER = 5
 /** One slow clean-up on a busy machine prolongs the load by that factor. */
@@ -16,7 +16,7 @@ const LOAD_MS_MAX = 800_000
 const servers = new Servers()
 afterAll(() => servers.close())
 
-testEach(DRIVERS, (driver) => tagsOf(driver, false))(
+testEach(DRIVERS, (driver) => perDialect(driver))(
   'the decision tables in %s stay bounded while many replicas commit as fast as they can',
   async (driver) => {
     const app = await servers.deployment(driver)

@@ -1,9 +1,11 @@
+// @module-tag slow
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, chownSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { expect, onTestFailed, onTestFinished, test } from 'vitest'
+import { amount } from '../../lab/support/base/extent.ts'
 import type { DemoReport } from '../../src/demo/report.ts'
 import { plainEnvironment, program, root } from '../support/program.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
@@ -130,9 +132,7 @@ test('the demo, which an ordinary user runs, keeps every promise while leaders, 
   await show.expectNothingLeft()
 })
 
-test('Ctrl-C while the stage is being set up ends with 130, and leaves nothing behind', {
-  tags: ['slow'],
-}, async () => {
+test('Ctrl-C while the stage is being set up ends with 130, and leaves nothing behind', async () => {
   const show = new Show(['--json', ...KILLS])
   await show.said(/starting PostgreSQL/)
   await pause(300)
@@ -141,9 +141,7 @@ test('Ctrl-C while the stage is being set up ends with 130, and leaves nothing b
   await show.expectNothingLeft()
 })
 
-test('kill -9 of the demo itself takes its databases, coordinators and applications along', {
-  tags: ['slow'],
-}, async () => {
+test('kill -9 of the demo itself takes its databases, coordinators and applications along', async () => {
   const show = new Show(['--json', ...KILLS])
   await show.said(/starting three coordinators/)
   await until('bookings run', () => show.processes().length > 8)
@@ -153,11 +151,10 @@ test('kill -9 of the demo itself takes its databases, coordinators and applicati
   expect(show.processes()).toEqual([])
 })
 
-test('on the databases alone, the demo keeps every promise while its replicas are killed, and measures their locks', {
-  tags: ['slow'],
-}, async () => {
+test('on the databases alone, the demo keeps every promise while its replicas are killed, and measures their locks', async () => {
+  const kills = amount(8, 25)
   const mode = ['--decide-in', 'database', '--concurrency', '8']
-  const show = new Show([...mode, '--once', '--kills', '25', '--kill-every', '0.7', '--json'])
+  const show = new Show([...mode, '--once', '--kills', String(kills), '--kill-every', '0.7', '--json'])
   await show.said(/kill -9 application/)
   const processes = show.processes().join('\n')
   expect(processes).toContain('max_prepared_transactions=0')
@@ -173,7 +170,7 @@ test('on the databases alone, the demo keeps every promise while its replicas ar
   })
   expect(report.booked).toEqual({ seats: report.booked.seats, rooms: report.booked.seats })
   expect(report.inSteps).toBeGreaterThan(0)
-  expect(report.clientKills).toBeGreaterThanOrEqual(25)
+  expect(report.clientKills).toBeGreaterThanOrEqual(kills)
   expect(report.killed).toEqual({ applications: report.clientKills })
   expect(report.locksFreeMs.kills).toBeGreaterThan(0)
   expect(report.locksFreeMs.p50).toBeGreaterThan(0)
@@ -184,7 +181,7 @@ test.each([
   ['--log', 'raft'],
   ['--leader-kill-every', '3'],
   ['--database-kill-every', '3'],
-])('on the databases alone, the demo refuses %s', { tags: ['slow'] }, async (flag, value) => {
+])('on the databases alone, the demo refuses %s', async (flag, value) => {
   const show = new Show(['--decide-in', 'database', flag, value])
   expect(await show.end()).toBe(2)
   await show.said(new RegExp(`${flag} can't be used with --decide-in database`))
@@ -209,9 +206,7 @@ function isOpenToAll(path: string): boolean {
   }
 }
 
-test('the demo’s console has the stuck saga that the README names, a retry finishes it, and the auditor sees only right totals', {
-  tags: ['slow'],
-}, async () => {
+test('the demo’s console has the stuck saga that the README names, a retry finishes it, and the auditor sees only right totals', async () => {
   const show = new Show(['--decide-in', 'database', '--auditor'])
   await show.said(/open the console: /)
   const { origin, hash } = new URL(/open the console: (\S+)/.exec(show.stderr)![1]!)

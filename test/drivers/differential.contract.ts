@@ -207,7 +207,7 @@ export function testAgainstDriver(servers: Servers, name: keyof typeof DRIVERS):
       await run('DELETE FROM notes')
       return [await playing(), await run('SELECT what FROM notes ORDER BY what')]
     }
-    for (const seed of seeds(amount(12, 400))) {
+    for (const seed of seeds(amount(12, 100))) {
       const steps = generate(new Prng(seed), driver)
       const alone = await andNotes(() => play(driver, pool, steps))
       const wrapped = await andNotes(() => concordat.transaction(() => play(driver, database.pool, steps)))

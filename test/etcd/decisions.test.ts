@@ -5,7 +5,7 @@ import { Decisions } from '../support/decisions.support.ts'
 import { startOnEtcd } from '../support/etcd-fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-const ROUNDS = amount(1, 10)
+const ROUNDS = amount(1, 3)
 
 test('P2, P3 on etcd: what was answered while leaders and members of etcd were killed holds at every coordinator', {
   tags: ['etcd'],

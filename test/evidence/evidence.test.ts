@@ -46,7 +46,7 @@ test('the smallest run of npm run evidence passes, rejects its controls, and wri
   expect(report).not.toMatch(/<script|\bsrc=|href="[^#]|url\(|@import|NaN|>undefined</)
 })
 
-test('npm run evidence fails if the installed package has a bug', NEEDS, async () => {
+test('npm run evidence fails if the installed package has a bug', { tags: [...NEEDS.tags, 'long'] }, async () => {
   const { results, report } = await evidence(1, '--mutant=key-runs-again')
   expect(results.verdict).toBe('violated')
   expect(report).toContain('This is not the real package')

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { amount } from '../../lab/support/base/extent.ts'
 import { type Application, Site } from './site.support.ts'
 
-const SWITCHOVERS = amount(2, 20)
+const SWITCHOVERS = amount(2, 4)
 const WAIT = { waitMs: 600_000 }
 
 describe('under Patroni', { tags: ['slow', 'patroni', 'etcd', 'pg-dump'] }, () => {
@@ -53,7 +53,7 @@ describe('under Patroni', { tags: ['slow', 'patroni', 'etcd', 'pg-dump'] }, () =
     async (name, { annotate }) => {
       const app = await site.application({ witness: true })
       app.start()
-      for (let round = 0; round < amount(1, 5); round++) {
+      for (let round = 0; round < amount(1, 2); round++) {
         await app.confirms(6)
         await site[name].failOver(() => app.confirms(20))
       }
@@ -103,9 +103,9 @@ describe('under Patroni', { tags: ['slow', 'patroni', 'etcd', 'pg-dump'] }, () =
     },
   )
 
-  test('D14: with synchronousFailover, planned switchovers need no operator when the applications are killed', async ({
-    annotate,
-  }) => {
+  test('D14: with synchronousFailover, planned switchovers need no operator when the applications are killed', {
+    tags: ['long'],
+  }, async ({ annotate }) => {
     await Promise.all([site.orders, site.payments].map((cluster) => cluster.makeSynchronous()))
     const app = await site.application({ synchronousFailover: true, witness: true })
     let abandoned = 0

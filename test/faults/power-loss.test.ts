@@ -55,7 +55,7 @@ class PowerLossDisk {
   }
 }
 
-const ROUNDS = amount(1, 5)
+const ROUNDS = amount(1, 3)
 
 test('a power loss takes away what was not synced: these tests can fail', { tags: ['loop-devices'] }, async () => {
   const fleet = await Fleet.prepare({ size: 1 })

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, onTestFinished, test } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
@@ -16,9 +17,7 @@ const ABSENT: readonly BranchRecord[] = [
   { branch: 0 as BranchId, kind: 'service', participant: 'mail', vote: undefined, evidence: undefined },
 ]
 
-test('an application beyond its limit is refused and others are served; when it has room again, so is it', {
-  tags: ['slow'],
-}, async () => {
+test('an application beyond its limit is refused and others are served; when it has room again, so is it', async () => {
   const config = { participants: ['mail'], clients: { openMax: 2 } }
   const fleet = await Fleet.start({ size: 1, config })
   const [greedy, modest] = [fleet.port('greedy'), fleet.port('modest')]

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest'
 import { systemClock } from '../../src/base/index.ts'
 import { askLeader } from '../../src/coordinator/admin-api/index.ts'
@@ -51,9 +52,7 @@ test('P2, P3: what was answered before, during and after kill -9 of the leader h
   expect([...asked].sort()).toEqual([1, 2, 3])
 })
 
-test('P3: everything that was decided is still decided after all three lost their power at once', {
-  tags: ['slow'],
-}, async () => {
+test('P3: everything that was decided is still decided after all three lost their power at once', async () => {
   const fleet = await Fleet.start()
   const port = fleet.port()
   const decisions = new Decisions(fleet)
@@ -96,9 +95,7 @@ test('P6, P8: one of three decides nothing and says so; with a second one back i
   await decisions.holdAtLeader(port)
 })
 
-test('a leader that was stopped for longer than an election answers nothing stale when it wakes', {
-  tags: ['slow'],
-}, async () => {
+test('a leader that was stopped for longer than an election answers nothing stale when it wakes', async () => {
   const fleet = await Fleet.start()
   const port = fleet.port()
   await port.clusterId({ timeoutMs: 60_000 })
@@ -136,9 +133,7 @@ test('a leader that was stopped for longer than an election answers nothing stal
   expect(await fleet.outcome(settled)).toMatchObject({ kind: 'aborted' })
 })
 
-test('SIGTERM: a leader under load finishes what is under way, exits with 0, and no answer is lost', {
-  tags: ['slow'],
-}, async () => {
+test('SIGTERM: a leader under load finishes what is under way, exits with 0, and no answer is lost', async () => {
   const fleet = await Fleet.start()
   const port = fleet.port()
   const decisions = new Decisions(fleet)

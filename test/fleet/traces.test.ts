@@ -1,3 +1,4 @@
+// @module-tag slow
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { context, createTraceState } from '@opentelemetry/api'

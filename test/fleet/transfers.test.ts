@@ -37,7 +37,7 @@ async function coordinatorsAgree(fleet: Fleet, transfers: Transfers): Promise<vo
 }
 
 test('money moves between real databases while the leader is killed, and no outcome told is ever untrue', {
-  tags: ['slow'],
+  tags: ['long'],
 }, async () => {
   const fleet = await Fleet.start({ config: { resources: banks.configured } })
   const transfers = transfersOf('leader', 1)

@@ -70,7 +70,10 @@ test('the table has one answer for each pair of databases, level and anomaly', (
 const isQuick = (claim: Claim): boolean => QUICK.some((cell) => cell.test(labelOf(claim)))
 
 for (const pair of new Set(claims().map((claim) => claim.pair))) {
-  describe(pair.join(' and '), { tags: needsOf(...pair) }, () => suite(pair))
+  // CI tries each product beside PostgreSQL.
+  describe(pair.join(' and '), { tags: [...needsOf(...pair), ...(pair.includes('PostgreSQL') ? [] : ['long'])] }, () =>
+    suite(pair),
+  )
 }
 
 function suite([first, second]: Pair): void {

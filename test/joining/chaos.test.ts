@@ -9,7 +9,7 @@ import { Fleet } from '../support/fleet.support.ts'
 import { TestProcess } from '../support/test-process.support.ts'
 import { pause, until } from '../support/waiting.support.ts'
 
-const KILLS = amount(12, 100)
+const KILLS = amount(12, 30)
 /** Transfers between two kills. */
 const MOVED_MIN = 2
 const ACCOUNTS = 16

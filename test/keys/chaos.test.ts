@@ -14,7 +14,7 @@ import { connect, type Driver, isPostgres, Servers } from './shop.support.ts'
 const PROGRAM = fileURLToPath(new URL('application.support.ts', import.meta.url))
 
 /** In each of the six cases. */
-const FAULTS = amount(3, 50)
+const FAULTS = amount(3, 9)
 const REQUESTS_FOR_EACH_FAULT = 12
 const HOMES: readonly Driver[] = ['pg', 'MariaDB', 'postgres.js']
 

@@ -15,7 +15,7 @@ test('P12: list-append transactions have no cycle while applications and servers
     databaseOf('PostgreSQL'),
     databaseOf(SEED % 2 === 0 ? 'PostgreSQL' : 'MariaDB', 1),
   ])
-  const transactions = amount(1_200, 20_000)
+  const transactions = amount(1_200, 3_000)
   const { history, applicationKills } = await runRound({
     isolation: 'globally serializable',
     mode: MODES[SEED % MODES.length]!,

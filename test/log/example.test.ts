@@ -29,7 +29,7 @@ interface Grant {
 
 const RUN_MS = 40_000
 
-test('while its processes are killed and paused, no lock ever has two owners', { tags: ['slow'] }, async () => {
+test('while its processes are killed and paused, no lock ever has two owners', { tags: ['long'] }, async () => {
   const service = await LockService.start()
   await until('a node answers', () => service.ask(1, 'PUT', 'other', 'ann'))
   const prng = new Prng(1)

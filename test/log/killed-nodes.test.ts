@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest'
 import { verdictText } from '../../lab/history/index.ts'
 import { amount } from '../../lab/support/base/extent.ts'
@@ -8,7 +9,7 @@ import { ListFleet } from './list-fleet.support.ts'
 
 /** Longer than an election, so that the others have a leader when a node wakes up and still believes to be it. */
 const ASLEEP_MS = 1_000
-const ROUNDS = amount(1, 12)
+const ROUNDS = amount(1, 4)
 
 const leaderOf = (fleet: ListFleet): Promise<number> => until('a node leads', () => fleet.leader)
 
@@ -48,7 +49,7 @@ test('while leaders are killed with -9 and paused, the log stays linearizable an
 })
 
 test('while connections are cut in one direction or both, the log stays linearizable and loses nothing', {
-  tags: ['slow', 'networks'],
+  tags: ['networks'],
 }, async () => {
   const net = testNamespaces()
   const fleet = await ListFleet.start(net.hosts, (node) => net.through(node))

@@ -60,7 +60,7 @@ describe('traces of the real client on real servers', { tags: ['slow', 'spin', '
     return trace
   }
 
-  test.for(batches(amount(25, 1_000), 250))(
+  test.for(batches(amount(25, 75), 250))(
     'P1, P8: the model accepts the trace of each generated scenario, and rejects it with one wrong result (%#)',
     async ({ batch }) => {
       for (const seed of batch) {

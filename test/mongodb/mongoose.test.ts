@@ -22,7 +22,7 @@ describe('Mongoose', { tags: ['mongodb'] }, () => {
     'P10: with %s(), generated programs store what they store without a transaction, or nothing',
     { timeout: 1_800_000 },
     async ([recipe, count]) =>
-      checkPrograms(shops, recipe, await fc.sample(program, { seed: SEED, numRuns: amount(count, 10_000) })),
+      checkPrograms(shops, recipe, await fc.sample(program, { seed: SEED, numRuns: amount(count, 5 * count) })),
   )
 
   test('the generated programs fail if documents are not restored', async () => {

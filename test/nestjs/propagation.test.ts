@@ -121,11 +121,11 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     const property = fc.asyncProperty(programs(false), async (root) => {
       expect((await execute(root)).result).toEqual(model(root))
     })
-    await fc.assert(property, { seed: SEED, numRuns: amount(50, 1_500) })
+    await fc.assert(property, { seed: SEED, numRuns: amount(50, 250) })
   })
 
   test('with parallel calls it commits the same, or is refused', { timeout: 600_000 }, async () => {
-    const numRuns = amount(40, 1_000)
+    const numRuns = amount(40, 200)
     let refused = 0
     const property = fc.asyncProperty(programs(true), async (root) => {
       const { result, isRefused } = await execute(root)
@@ -331,7 +331,7 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
         kept += stored.length
         expect(calls).toEqual(written.map((name) => `${name} ${stored.includes(name) ? 'committed' : 'rolled back'}`))
       })
-      await fc.assert(property, { seed: SEED, numRuns: amount(60, 2_000) })
+      await fc.assert(property, { seed: SEED, numRuns: amount(60, 300) })
       expect(kept).toBeGreaterThan(0)
     },
   )

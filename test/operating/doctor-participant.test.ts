@@ -1,3 +1,4 @@
+// @module-tag slow
 import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -22,9 +23,7 @@ const worse = ({ findings }: DoctorReport): readonly string[] =>
     .filter(({ level, what }) => level !== 'ok' && what !== 'diskSlow')
     .map(({ level, what, subject }) => `${level} ${what} (${subject})`)
 
-test('the doctor examines a key-value store by its own configuration, on every address that it may listen on', {
-  tags: ['slow'],
-}, async () => {
+test('the doctor examines a key-value store by its own configuration, on every address that it may listen on', async () => {
   const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
   const fleet = await Fleet.prepare({ config: { tls } })
   fleet.startAll()

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { readdirSync } from 'node:fs'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -142,7 +143,7 @@ test('branches that the configured user may not end are an error', async () => {
     .toMatch(/^flights .*the user may not do this/m)
 })
 
-test('over mutual TLS the doctor comes with its own certificate', { tags: ['slow'] }, async () => {
+test('over mutual TLS the doctor comes with its own certificate', async () => {
   const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
   const fleet = await Fleet.prepare({ config: { tls, resources: resources().slice(0, 1) } })
   fleet.startAll()

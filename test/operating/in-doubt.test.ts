@@ -1,3 +1,4 @@
+// @module-tag slow
 import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -170,9 +171,7 @@ test('in-doubt shows what a branch in MariaDB blocks, with the age of its transa
   expect(human.stdout).toMatch(/^hotels +mysql +1 +- +- +0 +ok$/m)
 })
 
-test('without a majority in-doubt shows what one coordinator sees, says so and ends with 1', {
-  tags: ['slow'],
-}, async () => {
+test('without a majority in-doubt shows what one coordinator sees, says so and ends with 1', async () => {
   const fleet = await Fleet.start({ config: { resources: resources().slice(0, 1), resolver: NEVER } })
   const [committed, unknown] = [newTxid(), newTxid()]
   await leaveBehind(committed, 'insert into seats values (10, null)')

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { existsSync, rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { Decisions, newTxid } from '../support/decisions.support.ts'
@@ -17,9 +18,7 @@ async function loseTwo() {
   return { fleet, decisions }
 }
 
-test('one of three that is left goes on alone with every answer that it knew, and grows to three again', {
-  tags: ['slow'],
-}, async () => {
+test('one of three that is left goes on alone with every answer that it knew, and grows to three again', async () => {
   const { fleet, decisions } = await loseTwo()
   const running = await concordat(['recover', '--data', fleet.dataOf(3)])
   expect(running.stderr).toContain('WAL_LOCKED')
@@ -69,7 +68,7 @@ test('P1: what a recovered log does not know stays undecided until an operator l
   expect(await operate(fleet, 'outcome', lost, '--settle')).toContain('aborted (presumed)')
 })
 
-test('a node of the lost majority that comes back after all is refused', { tags: ['slow'] }, async () => {
+test('a node of the lost majority that comes back after all is refused', async () => {
   const { fleet } = await loseTwo()
   await fleet.kill(3)
   await concordat(['recover', '--data', fleet.dataOf(3), '--force-new-cluster', '--yes-lose-data', 'test'])

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import mysql2 from 'mysql2/promise'

@@ -1,12 +1,11 @@
+// @module-tag slow
 import { rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { addVoter, members, operate, votersAre } from './operating.support.ts'
 
-test('five nodes lose two for good, and are brought back to five with the commands alone, under load', {
-  tags: ['slow'],
-}, async () => {
+test('five nodes lose two for good, and are brought back to five with the commands alone, under load', async () => {
   const fleet = await Fleet.start({ size: 5 })
   const decisions = new Decisions(fleet)
   const port = fleet.port()

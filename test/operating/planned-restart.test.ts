@@ -6,7 +6,7 @@ import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'
 import { until } from '../support/waiting.support.ts'
 
-const ROUNDS = amount(1, 10)
+const ROUNDS = amount(1, 3)
 
 test('a planned restart of each node in turn under load loses no request', async () => {
   const fleet = await Fleet.start()

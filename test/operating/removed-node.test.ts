@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest'
 import { Decisions } from '../support/decisions.support.ts'
 import { Fleet } from '../support/fleet.support.ts'

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { createHash } from 'node:crypto'
 import { appendFileSync, copyFileSync, readFileSync } from 'node:fs'
 import { Agent, type RequestOptions, request } from 'node:https'
@@ -128,9 +129,7 @@ test('SIGHUP revokes roles, tokens and certificates, also from open connections 
   expect(await ben(...ACKNOWLEDGE)).toMatchObject(DENIED)
 })
 
-test('the leader checks commands from a follower’s gateway by its own rules, and approves them', {
-  tags: ['slow'],
-}, async () => {
+test('the leader checks commands from a follower’s gateway by its own rules, and approves them', async () => {
   const tokens = [tokenOf('dora', 'operator')]
   const access = { operator: ['anna', 'ben', 'carl'], tokens, approvals: 'againstDecision' } as const
   const { fleet, filesOf, leader, httpAs } = await start(3, access)

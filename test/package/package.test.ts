@@ -174,7 +174,7 @@ test('without a terminal the installed demo names what it lacks, with its size, 
   expect(left).toEqual([])
 })
 
-test('the installed demo installs its parts with --yes, and runs', async () => {
+test('the installed demo installs its parts with --yes, and runs', { tags: ['long'] }, async () => {
   const { code, answer } = await demo('run', ['--yes'])
   expect(answer).toMatchObject({ atomic: true, moneyConserved: true, inDoubtAfter: 0 })
   expect(code, JSON.stringify(answer)).toBe(0)

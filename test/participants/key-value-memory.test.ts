@@ -44,7 +44,7 @@ async function write(store: KeyValueStore, numbers: readonly number[], value: (n
 }
 
 test('a participant with less memory than data writes, reads old and new, and goes on after kill -9', {
-  tags: ['slow'],
+  tags: ['long'],
 }, async () => {
   // A lone participant needs no coordinator.
   const fleet = await Fleet.prepare({ size: 1 })

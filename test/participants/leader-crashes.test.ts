@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, test } from 'vitest'
 import type { FailpointName } from '../../src/base/index.ts'
 import { OutcomeUnknownError } from '../../src/client/index.ts'
@@ -47,9 +48,7 @@ async function fleetWithTrap(point: FailpointName): Promise<{ readonly fleet: Fl
   return { fleet, orders }
 }
 
-test('kill -9 of the leader before any record: the client repeats its request, and the next leader commits it', {
-  tags: ['slow'],
-}, async () => {
+test('kill -9 of the leader before any record: the client repeats its request, and the next leader commits it', async () => {
   const { fleet, orders } = await fleetWithTrap('coordinator.request.received')
   const trip = new Trip(fleet)
   await trip.book(await trip.start())
@@ -71,9 +70,7 @@ test.each([
   expect(await trip.booked()).toBe(2)
 })
 
-test('P8: with a majority of the coordinators lost, branches stay in doubt and their client hears so; they end when one is back', {
-  tags: ['slow'],
-}, async () => {
+test('P8: with a majority of the coordinators lost, branches stay in doubt and their client hears so; they end when one is back', async () => {
   const { fleet, orders } = await fleetWithTrap('coordinator.commit.before-propose')
   const trip = new Trip(fleet)
   const instances = await trip.start()

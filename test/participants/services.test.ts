@@ -1,3 +1,4 @@
+// @module-tag slow
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
@@ -73,9 +74,7 @@ test('an unknown service aborts the transaction at once', async () => {
   await nothingLeft()
 })
 
-test('kill -9 of the instance that voted: another one finishes the branch, and the dead one learns it when it returns', {
-  tags: ['slow'],
-}, async () => {
+test('kill -9 of the instance that voted: another one finishes the branch, and the dead one learns it when it returns', async () => {
   const [doomed] = await Promise.all([payments.start('doomed', { die: 'afterVote' }), payments.start('other')])
   const hotel = await hotels.start('slow', { prepareMs: 1_000 })
   await concordat.transaction(async (tx) => {
@@ -110,7 +109,7 @@ test('P1: work that a service has lost after its vote is shown to operators, and
   await until('no instance is told any more', async () => (await undelivered()) === 'No such transactions.\n')
 })
 
-test('kill -9 amid the commit handler: another instance finishes it', { tags: ['slow'] }, async () => {
+test('kill -9 amid the commit handler: another instance finishes it', async () => {
   const [doomed] = await Promise.all([payments.start('doomed', { die: 'inCommit' }), payments.start('other')])
   const hotel = await hotels.start('one')
   await concordat.transaction(async (tx) => {
@@ -121,9 +120,7 @@ test('kill -9 amid the commit handler: another instance finishes it', { tags: ['
   expect(payments.calls).toEqual(['doomed prepare', 'doomed commit', 'other commit'])
 })
 
-test('kill -9 of an instance before it voted: the deadline aborts, and another instance drops what it had set aside', {
-  tags: ['slow'],
-}, async () => {
+test('kill -9 of an instance before it voted: the deadline aborts, and another instance drops what it had set aside', async () => {
   const [doomed] = await Promise.all([payments.start('doomed', { die: 'inPrepare' }), payments.start('other')])
   const hotel = await hotels.start('one')
   const work = concordat.transaction({ timeoutMs: 6_000 }, async (tx) => {
@@ -136,9 +133,7 @@ test('kill -9 of an instance before it voted: the deadline aborts, and another i
   await nothingLeft()
 })
 
-test('an instance that is stopped after its vote keeps nothing waiting: another one finishes the branch', {
-  tags: ['slow'],
-}, async () => {
+test('an instance that is stopped after its vote keeps nothing waiting: another one finishes the branch', async () => {
   const [stopped] = await Promise.all([payments.start('stopped'), payments.start('other')])
   const hotel = await hotels.start('slow', { prepareMs: 1_000 })
   const work = concordat.transaction(async (tx) => {
@@ -155,9 +150,7 @@ test('an instance that is stopped after its vote keeps nothing waiting: another 
   expect(payments.booked).toHaveLength(1)
 })
 
-test('kill -9 of the leader while votes are gathered: the next one asks again and the transaction commits', {
-  tags: ['slow'],
-}, async () => {
+test('kill -9 of the leader while votes are gathered: the next one asks again and the transaction commits', async () => {
   const [payment, hotel] = await Promise.all([payments.start('one'), hotels.start('slow', { prepareMs: 1_500 })])
   const work = concordat.transaction(async (tx) => {
     await payment.book(tx, 'seat')
@@ -186,9 +179,7 @@ test('P6: kill -9 of the leader and of the application while votes are gathered:
   expect(await fleet.outcome(txid)).toMatchObject({ kind: 'committed' })
 })
 
-test('kill -9 of the application after its commit request: the coordinators finish without it', {
-  tags: ['slow'],
-}, async () => {
+test('kill -9 of the application after its commit request: the coordinators finish without it', async () => {
   const [payment, hotel] = await Promise.all([payments.start('one'), hotels.start('slow', { holdsVote: true })])
   const calls = [
     { name: 'payments', url: payment.url, seat: 'seat' },
@@ -199,9 +190,7 @@ test('kill -9 of the application after its commit request: the coordinators fini
   await bookedOnce()
 })
 
-test('P7: kill -9 of the application before its commit request: the service asks, and drops what it had set aside', {
-  tags: ['slow'],
-}, async () => {
+test('P7: kill -9 of the application before its commit request: the service asks, and drops what it had set aside', async () => {
   const payment = await payments.start('one')
   const calls = [{ name: 'payments', url: payment.url, seat: 'seat' }]
   const txid = await crashApplication(fleet, { timeoutMs: 4_000, calls, die: 'beforeCommit' })
@@ -212,9 +201,7 @@ test('P7: kill -9 of the application before its commit request: the service asks
   await until('nothing is open', async () => (await payment.open()).length === 0)
 })
 
-test('SIGTERM while in doubt: what is open waits in the journal, and the next start finishes it', {
-  tags: ['slow'],
-}, async () => {
+test('SIGTERM while in doubt: what is open waits in the journal, and the next start finishes it', async () => {
   const payment = await payments.start('one')
   const hotel = await hotels.start('slow', { prepareMs: 1_000 })
   const work = concordat.transaction(async (tx) => {

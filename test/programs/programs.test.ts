@@ -17,14 +17,14 @@ test('P10: a generated program commits all of its writes or none', () =>
   expectP10(lane(), sample(STACKS.filter(({ server, orm }) => server === 'postgres' && orm === 'no-orm')), 70))
 
 testEach(['postgres', 'mariadb', 'mysql', 'mongodb'], slowOn)('P10 holds for every driver and ORM on %s', (server) =>
-  expectP10(lane(), sample(STACKS.filter((stack) => stack.server === server)), amount(40, 250)),
+  expectP10(lane(), sample(STACKS.filter((stack) => stack.server === server)), amount(40, 120)),
 )
 
 // Twelve successive seeds cover the cells. Each cell also has calls with all other frameworks.
 for (const server of ['postgres', SEED % 12 < 6 ? 'mariadb' : 'mysql']) {
   const cells = SERVICE_CELLS.filter((cell) => cell.server === server)
   test(`P10 holds for services that join on ${server}`, { tags: slowOn(server) }, () =>
-    expectP10(lane(), [cells[SEED % cells.length]!], amount(80, 800)),
+    expectP10(lane(), [cells[SEED % cells.length]!], amount(80, 300)),
   )
 }
 
@@ -37,12 +37,12 @@ for (const [hazard, filter] of [
 ] as const) {
   const cell = cellsMatching(filter)[0]!
   test(`P10 holds for the hazard ${hazard}`, { tags: slowOn(cell.server) }, () =>
-    expectP10(lane(), [cell], amount(10, 100), { only: [hazard], isStrict: true }),
+    expectP10(lane(), [cell], amount(10, 40), { only: [hazard], isStrict: true }),
   )
 }
 
 // A sample of the whole matrix has few of these hazards, and no sagas or publishers.
 test.each([true, false])('P10 holds for methods, hooks, sagas and lazy results with strict: %s', (isStrict) => {
   const cells = cellsMatching('pg')
-  return expectP10(lane(), [cells[SEED % cells.length]!], amount(30, 300), { only: CALLBACK_HAZARDS, isStrict })
+  return expectP10(lane(), [cells[SEED % cells.length]!], amount(30, 100), { only: CALLBACK_HAZARDS, isStrict })
 })

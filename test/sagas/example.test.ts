@@ -1,3 +1,4 @@
+// @module-tag slow
 import { join } from 'node:path'
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
@@ -34,7 +35,7 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
   expect((await pool.query('select id, guest from seats')).rows).toEqual([{ id: 7, guest: 'Ann' }])
 })
 
-test('an expense waits without a process until somebody approves it', { tags: ['slow'] }, async () => {
+test('an expense waits without a process until somebody approves it', async () => {
   program()
   const servers = testServers()
   const DATABASE = (await servers.startPostgres()).url()

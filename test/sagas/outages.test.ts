@@ -1,3 +1,4 @@
+// @module-tag slow
 import { createHash } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -69,9 +70,7 @@ async function prepare(name: string, fleet?: Fleet, token?: string) {
   return { flights, hotels, application }
 }
 
-test('S7: while the database of the sagas is away none begins, a running one waits, and its caller hears that', {
-  tags: ['slow'],
-}, async () => {
+test('S7: while the database of the sagas is away none begins, a running one waits, and its caller hears that', async () => {
   const { flights, application } = await prepare('s7')
   const trips = application()
   let [isCalled, answer] = [false, (): void => {}]
@@ -144,7 +143,7 @@ test('S9: without coordinators, steps in the database of the sagas go on, and ot
   expect([await flights.booked(), await hotels.booked()]).toEqual([['seat'], ['room']])
 })
 
-test('while the coordinators refuse the token, a step waits and uses up no attempts', { tags: ['slow'] }, async () => {
+test('while the coordinators refuse the token, a step waits and uses up no attempts', async () => {
   const fleet = await Fleet.prepare({ size: 1, config: { access: { tokens: [] } } })
   fleet.startAll()
   await fleet.leader()
@@ -183,9 +182,7 @@ test('S11: a saga that is cancelled during a step leaves nothing of it', async (
   expect(await flights.booked()).toEqual([])
 })
 
-test('S14: a standby that takes over without the last commits has lost a step with its receipt, and it is done again', {
-  tags: ['slow'],
-}, async () => {
+test('S14: a standby that takes over without the last commits has lost a step with its receipt, and it is done again', async () => {
   const { flights, application } = await prepare('s14')
   const trips = application()
   const trip = trips.define('trip', async (saga, _: object) => {

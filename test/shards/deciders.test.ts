@@ -1,5 +1,5 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
+import { describeEach, perDialect } from '../../lab/support/base/tags.ts'
 import { Concordat, DECIDING_CLUSTER, namedClusterOf } from '../../src/client/index.ts'
 import { Refused, sagas } from '../../src/exports/saga.ts'
 import { connect, type Database, type Driver, isPostgres } from '../deciding-database/deployment.support.ts'
@@ -20,47 +20,47 @@ function book(concordat: Concordat, id: number, databases: readonly Database[]):
   })
 }
 
-describeEach(['pg', 'postgres.js', 'MariaDB', 'MySQL'] as const, (driver) => [
-  ...needsOf(driver),
-  ...(driver === 'pg' ? [] : ['slow']),
-])('a list of deciding databases with %s', (driver) => {
-  test('a transaction depends only on the shards that it writes to, and any replica knows its outcome', async () => {
-    const [a, b, c] = await three(driver)
-    const relay = await Relay.before(a!.url)
-    relay.isolate()
-    const concordat = over([a!.again(relay.url), b!, c!])
-    const txids = [await book(concordat, 1, [b!, c!]), await book(concordat, 2, [c!, b!])]
-    expect(await Promise.all([a!, b!, c!].map(decisionsIn))).toEqual([[], [txids[0]], [txids[1]]])
-    expect(await Promise.all([b!, c!].map(idsIn))).toEqual([
-      [1, 2],
-      [1, 2],
-    ])
-    await concordat.ping({ timeoutMs: 20_000 })
-    const other = over([c!.again(), a!.again(relay.url), b!.again()])
-    expect(await Promise.all(txids.map((txid) => other.outcome(txid)))).toEqual(['committed', 'committed'])
-  })
+describeEach(['pg', 'postgres.js', 'MariaDB', 'MySQL'] as const, (driver) => perDialect(driver, driver === 'pg'))(
+  'a list of deciding databases with %s',
+  (driver) => {
+    test('a transaction depends only on the shards that it writes to, and any replica knows its outcome', async () => {
+      const [a, b, c] = await three(driver)
+      const relay = await Relay.before(a!.url)
+      relay.isolate()
+      const concordat = over([a!.again(relay.url), b!, c!])
+      const txids = [await book(concordat, 1, [b!, c!]), await book(concordat, 2, [c!, b!])]
+      expect(await Promise.all([a!, b!, c!].map(decisionsIn))).toEqual([[], [txids[0]], [txids[1]]])
+      expect(await Promise.all([b!, c!].map(idsIn))).toEqual([
+        [1, 2],
+        [1, 2],
+      ])
+      await concordat.ping({ timeoutMs: 20_000 })
+      const other = over([c!.again(), a!.again(relay.url), b!.again()])
+      expect(await Promise.all(txids.map((txid) => other.outcome(txid)))).toEqual(['committed', 'committed'])
+    })
 
-  test('P2: a branch names its deciding database, and recovery asks no other', async () => {
-    const [a, b, c] = await three(driver)
-    const relay = await Relay.before(c!.url)
-    const cut = c!.again(relay.url)
-    const first = over([a!, b!, cut])
-    // The txid is claimed in `a` too, which has no commit row for it.
-    await book(first, 1, [a!, b!])
-    const held = relay.hold(isPostgres(driver) ? 'COMMIT PREPARED' : 'XA COMMIT')
-    const booking = book(first, 2, [b!, a!, cut])
-    const statement = await Promise.race([held, booking.then(() => held)])
-    relay.isolate()
-    statement.lose()
-    // In MySQL any session of the server can end the branch, and its witness row keeps its name.
-    const names = () => c!.query(`SELECT gid FROM ${isPostgres(driver) ? 'pg_prepared_xacts' : 'concordat_witness'}`)
-    await expect.poll(names).toEqual([{ gid: expect.stringContaining(namedClusterOf('b')) }])
-    const other = over([a!.again(), b!.again(), c!])
-    await expect.poll(() => other.resolve().then(() => idsIn(c!))).toEqual([2])
-    relay.moveTo(c!.url)
-    expect(await other.outcome(await booking)).toBe('committed')
-  })
-})
+    test('P2: a branch names its deciding database, and recovery asks no other', async () => {
+      const [a, b, c] = await three(driver)
+      const relay = await Relay.before(c!.url)
+      const cut = c!.again(relay.url)
+      const first = over([a!, b!, cut])
+      // The txid is claimed in `a` too, which has no commit row for it.
+      await book(first, 1, [a!, b!])
+      const held = relay.hold(isPostgres(driver) ? 'COMMIT PREPARED' : 'XA COMMIT')
+      const booking = book(first, 2, [b!, a!, cut])
+      const statement = await Promise.race([held, booking.then(() => held)])
+      relay.isolate()
+      statement.lose()
+      // In MySQL any session of the server can end the branch, and its witness row keeps its name.
+      const names = () => c!.query(`SELECT gid FROM ${isPostgres(driver) ? 'pg_prepared_xacts' : 'concordat_witness'}`)
+      await expect.poll(names).toEqual([{ gid: expect.stringContaining(namedClusterOf('b')) }])
+      const other = over([a!.again(), b!.again(), c!])
+      await expect.poll(() => other.resolve().then(() => idsIn(c!))).toEqual([2])
+      relay.moveTo(c!.url)
+      expect(await other.outcome(await booking)).toBe('committed')
+    })
+  },
+)
 
 describe('a list of deciding databases', { tags: ['slow'] }, () => {
   test('PostgreSQL decides in a shard that was written, even if another was read first', async () => {

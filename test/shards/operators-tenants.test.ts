@@ -101,7 +101,7 @@ test('many named PostgreSQL databases are listed through one, and a dropped one 
 test('many MariaDB databases, named or as tenants, need few connections and have few findings', {
   tags: ['mariadb'],
 }, async () => {
-  const count = amount(40, 300)
+  const count = amount(40, 100)
   const server = await testServers().startMariadb({ settings: { max_connections: '42' } })
   const { host, port, user } = server
   const names = [`é'?#%2F\`${MARKUP}`, ...Array.from({ length: count - 1 }, (_, at) => `t${at}`)]

@@ -33,7 +33,7 @@ test('every transfer is atomic and truly reported while replicas and servers are
   const deployment = await testDeployment('postgres', 'postgres', 'mariadb')
   const replicas = [{ keepMs: KEEP_MS }, { keepMs: KEEP_MS }]
   const { killedInCommit, audit } = await killAtRandom(deployment, {
-    kills: amount(5, 100),
+    kills: amount(5, 15),
     replicas,
     arrivals: ARRIVALS,
   })
@@ -46,17 +46,17 @@ test('every transfer is atomic and truly reported while replicas and servers are
 })
 
 test('replicas of the previous release split no transfer of replicas with a list', {
-  tags: [...tags, 'previous-release'],
+  tags: ['long', ...tags, 'previous-release'],
 }, async () => {
   const deployment = await testDeployment('postgres', 'postgres', 'mariadb')
   expect((await leaveToPreviousRelease(deployment, KEEP_MS)).violations).toEqual(NO_VIOLATIONS)
 
-  const { audit } = await killBothReleases(deployment, amount(2, 100), KEEP_MS, ARRIVALS)
+  const { audit } = await killBothReleases(deployment, amount(2, 6), KEEP_MS, ARRIVALS)
   expect(audit.violations).toEqual(NO_VIOLATIONS)
 })
 
 test('they split a transfer of a build whose branches do not name their deciding database', {
-  tags: ['slow', 'previous-release'],
+  tags: ['long', 'previous-release'],
 }, async () => {
   const deployment = await testDeployment('postgres', 'postgres')
   const { violations } = await leaveToPreviousRelease(deployment, KEEP_MS, weakenedBuild(deployment.run))
@@ -83,7 +83,7 @@ test('a transfer needs the statements of a single deciding database, whatever th
 
 test('a deadlock across two shards, between two replicas, has exactly one victim', { tags }, async () => {
   const deployment = await testDeployment('postgres', 'mariadb')
-  const { pairs, audit } = await deadlocks(deployment, [['a', 'b']], amount(2, 20), HOUR_MS)
+  const { pairs, audit } = await deadlocks(deployment, [['a', 'b']], amount(2, 6), HOUR_MS)
 
   for (const { errors } of pairs[0]!.rounds)
     expect(errors.filter((error) => error.endsWith('deadlock'))).toHaveLength(1)

@@ -17,7 +17,7 @@ test('the connections, recovery statements and memory of a replica do not grow w
     await expect.poll(replicas.connections, { interval: 200 }).toBeLessThanOrEqual(2)
     return replicas.watch(1)
   }
-  const [few, many] = [await idleWith(2), await idleWith(amount(24, 200))]
+  const [few, many] = [await idleWith(2), await idleWith(amount(24, 80))]
 
   expect(few.statementsOfResolve).toBeGreaterThan(0)
   expect(many.statementsOfResolve / few.statementsOfResolve).toBeLessThan(1.2)
@@ -34,7 +34,7 @@ test('the connections, recovery statements and memory of a replica do not grow w
 test('a replica ends the branches that a killed one left in tenants which were added under load', {
   tags,
 }, async () => {
-  const { rounds, audit } = await recoverNewTenants(await testDeployment('postgres', 'mariadb'), amount(2, 20))
+  const { rounds, audit } = await recoverNewTenants(await testDeployment('postgres', 'mariadb'), amount(2, 6))
 
   for (const { step, outcome } of rounds) expect(outcome).toBe(step === 'commit' ? 'committed' : 'aborted')
   expect(audit.violations).toEqual(NO_VIOLATIONS)

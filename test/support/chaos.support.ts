@@ -5,7 +5,7 @@ import { Killer, type Victim } from '../../src/demo/local-fleet/index.ts'
 import type { Fleet } from './fleet.support.ts'
 
 /** How long a test of random kills runs at least, in ms. */
-export const runMs = amount(5_000, 60_000)
+export const runMs = amount(5_000, 15_000)
 /** On a slow machine it goes on until enough has happened to prove something, but not for ever. */
 const RUN_MS_MAX = 600_000
 

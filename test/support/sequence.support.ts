@@ -4,6 +4,18 @@ import { root } from './program.support.ts'
 
 /** Files that take far longer than their size suggests. */
 const FIRST = [
+  'lab/sim/mutants/hunt.test.ts',
+  'test/models/',
+  'test/compat/releases.test.ts',
+  'test/package/package.test.ts',
+  'test/programs/',
+  'test/deciding-database/histories.test.ts',
+  'test/messages/brokers.test.ts',
+  'test/isolation/anomalies.test.ts',
+  'test/tables/tables.test.ts',
+  'test/failover/',
+  'test/evidence/',
+  'test/keys/keys.test.ts',
   'test/programs/',
   'src/workflows/saga/crash-testing/every-crash.test.ts',
   'src/consensus/raft/random-schedule.test.ts',

@@ -2,7 +2,7 @@
 // What happens to sagas, the outbox and the inbox when an administrator changes their tables or their user.
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
+import { describeEach, perDialect } from '../../lab/support/base/tags.ts'
 import { Refused, type SagaFunction, StoredSagas } from '../../src/workflows/saga/index.ts'
 import { openShop } from './administered-shop.support.ts'
 
@@ -19,7 +19,7 @@ function metricsOf(measure: (registers: readonly Registry[]) => void): Promise<s
 
 describeEach(
   ['pg', 'postgres.js', 'MariaDB', 'MySQL'].map((driver) => ({ driver })),
-  ({ driver }) => tagsOf(driver, false),
+  ({ driver }) => perDialect(driver),
 )('over $driver', ({ driver }) => {
   test('everything continues after the tables were emptied or recreated, also in a new process', async () => {
     const shop = await openShop(driver)

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe } from 'vitest'
-import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
+import { describeEach, perDialect } from '../../lab/support/base/tags.ts'
 import { testAbandonedWork } from './abandoned-work.contract.ts'
 import { testFirstUse } from './first-use.contract.ts'
 import { testHostileSessions } from './hostile-sessions.contract.ts'
@@ -13,13 +13,13 @@ const servers = new TableServers()
 beforeAll(() => servers.start())
 afterAll(() => servers.close())
 
-describeEach(DRIVERS, (driver) => tagsOf(driver, driver !== 'MySQL'))('%s', (driver) => {
-  describe('with the usual settings', { tags: tagsOf(driver, driver !== 'postgres.js') }, () => {
+describeEach(DRIVERS, (driver) => perDialect(driver, driver === 'pg'))('%s', (driver) => {
+  describe('with the usual settings', () => {
     testFirstUse(servers, driver)
     testInbox(servers, driver)
     testAbandonedWork(servers, driver)
   })
-  describe('in nested transactions', { tags: tagsOf(driver, driver === 'pg') }, () => testNested(servers, driver))
+  describe('in nested transactions', () => testNested(servers, driver))
   testHostileSessions(servers, driver)
 })
 

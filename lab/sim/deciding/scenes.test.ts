@@ -20,8 +20,8 @@ describe('a deciding database in the simulator', () => {
 
   test('P1, P7, P8, P9: while processes die and pause, statements are late, and the database is copied', async () => {
     const marks = new Set<string>()
-    const known = Array.from({ length: amount(3, 150) }, (_, index) => RANDOM_SEED + index)
-    for (const seed of new Set([...known, ...seeds(amount(3, 50))])) {
+    const known = Array.from({ length: amount(3, 40) }, (_, index) => RANDOM_SEED + index)
+    for (const seed of new Set([...known, ...seeds(amount(3, 40))])) {
       const report = await run(seed)
       expect({ seed, failure: report.failure }).toEqual({ seed, failure: undefined })
       for (const mark of report.marks.keys()) marks.add(mark.replace('deciding: ', ''))

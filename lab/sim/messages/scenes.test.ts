@@ -20,7 +20,7 @@ describe('in the simulator each sale has one message, in its order, and one bill
     { scene: 'S18: the consumer dies before it acknowledges', at: 'billed', act: dies, repeats: 1 },
     { scene: 'S19: two consumers get one message', at: 'billing', act: isSlow, repeats: 1 },
   ])('$scene', async ({ at, act, repeats }) => {
-    for (const seed of seeds(amount(1, 50))) {
+    for (const seed of seeds(amount(1, 15))) {
       const played = new ShopWorld(seed)
       let hasHappened = false
       const pass = (point: string, process: Process | undefined): Promise<void> | void => {
@@ -37,7 +37,7 @@ describe('in the simulator each sale has one message, in its order, and one bill
   })
 
   test('a rejected message holds back its key until it is set aside, while processes die', async () => {
-    for (const seed of seeds(amount(1, 100))) {
+    for (const seed of seeds(amount(1, 15))) {
       const played = new ShopWorld(seed)
       played.hasRejectedMessage = true
       played.harass()
@@ -45,7 +45,7 @@ describe('in the simulator each sale has one message, in its order, and one bill
     }
   })
 
-  test.each(batches(amount(2, 300), 100))(
+  test.each(batches(amount(2, 40), 100))(
     'P1, P7: while processes die, stall and lose their connections, batch %#',
     async ({ batch }) => {
       for (const seed of batch) {

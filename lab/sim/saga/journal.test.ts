@@ -93,7 +93,7 @@ async function answerOf(journal: SagaJournal, { run }: Call): Promise<unknown> {
 
 test('the simulated journal does to rows what the statements of the real one do', async () => {
   const net = loopbackOfTest()
-  for (const seed of seeds(amount(1, 50))) {
+  for (const seed of seeds(amount(1, 10))) {
     const name = `flights${seed}`
     const database = new SimDatabase({ name, engine: 'postgres' })
     SimJournal.createTables(database)

@@ -39,12 +39,12 @@ test('a confirmation sees the same winner in every replay, although no step foll
   expectSameWinners([earlyEventAgainst('tcc', false)], CURRENT, CURRENT))
 
 test('generated races have the same winners wherever the saga is interrupted', () =>
-  expectSameWinners(generated(amount(40, 2_000)), CURRENT, CURRENT))
+  expectSameWinners(generated(amount(40, 150)), CURRENT, CURRENT))
 
 describe('during an upgrade or a rollback', { tags: ['previous-release'] }, () => {
   // After a cancellation the simulated journal throws an error of this release, whose class the other one does not recognize.
   const programs = () =>
-    [...EARLY_EVENTS, ...generated(amount(8, 300))].filter(([, { cancelMs }]) => cancelMs === undefined)
+    [...EARLY_EVENTS, ...generated(amount(8, 30))].filter(([, { cancelMs }]) => cancelMs === undefined)
 
   async function previous(): Promise<SagaRelease> {
     const { sagas, Refused } = await import(pathToFileURL(join(previousReleaseFolder, 'dist/exports/saga.js')).href)

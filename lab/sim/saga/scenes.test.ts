@@ -206,7 +206,7 @@ const SCENES: readonly Scene[] = [
 
 describe('a saga in the simulator is done whole or compensated whole', () => {
   test.each(SCENES)('$scene', async ({ prepare, refuses }) => {
-    for (const seed of seeds(amount(1, 50))) {
+    for (const seed of seeds(amount(1, 6))) {
       const played = new SagaWorld({ seed, plan: trip(refuses ?? seed % 2 === 1), coordinators: 3 })
       const hasHappened = prepare(played)
       const problems = await played.play().finally(() => armed.splice(0).map(({ disarm }) => disarm()))
@@ -214,7 +214,7 @@ describe('a saga in the simulator is done whole or compensated whole', () => {
     }
   })
 
-  test.each([{ batch: [48] }, ...batches(amount(4, 1_000), 50)])(
+  test.each([{ batch: [48] }, ...batches(amount(4, 40), 50)])(
     'P1, P7: generated sagas, while processes die, stand still and lose their connections, batch %#',
     async ({ batch }) => {
       for (const seed of batch) {

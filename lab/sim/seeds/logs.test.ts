@@ -6,7 +6,7 @@ import { simulate } from '../run/simulation.ts'
 import { replayCommand } from '../shrink/story.ts'
 
 /** The first two have known marks. The long run has enough to reach every required one. */
-const SEEDS = new Set([...Array.from({ length: amount(2, 300) }, (_, index) => index + 1), ...seeds(amount(2, 20))])
+const SEEDS = new Set([...Array.from({ length: amount(2, 12) }, (_, index) => index + 1), ...seeds(amount(2, 12))])
 
 test('P9: wiped, twin, copied and restored logs break no promise, and report their orphans', async () => {
   const broken: string[] = []

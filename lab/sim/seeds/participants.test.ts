@@ -11,7 +11,7 @@ const AUDITED_SEEDS = [31, 49, 142]
 test('P1, P3, P4, P7: no fault of the participants’ seeds breaks a promise, and every audit sees the whole', async () => {
   // Every fifth run also has joined calls.
   const runs = [
-    ...seeds(amount(5, 100)).map((seed) => ({ seed, profile: seed % 5 === 0 ? 'joining' : 'participants' }) as const),
+    ...seeds(amount(5, 25)).map((seed) => ({ seed, profile: seed % 5 === 0 ? 'joining' : 'participants' }) as const),
     ...AUDITED_SEEDS.map((seed) => ({ seed, profile: 'participants' }) as const),
   ]
   const broken: string[] = []

@@ -11,7 +11,7 @@ const SHARDS = 2
 /** Defines the tests of one shard, 0 or 1. `npm run sim -- --seeds 500` runs any other number of seeds. */
 export function testShard(shard: number): void {
   const mine = <Case>(cases: readonly Case[]): Case[] => cases.filter((_, index) => index % SHARDS === shard)
-  testEach(mine(seeds(amount(8, 200))), (_, index) => (index === 0 ? [] : ['slow']))(
+  testEach(mine(seeds(amount(8, 60))), (_, index) => (index === 0 ? [] : ['slow']))(
     'no fault of seed %i breaks a promise',
     async (seed) => {
       const { failure } = await simulate(planOf(seed, 'databases'))

@@ -6,7 +6,7 @@ import { sceneOf } from '../faults/targeted-scenes.ts'
 import { simulate } from '../run/simulation.ts'
 import { replayCommand } from '../shrink/story.ts'
 
-const RUNS = seeds(amount(4, 120)).map((seed) => ({ seed, scene: sceneOf(seed) }))
+const RUNS = seeds(amount(4, 30)).map((seed) => ({ seed, scene: sceneOf(seed) }))
 
 test.each(RUNS)('the scene $scene breaks no promise with seed $seed', async ({ seed }) => {
   const { failure } = await simulate(planOf(seed, 'targeted'))

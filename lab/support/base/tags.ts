@@ -13,6 +13,11 @@ export function tagsOf(name: string, isQuick: boolean): string[] {
   return [...needsOf(name), ...(isQuick ? [] : ['slow'])]
 }
 
+/** The same for logic that depends at most on the SQL dialect. CI runs it with `pg` and MariaDB, and the long run with all. */
+export function perDialect(name: string, isQuick = false): string[] {
+  return [...tagsOf(name, isQuick), ...(name === 'postgres.js' || name === 'MySQL' ? ['long'] : [])]
+}
+
 /** Whether a need is met. Only set-up that tests with different needs share may ask: a test names its needs as tags. */
 export function has(need: string): boolean {
   return !process.env.CONCORDAT_UNMET_NEEDS?.split(',').includes(need)

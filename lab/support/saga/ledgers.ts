@@ -6,7 +6,7 @@ import { mysql } from '../../../src/databases/mysql/index.ts'
 import { postgres } from '../../../src/databases/postgres/index.ts'
 import type { Resource } from '../../../src/databases/sql/index.ts'
 import type { LocalServers } from '../../../src/demo/local-databases/index.ts'
-import { describeEach, tagsOf } from '../base/tags.ts'
+import { describeEach, perDialect, tagsOf } from '../base/tags.ts'
 
 /** A database with a table of what was done, over one driver. */
 export interface Ledger {
@@ -76,6 +76,11 @@ const DRIVERS = [
 ]
 
 /** Runs a suite once for each driver. @param quick the drivers that `npm test` tries */
-export function eachDriver(quick: readonly string[] = ['pg', 'MariaDB']) {
+export function eachDriver(quick: readonly string[] = ['pg']) {
   return describeEach(DRIVERS, ({ driver }) => tagsOf(driver, quick.includes(driver)))
+}
+
+/** The same for a suite that CI runs with one driver of each SQL dialect. */
+export function eachDialect(quick: readonly string[] = ['pg']) {
+  return describeEach(DRIVERS, ({ driver }) => perDialect(driver, quick.includes(driver)))
 }

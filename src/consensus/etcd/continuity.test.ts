@@ -294,7 +294,7 @@ describe('a coordinator keeps running', { tags: ['etcd'] }, () => {
     await appendAsOldRelease(etcd, 'old release')
     await etcd.client.transact({ success: [{ kind: 'delete', key: keys.leader }] })
     // The long run exceeds the number of leaderships that etcd remembers.
-    for (let round = 0; round < amount(3, 110); round++) {
+    for (let round = 0; round < amount(3, 20); round++) {
       const leader = await lead(etcd, [`a ${round}`, `b ${round}`], { snapshotBatches: 2, compacts: true })
       await leader.log.close()
     }

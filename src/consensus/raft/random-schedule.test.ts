@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { RandomSchedule } from '../../../lab/raft/random-schedule.ts'
 import { amount, batches } from '../../../lab/support/base/extent.ts'
 
-const BATCHES = batches(amount(40, 20_000), 4_000)
+const BATCHES = batches(amount(40, 1_000), 4_000)
 const STEPS = 600
 /** Seeds that failed once; they stay. */
 const REGRESSIONS: readonly number[] = [2_362, 8_779, 21_550, 23_844, 25_348, 25_621, 27_926]

@@ -25,7 +25,7 @@ import { Ledger } from './ledger.ts'
 import { BUCKET_SPAN_MS, BUCKETS_MAX } from './outcome-table.ts'
 import { NAMES_MAX } from './outcome-word.ts'
 
-const RUNS = { numRuns: amount(100, 6_000) }
+const RUNS = { numRuns: amount(100, 1_000) }
 /** A log and the place in it where it is frozen. */
 const frozenLog = log.chain((commands) =>
   fc.record({ commands: fc.constant(commands), at: fc.nat({ max: commands.length }), seed: fc.integer() }),

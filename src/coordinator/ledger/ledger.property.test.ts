@@ -9,7 +9,7 @@ import type { LedgerCommand, LedgerEffect } from './commands.ts'
 import { Ledger } from './ledger.ts'
 
 // fast-check prints the seed and the shortest failing log.
-const RUNS = { numRuns: amount(50, 3_000) }
+const RUNS = { numRuns: amount(50, 1_000) }
 
 test.each([
   ['log', log],

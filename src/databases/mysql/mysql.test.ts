@@ -105,8 +105,7 @@ eachProduct((product) => {
   })
 
   resourceContract('mysql over mysql2 promises, with multipleStatements', () => promiseWorld(false, true))
-  // For MySQL, test/drivers has a witness. Callbacks do not depend on the server.
-  describe('in other configurations', { tags: product.name === 'MySQL' ? ['long'] : [] }, () => {
+  describe('in other configurations', () => {
     resourceContract('mysql over mysql2 promises, with a witness', () => promiseWorld(true, false))
     resourceContract('mysql over mysql2', callbackWorld)
   })

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import { amount } from '../../../lab/support/base/extent.ts'
 import { useApplication } from '../../../lab/support/saga/application.ts'
-import { eachDriver } from '../../../lab/support/saga/ledgers.ts'
+import { eachDialect } from '../../../lab/support/saga/ledgers.ts'
 import { Refused, type Saga } from './index.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 
 const SAGAS = amount(200, 400)
 const CALLERS = 40
 
-eachDriver([])('the fence over $driver', ({ open }) => {
+eachDialect([])('the fence over $driver', ({ open }) => {
   const application = useApplication(open)
 
   test('each step takes effect once while two busy runners take sagas from each other', async () => {

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { useApplication } from '../../../lab/support/saga/application.ts'
-import { eachDriver } from '../../../lab/support/saga/ledgers.ts'
+import { eachDialect } from '../../../lab/support/saga/ledgers.ts'
 import { everyCrash, Refused, type Saga } from './index.ts'
 
-eachDriver(['pg'])('reservations over $driver', ({ driver, open }) => {
+eachDialect()('reservations over $driver', ({ driver, open }) => {
   const application = useApplication(open)
 
   interface Trip {

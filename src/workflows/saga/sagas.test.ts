@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { testEach } from '../../../lab/support/base/tags.ts'
+import { perDialect, testEach } from '../../../lab/support/base/tags.ts'
 import { eachDriver, type Ledger, overPg } from '../../../lab/support/saga/ledgers.ts'
 import { silentLogger } from '../../base/index.ts'
 import { Concordat } from '../../client/index.ts'
@@ -28,7 +28,7 @@ beforeAll(async () => {
   concordat = await Concordat.embedded({ data: join(directory, 'log'), resources: [other.resource as never] })
 })
 
-eachDriver()('sagas over $driver', ({ open }) => {
+eachDriver()('sagas over $driver', ({ driver, open }) => {
   let ledger: Ledger
   beforeAll(async () => {
     ledger = await open(servers)
@@ -231,7 +231,7 @@ eachDriver()('sagas over $driver', ({ open }) => {
 
   // The quick run has the generated sagas of every-crash.test.ts.
   test('P1, P7: wherever its process dies or stands still, a saga is done whole or compensated whole', {
-    tags: ['slow'],
+    tags: perDialect(driver),
   }, async () => {
     const trips = application()
     trips.define('trip', book)

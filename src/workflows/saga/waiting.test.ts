@@ -2,13 +2,13 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { useApplication } from '../../../lab/support/saga/application.ts'
-import { eachDriver } from '../../../lab/support/saga/ledgers.ts'
+import { eachDialect } from '../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../base/index.ts'
 import { sendIn } from '../sql-tables/table-sessions.ts'
 import { Refused, type Sagas } from './index.ts'
 import { EventTable } from './journal/event-table.ts'
 
-eachDriver(['pg'])('waiting sagas over $driver', ({ open }) => {
+eachDialect()('waiting sagas over $driver', ({ open }) => {
   const application = useApplication(open)
 
   const until = async (look: () => Promise<boolean>): Promise<void> => {

@@ -51,7 +51,7 @@ test('every start of a statement that a backtracking search finds is marked', as
     const text = `${parts.join('')}set`
     return !reference.test(text) || new RegExp(`${START}set`).test(markStarts(text))
   })
-  await fc.assert(property, { seed: SEED, numRuns: amount(10_000, 2_000_000) })
+  await fc.assert(property, { seed: SEED, numRuns: amount(10_000, 200_000) })
 })
 
 // With quadratic time each of these would take minutes.

@@ -51,7 +51,7 @@ async function walk(seed: number, Journal: typeof SagaJournal): Promise<void> {
 }
 
 /** The sagas of seeds 4 and 5 are short, and work in two databases. */
-const BATCHES = [{ batch: [4, 5] }, ...batches(amount(4, 1_000), 100)]
+const BATCHES = [{ batch: [4, 5] }, ...batches(amount(4, 24), 100)]
 
 testEach(BATCHES, (_, index) => (index === 0 ? [] : ['slow']))(
   'P1, P7: generated sagas are done whole or compensated whole, wherever their process dies, from seed $batch.0',

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { useApplication } from '../../../../lab/support/saga/application.ts'
-import { eachDriver } from '../../../../lab/support/saga/ledgers.ts'
+import { eachDialect } from '../../../../lab/support/saga/ledgers.ts'
 import { Refused } from '../index.ts'
 import type { StepRow } from '../journal/saga-rows.ts'
 import { planOverride } from './step-override.ts'
@@ -32,7 +32,7 @@ describe('what a person can decide', () => {
   })
 })
 
-eachDriver()('decisions over $driver', ({ open }) => {
+eachDialect()('decisions over $driver', ({ open }) => {
   const application = useApplication(open)
 
   test('the methods answer and skip, too, and a wrong decision changes nothing', async () => {

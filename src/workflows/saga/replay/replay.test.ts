@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../../lab/support/saga/application.ts'
-import { eachDriver } from '../../../../lab/support/saga/ledgers.ts'
+import { eachDialect } from '../../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../../base/index.ts'
 import { Concordat } from '../../../client/index.ts'
 import { sendIn } from '../../sql-tables/table-sessions.ts'
@@ -13,7 +13,7 @@ class NoAnswer extends Error {
   readonly config = { token: 'secret' }
 }
 
-eachDriver()('sagas in ordinary application code over $driver', ({ open }) => {
+eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
   const application = useApplication(open)
   const send: ReturnType<typeof sendIn> = (...statement) => {
     const { resource } = application.ledger
