@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempDisposableSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -108,14 +108,10 @@ async function confirmInstallation(missing: readonly DemoPart[], folder: string,
 /** Installs into a folder beside the final one and renames it: a folder with the final name is complete. */
 async function install(folder: string): Promise<void> {
   mkdirSync(dirname(folder), { recursive: true })
-  const draft = mkdtempSync(`${folder}-`)
-  try {
-    writeFileSync(join(draft, 'package.json'), manifest())
-    await runNpm(draft)
-    publish(draft, folder)
-  } finally {
-    rmSync(draft, { recursive: true, force: true })
-  }
+  using draft = mkdtempDisposableSync(`${folder}-`)
+  writeFileSync(join(draft.path, 'package.json'), manifest())
+  await runNpm(draft.path)
+  publish(draft.path, folder)
 }
 
 /** The folder's `package.json`: the demo's packages and Concordat's own dependencies. */
@@ -191,13 +187,9 @@ function copyProgram(folder: string): string {
   // All other file names contain a content hash, and `main.js` refers to them, so its hash covers them too.
   const target = join(folder, `program-${hash(readFileSync(join(PACKAGE, main)))}`)
   if (!existsSync(target)) {
-    const draft = mkdtempSync(`${target}-`)
-    try {
-      for (const part of ['bin', 'package.json']) cpSync(join(PACKAGE, part), join(draft, part), { recursive: true })
-      publish(draft, target)
-    } finally {
-      rmSync(draft, { recursive: true, force: true })
-    }
+    using draft = mkdtempDisposableSync(`${target}-`)
+    for (const part of ['bin', 'package.json']) cpSync(join(PACKAGE, part), join(draft.path, part), { recursive: true })
+    publish(draft.path, target)
   }
   return join(target, main)
 }

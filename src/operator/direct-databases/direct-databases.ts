@@ -98,7 +98,7 @@ export class DirectDatabases {
     return confirmEnd(branch, withTimeout(systemClock, this.#waitMs, name, endIn(inDoubt, branch, action)))
   }
 
-  async close(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     await Promise.allSettled(this.#databases.map(({ inDoubt }) => inDoubt.close()))
   }
 

@@ -24,14 +24,10 @@ export interface WriteTimes {
  * @throws the file system's Error, with its `code`
  */
 export async function timeDurableWrites(directory: string): Promise<WriteTimes> {
-  const file = await openAnonymous(directory)
-  try {
-    await file.write(Buffer.alloc(WRITE_BYTES * WRITES), 0, WRITE_BYTES * WRITES, 0)
-    await file.sync()
-    return summarize(await timeWrites(file))
-  } finally {
-    await file.close()
-  }
+  await using file = await openAnonymous(directory)
+  await file.write(Buffer.alloc(WRITE_BYTES * WRITES), 0, WRITE_BYTES * WRITES, 0)
+  await file.sync()
+  return summarize(await timeWrites(file))
 }
 
 async function timeWrites(file: FileHandle): Promise<number[]> {

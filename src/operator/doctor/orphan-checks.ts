@@ -54,10 +54,6 @@ export async function checkOrphans(
 /** A database that can't be opened or read is reported by its own checks. */
 async function oldBranches({ resources }: ServerConfig, timeoutMs: number): Promise<readonly InDoubtBranch[]> {
   const urls = resources.map(({ url }) => url)
-  const databases = await DirectDatabases.open(urls, timeoutMs).catch(() => undefined)
-  try {
-    return (await databases?.list(LISTED_MAX))?.branches ?? []
-  } finally {
-    await databases?.close()
-  }
+  await using databases = await DirectDatabases.open(urls, timeoutMs).catch(() => undefined)
+  return (await databases?.list(LISTED_MAX))?.branches ?? []
 }

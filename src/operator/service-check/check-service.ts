@@ -14,17 +14,13 @@ type Scenario = (probe: ServiceProbe, must: CheckRule) => Promise<void>
  */
 export async function checkService(options: ProbeOptions): Promise<readonly CheckResult[]> {
   const runner = new ScenarioRunner()
-  const probe = new ServiceProbe(options)
-  try {
-    // If this fails, everything else would fail for the same reason.
-    if (!(await runner.run((must) => answers(probe, must)))) return runner.found
-    const called: readonly Scenario[] = options.call === undefined ? [] : [committedBranch, abortedBranches]
-    for (const scenario of [unauthorizedCalls, unknownBranches, ...called])
-      await runner.run((must) => scenario(probe, must))
-    return runner.found
-  } finally {
-    probe.close()
-  }
+  using probe = new ServiceProbe(options)
+  // If this fails, everything else would fail for the same reason.
+  if (!(await runner.run((must) => answers(probe, must)))) return runner.found
+  const called: readonly Scenario[] = options.call === undefined ? [] : [committedBranch, abortedBranches]
+  for (const scenario of [unauthorizedCalls, unknownBranches, ...called])
+    await runner.run((must) => scenario(probe, must))
+  return runner.found
 }
 
 async function answers(probe: ServiceProbe, must: CheckRule): Promise<void> {

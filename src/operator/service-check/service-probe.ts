@@ -128,7 +128,7 @@ export class ServiceProbe {
     }
   }
 
-  close(): void {
+  [Symbol.dispose](): void {
     this.#service.close()
   }
 

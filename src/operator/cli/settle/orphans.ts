@@ -170,10 +170,6 @@ function transactionStateOf(txid: Target['txid'], { branches, resources }: Direc
 
 async function withDatabases(flags: DirectFlags, work: (databases: DirectDatabases) => Promise<void>): Promise<void> {
   const { DirectDatabases } = await import('../../direct-databases/index.ts')
-  const databases = await DirectDatabases.open(flags.database, flags.timeout)
-  try {
-    await work(databases)
-  } finally {
-    await databases.close()
-  }
+  await using databases = await DirectDatabases.open(flags.database, flags.timeout)
+  await work(databases)
 }
