@@ -26,7 +26,7 @@ test('the README’s first example runs as written, and exits by itself', { tags
   ])
 })
 
-eachDialect(['pg'])('%s decides', (driver) => {
+eachDialect()('%s decides', (driver) => {
   test('a saga runs its steps in both databases, and compensates them', async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, hotels } = app.replica()

@@ -11,7 +11,7 @@ afterAll(() => servers.close())
 
 const ABORTED = { code: 'TXN_ABORTED', retryable: true }
 
-eachDialect(['pg'])('%s decides, and a replica is killed', (driver) => {
+eachDialect()('%s decides, and a replica is killed', (driver) => {
   test('D1: before PREPARE, the databases roll back', { tags: ['slow'] }, async () => {
     const app = await servers.deployment(driver)
     const txid = await new ReplicaProcess(app).dieAt('client.prepare.before', booking(1))

@@ -1,3 +1,4 @@
+// @module-tag slow
 // A young transaction sends its commit row together with COMMIT, if `pg` reaches the deciding database.
 import { tracingChannel } from 'node:diagnostics_channel'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
@@ -152,7 +153,7 @@ test('an old transaction, and every one after a stall, inserts its row while the
 })
 
 test('with MariaDB deciding, a replica that has stalled during a vote prepares only after its insert', {
-  tags: ['slow', ...needsOf('MariaDB')],
+  tags: [...needsOf('MariaDB')],
 }, async () => {
   const app = await servers.deployment('MariaDB')
   const [toFlights, toHotels] = [await Relay.before(app.flightsUrl), await Relay.before(app.hotelsUrl)]

@@ -21,8 +21,8 @@ export function eachDriver(quick: readonly Driver[] = []) {
 }
 
 /** The same for a suite that CI runs with one driver of each SQL dialect. */
-export function eachDialect(quick: readonly Driver[] = []) {
-  return describeEach(DRIVERS, (driver) => perDialect(driver, quick.includes(driver)))
+export function eachDialect() {
+  return describeEach(DRIVERS, (driver) => perDialect(driver))
 }
 
 export function isPostgres(driver: Driver): boolean {

@@ -54,7 +54,7 @@ async function witness({ hotels }: Deployment, ...gids: string[]): Promise<void>
   await hotels.query(`INSERT INTO concordat_witness VALUES ${gids.map((gid) => `('${gid}')`).join(', ')}`)
 }
 
-eachDialect(['pg'])('%s decides', (driver) => {
+eachDialect()('%s decides', (driver) => {
   test('in-doubt and outcome only read, and settle ends each transaction as the table says', async () => {
     const app = await servers.deployment(driver)
     const { run, json, refusal } = operatorOf(app)

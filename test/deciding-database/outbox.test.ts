@@ -8,7 +8,7 @@ import { connect, eachDialect, Servers } from './deployment.support.ts'
 const servers = new Servers()
 afterAll(() => servers.close())
 
-eachDialect(['pg'])('an outbox in %s', (driver) => {
+eachDialect()('an outbox in %s', (driver) => {
   async function open() {
     const preparing = await servers.preparing()
     const server = driver === 'pg' || driver === 'postgres.js' ? preparing : await servers.deciding(driver)

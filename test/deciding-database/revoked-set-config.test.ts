@@ -1,3 +1,4 @@
+// @module-tag slow
 // Some databases revoke `set_config` from PUBLIC, so that no query can change its role.
 import { afterAll, describe, expect, test } from 'vitest'
 import { systemClock } from '../../src/base/index.ts'

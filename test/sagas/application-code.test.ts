@@ -1,3 +1,4 @@
+// @module-tag slow
 import { fileURLToPath } from 'node:url'
 import type pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
@@ -33,7 +34,7 @@ async function application(...resources: ReturnType<typeof postgres<pg.Pool>>[])
   return trips
 }
 
-test('S20: a compensation waits for the prepared branch of its step', { tags: ['slow'] }, async () => {
+test('S20: a compensation waits for the prepared branch of its step', async () => {
   const relay = await Relay.before(await createDatabase('s20b'))
   const holding = relay.hold('COMMIT PREPARED')
   const flights = postgres(testPool({ connectionString: await createDatabase('s20a') }), { name: 'flights' })
@@ -56,7 +57,7 @@ test('S20: a compensation waits for the prepared branch of its step', { tags: ['
   expect((await hotels.query('select * from nights')).rows).toEqual([])
 })
 
-test('S21: a step with two attempts kills two processes', { tags: ['slow'] }, async () => {
+test('S21: a step with two attempts kills two processes', async () => {
   program()
   const env = { FLIGHTS: await createDatabase('s21'), DATA: testFolder() }
   const start = () => TestProcess.node([fileURLToPath(new URL('deadly-application.mjs', import.meta.url))], { env })

@@ -20,7 +20,7 @@ function book(concordat: Concordat, id: number, databases: readonly Database[]):
   })
 }
 
-describeEach(['pg', 'postgres.js', 'MariaDB', 'MySQL'] as const, (driver) => perDialect(driver, driver === 'pg'))(
+describeEach(['pg', 'postgres.js', 'MariaDB', 'MySQL'] as const, (driver) => perDialect(driver))(
   'a list of deciding databases with %s',
   (driver) => {
     test('a transaction depends only on the shards that it writes to, and any replica knows its outcome', async () => {

@@ -16,7 +16,6 @@ const FIRST = [
   'test/failover/',
   'test/evidence/',
   'test/keys/keys.test.ts',
-  'test/programs/',
   'src/workflows/saga/crash-testing/every-crash.test.ts',
   'src/consensus/raft/random-schedule.test.ts',
   'lab/sim/saga/scenes.test.ts',

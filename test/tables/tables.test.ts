@@ -13,7 +13,7 @@ const servers = new TableServers()
 beforeAll(() => servers.start())
 afterAll(() => servers.close())
 
-describeEach(DRIVERS, (driver) => perDialect(driver, driver === 'pg'))('%s', (driver) => {
+describeEach(DRIVERS, (driver) => perDialect(driver))('%s', (driver) => {
   describe('with the usual settings', () => {
     testFirstUse(servers, driver)
     testInbox(servers, driver)

@@ -13,9 +13,9 @@ export function tagsOf(name: string, isQuick: boolean): string[] {
   return [...needsOf(name), ...(isQuick ? [] : ['slow'])]
 }
 
-/** The same for logic that depends at most on the SQL dialect. CI runs it with `pg` and MariaDB, and the long run with all. */
-export function perDialect(name: string, isQuick = false): string[] {
-  return [...tagsOf(name, isQuick), ...(name === 'postgres.js' || name === 'MySQL' ? ['long'] : [])]
+/** The tags of a slow case whose logic depends at most on the SQL dialect. CI runs it with `pg` and MariaDB, and the long run with all. */
+export function perDialect(name: string): string[] {
+  return [...tagsOf(name, false), ...(name === 'postgres.js' || name === 'MySQL' ? ['long'] : [])]
 }
 
 /** Whether a need is met. Only set-up that tests with different needs share may ask: a test names its needs as tags. */

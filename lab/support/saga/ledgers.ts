@@ -81,6 +81,6 @@ export function eachDriver(quick: readonly string[] = ['pg']) {
 }
 
 /** The same for a suite that CI runs with one driver of each SQL dialect. */
-export function eachDialect(quick: readonly string[] = ['pg']) {
-  return describeEach(DRIVERS, ({ driver }) => perDialect(driver, quick.includes(driver)))
+export function eachDialect() {
+  return describeEach(DRIVERS, ({ driver }) => perDialect(driver))
 }

@@ -1,3 +1,4 @@
+// @module-tag slow
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -141,4 +142,4 @@ describe('a journal in PostgreSQL', () => {
   })
 })
 
-describe('a journal in PostgreSQL, over postgres.js', { tags: ['slow'] }, () => sharedJournalContract(withPostgresJs))
+describe('a journal in PostgreSQL, over postgres.js', () => sharedJournalContract(withPostgresJs))

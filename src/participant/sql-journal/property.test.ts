@@ -1,3 +1,4 @@
+// @module-tag slow
 import * as fc from 'fast-check'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'

@@ -8,7 +8,7 @@ import { SagaJournal } from './journal/saga-journal.ts'
 const SAGAS = amount(200, 400)
 const CALLERS = 40
 
-eachDialect([])('the fence over $driver', ({ open }) => {
+eachDialect()('the fence over $driver', ({ open }) => {
   const application = useApplication(open)
 
   test('each step takes effect once while two busy runners take sagas from each other', async () => {

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { defer } from 'rxjs'
 import { expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../lab/support/saga/application.ts'

@@ -1,9 +1,10 @@
+// @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { perDialect, testEach } from '../../../lab/support/base/tags.ts'
+import { perDialect } from '../../../lab/support/base/tags.ts'
 import { eachDriver, type Ledger, overPg } from '../../../lab/support/saga/ledgers.ts'
 import { silentLogger } from '../../base/index.ts'
 import { Concordat } from '../../client/index.ts'
@@ -229,7 +230,6 @@ eachDriver()('sagas over $driver', ({ driver, open }) => {
     expect([await journal.hasEnded(living!.session), await journal.hasEnded(2_000_000_000)]).toEqual([false, true])
   })
 
-  // The quick run has the generated sagas of every-crash.test.ts.
   test('P1, P7: wherever its process dies or stands still, a saga is done whole or compensated whole', {
     tags: perDialect(driver),
   }, async () => {
@@ -286,52 +286,49 @@ class LosesAnswers extends pg.Client {
   }
 }
 
-testEach([4, 5, 6, 8, 9, 10], (every) => (every % 2 === 1 ? [] : ['slow']))(
-  'P7: when one answer in %i is lost, every step still happens once',
-  async (every) => {
-    const server = await servers.startPostgres()
-    const pool = new pg.Pool({ connectionString: server.url(), Client: LosesAnswers })
-    pool.on('error', () => {})
-    const database = postgres(pool, { name: 'forgetful' })
-    const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
-    const trips = new Sagas(concordat, { database, create: true, logger })
-    onTestFinished(async () => {
-      LosesAnswers.every = Number.POSITIVE_INFINITY
-      await trips.close()
-      await pool.end()
-    })
-    await database.query('CREATE TABLE IF NOT EXISTS counts (saga text, step text, number integer)')
-    const count = (saga: Saga, step: string, number: number): Promise<unknown> =>
-      database.query('INSERT INTO counts VALUES ($1, $2, $3)', [saga.id, step, number])
-    const trip = trips.define('lossy', async (saga, { refuse }: { refuse: boolean }) => {
-      for (const step of ['first', 'second']) {
-        await saga.step(step, () => count(saga, step, 1).then(() => undefined), {
-          attempts: 20,
-          compensate: () => count(saga, step, -1).then(() => undefined),
-        })
-      }
-      await saga.call('pay', ({ key }) => key, { attempts: 20, compensate: () => undefined })
-      if (refuse) throw new Refused('no')
-    })
-    await trips.start()
-    LosesAnswers.every = every
-    for (let number = 0; number < 6; number++) {
-      const refuse = number % 3 === 2
-      const id = `${every} ${number}`
-      let end: string | undefined
-      // The answer to the first write of a saga may be lost too: callers then run it again with the same id.
-      while (end === undefined || end === 'ECONNRESET') {
-        end = await trip.run(id, { refuse }).then(
-          () => 'done',
-          (error: { code: string }) => error.code,
-        )
-      }
-      expect(end).toBe(refuse ? 'SAGA_COMPENSATED' : 'done')
-      const { rows } = await pool.query('SELECT number FROM counts WHERE saga = $1 ORDER BY number', [id])
-      expect(rows.map(({ number }) => number)).toEqual(refuse ? [-1, -1, 1, 1] : [1, 1])
+test.for([4, 5, 6, 8, 9, 10])('P7: when one answer in %i is lost, every step still happens once', async (every) => {
+  const server = await servers.startPostgres()
+  const pool = new pg.Pool({ connectionString: server.url(), Client: LosesAnswers })
+  pool.on('error', () => {})
+  const database = postgres(pool, { name: 'forgetful' })
+  const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
+  const trips = new Sagas(concordat, { database, create: true, logger })
+  onTestFinished(async () => {
+    LosesAnswers.every = Number.POSITIVE_INFINITY
+    await trips.close()
+    await pool.end()
+  })
+  await database.query('CREATE TABLE IF NOT EXISTS counts (saga text, step text, number integer)')
+  const count = (saga: Saga, step: string, number: number): Promise<unknown> =>
+    database.query('INSERT INTO counts VALUES ($1, $2, $3)', [saga.id, step, number])
+  const trip = trips.define('lossy', async (saga, { refuse }: { refuse: boolean }) => {
+    for (const step of ['first', 'second']) {
+      await saga.step(step, () => count(saga, step, 1).then(() => undefined), {
+        attempts: 20,
+        compensate: () => count(saga, step, -1).then(() => undefined),
+      })
     }
-  },
-)
+    await saga.call('pay', ({ key }) => key, { attempts: 20, compensate: () => undefined })
+    if (refuse) throw new Refused('no')
+  })
+  await trips.start()
+  LosesAnswers.every = every
+  for (let number = 0; number < 6; number++) {
+    const refuse = number % 3 === 2
+    const id = `${every} ${number}`
+    let end: string | undefined
+    // The answer to the first write of a saga may be lost too: callers then run it again with the same id.
+    while (end === undefined || end === 'ECONNRESET') {
+      end = await trip.run(id, { refuse }).then(
+        () => 'done',
+        (error: { code: string }) => error.code,
+      )
+    }
+    expect(end).toBe(refuse ? 'SAGA_COMPENSATED' : 'done')
+    const { rows } = await pool.query('SELECT number FROM counts WHERE saga = $1 ORDER BY number', [id])
+    expect(rows.map(({ number }) => number)).toEqual(refuse ? [-1, -1, 1, 1] : [1, 1])
+  }
+})
 
 test('a call is not repeated when its receipt turns out to be written', async () => {
   const pool = new pg.Pool({ connectionString: (await servers.startPostgres()).url() })
