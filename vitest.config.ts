@@ -66,6 +66,7 @@ export default defineConfig({
     include: ['{src,lab,test}/**/*.test.ts'],
     tags: [
       { name: 'slow', description: '`npm test` leaves it to `npm run test:slow`' },
+      { name: 'search', description: '`npm run test:long` repeats it with a larger amount' },
       { name: 'long', description: 'only `npm run test:long` runs it', ...(!isLong && { skip: true }) },
       ...needs.map(([name, { what }]) => ({
         name,

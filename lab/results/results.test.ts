@@ -58,9 +58,10 @@ test('a proof needs a test of its file and title, and every case of that test mu
 })
 
 test.each([
-  [[], ['quick', 'long']],
-  [['slow'], ['slow', 'long']],
-  [['mariadb'], ['slow', 'long']],
+  [[], ['quick']],
+  [['slow'], ['slow']],
+  [['mariadb'], ['slow']],
+  [['search'], ['quick', 'long']],
   [['slow', 'long'], ['long']],
 ])('a test with the tags %j belongs to the parts %j', (tags, parts) => {
   expect((['quick', 'slow', 'long'] as const).filter((part) => belongsTo(part, tags))).toEqual(parts)

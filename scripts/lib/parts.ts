@@ -1,7 +1,7 @@
 // The parts of the test suite. See docs/internals/testing.md.
 import { NEEDS } from './needs.ts'
 
-/** `quick` and `slow` divide the tests between them. The others repeat the drivers' contracts under other conditions. */
+/** `quick` and `slow` divide the tests between them. `fallback` and `oldest` repeat the drivers' contracts under other conditions. */
 export const CI_PARTS = ['quick', 'slow', 'fallback', 'oldest'] as const
 
 export type Part = (typeof CI_PARTS)[number] | 'long'
@@ -11,7 +11,8 @@ export const SLOW_TAGS: readonly string[] = ['slow', ...Object.keys(NEEDS)]
 
 /** Whether a test with these tags belongs to a part. */
 export function belongsTo(part: Part, tags: readonly string[]): boolean {
-  if (tags.includes('long')) return part === 'long'
+  if (part === 'long') return tags.includes('long') || tags.includes('search')
+  if (tags.includes('long')) return false
   const isSlow = tags.some((tag) => SLOW_TAGS.includes(tag))
   return part === 'quick' ? !isSlow : part !== 'slow' || isSlow
 }
@@ -20,5 +21,6 @@ export function belongsTo(part: Part, tags: readonly string[]): boolean {
 export function tagsFilter(part: Part): string[] {
   const slow = SLOW_TAGS.join(' || ')
   if (part === 'quick') return [`--tags-filter=!(${slow})`]
-  return part === 'slow' ? [`--tags-filter=${slow}`] : []
+  if (part === 'slow') return [`--tags-filter=${slow}`]
+  return part === 'long' ? ['--tags-filter=long || search'] : []
 }

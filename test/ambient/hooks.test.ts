@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { setTimeout as sleep } from 'node:timers/promises'
 import { sql } from 'drizzle-orm'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { PrismaMariaDb } from '@prisma/adapter-mariadb'
 import mysql2 from 'mysql2/promise'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { createRequire } from 'node:module'

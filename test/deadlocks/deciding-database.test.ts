@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { amount, seeds } from '../../lab/support/base/extent.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 // With several deciding databases, transactions that wait because of one server must leave the pools of the others to the rest.
 import { afterAll, expect, onTestFinished, test } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag search
 import mysql2 from 'mysql2/promise'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { type DecisionWorld, decisionStoreContract } from '../../lab/contracts/decision-store.contract.ts'

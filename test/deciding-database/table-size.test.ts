@@ -1,3 +1,4 @@
+// @module-tag search
 import pg from 'pg'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { amount } from '../../lab/support/base/extent.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'

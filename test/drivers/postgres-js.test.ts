@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { sqlDriverContract } from './sql-driver.contract.ts'
 

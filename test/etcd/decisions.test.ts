@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { expect, test } from 'vitest'
 import { amount } from '../../lab/support/base/extent.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 // Two PostgreSQL clusters under Patroni, and replicas of an application under load.
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { amount } from '../../lab/support/base/extent.ts'

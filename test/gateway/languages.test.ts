@@ -1,3 +1,4 @@
+// @module-tag search
 import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { amount } from '../../lab/support/base/extent.ts'

@@ -46,6 +46,14 @@ test('no test asserts an upper bound on elapsed wall-clock time', () => {
   expect(placesOf(TIME_LIMIT), 'use a virtual clock, or lab/support/base/never.ts; measure in bench/').toEqual([])
 })
 
+test('the long run has every file that names an amount for it', () => {
+  const searches = files.filter(
+    ({ path, text }) => path.endsWith('.test.ts') && /\b(amount\(\d|CRASH_STRIDE)/.test(text),
+  )
+  expect(searches.length).toBeGreaterThan(20)
+  expect(searches.filter(({ text }) => !text.includes('-tag search')).map(({ path }) => path)).toEqual([])
+})
+
 test('every property test awaits its result', () => {
   expect(placesOf(FLOATING_PROPERTY)).toEqual([])
 })

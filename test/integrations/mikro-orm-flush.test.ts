@@ -1,3 +1,4 @@
+// @module-tag search
 import * as onMysql from '@mikro-orm/mysql'
 import * as onPostgres from '@mikro-orm/postgresql'
 import { afterAll, beforeAll, expect, test } from 'vitest'

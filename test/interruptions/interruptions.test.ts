@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { afterAll, describe } from 'vitest'
 import { cancelContract } from './cancel.contract.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 // P8: a terminated session proves an abort only if the server's error precedes the tag COMMIT.
 import { once } from 'node:events'

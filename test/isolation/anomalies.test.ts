@@ -1,3 +1,4 @@
+// @module-tag search
 import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'

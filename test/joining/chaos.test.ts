@@ -1,3 +1,4 @@
+// @module-tag search
 import { join } from 'node:path'
 import type pg from 'pg'
 import { expect, onTestFailed, test } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag search
 import * as fc from 'fast-check'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'

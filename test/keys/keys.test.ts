@@ -1,3 +1,4 @@
+// @module-tag search
 import { afterAll, describe } from 'vitest'
 import { describeEach, tagsOf } from '../../lab/support/base/tags.ts'
 import { testDuplicates } from './duplicates.contract.ts'

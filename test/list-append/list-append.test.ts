@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { checkHistory, verdictText } from '../../lab/history/index.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { AsyncLocalStorage } from 'node:async_hooks'
 import * as fc from 'fast-check'

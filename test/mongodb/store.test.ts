@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import type { ClientSession, MongoClientOptions } from 'mongodb'
 import { afterAll, describe } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

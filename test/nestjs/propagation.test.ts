@@ -1,3 +1,4 @@
+// @module-tag search
 import { TransactionHost } from '@nestjs-cls/transactional'
 import * as fc from 'fast-check'
 import knex from 'knex'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, onTestFailed, test } from 'vitest'
 import { SEED } from '../../lab/support/base/extent.ts'
 import { Prng, parseGid } from '../../src/base/index.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 import { test } from 'vitest'
 import { CALLBACK_HAZARDS } from '../../lab/programs/callbacks/operations.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { needsOf } from '../../lab/support/base/tags.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 // @module-tag slow
 // The commands and the console with many databases on a server.
 import mysql2 from 'mysql2/promise'

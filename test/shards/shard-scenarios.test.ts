@@ -1,3 +1,4 @@
+// @module-tag search
 // Small versions of the benchmarks whose names begin with `shard`.
 import { expect, test } from 'vitest'
 import { NO_VIOLATIONS } from '../../bench/shards/audit.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { FAILPOINT_NAMES, FAILPOINTS, type Failpoint, type FailpointName } from '../../../src/base/index.ts'
 import { amount, SEED } from '../../support/base/extent.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { describe, expect, test } from 'vitest'
 import { armFailpoints, sleep } from '../../../src/base/index.ts'
 import { amount, batches, seeds } from '../../support/base/extent.ts'

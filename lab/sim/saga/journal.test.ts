@@ -1,3 +1,4 @@
+// @module-tag search
 import { beforeAll, expect, test } from 'vitest'
 import { Prng } from '../../../src/base/index.ts'
 import type { Send } from '../../../src/databases/sql/tables/statement.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { sleep } from '../../../src/base/index.ts'
 import { Refused, type Saga } from '../../../src/workflows/saga/index.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { describe, expect, test } from 'vitest'
 import { armFailpoints, type FailpointName, Prng, sleep } from '../../../src/base/index.ts'
 import { Refused } from '../../../src/workflows/saga/index.ts'

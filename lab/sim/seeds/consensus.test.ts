@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { amount, seeds } from '../../support/base/extent.ts'
 import { planOf } from '../faults/plan.ts'

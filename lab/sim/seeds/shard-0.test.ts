@@ -1,3 +1,4 @@
+// @module-tag search
 import { testShard } from './shard.ts'
 
 testShard(0)

@@ -1,3 +1,4 @@
+// @module-tag search
 import { describe, expect, test } from 'vitest'
 import { amount } from '../../support/base/extent.ts'
 import { planOf } from '../faults/plan.ts'

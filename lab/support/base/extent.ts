@@ -1,6 +1,6 @@
 // Runs differ in the amount of a search, and in which cases it draws.
 
-/** How much to search: seeds, rounds, kills or milliseconds. `npm run test:long` takes the second amount. */
+/** How much to search: seeds, rounds, kills or milliseconds. `npm run test:long` takes the second amount, in files with the tag `search`. */
 export function amount(usual: number, long: number): number {
   return process.env.CONCORDAT_TESTS === 'long' ? long : usual
 }

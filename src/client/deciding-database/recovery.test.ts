@@ -1,3 +1,4 @@
+// @module-tag search
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { amount, seeds } from '../../../lab/support/base/extent.ts'

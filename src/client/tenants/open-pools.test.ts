@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { amount, seeds } from '../../../lab/support/base/extent.ts'
 import { VirtualClock } from '../../../lab/support/base/virtual-clock.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { readFileSync } from 'node:fs'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { amount } from '../../../lab/support/base/extent.ts'

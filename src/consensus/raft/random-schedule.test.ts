@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { RandomSchedule } from '../../../lab/raft/random-schedule.ts'
 import { amount, batches } from '../../../lab/support/base/extent.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { afterEach, expect, test } from 'vitest'
 import { amount, SEED } from '../../../lab/support/base/extent.ts'
 import { load, loadUntilCut, SHORT_LOG } from '../../../lab/support/replica/load-until-cut.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { amount } from '../../../lab/support/base/extent.ts'

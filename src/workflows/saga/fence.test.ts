@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { amount } from '../../../lab/support/base/extent.ts'
 import { useApplication } from '../../../lab/support/saga/application.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { afterEach, expect, test } from 'vitest'
 import type { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { crashEverywhere } from '../../../../lab/support/replica/crash-everywhere.ts'

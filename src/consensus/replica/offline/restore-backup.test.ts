@@ -1,3 +1,4 @@
+// @module-tag search
 import { afterEach, expect, test } from 'vitest'
 import type { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { memoryNetwork } from '../../../../lab/fakes/memory-network.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { crc32 } from 'node:zlib'
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'

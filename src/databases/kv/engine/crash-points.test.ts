@@ -1,3 +1,4 @@
+// @module-tag search
 import { expect, test } from 'vitest'
 import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
 import { CRASH_OFFSET, CRASH_STRIDE } from '../../../../lab/support/base/extent.ts'

@@ -1,3 +1,4 @@
+// @module-tag search
 import { runInNewContext } from 'node:vm'
 import * as fc from 'fast-check'
 import { expect, test } from 'vitest'

@@ -1,3 +1,4 @@
+// @module-tag search
 import pg from 'pg'
 import { beforeAll, expect, test } from 'vitest'
 import { amount, batches } from '../../../../lab/support/base/extent.ts'
