@@ -27,6 +27,8 @@ const RENEW =
 const TERMINATE = 'SELECT pg_terminate_backend(pg_backend_pid())'
 
 const TERMINATE_MS_MAX = 1_000
+/** Both attempts to terminate a session fit into this. */
+const SILENCE_MS_MAX = 3 * TERMINATE_MS_MAX
 
 /** A reserved session of postgres.js. */
 export class JsSession<Client> implements DriverSession<Client> {
@@ -127,12 +129,14 @@ export class JsSession<Client> implements DriverSession<Client> {
     this.#sql.release()
   }
 
-  /** The driver closes a connection that does not answer a cancelled query within its `cancel_timeout`. */
   async #closeThroughServer(): Promise<void> {
     this.#branch?.endCopy()
+    // The driver waits for the answer to a cancelled query until its `cancel_timeout`, or forever if it has none.
+    const silence = this.#clock.after(SILENCE_MS_MAX, () => void this.#connection.close())
     await this.#terminate(TERMINATE)
     // The server may answer before it exits, and the pool must not hand out the connection meanwhile.
     await this.#terminate(TERMINATE)
+    this.#clock.cancel(silence)
     // Behind a statement that waits for its description, the driver has sent neither.
     if (this.#connection.closedBy === undefined) this.#connection.close()
   }

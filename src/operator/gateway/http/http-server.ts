@@ -56,8 +56,8 @@ export class HttpServer {
   readonly #server: Server
   readonly #connections: ConnectionLimit
   /**
-   * The abort controllers of requests in flight. `AbortSignal.any` with one server-wide signal is avoided: in Node.js
-   * 20 that signal leaks a reference per request.
+   * The abort controllers of requests in flight. `AbortSignal.any` with one server-wide signal would make
+   * that signal track each request until it is collected.
    */
   readonly #inFlight = new Set<AbortController>()
   #reload: NodeJS.Timeout | undefined
