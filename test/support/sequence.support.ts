@@ -6,7 +6,6 @@ import { root } from './program.support.ts'
 const FIRST = [
   'lab/sim/mutants/hunt.test.ts',
   'test/models/',
-  'test/compat/releases.test.ts',
   'test/package/package.test.ts',
   'test/programs/',
   'test/deciding-database/histories.test.ts',
@@ -30,6 +29,9 @@ const FIRST = [
   'src/client/guarding-locks.test.ts',
 ]
 
+/** The check of released programs gives a commit a tenth of a second, so it needs a quiet machine. */
+const LAST = 'test/compat/releases.test.ts'
+
 /**
  * Leaves nothing long for the end, also on a fresh clone, where Vitest remembers no durations and goes by the files' sizes.
  * Tests of whole processes, which wait a good deal, alternate with the others; so they are over when small files remain.
@@ -42,6 +44,7 @@ export class LongestFirst extends BaseSequencer {
     const alternating = sorted
       .filter((file) => !processes.includes(file))
       .flatMap((file, index) => [file, ...processes.slice(index, index + 1)])
-    return [...new Set([...FIRST.flatMap(below), ...alternating, ...sorted])]
+    const last = new Set(below(LAST))
+    return [...new Set([...FIRST.flatMap(below), ...alternating, ...sorted]).difference(last), ...last]
   }
 }
