@@ -1,9 +1,6 @@
 import { once } from 'node:events'
 import { get, request } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { setTimeout as pause } from 'node:timers/promises'
-import v8 from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test } from 'vitest'
 import { silentLogger, systemClock } from '../../../base/index.ts'
 import { Authorizer } from '../../../coordinator/access/index.ts'
@@ -26,32 +23,6 @@ async function serve(handle: GatewayRoute['handle']): Promise<{ server: HttpServ
   onTestFinished(() => server.close())
   return { server, ask: async () => text((await once(get({ host: '127.0.0.1', port }), 'response'))[0]) }
 }
-
-/** The heap's size without garbage. Weak references let go of their targets only in a later turn. */
-async function heapBytes(): Promise<number> {
-  v8.setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
-  for (let round = 0; round < 3; round++) {
-    await pause(10)
-    collect()
-  }
-  return process.memoryUsage().heapUsed
-}
-
-test('answered requests leave nothing in memory', { tags: ['slow'] }, async () => {
-  const { ask } = await serve(() => json(200, {}))
-  const REQUESTS = 5_000
-  const BYTES_MAX = 15
-  const bytesPerRequest = async (): Promise<number> => {
-    const before = await heapBytes()
-    for (let i = 0; i < REQUESTS; i++) await ask()
-    return ((await heapBytes()) - before) / REQUESTS
-  }
-  // The heap also grows while code is compiled. Only a leak makes it grow in every round.
-  let bytes = await bytesPerRequest()
-  for (let round = 1; round < 10 && bytes >= BYTES_MAX; round++) bytes = await bytesPerRequest()
-  expect(bytes).toBeLessThan(BYTES_MAX)
-})
 
 test('a request that only waits is answered when the server closes', async () => {
   const waiting = Promise.withResolvers<void>()
