@@ -57,7 +57,7 @@ async function startWine(folder: string): Promise<Emulator> {
   const shared = join(WINE.prefix, 'drive_c/windows')
   cpSync(WINE.prefix, prefix, { recursive: true, verbatimSymlinks: true, filter: (path) => path !== shared })
   symlinkSync(shared, join(prefix, 'drive_c/windows'))
-  const env = { ...WINE.env, WINEPREFIX: prefix, TMPDIR: folder }
+  const env = { ...WINE.env, WINEPREFIX: prefix }
   // `--kill` fails if the server has already exited.
   const server = (flag: string) => once(execFile(WINE.server, [flag], { env }), 'exit')
   // By default, Wine shuts down soon after each program, and boots again for the next.
