@@ -13,8 +13,8 @@ const closeAsync = promisify(close)
 
 const ZEROS = Buffer.alloc(1024 * 1024)
 
-/** Node.js has no `O_DSYNC` on Windows, so there each durable write is followed by a sync. */
-const HAS_DSYNC = constants.O_DSYNC !== undefined
+/** On Windows, `O_DSYNC` only asks for a write-through, which a drive may keep in its cache. So there a sync follows each durable write. */
+const HAS_DSYNC = process.platform !== 'win32'
 /** Windows syncs only what is open for writing, and other systems cannot open a directory for writing. */
 const DIRECTORY_ACCESS = process.platform === 'win32' ? constants.O_RDWR : constants.O_RDONLY
 

@@ -54,7 +54,7 @@ describe(WINDOWS.name, { tags: WINDOWS.tags }, () => {
     expect(readdirSync(join(machine.project, 'data'))).toEqual(['lock.3'])
   })
 
-  test('a durable write is synced before it is acknowledged, although there is no O_DSYNC', async () => {
+  test('a durable write is synced before it is acknowledged, instead of relying on a write-through', async () => {
     expect(await traced(await startMachine(WINDOWS), 'write', 'data')).toEqual(['write', 'fsync'])
   })
 

@@ -37,8 +37,8 @@ async function timeWrites(file: FileHandle): Promise<number[]> {
   for (let index = 0; index < WRITES && performance.now() - beganMs < PROBE_MS_MAX; index++) {
     const fromMs = performance.now()
     await file.write(bytes, 0, WRITE_BYTES, index * WRITE_BYTES)
-    // Node.js has no O_DSYNC on Windows, so the log syncs after each write.
-    if (constants.O_DSYNC === undefined) await file.sync()
+    // On Windows, the log syncs after each write.
+    if (process.platform === 'win32') await file.sync()
     times.push(performance.now() - fromMs)
   }
   return times
