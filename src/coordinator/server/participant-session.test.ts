@@ -108,6 +108,8 @@ test('P1, P4: an application speaks for no service: it neither votes nor acknowl
   const [holder, application] = [await RawInstance.connect('mail'), await RawInstance.connect('shop', 'client')]
   const { txid, reply } = commit('mail')
   await expect.poll(() => holder.of('prepare').length).toBeGreaterThan(0)
+  // PREPARE may leave before the ledger has applied the transaction's first record.
+  await expect.poll(() => server.coordinator.knowledge(txid).kind).toBe('preparing')
   application.connection.send({ kind: 'vote', txid, branch, vote: 'commit', evidence: undefined })
   await sleep(systemClock, 30)
   expect(server.coordinator.knowledge(txid).kind).toBe('preparing')
