@@ -68,7 +68,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     scenario: MARIADB,
     edits: [
       edit(
-        'src/databases/sql/branch-lifecycle.ts',
+        'src/databases/sql/branch/branch-lifecycle.ts',
         "Object.defineProperty(this, 'session', BranchLifecycle.#SESSION)",
         'this.session = parts.guard()',
       ),

@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { runInThisContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SEED } from '../../lab/support/base/extent.ts'
-import { bindBluebird } from '../../src/databases/sql/ambient/bluebird-internals.ts'
+import { bindBluebird } from '../../src/databases/sql/context/bluebird-internals.ts'
 import { javascriptOf } from '../support/javascript.support.ts'
 import { root } from '../support/program.support.ts'
 

@@ -1,5 +1,5 @@
 import mongoose from 'mongoose'
-import { ambientTransaction } from '../../../src/databases/sql/ambient/context.ts'
+import { ambientTransaction } from '../../../src/databases/sql/context/context.ts'
 import { PlannedError } from '../trace.ts'
 import type { Client, Entity, Row, Untyped, Work } from './client.ts'
 import type { Database } from './database.ts'

@@ -1,4 +1,4 @@
-import { ambientTransaction } from '../../../src/databases/sql/ambient/context.ts'
+import { ambientTransaction } from '../../../src/databases/sql/context/context.ts'
 import type { Style } from '../program.ts'
 import type { Client, Entity, Row, Untyped } from './client.ts'
 

@@ -123,7 +123,7 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
         replace: '',
       },
       {
-        file: 'src/databases/sql/branch-connection.ts',
+        file: 'src/databases/sql/branch/branch-connection.ts',
         find: 'const { obstacle } = this',
         replace: 'const obstacle = this.obstacle === queue.work.poisonedBy ? held.lost : this.obstacle',
       },

@@ -1,5 +1,5 @@
 import { type Clock, waitAtMost } from '../../base/index.ts'
-import { detached } from './ambient/context.ts'
+import { detached } from './context/context.ts'
 
 /** The longest delay of a timeout's error. An abort first waits for the running statement, which usually takes longer than the search. */
 const SEARCH_MS_MAX = 1_500

@@ -1,17 +1,28 @@
 /** What the SQL adapters share: the `Resource` interface, the lifecycle of a branch, and ambient transactions. */
 
-export type { Hook, OrmHooks, RawUse, UsedSession } from './ambient/ambient-transaction.ts'
+export { type Blocker, BlockerSearch } from './blockers.ts'
+export type { Lender } from './branch/borrowed-connection.ts'
+export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './branch/borrowed-connection.ts'
+export { BranchLifecycle } from './branch/branch-lifecycle.ts'
+export { type BranchEvent, type BranchState, nextBranchState } from './branch/branch-state.ts'
+export type { BranchSteps, PhaseTwoVerb } from './branch/branch-steps.ts'
+export { type NestedTransaction, openNested } from './branch/nested-transaction.ts'
+export { owningSavepoints } from './branch/savepoint-owners.ts'
+export { type Savepoint, withOuter } from './branch/savepoints.ts'
+export type { BranchSettings, Call, LocalSettings, StatementGate } from './branch/statement-gate.ts'
+export { LENDABLE, type Lendable, refuseCall, refuseForeignWrite, sessionGate } from './branch/statement-gate.ts'
+export type { DeferredOpening, StatementChecks } from './branch/statement-queue.ts'
+export { NESTED_WAIT_MS, StatementQueue } from './branch/statement-queue.ts'
+export { StreamWatch } from './branch/stream-watch.ts'
+export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
+export type { Hook, OrmHooks, RawUse, UsedSession } from './context/ambient-transaction.ts'
 export {
   type AmbientTransaction,
   type Enlistable,
   inBranch,
   refuseUnsafe,
-} from './ambient/ambient-transaction.ts'
-export type { Lender } from './ambient/borrowed-connection.ts'
-export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './ambient/borrowed-connection.ts'
-export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from './ambient/callbacks.ts'
-export { Loan, lending } from './ambient/connection-loans.ts'
-export { ConnectionWatch, type WatchedConnections } from './ambient/connection-watch.ts'
+} from './context/ambient-transaction.ts'
+export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from './context/callbacks.ts'
 export {
   ambience,
   ambientTransaction,
@@ -21,33 +32,9 @@ export {
   supervised,
   surroundingTxid,
   within,
-} from './ambient/context.ts'
-export { LEVEL_OPTION, levelStatement } from './ambient/isolation-statements.ts'
-export { checkSentQuery, refuseLateWork } from './ambient/late-work.ts'
-export { type NestedTransaction, openNested } from './ambient/nested-transaction.ts'
-export { announceUse, PoolWatch, type RunStatement } from './ambient/pool-watch.ts'
-export type { Method, Own } from './ambient/proxies.ts'
-export { facade, view } from './ambient/proxies.ts'
-export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './ambient/raw-pool.ts'
-export { owningSavepoints } from './ambient/savepoint-owners.ts'
-export { type Savepoint, withOuter } from './ambient/savepoints.ts'
-export type { BranchSettings, Call, LocalSettings, StatementGate } from './ambient/statement-gate.ts'
-export { LENDABLE, type Lendable, refuseCall, refuseForeignWrite, sessionGate } from './ambient/statement-gate.ts'
-export { StreamWatch } from './ambient/stream-watch.ts'
-export {
-  inTrackedScope,
-  intercept,
-  setTracker,
-  TransactionTracker,
-  track,
-  trackerOf,
-} from './ambient/transaction-tracker.ts'
-export { stopIntercepting } from './ambient/unhandled-rejections.ts'
-export { type Blocker, BlockerSearch } from './blockers.ts'
-export { BranchLifecycle } from './branch-lifecycle.ts'
-export { type BranchEvent, type BranchState, nextBranchState } from './branch-state.ts'
-export type { BranchSteps, PhaseTwoVerb } from './branch-steps.ts'
-export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
+} from './context/context.ts'
+export { checkSentQuery, refuseLateWork } from './context/late-work.ts'
+export { stopIntercepting } from './context/unhandled-rejections.ts'
 export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
 export { closeSessionOf, type DatabaseServer, type PoolTarget, type ServerIdentity } from './database-server.ts'
@@ -150,6 +137,20 @@ export {
   withSession,
   withSessionTimeout,
 } from './pooled-session.ts'
+export { Loan, lending } from './pools/connection-loans.ts'
+export { ConnectionWatch, type WatchedConnections } from './pools/connection-watch.ts'
+export { announceUse, PoolWatch, type RunStatement } from './pools/pool-watch.ts'
+export type { Method, Own } from './pools/proxies.ts'
+export { facade, view } from './pools/proxies.ts'
+export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './pools/raw-pool.ts'
+export {
+  inTrackedScope,
+  intercept,
+  setTracker,
+  TransactionTracker,
+  track,
+  trackerOf,
+} from './pools/transaction-tracker.ts'
 export type {
   BranchIdentity,
   BranchPlace,
@@ -184,8 +185,6 @@ export { isSequelize, overSequelize } from './sequelize/sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
 export { beginInSession } from './session-request.ts'
-export type { DeferredOpening, StatementChecks } from './statement-queue.ts'
-export { NESTED_WAIT_MS, StatementQueue } from './statement-queue.ts'
 export { assertPool, pgClientIn, unsupportedPool } from './supported-pools.ts'
 export type { Ask, SessionFacts } from './tables/catalog.ts'
 export { askThrough, readFacts } from './tables/catalog.ts'
@@ -197,6 +196,7 @@ export type { Frequent, Send, SqlResult, Value } from './tables/statement.ts'
 export { filled, frequent, numbered, textOf } from './tables/statement.ts'
 export { TableLocation } from './tables/table-location.ts'
 export { databaseOption, tableOptions } from './tables/table-options.ts'
+export { LEVEL_OPTION, levelStatement } from './text/isolation-statements.ts'
 export {
   MYSQL_SYNTAX,
   POSTGRES_SYNTAX,

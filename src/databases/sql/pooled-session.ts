@@ -1,11 +1,11 @@
 import type { Clock } from '../../base/index.ts'
 import { settleWithin, withinTime } from '../../base/index.ts'
-import type { Lendable } from './ambient/statement-gate.ts'
+import type { Lendable } from './branch/statement-gate.ts'
+import type { StatementQueue } from './branch/statement-queue.ts'
 import { ResourceMisconfiguredError } from './errors.ts'
 import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
 import type { SharedPool } from './session-allocator.ts'
-import type { StatementQueue } from './statement-queue.ts'
 
 /** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
 export const CALL_MS_MAX = 15_000

@@ -1,5 +1,5 @@
 import type { ClusterId, Gid } from '../../base/index.ts'
-import type { Savepoint } from './ambient/savepoints.ts'
+import type { Savepoint } from './branch/savepoints.ts'
 import type { DatabaseServer } from './database-server.ts'
 import type { DecidingSession, DecisionStore, DecisionStoreOptions } from './decisions/decision-store.ts'
 import type { DatabaseInspector } from './inspection.ts'

@@ -1,5 +1,5 @@
 import { settleWithin, type Txid } from '../../base/index.ts'
-import { surroundingTxid } from './ambient/context.ts'
+import { surroundingTxid } from './context/context.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
 import { type Access, CALL_MS_MAX, type PooledSession } from './pooled-session.ts'
 import { type SharedPool, sessionAllocator } from './session-allocator.ts'

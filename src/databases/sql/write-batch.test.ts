@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { Writable } from 'node:stream'
 import { expect, test } from 'vitest'
-import { ambience, outside } from './ambient/context.ts'
+import { ambience, outside } from './context/context.ts'
 import {
   OTHER_SESSIONS_MIN,
   POOR_WINDOWS_MAX,

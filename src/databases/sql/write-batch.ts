@@ -1,7 +1,7 @@
 import * as timers from 'node:timers'
 import { promisify } from 'node:util'
 import { type Clock, systemClock, toError } from '../../base/index.ts'
-import { detached } from './ambient/context.ts'
+import { detached } from './context/context.ts'
 
 /** With fewer sessions in use, a CPU is often idle while the writes are held. */
 export const SESSIONS_MIN = 6

@@ -1,4 +1,4 @@
-import { ambience, ambientTransaction } from '../ambient/context.ts'
+import { ambience, ambientTransaction } from '../context/context.ts'
 
 /** Replaces a call. `call` runs the original method, with the same arguments unless it gets others. */
 export type Interceptor<Self> = (self: Self, call: (args?: unknown[]) => unknown, args: unknown[]) => unknown

@@ -1,5 +1,5 @@
 import type { EventEmitter } from 'node:events'
-import type { Method } from '../ambient/proxies.ts'
+import type { Method } from '../pools/proxies.ts'
 import type { SqlKind } from '../tables/dialect.ts'
 
 /** A pg Client or a mysql2 Connection. Only those of the drivers' pools have `release`. */

@@ -1,4 +1,4 @@
-import { ambientTransaction } from '../ambient/context.ts'
+import { ambientTransaction } from '../context/context.ts'
 import { interceptMethods } from '../orm-objects/intercept.ts'
 
 interface Sequelize {

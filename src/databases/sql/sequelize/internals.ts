@@ -1,7 +1,8 @@
 // Every private member of Sequelize that a participant uses. Tested with 6.37. Handles for messages are read in orm-handles.ts.
-import type { AmbientTransaction } from '../ambient/ambient-transaction.ts'
-import { ambientTransaction } from '../ambient/context.ts'
-import { owningSavepoints } from '../ambient/savepoint-owners.ts'
+
+import { owningSavepoints } from '../branch/savepoint-owners.ts'
+import type { AmbientTransaction } from '../context/ambient-transaction.ts'
+import { ambientTransaction } from '../context/context.ts'
 import { interceptMethods, missingMember, observeMethod } from '../orm-objects/intercept.ts'
 import type { Connection, ConnectionSource } from '../orm-objects/pool-over.ts'
 import { Restorer } from '../orm-objects/restorer.ts'

@@ -1,5 +1,5 @@
 import { type Clock, type Logger, option, type Timer, toError } from '../../../base/index.ts'
-import { outside } from '../ambient/context.ts'
+import { outside } from '../context/context.ts'
 
 const INTERVAL_MS_MIN = 1_000
 const INTERVAL_MS_MAX = 3_600_000

@@ -6,7 +6,7 @@ import { amount, SEED } from '../../../../lab/support/base/extent.ts'
 import { MYSQL_STATEMENTS } from '../../mysql/branch.ts'
 import { PostgresSettings } from '../../postgres/local-settings.ts'
 import { POSTGRES_STATEMENTS } from '../../postgres/statement-rules.ts'
-import { savepointEvent } from '../branch-work.ts'
+import { savepointEvent } from '../branch/branch-work.ts'
 import { isPlainRead, LEADING, markStarts, START, statementHead } from './sql-text.ts'
 import { changesSession } from './statement-effects.ts'
 

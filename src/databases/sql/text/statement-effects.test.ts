@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { MYSQL_STATEMENTS } from '../../mysql/branch.ts'
 import { POSTGRES_STATEMENTS } from '../../postgres/statement-rules.ts'
-import { BranchWork } from '../branch-work.ts'
+import { BranchWork } from '../branch/branch-work.ts'
 
 const AMBIGUOUS = String.raw`select '\'; commit; -- '`
 

@@ -1,21 +1,21 @@
-import { assert, type Clock, type Gid, systemClock, type Timer } from '../../base/index.ts'
-import { ambientTransaction } from './ambient/context.ts'
-import { forgetResponse, noteResponse } from './ambient/savepoints.ts'
-import { type SessionUser, SharedSession } from './ambient/shared-session.ts'
-import { WaitingList } from './ambient/waiting-list.ts'
-import { BranchWork, savepointEvent } from './branch-work.ts'
-import { attachCallSite } from './call-sites.ts'
+import { assert, type Clock, type Gid, systemClock, type Timer } from '../../../base/index.ts'
+import { attachCallSite } from '../call-sites.ts'
+import { ambientTransaction } from '../context/context.ts'
 import {
   BranchEndedError,
   BranchEscapedError,
   BranchStatementRefusedError,
   NestedTransactionOpenError,
   UnsafeCallError,
-} from './errors.ts'
-import type { Syntax } from './text/split-statements.ts'
-import { isPlainRead } from './text/sql-text.ts'
-import type { StatementRules } from './text/statement-effects.ts'
-import { warnOnce } from './warn-once.ts'
+} from '../errors.ts'
+import type { Syntax } from '../text/split-statements.ts'
+import { isPlainRead } from '../text/sql-text.ts'
+import type { StatementRules } from '../text/statement-effects.ts'
+import { warnOnce } from '../warn-once.ts'
+import { BranchWork, savepointEvent } from './branch-work.ts'
+import { forgetResponse, noteResponse } from './savepoints.ts'
+import { type SessionUser, SharedSession } from './shared-session.ts'
+import { WaitingList } from './waiting-list.ts'
 
 /** How long a statement waits for another sender's nested transaction while that is idle, in ms. */
 export const NESTED_WAIT_MS = 5_000

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { AmbientTransaction } from './ambient-transaction.ts'
-import { ambientTransaction } from './context.ts'
+import type { AmbientTransaction } from '../context/ambient-transaction.ts'
+import { ambientTransaction } from '../context/context.ts'
 
 /** A method that was called on a wrapped pool, but has the original one as `this`. */
 interface HelperCall {

@@ -1,5 +1,5 @@
 import { systemClock, waitAtMost } from '../../../base/index.ts'
-import { detached } from './context.ts'
+import { detached } from '../context/context.ts'
 import { RunningStatements } from './running-statements.ts'
 import type { TransactionTracker } from './transaction-tracker.ts'
 

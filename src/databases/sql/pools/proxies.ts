@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
-import { ambientTransaction, calledWithin } from './context.ts'
-import { noteHelperCall } from './late-work.ts'
+import { ambientTransaction, calledWithin } from '../context/context.ts'
+import { noteHelperCall } from '../context/late-work.ts'
 import { callRawHelper } from './pool-helpers.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: methods are handed through as they are

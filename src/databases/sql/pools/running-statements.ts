@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events'
 import { systemClock, type Timer } from '../../../base/index.ts'
-import { detached } from './context.ts'
+import { detached } from '../context/context.ts'
 import type { Method } from './proxies.ts'
 
 const LOOK_MS = 50

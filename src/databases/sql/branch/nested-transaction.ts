@@ -1,4 +1,4 @@
-import type { AmbientTransaction } from './ambient-transaction.ts'
+import type { AmbientTransaction } from '../context/ambient-transaction.ts'
 
 /** An ORM's or a driver's own transaction inside a branch, where it is a savepoint. */
 export interface NestedTransaction {

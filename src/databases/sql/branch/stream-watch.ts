@@ -1,8 +1,8 @@
 import { systemClock, type Timer } from '../../../base/index.ts'
+import { ambientTransaction } from '../context/context.ts'
 import { UnsafeCallError } from '../errors.ts'
-import type { StatementQueue } from '../statement-queue.ts'
 import { warnOnce } from '../warn-once.ts'
-import { ambientTransaction } from './context.ts'
+import type { StatementQueue } from './statement-queue.ts'
 
 const STALL_MS = 5_000
 const CHECK_MS = 250

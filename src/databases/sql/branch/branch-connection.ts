@@ -1,10 +1,10 @@
-import { silentLogger, toError, waitAtMost, warn, withinTime } from '../../base/index.ts'
+import { silentLogger, toError, waitAtMost, warn, withinTime } from '../../../base/index.ts'
+import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError, escapeIn } from '../errors.ts'
+import { CANCEL_MS_MAX, END_MS_MAX, type PooledSession, withSession } from '../pooled-session.ts'
+import type { SettleResult } from '../prepared-branches.ts'
+import type { PrepareResult } from '../resource.ts'
 import type { Failure, Reply } from './branch-state.ts'
 import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
-import { BranchAbortedError, BranchEndedError, BranchOutcomeUnknownError, escapeIn } from './errors.ts'
-import { CANCEL_MS_MAX, END_MS_MAX, type PooledSession, withSession } from './pooled-session.ts'
-import type { SettleResult } from './prepared-branches.ts'
-import type { PrepareResult } from './resource.ts'
 
 /** How long an abort waits for a running statement, before it has the server stop it. */
 const ABORT_WAIT_MS = 500

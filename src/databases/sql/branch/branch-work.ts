@@ -1,18 +1,18 @@
-import { toError } from '../../base/index.ts'
-import { ambientTransaction } from './ambient/context.ts'
-import { SavepointOwners } from './ambient/savepoint-owners.ts'
-import { nextSavepoint, type Savepoint, type SavepointEvent } from './ambient/savepoints.ts'
-import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from './errors.ts'
-import { sayRetryable } from './retryable.ts'
-import type { Syntax } from './text/split-statements.ts'
-import { LEADING } from './text/sql-text.ts'
+import { toError } from '../../../base/index.ts'
+import { ambientTransaction } from '../context/context.ts'
+import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from '../errors.ts'
+import { sayRetryable } from '../retryable.ts'
+import type { Syntax } from '../text/split-statements.ts'
+import { LEADING } from '../text/sql-text.ts'
 import {
   effectsOf,
   endingIn,
   type StatementEffects,
   type StatementRules,
   statementsIn,
-} from './text/statement-effects.ts'
+} from '../text/statement-effects.ts'
+import { SavepointOwners } from './savepoint-owners.ts'
+import { nextSavepoint, type Savepoint, type SavepointEvent } from './savepoints.ts'
 import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-state.ts'
 
 /**

@@ -1,13 +1,13 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Lendable } from '../branch/statement-gate.ts'
+import { type AmbientTransaction, refuseUnsafe } from '../context/ambient-transaction.ts'
+import { ambientTransaction } from '../context/context.ts'
+import { refuseLateHelper, refuseLateWork } from '../context/late-work.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import type { Syntax } from '../text/split-statements.ts'
-import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
-import { ambientTransaction } from './context.ts'
-import { refuseLateHelper, refuseLateWork } from './late-work.ts'
 import { PoolWatch } from './pool-watch.ts'
 import type { Method } from './proxies.ts'
 import { checkRawStatement, resourceOfPool } from './raw-pool.ts'
-import type { Lendable } from './statement-gate.ts'
 import { intercept, setTracker, TransactionTracker, textOf, trackerOf } from './transaction-tracker.ts'
 
 /** What differs between the drivers. */

@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest'
-import { settle, VirtualClock } from '../../../lab/support/base/virtual-clock.ts'
-import type { Gid } from '../../base/index.ts'
+import { settle, VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
+import type { Gid } from '../../../base/index.ts'
+import type { PooledSession } from '../pooled-session.ts'
 import { BranchLifecycle } from './branch-lifecycle.ts'
 import type { BranchSteps } from './branch-steps.ts'
-import type { PooledSession } from './pooled-session.ts'
 import { StatementQueue } from './statement-queue.ts'
 
 const session = () => ({ id: '1', lost: undefined, release: vi.fn(), discard: vi.fn() })

@@ -1,11 +1,10 @@
+import { type AmbientTransaction, refuseUnsafe } from '../context/ambient-transaction.ts'
 import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError, UnsafeCallError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
-import type { Nesting } from '../statement-queue.ts'
+import { LEVEL_OPTION, levelStatement } from '../text/isolation-statements.ts'
 import { isPlainRead, LEADING } from '../text/sql-text.ts'
 import { changesSession } from '../text/statement-effects.ts'
 import { warnOnce } from '../warn-once.ts'
-import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
-import { LEVEL_OPTION, levelStatement } from './isolation-statements.ts'
 import { beginNested, type NestedTransaction } from './nested-transaction.ts'
 import { RunningRollback } from './running-rollback.ts'
 import {
@@ -17,6 +16,7 @@ import {
   refuseForeign,
   type StatementGate,
 } from './statement-gate.ts'
+import type { Nesting } from './statement-queue.ts'
 
 /** A database whose branches' sessions can be borrowed, and the operations of its driver. */
 export interface Lender<Client> {

@@ -1,4 +1,4 @@
-import { LEADING } from '../text/sql-text.ts'
+import { LEADING } from './sql-text.ts'
 
 const LEVEL =
   '\\s+isolation\\s+level\\s+(read\\s+uncommitted|read\\s+committed|repeatable\\s+read|serializable)\\s*;?\\s*$'

@@ -1,9 +1,9 @@
 // Applications whose `lib` is older need this for the declarations.
 /// <reference lib="es2024.promise" preserve="true" />
-import { assert, unreachable } from '../../base/index.ts'
+import { assert, unreachable } from '../../../base/index.ts'
+import type { SettleResult } from '../prepared-branches.ts'
+import type { PrepareResult } from '../resource.ts'
 import type { PhaseTwoVerb } from './branch-steps.ts'
-import type { SettleResult } from './prepared-branches.ts'
-import type { PrepareResult } from './resource.ts'
 
 /** How a command ended. `refused` needs proof that it had no effect; every other failure is `unknown`. */
 export type Reply<T> = { readonly kind: 'done'; readonly value: T } | Failure

@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import { attachCallSite, callSite } from '../call-sites.ts'
-import type { Method } from './proxies.ts'
+import type { Method } from '../pools/proxies.ts'
 
 /**
  * Calls `work`, and then `callback` with the result, in its caller's context. Without a callback it returns the result.

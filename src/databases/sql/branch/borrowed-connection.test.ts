@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
 import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
+import type { AmbientTransaction } from '../context/ambient-transaction.ts'
 import type { Resource } from '../resource.ts'
-import { NESTED_WAIT_MS, StatementQueue } from '../statement-queue.ts'
-import type { AmbientTransaction } from './ambient-transaction.ts'
 import { BorrowedConnection } from './borrowed-connection.ts'
 import { LENDABLE } from './statement-gate.ts'
+import { NESTED_WAIT_MS, StatementQueue } from './statement-queue.ts'
 
 /** A branch whose session notes what it is sent. */
 class Bench {

@@ -1,8 +1,8 @@
 import { EventEmitter } from 'node:events'
-import type { BranchWork } from '../branch-work.ts'
-import type { AmbientTransaction } from './ambient-transaction.ts'
-import type { BorrowedConnection } from './borrowed-connection.ts'
-import { ambientTransaction } from './context.ts'
+import type { BorrowedConnection } from '../branch/borrowed-connection.ts'
+import type { BranchWork } from '../branch/branch-work.ts'
+import type { AmbientTransaction } from '../context/ambient-transaction.ts'
+import { ambientTransaction } from '../context/context.ts'
 
 /** How many connection objects a session keeps. Further borrowers get one that is used once. */
 const LOANS_MAX = 32

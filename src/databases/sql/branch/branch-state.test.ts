@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { successors, transitions } from '../../../lab/support/base/transitions.ts'
+import { successors, transitions } from '../../../../lab/support/base/transitions.ts'
 import { type BranchEvent, type BranchState, nextBranchState } from './branch-state.ts'
 
 const cause = new Error('failed')

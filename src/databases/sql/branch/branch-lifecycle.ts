@@ -7,17 +7,12 @@ import {
   parseGid,
   unreachable,
   waitAtMost,
-} from '../../base/index.ts'
-import type { Savepoint } from './ambient/savepoints.ts'
-import { LENDABLE, type Lendable } from './ambient/statement-gate.ts'
-import { BranchConnection } from './branch-connection.ts'
-import { type BranchEvent, type BranchState, nextBranchState, type Reply } from './branch-state.ts'
-import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
-import type { CommitRow, DecidingSession, DeferredCommitRow, InsertResult } from './decisions/decision-store.ts'
-import { BranchAbortedError, BranchEndedError } from './errors.ts'
-import type { CompleteKeyRow, KeyRow, Reservation } from './keys/key-store.ts'
-import type { PooledSession } from './pooled-session.ts'
-import type { SettleResult } from './prepared-branches.ts'
+} from '../../../base/index.ts'
+import type { CommitRow, DecidingSession, DeferredCommitRow, InsertResult } from '../decisions/decision-store.ts'
+import { BranchAbortedError, BranchEndedError } from '../errors.ts'
+import type { CompleteKeyRow, KeyRow, Reservation } from '../keys/key-store.ts'
+import type { PooledSession } from '../pooled-session.ts'
+import type { SettleResult } from '../prepared-branches.ts'
 import type {
   BranchSession,
   GatedSession,
@@ -25,7 +20,12 @@ import type {
   PrepareResult,
   VoteForecast,
   WatchedSession,
-} from './resource.ts'
+} from '../resource.ts'
+import { BranchConnection } from './branch-connection.ts'
+import { type BranchEvent, type BranchState, nextBranchState, type Reply } from './branch-state.ts'
+import type { BranchParts, PhaseTwoVerb } from './branch-steps.ts'
+import type { Savepoint } from './savepoints.ts'
+import { LENDABLE, type Lendable } from './statement-gate.ts'
 
 /** How long an abort waits for the answer to a PREPARE in flight. */
 const PREPARE_WAIT_MS = 2_000

@@ -1,9 +1,9 @@
 import type { Gid, Txid } from '../../../base/index.ts'
-import type { Sender, StatementQueue } from '../statement-queue.ts'
+import { refuseUnsafe } from '../context/ambient-transaction.ts'
+import { callbackOf, withCallback } from '../context/callbacks.ts'
+import { ambientTransaction, surroundingTxid } from '../context/context.ts'
 import { warnOnce } from '../warn-once.ts'
-import { refuseUnsafe } from './ambient-transaction.ts'
-import { callbackOf, withCallback } from './callbacks.ts'
-import { ambientTransaction, surroundingTxid } from './context.ts'
+import type { Sender, StatementQueue } from './statement-queue.ts'
 
 /** The internals of a branch's session. */
 export interface Lendable<Client = unknown> {

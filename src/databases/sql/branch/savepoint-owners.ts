@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { ambientTransaction } from '../context/context.ts'
 import { UnsafeCallError } from '../errors.ts'
 import { isPlainRead } from '../text/sql-text.ts'
 import { warnOnce } from '../warn-once.ts'
-import { ambientTransaction } from './context.ts'
 import type { SavepointEvent } from './savepoints.ts'
 
 interface Owned {

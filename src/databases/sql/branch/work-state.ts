@@ -1,5 +1,5 @@
-import { unreachable } from '../../base/index.ts'
-import type { SavepointEvent } from './ambient/savepoints.ts'
+import { unreachable } from '../../../base/index.ts'
+import type { SavepointEvent } from './savepoints.ts'
 
 /**
  * Whether the application's statements in a branch may commit.
