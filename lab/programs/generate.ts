@@ -89,20 +89,20 @@ export const ISOLATED_HAZARDS: readonly Hazard[] = [
 export const MIXED_HAZARDS = HAZARDS.filter((hazard) => !ISOLATED_HAZARDS.includes(hazard))
 
 /** The same arguments give the same round, and a larger `count` only appends programs. */
-export function generateRound(cell: Cell, seed: number, count: number, { isStrict, only }: Focus = {}): Round {
+export function generateRound(cell: Cell, seed: number, count: number, { only }: Focus = {}): Round {
   const random = new Prng(
     createHash('sha1')
       .update(`${cellName(cell)} ${seed}`)
       .digest()
       .readUIntBE(0, 6),
   )
-  const [drawnStrict, drawnProxy] = [random.chance(0.5), random.chance(0.25)]
+  const drawnProxy = random.chance(0.25)
   const isCold = only?.includes('idle') === true
   const hasSql = cell.server !== 'mongodb'
   const setup: Setup = {
     cell,
     stacks: { a: cell, b: hasSql ? random.pick([cell, PLAIN_PG]) : PLAIN_PG },
-    isStrict: isStrict ?? drawnStrict,
+    isStrict: true,
     decideIn: hasSql ? random.pick(SIDES) : 'a',
     poolSize: random.pick([3, 6]),
     hasProxy: hasSql && (isCold || (only?.some((each) => PROXY_HAZARDS.includes(each)) ?? drawnProxy)),

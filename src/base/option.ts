@@ -111,6 +111,14 @@ export function optional<T>(check: Check<T>): Check<T | undefined> {
 }
 
 export const flag: Check<boolean> = rule('true or false', (value) => typeof value === 'boolean')
+/** Programs of the last release pass `strict: true`, which is now the only behaviour. */
+export const strict: Check<true> = withDefault(
+  rule(
+    'left out: unsafe calls are always refused. Run work that should commit by itself in outside(() => …)',
+    (value) => value === true,
+  ),
+  true,
+)
 export const directory: Check<string> = text('the path of a directory')
 export const participantName: Check<string> = text(PARTICIPANT_NAME_RULE, isParticipantName)
 /** A participant must name its cluster. The form of the id is checked where it is parsed. */

@@ -111,7 +111,7 @@ export const checkOutcome = option.object({
 } satisfies option.ChecksOf<OutcomeOptions>)
 
 export const COMMON_OPTIONS = {
-  strict: option.withDefault(option.flag, false),
+  strict: option.strict,
   interceptRejections: option.withDefault(option.flag, true),
   timeoutMs: option.withDefault(timeout, DEFAULTS.timeoutMs),
   isolation: option.optional(checkIsolation),

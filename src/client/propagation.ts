@@ -75,5 +75,5 @@ function markRollbackOnly(tx: Transaction, what: string, cause: unknown): void {
   const details = { txid: tx.txid, reason: 'requested', retryable: mayRunAgain(cause), cause } as const
   const error = new TransactionAbortedError(`${what} (${toError(cause).message}). ${ADVICE}`, details)
   if (tx instanceof ActiveTransaction) NestedScopes.of(tx).object(error)
-  else ambientTransaction()?.abortWith?.(error)
+  else ambientTransaction()?.abortWith(error)
 }

@@ -49,14 +49,13 @@ export function generateServiceRound(
   cell: ServiceCell,
   seed: number,
   count: number,
-  { isStrict, only }: ServiceFocus = {},
+  { only }: ServiceFocus = {},
 ): ServiceRound {
   const hash = createHash('sha1').update(`${cellName(cell)} ${seed}`)
   const random = new Prng(hash.digest().readUIntBE(0, 6))
-  const drawnStrict = random.chance(0.5)
   const a: Stack =
     cell.server === 'postgres' ? PLAIN_PG : { ...PLAIN_PG, server: cell.server, driver: 'mysql2-promise' }
-  const setup: ServiceSetup = { cell, stacks: { a, b: PLAIN_PG }, isStrict: isStrict ?? drawnStrict }
+  const setup: ServiceSetup = { cell, stacks: { a, b: PLAIN_PG }, isStrict: true }
   const hazards = SERVICE_HAZARDS.filter((hazard) => (only?.includes(hazard) ?? true) && isPossible(hazard, setup))
   const programs = Array.from({ length: count }, () => {
     const hasHazard = hazards.length > 0 && random.chance(only === undefined ? 0.5 : 0.9)

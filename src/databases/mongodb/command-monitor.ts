@@ -1,5 +1,5 @@
 import type { Gid } from '../../base/index.ts'
-import { ambientTransaction, atPlace, callSite, refuseForeignWrite, refuseUnsafe } from '../sql/index.ts'
+import { ambientTransaction, atPlace, callSite, refuse, refuseForeignWrite } from '../sql/index.ts'
 import {
   type Document,
   forDriver,
@@ -100,13 +100,10 @@ export class CommandMonitor {
     const target = typeof collection === 'string' ? `${databaseName}.${collection}` : databaseName
     const what = `${commandName} on ${target} in "${this.#resource}"`
     if (tx.transaction !== undefined && isWrite(event) && this.#ownTransactions.beganOutside(command, tx.txid))
-      throw forDriver(refuseUnsafe(tx, `${what} ${BEGAN_OUTSIDE}`))
+      throw forDriver(refuse(`${what} ${BEGAN_OUTSIDE}`, tx))
     if (tx.isStrict && isWrite(event))
       throw forDriver(
-        refuseUnsafe(
-          tx,
-          `${what} lacks the session of transaction ${tx.txid}, so it would commit on its own. ${ADVICE}`,
-        ),
+        refuse(`${what} lacks the session of transaction ${tx.txid}, so it would commit on its own. ${ADVICE}`, tx),
       )
     if (this.#warned.size >= WARNED_MAX) return
     const place = atPlace(callSite())

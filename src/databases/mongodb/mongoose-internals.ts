@@ -9,7 +9,7 @@ import {
   missingMember,
   observeMethod,
   Restorer,
-  refuseUnsafe,
+  refuse,
   Snapshot,
 } from '../sql/index.ts'
 
@@ -154,10 +154,10 @@ export class SavedDocuments extends Map<MongooseDocument, unknown> {
     const [tx, document] = [ambientTransaction(), topLevelOf(saved)]
     if (isTracked(document)) mongooseDocuments.willSave([document])
     else if (tx?.attempt?.isRepeat === true && stale.has(document))
-      throw refuseUnsafe(
-        tx,
+      throw refuse(
         'a failed attempt has saved this Mongoose document, so a retry could skip or repeat its changes. ' +
           'Load it inside the callback, or use mongooseDatabase() of concordat/mongoose',
+        tx,
       )
     else if (tx?.attempt?.mayRepeat === true) tx.hooks?.restoreOnFailure(() => stale.add(document))
     return super.has(saved)

@@ -20,7 +20,6 @@ export {
   type AmbientTransaction,
   type Enlistable,
   inBranch,
-  refuseUnsafe,
 } from './context/ambient-transaction.ts'
 export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from './context/callbacks.ts'
 export {
@@ -28,12 +27,15 @@ export {
   ambientTransaction,
   calledWithin,
   detached,
+  framesOf,
+  inFrame,
   outside,
   supervised,
   surroundingTxid,
   within,
 } from './context/context.ts'
 export { checkSentQuery, refuseLateWork } from './context/late-work.ts'
+export { refuse } from './context/refuse.ts'
 export { stopIntercepting } from './context/unhandled-rejections.ts'
 export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'

@@ -6,7 +6,7 @@ import {
   DriverMissingError,
   type Method,
   type Resource,
-  refuseUnsafe,
+  refuse,
   type SqlKind,
 } from '../../databases/sql/index.ts'
 import { assertShape, unsupportedVersion } from './internals.ts'
@@ -65,7 +65,7 @@ export async function wrapConnection(driver: Driver, options: PostgresOptions | 
   connection.getClient = () => {
     const tx = ambientTransaction()
     if (tx === undefined || getClient() === client) return getClient()
-    throw refuseUnsafe(tx, `MikroORM has reconnected to "${resource.name}"; create a new instance instead`)
+    throw refuse(`MikroORM has reconnected to "${resource.name}"; create a new instance instead`, tx)
   }
   // A replica has neither the transaction's writes nor its locks.
   const getConnection = driver.getConnection.bind(driver)

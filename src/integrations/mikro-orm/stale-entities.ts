@@ -1,5 +1,5 @@
 // What a failed attempt leaves in entities: rules 2 and 3 of unit-of-work.ts.
-import { type AmbientTransaction, ambientTransaction, refuseUnsafe } from '../../databases/sql/index.ts'
+import { type AmbientTransaction, ambientTransaction, refuse } from '../../databases/sql/index.ts'
 import { collectionsOf, entitiesOf, isRemoved, withCascaded } from './changes.ts'
 import { isDirty } from './dirty-check.ts'
 import {
@@ -30,7 +30,7 @@ export const isStale = (entity: Entity): boolean => stale.has(entity)
 
 export function freshEntitiesOf(em: Manager, tx: AmbientTransaction): readonly Entity[] {
   const entities = entitiesOf(em)
-  if (entities.some((entity) => stale.has(entity)) || hasLostChanges(em)) throw refuseUnsafe(tx, STALE)
+  if (entities.some((entity) => stale.has(entity)) || hasLostChanges(em)) throw refuse(STALE, tx)
   return entities
 }
 
@@ -92,7 +92,7 @@ function detach(em: Manager, entity: Entity, failed: AmbientTransaction): void {
       },
       set(next: unknown) {
         const tx = ambientTransaction()
-        if (tx !== undefined) throw refuseUnsafe(tx, STALE)
+        if (tx !== undefined) throw refuse(STALE, tx)
         noteAssignment(em, entity)
         // Otherwise the value that the attempt wrote would not count as a change.
         if (rolledBack.has(entity)) forgetStoredValue(entity, property.name)
@@ -112,7 +112,7 @@ function canChangeInPlace(value: unknown): boolean {
 function refuseRepeatOf(failed: AmbientTransaction): void {
   const tx = ambientTransaction()
   const isRetry = tx !== failed && tx?.attempt?.isRepeat === true && tx.attempt.callback === failed.attempt?.callback
-  if (isRetry && tx.isStrict === true && tx.transaction !== undefined) throw refuseUnsafe(tx, STALE)
+  if (isRetry && tx.isStrict === true && tx.transaction !== undefined) throw refuse(STALE, tx)
 }
 
 export async function refreshStale<T>(em: Manager, entity: Entity, refresh: () => Promise<T>): Promise<T> {

@@ -3,7 +3,7 @@ import {
   ambientTransaction,
   isSameContent,
   owningSavepoints,
-  refuseUnsafe,
+  refuse,
   skipCacheWrites,
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
@@ -136,7 +136,7 @@ export function protectManagers(root: Manager, name: string): void {
       const tx = ambientTransaction()
       const propagation = options?.propagation ?? ''
       if (tx !== undefined && LEAVING.includes(propagation))
-        throw refuseUnsafe(tx, `the propagation ${propagation} of MikroORM would leave the transaction; use outside()`)
+        throw refuse(`the propagation ${propagation} of MikroORM would leave the transaction; use outside()`, tx)
       if (tx === undefined && hasLostChanges(contextOf(this, false))) throw new UnsafeCallError(STALE)
       const call = (): Promise<unknown> => super.transactional(work, options)
       const isInner = tx !== undefined && contextOf(this, false).getTransactionContext() !== undefined
@@ -176,27 +176,27 @@ function claim(em: Manager): Use | undefined {
   const tx = ambientTransaction()
   if (tx?.hasFailed === true) throw new UnsafeCallError(LATE)
   if (tx?.hooks === undefined) return undefined
-  tx.checkScope?.()
+  tx.checkScope()
   const last = uses.get(em)
   if (last?.tx === tx) {
     if (last.refusal !== undefined) throw last.refusal
     watchGuest(em, last)
     return last
   }
-  if (last?.tx.transaction !== undefined || flushesOutside.get(em)) throw refuseUnsafe(tx, SHARED)
+  if (last?.tx.transaction !== undefined || flushesOutside.get(em)) throw refuse(SHARED, tx)
   const entities = freshEntitiesOf(em, tx)
   // An attempt that failed before it called the EntityManager may have changed an entity too.
   const isFirstUse = (entity: Entity): boolean =>
     uses.get(managerOf(entity))?.tx !== tx && drafts.get(entity)?.txid !== tx.txid
   const isSuspect = (entity: Entity): boolean => isFirstUse(entity) && isDirty(em, entity)
-  if (tx.attempt?.isRepeat === true && entities.some(isSuspect)) throw refuseUnsafe(tx, STALE)
+  if (tx.attempt?.isRepeat === true && entities.some(isSuspect)) throw refuse(STALE, tx)
   for (const entity of entities.filter(isNew).filter(isFirstUse))
     drafts.set(entity, { txid: tx.txid, content: contentOf(entity) })
   const older = new Map(entities.map((entity) => [entity, isInitialized(entity)]))
   const use: Use = { tx, scope: tx.scope, older, flushed: new Map(), guests: new WeakSet() }
   uses.set(em, use)
   tx.hooks.restoreOnFailure(() => invalidate(em, use))
-  if (isSeparate(em.getTransactionContext(), tx)) throw refuseUnsafe(tx, AROUND)
+  if (isSeparate(em.getTransactionContext(), tx)) throw refuse(AROUND, tx)
   if (tx.isStrict === true) requireFlush(em, use)
   return use
 }
@@ -217,7 +217,7 @@ function watchGuest(em: Manager, use: Use): void {
 }
 
 function refuseUndone(use: Use): void {
-  use.refusal = refuseUnsafe(use.tx, UNDONE)
+  use.refusal = refuse(UNDONE, use.tx)
 }
 
 function changedIn(em: Manager): readonly Entity[] {
@@ -237,7 +237,7 @@ function requireFlush(em: Manager, use: Use): void {
     if (use.scope === undefined && hasLostChanges(em)) return false
     return requirement.forgotten().every((entity) => isStale(entity) && !queued.has(entity))
   }
-  use.tx.unsent?.(names.get(em.config)!, isFlushed, 'unflushed')
+  use.tx.unsent(names.get(em.config)!, isFlushed, 'unflushed')
 }
 
 function requirementOf(em: Manager): FlushRequirement | undefined {
@@ -272,7 +272,7 @@ function noteWritten(use: Use, entities: readonly Entity[]): void {
 function invalidate(em: Manager, use: Use): void {
   const { older, flushed } = use
   // A later transaction may have begun to use it while this one tried to commit.
-  if (uses.get(em) !== use) uses.get(em)!.tx.abortWith?.(new UnsafeCallError(SHARED))
+  if (uses.get(em) !== use) uses.get(em)!.tx.abortWith(new UnsafeCallError(SHARED))
   markStale(em, older, flushed)
   detachAdded(em, older, use.tx)
 }

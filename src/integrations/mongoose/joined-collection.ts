@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream'
 import type { MongodbDatabase } from '../../databases/mongodb/index.ts'
-import { type AmbientTransaction, inBranch, type Method, refuseUnsafe } from '../../databases/sql/index.ts'
+import { type AmbientTransaction, inBranch, type Method, refuse } from '../../databases/sql/index.ts'
 
 type Methods = Record<PropertyKey, Method>
 
@@ -48,10 +48,10 @@ export function joinedCollection(
 export function withSession(tx: AmbientTransaction, args: readonly unknown[], at: number, session: unknown): unknown[] {
   const { writeConcern: _, w: _w, j: _j, wtimeout: _t, readConcern: _r, ...options } = Object(args[at])
   if ((options.session ?? session) !== session)
-    throw refuseUnsafe(
-      tx,
+    throw refuse(
       `an operation of Mongoose has a session that is not that of transaction ${tx.txid}, so it would commit on its own. ` +
         'Omit the session, or, if this is intended, run the operation in outside(() => …)',
+      tx,
     )
   return Object.assign([...args], { [at]: { ...options, readPreference: 'primary', session } })
 }

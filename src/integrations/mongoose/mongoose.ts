@@ -15,7 +15,7 @@ import {
   DriverMissingError,
   inBranch,
   interceptMethods,
-  refuseUnsafe,
+  refuse,
 } from '../../databases/sql/index.ts'
 import { joinedCollection, withSession } from './joined-collection.ts'
 
@@ -83,10 +83,10 @@ function participantOf(
   const database = participants.get(connection?.getClient?.() as object)
   const tx = database === undefined && connections.has(connection as object) ? ambientTransaction() : undefined
   if (tx === undefined) return database
-  throw refuseUnsafe(
-    tx,
+  throw refuse(
     'the connection of Mongoose has another client than when it was wrapped, so its work would commit on its own. ' +
       'After you reopen a connection, call mongooseDatabase() again, and create a new Concordat',
+    tx,
   )
 }
 
@@ -105,7 +105,7 @@ function joinOperations(library: MongooseLibrary): void {
     if (!tx || !database) return call()
     return inBranch(tx, database, work as (session: unknown) => unknown).catch((error: unknown) => {
       // MongoDB has no savepoints that could undo only this work.
-      tx.abortWith?.(toError(error))
+      tx.abortWith(toError(error))
       throw error
     })
   })

@@ -174,7 +174,7 @@ export function separateBatches(loaders: Loaders): void {
     const transactions = new Set(requests.map((request) => callers.get(request)?.tx))
     if (transactions.size === 1) return asCallerOf(requests[0]!, () => sendAll(requests))
     const error = new UnsafeCallError(MIXED)
-    for (const tx of transactions) tx?.abortWith?.(error)
+    for (const tx of transactions) tx?.abortWith(error)
     return Promise.reject(error)
   }
 }

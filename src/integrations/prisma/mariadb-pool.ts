@@ -1,4 +1,4 @@
-import { ambientTransaction, DriverMissingError, type Method, refuseUnsafe } from '../../databases/sql/index.ts'
+import { ambientTransaction, DriverMissingError, type Method, refuse } from '../../databases/sql/index.ts'
 import { answerThroughPrisma } from '../../workflows/sql-tables/index.ts'
 import { type ParameterTypes, RESULT_OPTIONS, stringResult, toParameter, toResult } from './mariadb-values.ts'
 
@@ -121,5 +121,5 @@ async function parameterTypesOf({ pool }: PromisePool): Promise<ParameterTypes> 
 function unprotected(name: string): Error {
   const message = `The Prisma client of "${name}" is not protected. Pass it to protectPrisma() of concordat/prisma before it connects.`
   const tx = ambientTransaction()
-  return tx === undefined ? new DriverMissingError(message) : refuseUnsafe(tx, message)
+  return tx === undefined ? new DriverMissingError(message) : refuse(message, tx)
 }

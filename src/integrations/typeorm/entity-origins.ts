@@ -2,7 +2,7 @@
 // no snapshot can undo them: a retry would repeat `balance -= 10`, or skip the save behind `if (!order.isPaid)`.
 import { inspect } from 'node:util'
 import type { Txid } from '../../base/index.ts'
-import { type AmbientTransaction, ambientTransaction, refuseUnsafe } from '../../databases/sql/index.ts'
+import { type AmbientTransaction, ambientTransaction, refuse } from '../../databases/sql/index.ts'
 import { type Entities, type EntityMetadata, withChildren } from './entity-snapshots.ts'
 
 /** The attempt that loaded an entity, or saved it first. */
@@ -33,8 +33,8 @@ export function noteLoads(metadatas: readonly EntityMetadata[]): void {
 export function refuseOlder(tx: AmbientTransaction | undefined, written: Iterable<object>): Error | undefined {
   if (tx === undefined || [...written].every((entity) => (origins.get(entity) ?? tx.txid) === tx.txid)) return undefined
   // The failed attempt may have changed it without getting as far as the save.
-  if (tx.attempt?.isRepeat === true) return refuseUnsafe(tx, OLDER)
-  return void tx.forbidRepeat?.(OLDER)
+  if (tx.attempt?.isRepeat === true) return refuse(OLDER, tx)
+  return void tx.forbidRepeat(OLDER)
 }
 
 /** @returns an error if a retry saves a new entity with other values than the failed attempt */
@@ -48,7 +48,7 @@ export function noteSave(tx: AmbientTransaction | undefined, entities: Entities)
     const first = firstSaves.get(entity)
     if (first?.txid === txid || !(attempt?.isRepeat || attempt?.mayRepeat)) continue
     const values = valuesOf(entity, metadata)
-    if (attempt.isRepeat && first !== undefined && first.values !== values) return refuseUnsafe(tx, CHANGED)
+    if (attempt.isRepeat && first !== undefined && first.values !== values) return refuse(CHANGED, tx)
     firstSaves.set(entity, { txid, values })
   }
   return undefined

@@ -4,7 +4,7 @@ import {
   interceptMethods,
   LENDABLE,
   type Lendable,
-  refuseUnsafe,
+  refuse,
 } from '../../databases/sql/index.ts'
 import type { Runner } from './internals.ts'
 
@@ -51,5 +51,5 @@ async function watch(call: Call, runner: Runner): Promise<void> {
   const isInside = (): boolean => calls.getStore()?.includes(call) === true
   // The borrowed connection chooses the name.
   const isOwn = (name: string): boolean => /^concordat_\d+$/.test(name) && isInside()
-  call.stopWatching ??= connection[LENDABLE]?.queue.watchSavepoint(isOwn, isInside, () => refuseUnsafe(call.tx, UNDONE))
+  call.stopWatching ??= connection[LENDABLE]?.queue.watchSavepoint(isOwn, isInside, () => refuse(UNDONE, call.tx))
 }

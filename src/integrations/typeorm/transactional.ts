@@ -7,7 +7,7 @@ import {
   ISOLATION_LEVELS,
   LEVEL_OPTION,
   owningSavepoints,
-  refuseUnsafe,
+  refuse,
   warnOnce,
 } from '../../databases/sql/index.ts'
 import { asTransaction, type Runner } from './internals.ts'
@@ -63,9 +63,9 @@ export function noteDataSource(source: Source, name: string): void {
 /** @throws UnsafeCallError if the library would run its hooks early, and make savepoints of independent transactions */
 export function assertTransactionalJoined(tx: AmbientTransaction, source: Source): void {
   if (isJoined || nameOf(source) === undefined) return
-  throw refuseUnsafe(
-    tx,
+  throw refuse(
     'this DataSource is used with typeorm-transactional; call joinTransactional(initializeTransactionalContext()) at startup',
+    tx,
   )
 }
 
@@ -121,7 +121,7 @@ async function join<T>(tx: AmbientTransaction, context: TransactionalContext, wr
   const source = [...sources.keys()].find((each) => nameOf(each) === nameIn(key))
   if (source === undefined) {
     const what = `the DataSource "${nameIn(key)}" of typeorm-transactional is not a participant`
-    throw refuseUnsafe(tx, `${what}; pass it to typeorm(), or call the method in outside()`)
+    throw refuse(`${what}; pass it to typeorm(), or call the method in outside()`, tx)
   }
   const call = (): Promise<T> => callJoined(tx, source, context, wrapper)
   if (outermostOf(tx, key) !== undefined) return call()
@@ -132,7 +132,7 @@ async function join<T>(tx: AmbientTransaction, context: TransactionalContext, wr
   // Only the rollback of what surrounds the method undoes its writes. Spring marks the transaction rollback-only likewise.
   if (tx.scope !== undefined) return runJoined('a method of typeorm-transactional', work)
   return work().catch((thrown) => {
-    tx.abortWith?.(toError(thrown))
+    tx.abortWith(toError(thrown))
     throw thrown
   })
 }
@@ -145,7 +145,7 @@ function callJoined<T>(
 ): Promise<T> {
   if (!showsLevel(wrapper)) {
     const message = 'The isolationLevel of a joined method cannot be checked. Do not minify typeorm-transactional.'
-    if (tx.isStrict === true) return Promise.reject(refuseUnsafe(tx, message))
+    if (tx.isStrict === true) return Promise.reject(refuse(message, tx))
     warnOnce(message)
     return wrapper()
   }
@@ -154,20 +154,20 @@ function callJoined<T>(
   if (refusals !== before) return result
   const asked = levelOf(context, wrapper, source)?.toLowerCase()
   // No database defaults to a weaker level.
-  const level = tx.isolationOf?.(sources.get(source)!) ?? 'read committed'
+  const level = tx.isolationOf(sources.get(source)!) ?? 'read committed'
   const levels: readonly unknown[] = ISOLATION_LEVELS
   if (levels.indexOf(asked) <= levels.indexOf(level)) return result
   const what = `a method of typeorm-transactional needs the isolation level ${asked}, which its transaction did not ask for`
-  const refusal = refuseUnsafe(tx, `${what}; ${LEVEL_OPTION}`)
+  const refusal = refuse(`${what}; ${LEVEL_OPTION}`, tx)
   return result.finally(() => Promise.reject(refusal))
 }
 
 function refuseLeaving(tx: AmbientTransaction): Error {
   refusals += 1
-  return refuseUnsafe(
-    tx,
+  return refuse(
     'a method of typeorm-transactional with the propagation REQUIRES_NEW, NESTED or NOT_SUPPORTED would leave the transaction; ' +
       'call it in outside(), or use dataSource.transaction() for a savepoint',
+    tx,
   )
 }
 

@@ -10,7 +10,7 @@ import {
   once,
   owningSavepoints,
   type Resource,
-  refuseUnsafe,
+  refuse,
   skipCacheWrites,
   withCallback,
 } from '../../databases/sql/index.ts'
@@ -94,7 +94,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
   source.createQueryRunner = (mode) => {
     const tx = ambientTransaction()
     if (tx !== undefined && source.isInitialized && driver[key] !== pool)
-      throw refuseUnsafe(tx, `the DataSource of "${resource.name}" was initialized again; create a new one instead`)
+      throw refuse(`the DataSource of "${resource.name}" was initialized again; create a new one instead`, tx)
     if (tx !== undefined) assertTransactionalJoined(tx, source)
     // A replica has neither the transaction's writes nor its locks.
     const runner = createQueryRunner(tx === undefined ? mode : 'master')

@@ -49,7 +49,7 @@ export const checkJoiningOptions = option.object({
   coordinators: option.passedOn(),
   cluster: option.ownCluster,
   resources: checkResources,
-  strict: option.withDefault(option.flag, false),
+  strict: option.strict,
   interceptRejections: option.withDefault(option.flag, true),
   tls: option.passedOn(),
   token: option.passedOn(),

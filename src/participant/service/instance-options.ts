@@ -44,7 +44,7 @@ export const INSTANCE_OPTIONS = {
   ),
   logger: option.withDefault(option.passedOn<Logger>(), silentLogger),
   concurrency: option.withDefault(option.whole(1, CONCURRENCY_MAX), BRANCH_MANAGER_DEFAULTS.concurrency),
-  strict: option.withDefault(option.flag, BRANCH_MANAGER_DEFAULTS.isStrict),
+  strict: option.strict,
   prepare: option.callback(),
   commit: option.callback(),
   abort: option.callback(),

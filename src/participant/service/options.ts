@@ -31,7 +31,7 @@ export const BRANCH_MANAGER_DEFAULTS: BranchManagerOptions = {
   openMax: 10_000,
   endedMax: 50_000,
   concurrency: 32,
-  isStrict: false,
+  isStrict: true,
   joinedSlackMs: 10_000,
   ticketMaxMs: 86_400_000,
   joinedTimeoutMs: 30_000,

@@ -1,5 +1,5 @@
 import { pendingCommit } from '../../client/index.ts'
-import { ambientTransaction, refuseLateWork, refuseUnsafe, warnOnce } from '../../databases/sql/index.ts'
+import { ambientTransaction, refuse, refuseLateWork, warnOnce } from '../../databases/sql/index.ts'
 
 /**
  * P10: for a method whose write cannot join the caller's transaction. Without `strict` it only warns.
@@ -18,6 +18,6 @@ export async function assertOutsideTransaction(method: string, alternative?: str
   const message =
     `${method}() was called in a transaction, but would not roll back with it. ` +
     `Call it after the commit or in outside(() => …)${alternative === undefined ? '' : `, or use ${alternative}()`}.`
-  if (tx.isStrict === true) throw refuseUnsafe(tx, message)
+  if (tx.isStrict === true) throw refuse(message, tx)
   warnOnce(message)
 }

@@ -12,7 +12,7 @@ import {
   NestedTransactionOpenError,
   openNested,
   type Resource,
-  refuseUnsafe,
+  refuse,
   UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { HandleTransaction } from './handle-transaction.ts'
@@ -170,7 +170,7 @@ export class TransactionJoiner {
   async #branchOf({ name }: JoinedCall<unknown>, { ambient, tx }: Caller): Promise<SavepointPlace['branch']> {
     const { queue } = ((await tx.enlist(this.#parts.resource)) as { readonly [LENDABLE]: Lendable })[LENDABLE]
     const message = `the work of ${name}() failed, and its rollback also undid a concurrent statement. Await ${name}() before you send other statements`
-    return { queue, onLostWork: () => refuseUnsafe(ambient, message) }
+    return { queue, onLostWork: () => refuse(message, ambient) }
   }
 
   /**
@@ -203,9 +203,7 @@ function surroundings({ ambient, tx }: Caller): SavepointPlace['around'] {
   const message = 'work continued after the rollback of its savepoint; await all of it before it throws'
   // A transaction of an earlier release has none.
   const { writes } = tx as Transaction & { readonly writes?: WriteWatch }
-  return (
-    writes && { writes, onPartialWork: (error) => abort(tx, error), onLateWork: () => refuseUnsafe(ambient, message) }
-  )
+  return writes && { writes, onPartialWork: (error) => abort(tx, error), onLateWork: () => refuse(message, ambient) }
 }
 
 function isNotFresh(): boolean {
@@ -213,7 +211,7 @@ function isNotFresh(): boolean {
 }
 
 function refuseInNested({ name }: JoinedCall<unknown>, ambient: AmbientTransaction): Error {
-  return refuseUnsafe(ambient, `${name}() ran while an ORM's or a driver's transaction was open. ${PASS_HANDLE}`)
+  return refuse(`${name}() ran while an ORM's or a driver's transaction was open. ${PASS_HANDLE}`, ambient)
 }
 
 function abort(tx: Transaction, cause: unknown): void {

@@ -1,5 +1,5 @@
 import type { EventEmitter } from 'node:events'
-import { type AmbientTransaction, refuseUnsafe, warnOnce } from '../../sql/index.ts'
+import { type AmbientTransaction, refuse, warnOnce } from '../../sql/index.ts'
 
 /** The key under which a wrapped pool has its `PrismaWatch`. Two copies of this package share it. */
 export const PRISMA_WATCH = Symbol.for('concordat.prismaWatch.1')
@@ -46,7 +46,7 @@ export class PrismaWatch {
     const message =
       `A Prisma client uses the pool of "${this.#resource}" without protection, so $transaction([…]) and findUnique() can run in ` +
       "another request's transaction. Pass the client to protectPrisma() of concordat/prisma before it connects."
-    return tx.isStrict === true ? refuseUnsafe(tx, message) : void warnOnce(message)
+    return tx.isStrict === true ? refuse(message, tx) : void warnOnce(message)
   }
 
   #stillConnected(): readonly unknown[] {

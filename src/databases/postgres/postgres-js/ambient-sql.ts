@@ -10,7 +10,7 @@ import {
   LEVEL_OPTION,
   type Lender,
   levelStatement,
-  refuseUnsafe,
+  refuse,
   runBorrowed,
   UnsafeCallError,
 } from '../../sql/index.ts'
@@ -61,9 +61,9 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
   const { hasKnownShape } = internalsOf(sql)
   const checked = (tx: AmbientTransaction): AmbientTransaction => {
     if (hasKnownShape || tx.isStrict !== true) return tx
-    throw refuseUnsafe(
-      tx,
+    throw refuse(
       `strict can't detect queries of the original pool of "${resource.name}" with this version of postgres.js; use a tested one`,
+      tx,
     )
   }
   const routeIn = (tx: AmbientTransaction): Route => ({
@@ -136,11 +136,7 @@ function routeOver({ resource }: Wrapped, lease: Gate, failed?: (error: unknown)
 async function nested(wrapped: Wrapped, lease: Lease, args: readonly unknown[]): Promise<unknown> {
   const [options] = args
   const level = typeof options === 'string' ? levelStatement(`BEGIN ${options}`)?.level : undefined
-  if (
-    args.length > 1 &&
-    options !== '' &&
-    (level === undefined || level !== lease.tx.isolationOf?.(wrapped.resource))
-  ) {
+  if (args.length > 1 && options !== '' && (level === undefined || level !== lease.tx.isolationOf(wrapped.resource))) {
     throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
   }
   await lease.begin()

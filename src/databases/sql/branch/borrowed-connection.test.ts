@@ -21,7 +21,7 @@ class Bench {
   failing: string | undefined
 
   lease(): BorrowedConnection<Bench> {
-    const tx: AmbientTransaction = {
+    const tx = {
       txid: 'x' as AmbientTransaction['txid'],
       transaction: {},
       enlist: () => Promise.reject(new Error('not here')),
@@ -31,7 +31,7 @@ class Bench {
           this.underWay -= 1
         }
       },
-    }
+    } as unknown as AmbientTransaction
     const resource = { name: 'flights' } as Resource<unknown>
     const send = (client: Bench, sql: string) => client.send(sql)
     const session = { [LENDABLE]: { client: this, queue: this.queue } }

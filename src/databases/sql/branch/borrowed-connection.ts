@@ -1,4 +1,5 @@
-import { type AmbientTransaction, refuseUnsafe } from '../context/ambient-transaction.ts'
+import type { AmbientTransaction } from '../context/ambient-transaction.ts'
+import { refuse } from '../context/refuse.ts'
 import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError, UnsafeCallError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
 import { LEVEL_OPTION, levelStatement } from '../text/isolation-statements.ts'
@@ -123,7 +124,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     const verb = verbOf(text)
     if (verb !== undefined) return this[verb]()
     const asked = text !== undefined && MAY_SET_LEVEL.test(text) ? levelStatement(text) : undefined
-    if (asked !== undefined && asked.level === this.tx.isolationOf?.(this.#lender.resource.name)) {
+    if (asked !== undefined && asked.level === this.tx.isolationOf(this.#lender.resource.name)) {
       return asked.begins ? this.begin() : Promise.resolve(this.#lender.answer('SET'))
     }
     this.#hasJustEnded = text !== undefined && BEGIN_WITH_OPTIONS.test(text)
@@ -261,7 +262,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     if (names.length === 0)
       return void warnOnce(`${what} its session, so it is closed after the transaction. ${SET_UP_ADVICE}`)
     const message = `${what} ${names.join(', ')}, which the transaction has set already.`
-    if (this.tx.isStrict === true) throw refuseUnsafe(this.tx, `${message} ${SET_UP_ADVICE}`)
+    if (this.tx.isStrict === true) throw refuse(`${message} ${SET_UP_ADVICE}`, this.tx)
     warnOnce(`${message} Only a value from SET LOCAL stays in effect. ${SET_UP_ADVICE}`)
     return names
   }

@@ -123,7 +123,7 @@ export class BranchWork {
     if (text === undefined || !commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) return
     this.#apply(savepointEvent(text))
     if (isOfScope) return
-    const hasParallelWork = ambientTransaction()?.hasParallelWork?.() === true
+    const hasParallelWork = ambientTransaction()?.hasParallelWork() === true
     for (const statement of statementsIn(text, this.#syntax)) {
       const verb = SAVEPOINT_STATEMENT.exec(statement)?.groups?.verb?.toLowerCase()
       if (verb === undefined) continue

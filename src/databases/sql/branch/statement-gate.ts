@@ -1,7 +1,7 @@
 import type { Gid, Txid } from '../../../base/index.ts'
-import { refuseUnsafe } from '../context/ambient-transaction.ts'
 import { callbackOf, withCallback } from '../context/callbacks.ts'
 import { ambientTransaction, surroundingTxid } from '../context/context.ts'
+import { refuse } from '../context/refuse.ts'
 import { warnOnce } from '../warn-once.ts'
 import type { Sender, StatementQueue } from './statement-queue.ts'
 
@@ -106,7 +106,7 @@ export function refuseForeign(queue: StatementQueue, isAfterBegin: boolean): Err
   // Prisma sends the statements of its own transaction in the context of any concurrent caller, and they are right there.
   if (isAfterBegin && surroundingTxid() === undefined) return undefined
   const message = `this connection to "${queue.resource}" belongs to another transaction; take a new one, or begin a new transaction of the ORM`
-  return isAfterBegin || tx.isStrict === true ? refuseUnsafe(tx, message) : void warnOnce(message)
+  return isAfterBegin || tx.isStrict === true ? refuse(message, tx) : void warnOnce(message)
 }
 
 /**
@@ -118,7 +118,7 @@ export function refuseForeignWrite(participant: string, owner: Gid | Txid): Erro
   const tx = ambientTransaction()
   if (tx?.transaction === undefined || owner.includes(tx.txid)) return undefined
   const message = `this session of "${participant}" belongs to another transaction, so its write would not commit with this one; call tx.enlist() again`
-  return tx.isStrict === true ? refuseUnsafe(tx, message) : void warnOnce(message)
+  return tx.isStrict === true ? refuse(message, tx) : void warnOnce(message)
 }
 
 /**

@@ -427,7 +427,7 @@ export class StatementQueue {
         const error = new NestedTransactionOpenError(this.resource, NESTED_WAIT_MS)
         refuse(error)
         // P10: the transaction must not commit without this statement. Released programs may catch the error and try again.
-        if (tx?.isStrict === true && this.gid.includes(tx.txid)) tx.abortWith?.(error)
+        if (tx?.isStrict === true && this.gid.includes(tx.txid)) tx.abortWith(error)
       }
       // A nested transaction that sends nothing may be waiting for this very statement.
       const watch = (): void => {

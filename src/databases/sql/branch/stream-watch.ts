@@ -49,7 +49,7 @@ export class StreamWatch {
     const message =
       `a statement in "${this.#queue.resource}" waits for a cursor, a stream or a paused connection that was not read or written for ` +
       `${STALL_MS} ms. Finish, close or resume it before you await another statement in that database.`
-    if (this.#tx.isStrict === true) this.#tx.interrupt?.(new UnsafeCallError(message))
+    if (this.#tx.isStrict === true) this.#tx.interrupt(new UnsafeCallError(message))
     else warnOnce(message)
   }
 }

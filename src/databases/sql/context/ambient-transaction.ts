@@ -1,5 +1,4 @@
 import type { Txid } from '../../../base/index.ts'
-import { UnsafeCallError } from '../errors.ts'
 import type { AnyResource } from '../resource.ts'
 
 /** A participant with branches: a database, or a key-value store, whose `begin` returns the branch. */
@@ -24,21 +23,21 @@ export interface OrmHooks {
 /** The running transaction, for plain calls of a resource anywhere in its callback. */
 export interface AmbientTransaction {
   /** Calls `listener` when the transaction has ended. */
-  onRelease?(listener: () => void): void
+  onRelease(listener: () => void): void
   readonly txid: Txid
   /** The result of `currentTransaction()`; undefined once the transaction has ended. */
   readonly transaction: object | undefined
   /** Whether the attempt has ended without reporting a commit, or has ended after the rollback of the caller's nested transaction. */
-  readonly hasFailed?: boolean
+  readonly hasFailed: boolean
   /** Whether it is known that none of its work has committed. */
-  readonly isRolledBack?: boolean
+  readonly isRolledBack: boolean
   /**
    * The participant's session in this transaction. The first call opens the branch. @throws TransactionEndedError when
    * the transaction has ended
    */
   enlist<Session>(participant: Enlistable<Session>): Promise<Session>
   /** The same for a database, but returns the branch, which creates its `session` only if that is read. */
-  branchIn?(resource: AnyResource<unknown>): Promise<{ readonly session: unknown }>
+  branchIn(resource: AnyResource<unknown>): Promise<{ readonly session: unknown }>
   /**
    * Notes that work in this participant has begun. The transaction does not commit before the returned function is
    * called, because work that is not awaited may be half done.
@@ -46,39 +45,39 @@ export interface AmbientTransaction {
    */
   started(participant: string): () => void
   /** Undefined once the transaction has ended. */
-  readonly hooks?: OrmHooks | undefined
+  readonly hooks: OrmHooks | undefined
   /** Identifies the nested transaction over all databases in which the calling code runs, if there is one. */
-  readonly scope?: object | undefined
+  readonly scope: object | undefined
   /** Aborts the transaction if the calling code runs in a nested one that was rolled back. */
-  checkScope?(): void
+  checkScope(): void
   /** Whether two participants are at work. */
-  hasParallelWork?(): boolean
+  hasParallelWork(): boolean
   /** Whether an earlier attempt has failed, and whether a later one may follow. All attempts have the same `callback`. */
-  readonly attempt?: { readonly isRepeat: boolean; readonly mayRepeat: boolean; readonly callback?: object } | undefined
+  readonly attempt: { readonly isRepeat: boolean; readonly mayRepeat: boolean; readonly callback?: object } | undefined
   /** If this attempt fails, no other follows. Instead of one, the caller gets an `UnsafeCallError` with `reason`. */
-  forbidRepeat?(reason: string): void
+  forbidRepeat(reason: string): void
   /** The option `strict`. */
-  readonly isStrict?: boolean
+  readonly isStrict: boolean
   /** Makes the transaction abort with `error`, even if its callback goes on and returns. */
-  abortWith?(error: Error): void
+  abortWith(error: Error): void
   /** The same, without waiting for the callback. */
-  interrupt?(error: Error): void
+  interrupt(error: Error): void
   /** The isolation level that was requested for this database. */
-  isolationOf?(participant: string): string | undefined
+  isolationOf(participant: string): string | undefined
   /** The application used a database's unwrapped pool. */
-  usedRaw?(use: RawUse): void
+  usedRaw(use: RawUse): void
   /**
    * Notes a statement that its driver sends only when it is awaited. The transaction does not commit unless the
    * returned function is called, or `isPart` says that the statement became a part of another one.
    * @param kind `unflushed` for the writes that an ORM sends only when it flushes
    */
-  unsent?(participant: string, isPart: () => boolean, kind?: 'unflushed'): () => void
+  unsent(participant: string, isPart: () => boolean, kind?: 'unflushed'): () => void
   /**
    * A promise that was created in the callback was rejected, and no code handles it.
    * @returns undefined if this does not concern the transaction; otherwise a function to call when the rejection is
    * handled after all
    */
-  unhandled?(reason: unknown): (() => void) | undefined
+  unhandled(reason: unknown): (() => void) | undefined
 }
 
 /**
@@ -98,13 +97,6 @@ export async function inBranch<Session, T>(
   } finally {
     done()
   }
-}
-
-/** The error for a call that `tx` can't include. Like a failed statement, it aborts the transaction even if it is caught. */
-export function refuseUnsafe(tx: AmbientTransaction, message: string): UnsafeCallError {
-  const error = new UnsafeCallError(message)
-  tx.abortWith?.(error)
-  return error
 }
 
 /** The session that a `RawUse` got. */

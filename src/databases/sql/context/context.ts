@@ -1,46 +1,59 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Txid } from '../../../base/index.ts'
+import { ConfigError, type Txid } from '../../../base/index.ts'
 import type { AmbientTransaction } from './ambient-transaction.ts'
 import { bindBluebird } from './bluebird-internals.ts'
 import { interceptUnhandled, type UnhandledListener } from './unhandled-rejections.ts'
 
-/**
- * `outside` was requested explicitly. Unlike the absence of a transaction, it also applies to queries that are sent
- * later.
- */
-type Ambience = AmbientTransaction | 'outside'
+/** A part of the application's code, such as the callback of a nested transaction. Its class says what the part is for. */
+export type Frame = object
 
-/**
- * One for the whole process, even if it has two copies of this package (two versions, or one imported and one
- * required). If each copy had its own, a query through one copy would not see the transaction of the other, and would
- * commit by itself. The number is the version of the interface `AmbientTransaction`.
- */
-const KEY = Symbol.for('concordat.ambient.1')
-const shared = globalThis as { [KEY]?: AsyncLocalStorage<Ambience | undefined> }
-shared[KEY] ??= new AsyncLocalStorage()
-const storage = shared[KEY]
-
-/** What surrounds the code in `outside()`. */
-interface Surroundings {
-  /** The outermost transaction. */
-  readonly txid?: Txid | undefined
-  readonly onUnhandled?: UnhandledListener | undefined
+interface Frames {
+  readonly frame: Frame
+  readonly outer: Frames | undefined
 }
 
-/** An AsyncLocalStorage costs nothing until it is used. */
-const outermost = new AsyncLocalStorage<Surroundings>()
+/** All that Concordat keeps in the async context. */
+interface Context {
+  /** `outside` was requested explicitly. Unlike the absence of a transaction, it also applies to queries that are sent later. */
+  readonly attempt: AmbientTransaction | 'outside' | undefined
+  /** Innermost first. They may belong to several transactions. */
+  readonly frames: Frames | undefined
+  /** See `surroundingTxid`. */
+  readonly surrounding: Txid | undefined
+  readonly onUnhandled: UnhandledListener | undefined
+}
+
+const NOTHING: Context = { attempt: undefined, frames: undefined, surrounding: undefined, onUnhandled: undefined }
+
+/** The version of `Context` and of the objects in it. */
+const FORMAT = 'concordat.context.2'
+
+/**
+ * One for the whole process, even if a bundler or a reload has made several copies of this package. If each copy had its own, a query
+ * through one copy would not see the transaction of another, and would commit by itself.
+ */
+const KEY = Symbol.for('concordat.ambient.1')
+const shared = globalThis as { [KEY]?: AsyncLocalStorage<Context> & { readonly format?: string } }
+shared[KEY] ??= Object.assign(new AsyncLocalStorage<Context>(), { format: FORMAT })
+const storage = shared[KEY]
+if (storage.format !== FORMAT)
+  throw new ConfigError('this process has loaded two versions of concordat; run "npm ls concordat", and keep one')
+
+function context(): Context {
+  return storage.getStore() ?? NOTHING
+}
 
 /**
  * The outermost transaction around the `outside()` in which this code runs: that transaction waits for the work there,
  * and keeps its sessions meanwhile.
  */
 export function surroundingTxid(): Txid | undefined {
-  return outermost.getStore()?.txid
+  return context().surrounding
 }
 
 /** The context of this call: a transaction (perhaps an ended one), `outside`, or nothing. */
-export function ambience(): Ambience | undefined {
-  return storage.getStore()
+export function ambience(): Context['attempt'] {
+  return context().attempt
 }
 
 /**
@@ -48,20 +61,34 @@ export function ambience(): Ambience | undefined {
  * accident.
  */
 export function ambientTransaction(): AmbientTransaction | undefined {
-  const found = storage.getStore()
-  return found === 'outside' ? undefined : found
+  const { attempt } = context()
+  return attempt === 'outside' ? undefined : attempt
 }
 
 /** Runs `work` within `transaction`. */
 export function within<T>(transaction: AmbientTransaction, work: () => T | PromiseLike<T>): Promise<T> {
-  followProcess()
-  return storage.run(transaction, () => started(work))
+  return calledWithin(transaction, () => started(work))
 }
 
 /** Calls `work` within `transaction` without further handling, for code that continues in a callback. */
 export function calledWithin<T>(transaction: AmbientTransaction, work: () => T): T {
   followProcess()
-  return storage.run(transaction, work)
+  return storage.run({ ...context(), attempt: transaction }, work)
+}
+
+/** Calls `work` in a new frame. All code that it starts stays in that frame, also after it has returned. */
+export function inFrame<T>(frame: Frame, work: () => T): T {
+  const around = context()
+  return storage.run({ ...around, frames: { frame, outer: around.frames } }, work)
+}
+
+/** The frames of one class around the calling code, innermost first. */
+export function framesOf<F extends Frame>(kind: abstract new (...args: never[]) => F): readonly F[] {
+  const found: F[] = []
+  for (let each = context().frames; each !== undefined; each = each.outer) {
+    if (each.frame instanceof kind) found.push(each.frame)
+  }
+  return found
 }
 
 /**
@@ -77,8 +104,8 @@ export function calledWithin<T>(transaction: AmbientTransaction, work: () => T):
  * })
  */
 export function outside<T>(work: () => T | PromiseLike<T>): Promise<T> {
-  const txid = surroundingTxid() ?? ambientTransaction()?.txid
-  return outermost.run({ ...outermost.getStore(), txid }, () => storage.run('outside', () => started(work)))
+  const surrounding = surroundingTxid() ?? ambientTransaction()?.txid
+  return storage.run({ ...context(), attempt: 'outside', surrounding }, () => started(work))
 }
 
 /**
@@ -86,7 +113,7 @@ export function outside<T>(work: () => T | PromiseLike<T>): Promise<T> {
  */
 export function supervised<T>(onUnhandled: UnhandledListener, work: () => T | PromiseLike<T>): Promise<T> {
   followProcess()
-  return outermost.run({ ...outermost.getStore(), onUnhandled }, () => outside(work))
+  return storage.run({ ...context(), onUnhandled }, () => outside(work))
 }
 
 /** Only the first call has an effect. A process that never begins a transaction stays unchanged. */
@@ -97,7 +124,7 @@ function followProcess(): void {
 
 /** The `unhandledRejection` event runs in the context in which its promise was created. */
 function unhandledHere(reason: unknown): (() => void) | undefined {
-  return ambientTransaction()?.unhandled?.(reason) ?? outermost.getStore()?.onUnhandled?.(reason)
+  return ambientTransaction()?.unhandled(reason) ?? context().onUnhandled?.(reason)
 }
 
 /**
@@ -105,7 +132,8 @@ function unhandledHere(reason: unknown): (() => void) | undefined {
  * the present context for its whole life.
  */
 export function detached<T>(work: () => T): T {
-  return storage.run(undefined, work)
+  const around = context()
+  return around.attempt === undefined ? work() : storage.run({ ...around, attempt: undefined }, work)
 }
 
 /** Also sends what `work` returns, because a lazy query takes its context from the caller of its `then`. */

@@ -3,8 +3,9 @@
 import { atPlace, callSite } from '../call-sites.ts'
 import { UnsafeCallError } from '../errors.ts'
 import { warnOnce } from '../warn-once.ts'
-import { type AmbientTransaction, refuseUnsafe } from './ambient-transaction.ts'
+import type { AmbientTransaction } from './ambient-transaction.ts'
 import { ambientTransaction } from './context.ts'
+import { refuse } from './refuse.ts'
 
 /**
  * Refuses work that would commit by itself in code that has outlived its callback, unless the attempt has committed. Without `strict` it
@@ -39,7 +40,7 @@ export function checkSentQuery(
   const tx = ambientTransaction()
   if (tx?.transaction === undefined) return undefined
   if (sentIn.isRolledBack === true && canResend()) return 'resend'
-  return refuseUnsafe(tx, `this query was already sent in ${sentIn.txid}, which failed; make it inside the callback`)
+  return refuse(`this query was already sent in ${sentIn.txid}, which failed; make it inside the callback`, tx)
 }
 
 /** The raw connections whose members each transaction has used. A helper method may still hold one when it is idle or has another user. */

@@ -1,7 +1,8 @@
 import { systemClock, waitAtMost } from '../../../base/index.ts'
-import { type AmbientTransaction, refuseUnsafe } from '../context/ambient-transaction.ts'
+import type { AmbientTransaction } from '../context/ambient-transaction.ts'
 import { ambience, ambientTransaction } from '../context/context.ts'
 import { refuseLateWork } from '../context/late-work.ts'
+import { refuse } from '../context/refuse.ts'
 import { warnOnce } from '../warn-once.ts'
 import { type Content, flatten, isSameContent } from './content.ts'
 import { isMutable, type Snapshot } from './snapshot.ts'
@@ -87,7 +88,7 @@ export class Restorer<T extends object> {
     const tx = ambientTransaction()
     for (const object of objects) {
       if (tx !== undefined && this.#late.has(object))
-        throw refuseUnsafe(tx, 'a save of this object from a failed attempt is still running. Load the object again')
+        throw refuse('a save of this object from a failed attempt is still running. Load the object again', tx)
       this.#building.delete(object)
       this.changes(object)
     }
@@ -119,7 +120,7 @@ export class Restorer<T extends object> {
     const [tx, before] = [ambientTransaction(), this.#suspects.get(value)]
     if (before === undefined || tx?.hooks === undefined) return
     if (isSameContent(before, contentOf(value))) this.#suspects.delete(value)
-    else if (tx.isStrict === true) throw refuseUnsafe(tx, UNMARKED)
+    else if (tx.isStrict === true) throw refuse(UNMARKED, tx)
     else warnOnce(UNMARKED)
   }
 
@@ -140,7 +141,7 @@ export class Restorer<T extends object> {
 
   #checkLate(object: T): void {
     const tx = ambientTransaction()
-    tx?.checkScope?.()
+    tx?.checkScope()
     const refusal = this.#isLate(object) ? refuseLateWork(tx, "an ORM's object was changed") : undefined
     if (refusal !== undefined) throw refusal
   }

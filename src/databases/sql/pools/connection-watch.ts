@@ -1,8 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Lendable } from '../branch/statement-gate.ts'
-import { type AmbientTransaction, refuseUnsafe } from '../context/ambient-transaction.ts'
+import type { AmbientTransaction } from '../context/ambient-transaction.ts'
 import { ambientTransaction } from '../context/context.ts'
 import { refuseLateHelper, refuseLateWork } from '../context/late-work.ts'
+import { refuse } from '../context/refuse.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import type { Syntax } from '../text/split-statements.ts'
 import { PoolWatch } from './pool-watch.ts'
@@ -156,9 +157,9 @@ function checkLent(
   text: string | undefined,
 ): Error | undefined {
   if (tx?.transaction !== undefined)
-    return refuseUnsafe(
-      tx,
+    return refuse(
       `this connection to "${queue.resource}" belongs to another transaction; take a new one from the pool`,
+      tx,
     )
   const keyword = text === undefined ? undefined : queue.work.endingIn(text)
   if (keyword !== undefined) return new BranchStatementRefusedError(keyword)

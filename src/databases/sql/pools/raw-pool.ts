@@ -1,9 +1,10 @@
 import type { Txid } from '../../../base/index.ts'
 import { atPlace, callSite } from '../call-sites.ts'
-import { RawUse, refuseUnsafe } from '../context/ambient-transaction.ts'
+import { RawUse } from '../context/ambient-transaction.ts'
 import { callbackOf, withCallback } from '../context/callbacks.ts'
 import { ambientTransaction, calledWithin, detached, surroundingTxid } from '../context/context.ts'
 import { forgetHelperCalls, refuseLateWork } from '../context/late-work.ts'
+import { refuse } from '../context/refuse.ts'
 import { warnOnce } from '../warn-once.ts'
 import { helperPool, resources } from './pool-helpers.ts'
 import type { Method } from './proxies.ts'
@@ -78,10 +79,10 @@ export function refuseRawPool(resource: string): Error | undefined {
   const tx = ambientTransaction()
   if (tx?.transaction === undefined) return refuseLateWork(tx, `the original pool of "${resource}" was used`)
   if (tx.isStrict !== true) return undefined
-  return refuseUnsafe(
-    tx,
+  return refuse(
     `the original pool of "${resource}" was used in a transaction${atPlace(callSite())}, so its work would commit by itself. ` +
       'Call the database that postgres() or mysql() returned, or, if this is intended, call the pool in outside(() => …).',
+    tx,
   )
 }
 
@@ -105,16 +106,16 @@ export function checkRawStatement(
   if (tracker.usedIn === tx.txid && tx.isStrict !== true) return undefined
   const what = `a statement${atPlace(callSite())} uses a connection to "${resource}"`
   if (tracker.isOpen === true || isInTransaction === true) {
-    return refuseUnsafe(
-      tx,
+    return refuse(
       `${what} whose own transaction began outside of concordat.transaction(), so the two would not commit together. ` +
         'Call concordat.transaction() first and begin the other transaction inside it, or send the statement in outside(() => …).',
+      tx,
     )
   }
   const message =
     `${what} that was taken outside of concordat.transaction(), so it is not part of the transaction. ` +
     'Take the connection inside the callback, or send the statement in outside(() => …).'
-  if (tx.isStrict === true) return refuseUnsafe(tx, message)
+  if (tx.isStrict === true) return refuse(message, tx)
   tracker.usedIn = tx.txid
   warnOnce(message)
   return undefined
@@ -129,7 +130,7 @@ export function rawUse(resource: string, stack?: string): RawUse | undefined {
   if (tx?.transaction === undefined || tx.usedRaw === undefined) return undefined
   const use = new RawUse(resource, callSite())
   if (stack) use.site.stack = stack
-  detached(() => tx.usedRaw?.(use))
+  detached(() => tx.usedRaw(use))
   return use
 }
 

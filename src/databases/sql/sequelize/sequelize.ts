@@ -70,6 +70,6 @@ function assertSameSide(_options: unknown, { connection }: { readonly connection
       ? 'a query of outside() in a nested Sequelize transaction (give it the option transaction: null)'
       : 'a query in a Sequelize transaction that began outside of transaction() (begin that inside, or make the query in outside())',
   )
-  ambientTransaction()?.abortWith?.(error)
+  ambientTransaction()?.abortWith(error)
   throw error
 }
