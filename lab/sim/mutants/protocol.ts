@@ -123,9 +123,9 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
         replace: '',
       },
       {
-        file: 'src/databases/sql/branch/branch-connection.ts',
-        find: 'const { obstacle } = this',
-        replace: 'const obstacle = this.obstacle === queue.work.poisonedBy ? held.lost : this.obstacle',
+        file: 'src/databases/sql/branch/branch-lifecycle.ts',
+        find: 'const obstacle = this.#obstacle\n',
+        replace: 'const obstacle = this.#obstacle === queue.work.poisonedBy ? held.lost : this.#obstacle\n',
       },
     ],
   },

@@ -41,7 +41,6 @@ export function openBranch(
     signal,
     isolation: tx.isolationOf(participant.name),
     mayStayUnprepared: tx.hasDeciders,
-    isStrict: tx.isStrict,
     mayDeferBegin: true,
   }
   const opening = begin(

@@ -1,14 +1,10 @@
-import { type Gid, sleep, toError } from '../../base/index.ts'
+import { type Clock, sleep, toError } from '../../base/index.ts'
 import type {
-  Access,
-  BlockerSearch,
   BranchIdentity,
-  BranchSession,
   CommitRow,
   CompleteKeyRow,
   InsertResult,
   KeyRow,
-  PreparedSlotGate,
   PrepareResult,
   Reservation,
   SettleResult,
@@ -18,7 +14,6 @@ import type {
 import {
   BLANK,
   BranchAbortedError,
-  BranchLifecycle,
   type BranchSteps,
   type CrashPointStep,
   type PhaseTwoVerb,
@@ -49,73 +44,30 @@ export const MYSQL_STATEMENTS: StatementRules = {
   isRecoverable,
 }
 
-interface Own<Client> extends KeyServer {
-  readonly gid: Gid
-  readonly identity: BranchIdentity
+interface Parts extends KeyServer {
+  readonly held: MysqlPooledSession<unknown>
   readonly queue: StatementQueue
+  readonly identity: BranchIdentity
+  readonly clock: Clock
   /** Where the branch writes its witness row; undefined if it writes none. */
   readonly witness: WitnessRow | undefined
   /** Called when the witness row could not be written. */
   readonly onNoWitness: () => void
-  readonly access: Access<MysqlPooledSession<Client>>
-  readonly held: MysqlPooledSession<Client>
   readonly locks: BranchLocks
   /** Set if the server would not keep a prepared branch. */
   readonly whyNotPrepare: string | undefined
 }
 
-interface Parts<Client> extends Own<Client> {
-  readonly blockers: BlockerSearch
-  readonly slots?: PreparedSlotGate | undefined
-  /**
-   * Whether to write the witness row at once. MariaDB identifies the holder of a share lock only for transactions that
-   * have written, and at SERIALIZABLE every read takes one.
-   */
-  readonly writesRowFirst: boolean
-}
-
-/** A branch in MySQL or MariaDB: XA START … XA END, XA PREPARE … XA COMMIT. */
-export async function mysqlBranch<Client>(parts: Parts<Client>): Promise<BranchSession<Client>> {
-  const { gid, queue, access, held, hasServerSessionId, slots, blockers } = parts
-  const lendable = held.lend(queue)
-  const guard = (): Client => held.guarded(lendable)
-  const steps = new MysqlSteps(parts)
-  // After a failure the row is tried again at the commit.
-  if (parts.writesRowFirst) await steps.writeWitness(held, 'either')
-  const lifecycle = new BranchLifecycle({
-    gid,
-    queue,
-    access,
-    held,
-    hasServerSessionId,
-    slots,
-    blockers,
-    guard,
-    lendable,
-    steps,
-  })
-  return Object.assign(lifecycle, { unpreparedLocks: parts.locks, escapesOnAbort: () => escapesOnAbort(queue, held) })
-}
-
-/** It takes a turn in the queue, so that a rollback waits for it. After the branch's end, only a lost session leaves a doubt. */
-async function escapesOnAbort(queue: StatementQueue, held: MysqlPooledSession<unknown>): Promise<boolean> {
-  if (queue.statements === 0) return false
-  let escapes: boolean | undefined
-  const send = async (): Promise<void> => {
-    escapes = await held.escapesOnAbort()
-  }
-  await queue.run({ text: 'DO', send, commandsOf: () => ['SELECT'], isOfScope: true }, 'guest').catch(() => {})
-  return escapes ?? held.mayHideEscape()
-}
-
 /**
+ * A branch in MySQL or MariaDB: XA START … XA END, XA PREPARE … XA COMMIT.
+ *
  * The preparing session is held until phase two: MariaDB accepts XA COMMIT from no other session while that one is
  * open. A branch that sent statements never votes readOnly, even when all were SELECTs: a function in them may have
  * written.
  */
-class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
+export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   readonly sessionOwnsBranch = true
-  readonly #own: Own<unknown>
+  readonly #parts: Parts
   readonly #xid: string
   #hasRow = false
   /** Then the commit row is the evidence, and no witness row is needed. */
@@ -123,15 +75,15 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   /** Stores the result of the branch's idempotency key. */
   #result: string | undefined
 
-  constructor(own: Own<unknown>) {
-    this.#own = own
-    this.#xid = xidLiteral(own.identity)
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#xid = xidLiteral(parts.identity)
   }
 
   async prepare(held: MysqlPooledSession<unknown>): Promise<PrepareResult> {
-    const { whyNotPrepare, access, identity, isMariadb, hasServerSessionId } = this.#own
+    const { whyNotPrepare, queue, identity, isMariadb, hasServerSessionId } = this.#parts
     if (whyNotPrepare !== undefined)
-      return { kind: 'abort', cause: new ResourceMisconfiguredError(access.resource, whyNotPrepare) }
+      return { kind: 'abort', cause: new ResourceMisconfiguredError(queue.resource, whyNotPrepare) }
     const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find())
     if (hidden !== undefined) return { kind: 'abort', cause: hidden }
     const prepare = `XA PREPARE ${this.#xid}`
@@ -139,23 +91,20 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     if (held.allowsMultipleStatements || (isMariadb && hasServerSessionId)) {
       // The server stops at the first error, so a prepared branch has its witness row.
       const statements = [this.#witnessInsertion('prepared'), this.#result, `XA END ${this.#xid}`, prepare]
-      const text = asOneString(
-        held,
-        statements.filter((each) => each !== undefined),
-      )
-      await withCrashPoints('prepare', identity.txid, access.resource, () => held.run(text))
+      const text = asOneString(held, statements.filter(Boolean) as string[])
+      await withCrashPoints('prepare', identity.txid, queue.resource, () => held.run(text))
     } else {
-      const failure = await this.writeWitness(held, 'prepared')
+      const failure = await this.writeWitness('prepared')
       // Nothing was prepared, so the branch is not in doubt: its writes are rolled back with the session.
       if (failure !== undefined) return { kind: 'abort', cause: failure }
-      await this.#endThen('prepare', held, prepare)
+      await this.#endThen('prepare', prepare)
     }
-    this.#own.locks.warnIfReleased()
+    this.#parts.locks.warnIfReleased()
     return this.#voteCommit()
   }
 
   promiseWitness(): boolean {
-    const { witness, queue, locks } = this.#own
+    const { witness, queue, locks } = this.#parts
     return witness !== undefined && queue.work.mayHaveWritten && !locks.areLostAtPrepare
   }
 
@@ -169,8 +118,8 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   reserveKey(held: MysqlPooledSession<unknown>, table: string, row: KeyRow): Promise<Reservation> {
-    this.#own.locks.noteChange()
-    return reserveKey(held, this.#own, table, row)
+    this.#parts.locks.noteChange()
+    return reserveKey(held, this.#parts, table, row)
   }
 
   storeResult(table: string, row: CompleteKeyRow): void {
@@ -179,27 +128,27 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
 
   async commitOnePhase(held: MysqlPooledSession<unknown>): Promise<undefined> {
     const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find())
-    if (hidden !== undefined) throw new BranchAbortedError(this.#own.gid, { cause: hidden })
+    if (hidden !== undefined) throw new BranchAbortedError(this.#parts.queue.gid, { cause: hidden })
     const cause =
-      this.#own.queue.work.mayHaveWritten && !this.#isDeciding ? await this.writeWitness(held, 'alone') : undefined
-    if (cause !== undefined) throw new BranchAbortedError(this.#own.gid, { cause })
-    await this.#endThen('one-phase', held, `XA COMMIT ${this.#xid} ONE PHASE`)
+      this.#parts.queue.work.mayHaveWritten && !this.#isDeciding ? await this.writeWitness('alone') : undefined
+    if (cause !== undefined) throw new BranchAbortedError(this.#parts.queue.gid, { cause })
+    await this.#endThen('one-phase', `XA COMMIT ${this.#xid} ONE PHASE`)
   }
 
   async wasCommitted(session: MysqlPooledSession<unknown>): Promise<boolean | undefined> {
-    const { gid, witness } = this.#own
+    const { queue, witness } = this.#parts
     // P9: `session` may lead to a copy or a lagging standby, which lacks the row. Only the inquiry notices that.
-    return this.#hasRow && !this.#isDeciding ? witness?.table.awaitEnd(session.run, gid) : undefined
+    return this.#hasRow && !this.#isDeciding ? witness?.table.awaitEnd(session.run, queue.gid) : undefined
   }
 
   async find(session: MysqlPooledSession<unknown>): Promise<PrepareResult | undefined> {
-    const listed = isListed(await xaRecover(session.run), this.#own.gid)
+    const listed = isListed(await xaRecover(session.run), this.#parts.queue.gid)
     return listed ? this.#voteCommit() : undefined
   }
 
   finish(session: MysqlPooledSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
-    const { held, identity, access } = this.#own
-    return session === held ? endPrepared(session.run, verb, identity, access.resource) : this.#finishIn(session, verb)
+    const { held, identity, queue } = this.#parts
+    return session === held ? endPrepared(session.run, verb, identity, queue.resource) : this.#finishIn(session, verb)
   }
 
   async rollBack(held: MysqlPooledSession<unknown>): Promise<void> {
@@ -208,12 +157,24 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     await held.run(`XA ROLLBACK ${this.#xid}`)
   }
 
+  /** It takes a turn in the queue, so that a rollback waits for it. After the branch's end, only a lost session leaves a doubt. */
+  async escapesOnAbort(): Promise<boolean> {
+    const { held, queue } = this.#parts
+    if (queue.statements === 0) return false
+    let escapes: boolean | undefined
+    const send = async (): Promise<void> => {
+      escapes = await held.escapesOnAbort()
+    }
+    await queue.run({ text: 'DO', send, commandsOf: () => ['SELECT'], isOfScope: true }, 'guest').catch(() => {})
+    return escapes ?? held.mayHideEscape()
+  }
+
   /** @returns why the row could not be written */
-  async writeWitness(held: MysqlPooledSession<unknown>, commit: WitnessEntry['commit']): Promise<Error | undefined> {
+  async writeWitness(commit: WitnessEntry['commit']): Promise<Error | undefined> {
     const insertion = this.#witnessInsertion(commit)
     if (insertion === undefined) return undefined
     try {
-      await held.run(insertion)
+      await this.#parts.held.run(insertion)
       this.#hasRow = true
       return undefined
     } catch (error) {
@@ -223,52 +184,43 @@ class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
 
   /** Undefined if the branch has its row, or writes none. */
   #witnessInsertion(commit: WitnessEntry['commit']): string | undefined {
-    const { gid, identity, witness } = this.#own
-    return this.#hasRow ? undefined : witness?.table.insertion(gid, identity, commit)
+    const { queue, identity, witness } = this.#parts
+    return this.#hasRow ? undefined : witness?.table.insertion(queue.gid, identity, commit)
   }
 
   #explainNoRow(error: unknown): Error {
-    const { witness, access, onNoWitness } = this.#own
+    const { witness, queue, onNoWitness } = this.#parts
     if (witness === undefined) return toError(error)
     onNoWitness()
-    return isDenied(error) ? unusableTable(access.resource, witness.table, error) : toError(error)
+    return isDenied(error) ? unusableTable(queue.resource, witness.table, error) : toError(error)
   }
 
   /** Phase two in another session, while the server may still be closing the preparing one. */
   async #finishIn({ run }: MysqlPooledSession<unknown>, verb: PhaseTwoVerb): Promise<SettleResult> {
-    const { identity, access, witness, isMariadb } = this.#own
-    if (isMariadb) await sleep(access.clock, DETACH_MS)
-    const result = await endPrepared(run, verb, identity, access.resource)
+    const { identity, queue, clock, witness, isMariadb } = this.#parts
+    if (isMariadb) await sleep(clock, DETACH_MS)
+    const result = await endPrepared(run, verb, identity, queue.resource)
     if (result.kind !== 'done' || witness === undefined) return result
-    const hidden = await findHidden(run, access.resource, witness.table, [identity])
+    const hidden = await findHidden(run, queue.resource, witness.table, [identity])
     if (hidden !== undefined) throw hidden
     return result
   }
 
   #voteCommit(): PrepareResult {
-    return { kind: 'commit', evidence: this.#own.witness?.token }
+    return { kind: 'commit', evidence: this.#parts.witness?.token }
   }
 
   /** XA END and the next statement, in one round trip where the connection allows several statements in a string. */
-  async #endThen(step: CrashPointStep, held: MysqlPooledSession<unknown>, statement: string): Promise<void> {
-    const end = `XA END ${this.#xid}`
-    const result = this.#result
-    if (!held.allowsMultipleStatements)
-      await (result === undefined ? held.run(end) : this.#endAfter(step, held, [result, end]))
-    const text = held.allowsMultipleStatements
-      ? `${result === undefined ? '' : `${result}; `}${end}; ${statement}`
-      : statement
-    await withCrashPoints(step, this.#own.identity.txid, this.#own.access.resource, () => held.run(text))
-  }
-
-  /** No COMMIT has been sent, so a failure is no unknown outcome. */
-  async #endAfter(
-    step: CrashPointStep,
-    held: MysqlPooledSession<unknown>,
-    statements: readonly string[],
-  ): Promise<void> {
-    await runTogether(held, this.#own, statements).catch((cause: unknown) => {
-      throw step === 'prepare' ? cause : new BranchAbortedError(this.#own.gid, { cause })
-    })
+  async #endThen(step: CrashPointStep, statement: string): Promise<void> {
+    const { held, queue, identity } = this.#parts
+    const ending = [this.#result, `XA END ${this.#xid}`].filter((each) => each !== undefined)
+    if (!held.allowsMultipleStatements && this.#result === undefined) await held.run(ending[0]!)
+    else if (!held.allowsMultipleStatements)
+      await runTogether(held, this.#parts, ending).catch((cause: unknown) => {
+        // No COMMIT has been sent, so a failure is no unknown outcome.
+        throw step === 'prepare' ? cause : new BranchAbortedError(queue.gid, { cause })
+      })
+    const text = held.allowsMultipleStatements ? [...ending, statement].join('; ') : statement
+    await withCrashPoints(step, identity.txid, queue.resource, () => held.run(text))
   }
 }

@@ -1,50 +1,26 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
-import type {
-  BeginOptions,
-  BranchIdentity,
-  BranchSession,
-  DatabaseInspector,
-  PreparedBranches,
-  Resource,
-  SetupProblem,
-} from '../sql/index.ts'
+import type { BeginOptions, BranchIdentity, BranchSession, LockWaitSource, Resource } from '../sql/index.ts'
 import {
-  type Access,
   assertUsable,
   autocommit,
-  BlockerSearch,
-  beginInSession,
   CALL_MS_MAX,
-  type CommitOrdering,
-  checkInSession,
-  checkPreparedMax,
-  type DatabaseServer,
-  type DecisionStore,
-  type DecisionStoreOptions,
-  examineInSession,
   hasServerSessionId,
   isSequelize,
-  type KeyStore,
-  type KeyStoreOptions,
   LOCK_QUERY_MS_MAX,
-  type LockWaitSource,
   once,
   overSequelize,
   PoolWatch,
-  PreparedSlotGate,
   type PreparedSlots,
   type SequelizeShape,
   type SharedPool,
-  SqlDecisionStore,
-  SqlKeyStore,
+  SqlResource,
   StatementQueue,
-  sessionAllocator,
   sharedPool,
   watchRawPool,
   withSession,
 } from '../sql/index.ts'
 import { ambientMysqlPool, observeMysqlPool } from './ambient-pool.ts'
-import { MYSQL_STATEMENTS, mysqlBranch } from './branch.ts'
+import { MYSQL_STATEMENTS, MysqlSteps } from './branch.ts'
 import { BranchLocks, ServerLocks } from './branch-locks.ts'
 import { MysqlDecisions } from './decisions.ts'
 import { examineMysql, examineWitness } from './doctor-checks.ts'
@@ -55,9 +31,9 @@ import { inspectMysql, mysqlBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
 import { mysqlLockView } from './lock-view.ts'
 import { LOCKING_BRANCH, RestartFence } from './ordering/restart-fence.ts'
-import { mysqlServer } from './server.ts'
+import { identifyServer, targetOf } from './server.ts'
 import { isMariadb, surveyMysql } from './setup-check.ts'
-import type { CoreConnectionShape } from './shapes.ts'
+import type { CoreConnectionShape, Run } from './shapes.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './waits/lock-waits.ts'
 import { Witness } from './witness.ts'
 import { xaRecover, xidLiteral } from './xa.ts'
@@ -176,22 +152,15 @@ function overPool<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): My
 }
 
 /** See `mysql`. */
-export class MysqlResource<Client> implements Resource<Client> {
+export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Client>> implements Resource<Client> {
   readonly kind = 'mysql'
-  readonly name: string
-  readonly inDoubt: PreparedBranches
-  readonly server: DatabaseServer
-  readonly inspection: DatabaseInspector
+  readonly inDoubt: MysqlInDoubt
   readonly lockWaits: LockWaitSource
-  readonly ordering: CommitOrdering
-  readonly #fence: RestartFence
-  readonly #access: Access<HeldSession<Client>>
+  readonly ordering: RestartFence
   readonly #witness: Witness | undefined
-  readonly #blockers: BlockerSearch
-  readonly #gate: PreparedSlotGate | undefined
   #isMariadb: boolean | undefined
-  /** Once: the first branch surveys the server, in its own session before it begins. */
-  readonly #survey = once(async (held: HeldSession<Client>) => {
+  /** The first branch examines the server, in its own session before it begins. */
+  readonly #setUp = once(async (held: HeldSession<Client>) => {
     const findings = await surveyMysql(held.run)
     assertUsable(this.name, findings)
     const id = (await held.run('SELECT CONNECTION_ID() AS id'))[0]?.id
@@ -202,125 +171,79 @@ export class MysqlResource<Client> implements Resource<Client> {
     }
   })
 
-  constructor(
-    { name, witness, preparedMax, clock = systemClock }: MysqlOptions,
-    driver: MysqlDriver<Client>,
-    close: () => Promise<void>,
-    pool?: SharedPool,
-  ) {
-    this.name = name
-    checkPreparedMax(name, preparedMax)
-    this.#gate = preparedMax === undefined ? undefined : new PreparedSlotGate(name, clock, preparedMax)
-    this.#access = { resource: name, driver, errors: MYSQL_ERRORS, clock, pool }
-    this.#witness = witness === false ? undefined : new Witness(name, witness, clock)
-    const access = this.#access
-    this.inDoubt = new MysqlInDoubt(access, this.#witness, close)
-    this.server = mysqlServer(access, pool?.key)
-    this.#fence = new RestartFence(name, clock)
-    this.ordering = this.#fence
-    this.#blockers = new BlockerSearch(name, clock, () =>
-      withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => mysqlBlockers(run, clock)),
+  constructor(options: MysqlOptions, driver: MysqlDriver<Client>, close: () => Promise<void>, pool?: SharedPool) {
+    const { name, preparedMax, clock = systemClock } = options
+    const access = { resource: name, driver, errors: MYSQL_ERRORS, clock, pool }
+    const witness = options.witness === false ? undefined : new Witness(name, options.witness, clock)
+    super(
+      { access, admission: preparedMax !== undefined, preparedMax },
+      {
+        targetOf,
+        identify: identifyServer,
+        inspect: ({ run }, cluster, scope) => inspectMysql(run, cluster, scope),
+        examine: async ({ run }) => [...(await examineMysql(run, clock)), await examineWitness(run, witness)],
+        check: async ({ run }) => [...(await surveyMysql(run)), ...((await witness?.check(run)) ?? [])],
+        blockers: ({ run }) => mysqlBlockers(run, clock),
+        decisions: () => new MysqlDecisions(),
+        keySchema,
+        queryIn: ({ run }) => run,
+      },
     )
-    this.inspection = {
-      inDoubt: (cluster, scope) => withSession(access, CALL_MS_MAX, ({ run }) => inspectMysql(run, cluster, scope)),
-      examine: () =>
-        examineInSession(access, async ({ run }) => [
-          ...(await examineMysql(run, clock)),
-          await examineWitness(run, this.#witness),
-        ]),
-    }
+    this.#witness = witness
+    this.inDoubt = new MysqlInDoubt(access, witness, close)
+    this.ordering = new RestartFence(name, clock)
+    const ask = <T>(work: (run: Run) => Promise<T>) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => work(run))
     this.lockWaits = {
       list: (sessions) =>
-        withSession(access, LOCK_QUERY_MS_MAX, async ({ run }) => {
+        ask(async (run) => {
           this.#isMariadb ??= await isMariadb(run)
           return mysqlLockWaits(run, sessions)
         }),
       // MariaDB misses them too, but a search would be futile, because it hides its metadata locks.
       missesCycles: () => this.#isMariadb !== true,
-      cancel: (wait) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => cancelMysqlWait(run, wait)),
-      view: mysqlLockView((work) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => work(run))),
+      cancel: (wait) => ask((run) => cancelMysqlWait(run, wait)),
+      view: mysqlLockView(ask),
     }
   }
 
-  get sessionsMax(): number | undefined {
-    return this.#access.pool?.max()
-  }
-
-  get hasBranches(): boolean | undefined {
-    const { pool } = this.#access
-    return pool && sessionAllocator.isActive(pool)
-  }
-
-  reserveSession(): (() => void) | undefined {
-    const { pool } = this.#access
-    return pool && sessionAllocator.reserve(pool)
-  }
-
-  get poolState(): string | undefined {
-    const { pool } = this.#access
-    return pool && sessionAllocator.describe(pool)
-  }
-
-  begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
-    if (options.ordering === undefined) return this.#begin(identity, options)
-    return this.#fence
-      .whenOpen(() => this.#begin(identity, options), options.signal)
+  override begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
+    if (options.ordering === undefined) return super.begin(identity, options)
+    return this.ordering
+      .whenOpen(() => super.begin(identity, options), options.signal)
       .then((branch) => Object.assign(branch, { ordered: LOCKING_BRANCH }))
   }
 
-  async #begin(identity: BranchIdentity, options: BeginOptions): Promise<BranchSession<Client>> {
+  protected async open(held: HeldSession<Client>, identity: BranchIdentity, options: BeginOptions) {
+    const { isolation, ordering, signal } = options
+    const { hasServerSessionId, server, whyNotPrepare } = await this.#setUp(held)
+    const { isMariadb } = server
+    this.#isMariadb = isMariadb
+    const witness = await this.#witness?.rowFor(held.run)
+    if (ordering !== undefined) await this.ordering.pass(held, witness, hasServerSessionId)
+    if (this.slots !== undefined) await this.slots.admit(() => countSlots(held), signal)
+    // For the next transaction only: the session returns to its pool unchanged.
+    if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
+    await held.run(`XA START ${xidLiteral(identity)}`)
+    const { resource, clock } = this.access
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-    const { signal } = options
-    const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
-    return beginInSession(access, identity.txid, signal, async (held) => {
-      const { hasServerSessionId, server, whyNotPrepare } = await this.#survey(held)
-      this.#isMariadb = server.isMariadb
-      const witness = await this.#witness?.rowFor(held.run)
-      if (options.ordering !== undefined) await this.#fence.pass(held, witness, hasServerSessionId)
-      if (this.#gate !== undefined) await this.#gate.admit(() => countSlots(held), signal)
-      const { isolation, isStrict } = options
-      // For the next transaction only: the session returns to its pool unchanged.
-      if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
-      await held.run(`XA START ${xidLiteral(identity)}`)
-      const { resource, clock } = this.#access
-      const isSerializable = server.isSerializable(isolation)
-      const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined })
-      const queue = new StatementQueue({ gid, resource, rules: MYSQL_STATEMENTS, syntax: held.syntax, clock, isStrict })
-      queue.observe((text) => locks.observe(text))
-      return mysqlBranch({
-        gid,
-        identity,
-        queue,
-        access: this.#access,
-        held,
-        hasServerSessionId,
-        witness,
-        onNoWitness: () => this.#witness?.invalidate(),
-        slots: this.#gate,
-        blockers: this.#blockers,
-        locks,
-        whyNotPrepare,
-        isMariadb: server.isMariadb,
-        // A rollback to a savepoint that precedes InnoDB's first statement would release the read locks.
-        writesRowFirst: (server.isMariadb && isSerializable) || options.ordering !== undefined,
-      })
+    const isSerializable = server.isSerializable(isolation)
+    const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined })
+    const queue = new StatementQueue({
+      gid,
+      resource,
+      rules: MYSQL_STATEMENTS,
+      syntax: held.syntax,
+      clock,
+      isStrict: true,
     })
-  }
-
-  decisionStore(options: DecisionStoreOptions): DecisionStore {
-    return new SqlDecisionStore(this.#access, ({ run }) => run, new MysqlDecisions(), options)
-  }
-
-  keyStore(options: KeyStoreOptions): KeyStore {
-    const dialect = new MysqlDecisions()
-    return new SqlKeyStore({ access: this.#access, queryIn: ({ run }) => run, dialect, schemaOf: keySchema }, options)
-  }
-
-  check(): Promise<readonly SetupProblem[]> {
-    return checkInSession(this.#access, async ({ run }) => [
-      ...(await surveyMysql(run)),
-      ...((await this.#witness?.check(run)) ?? []),
-    ])
+    queue.observe((text) => locks.observe(text))
+    const facts = { isMariadb, hasServerSessionId, whyNotPrepare, onNoWitness: () => this.#witness?.invalidate() }
+    const steps = new MysqlSteps({ held, queue, identity, clock, witness, locks, ...facts })
+    const branch = this.branchOf(held, queue, steps, hasServerSessionId)
+    // MariaDB identifies the holder of a share lock only if it has written, and at SERIALIZABLE every read takes one. With `ordering`, a
+    // rollback to a savepoint that precedes InnoDB's first statement would release the read locks. After a failure, the commit tries again.
+    if ((isMariadb && isSerializable) || ordering !== undefined) await steps.writeWitness('either')
+    return Object.assign(branch, { unpreparedLocks: locks, escapesOnAbort: () => steps.escapesOnAbort() })
   }
 }
 

@@ -1,50 +1,25 @@
 import { type Clock, makeGid, systemClock } from '../../base/index.ts'
-import type {
-  BeginOptions,
-  BranchIdentity,
-  BranchSession,
-  DatabaseInspector,
-  PreparedBranches,
-  Resource,
-  SetupProblem,
-} from '../sql/index.ts'
+import type { BeginOptions, BranchIdentity, BranchSession, LockWaitSource, Resource } from '../sql/index.ts'
 import {
-  type Access,
   assertPool,
   assertUsable,
   autocommit,
-  BlockerSearch,
-  beginInSession,
   CALL_MS_MAX,
-  type CommitOrdering,
-  checkInSession,
-  checkPreparedMax,
-  type DatabaseServer,
-  type DecisionStore,
-  type DecisionStoreOptions,
-  examineInSession,
   isSequelize,
-  type KeyStore,
-  type KeyStoreOptions,
   LOCK_QUERY_MS_MAX,
-  type LockWaitSource,
   once,
   overSequelize,
   PoolWatch,
-  PreparedSlotGate,
   ResourceMisconfiguredError,
   type SequelizeShape,
   type SharedPool,
-  SqlDecisionStore,
-  SqlKeyStore,
+  SqlResource,
   StatementQueue,
-  sessionAllocator,
   sharedPool,
-  warnOnce,
   watchRawPool,
   withSession,
 } from '../sql/index.ts'
-import { postgresBranch } from './branch/branch.ts'
+import { PostgresSteps } from './branch/branch.ts'
 import { BranchRules } from './branch/branch-rules.ts'
 import { BranchStatements, countSlots } from './branch/branch-statements.ts'
 import { EagerWatch } from './branch/eager-watch.ts'
@@ -70,7 +45,7 @@ import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
 import { ambientSql } from './postgres-js/ambient-sql.ts'
 import { assertReservable, postgresJsDriver } from './postgres-js/driver.ts'
 import { RawSqlWatch } from './postgres-js/raw-pool.ts'
-import { postgresServer } from './server.ts'
+import { identifyServer, targetOf } from './server.ts'
 import { readServerProfile, surveyPostgres } from './setup-check.ts'
 import { commitDurably } from './standby-wait.ts'
 import { PostgresWitness } from './witness.ts'
@@ -215,214 +190,113 @@ function isPg(pool: PostgresPool): boolean {
 }
 
 /** See `postgres`. */
-export class PostgresResource<Client> implements Resource<Client> {
+export class PostgresResource<Client> extends SqlResource<Client, DriverSession<Client>> implements Resource<Client> {
   readonly kind = 'postgres'
-  readonly name: string
-  readonly inDoubt: PreparedBranches
-  readonly server: DatabaseServer
-  readonly inspection: DatabaseInspector
+  readonly inDoubt: PostgresInDoubt
   readonly lockWaits: LockWaitSource
-  readonly ordering: CommitOrdering
-  readonly #helpers: Helpers
+  readonly ordering: Helpers
   /** The option `settle`. */
   readonly settlePool: PostgresPool | undefined
-  readonly #access: Access<DriverSession<Client>>
-  readonly #phaseTwo: PostgresDriver<Client> | undefined
-  readonly #blockers: BlockerSearch
-  readonly #gate: PreparedSlotGate | undefined
   readonly #witness: PostgresWitness | undefined
   #statements: BranchStatements | undefined
   #rules: BranchRules | undefined
-  /** Whether the server was seen to allow prepared transactions. */
-  #canPrepare = false
-  /** `seesForeignWrites` at the last `#checkServer`, which runs again after a change. */
-  #sawForeignWrites = true
-  /** The first branch surveys the server in its own session; a second one could exhaust the pool. */
-  readonly #survey = once(async (session: DriverSession<Client>) => {
+  /** The first branch examines the server in its own session; a second one could exhaust the pool. */
+  readonly #setUp = once(async (session: DriverSession<Client>) => {
     const problems = await surveyPostgres(session.run)
     const ofOnePhase = problems.filter(({ what }) => what !== 'preparedTransactionsOff')
     assertUsable(this.name, ofOnePhase)
-    this.#canPrepare = ofOnePhase.length === problems.length
     await this.#witness?.ensure(session.run)
     const profile = await readServerProfile(this.name, session)
-    this.#rules = new BranchRules(profile.hasBackslashEscapes, this.#access.clock)
-    if (profile.seesForeignWrites) await this.#rules.refresh(session.run)
-    return new BranchStatements(profile, this.#witness, this.#access.clock)
+    this.#rules = new BranchRules(profile.hasBackslashEscapes, this.access.clock)
+    const statements = new BranchStatements(profile, this.#witness, this.access.clock)
+    statements.canPrepare = ofOnePhase.length === problems.length
+    return statements
   })
 
-  constructor(
-    { name, clock = systemClock, admission = true, preparedMax, settle, witness }: PostgresOptions,
-    driver: PostgresDriver<Client>,
-    close: () => Promise<void>,
-    pool?: SharedPool,
-  ) {
-    this.name = name
-    checkPreparedMax(name, preparedMax)
-    this.#gate = admission ? new PreparedSlotGate(name, clock, preparedMax) : undefined
-    this.#access = { resource: name, driver, errors: POSTGRES_ERRORS, clock, pool }
-    this.settlePool = settle
-    this.#phaseTwo = settle === undefined ? undefined : postgresDriver(settle, clock)
-    this.#witness = PostgresWitness.of(name, witness)
-    const access = this.#access
-    const direct = { ...access, driver: this.#phaseTwo ?? driver }
-    this.inDoubt = new PostgresInDoubt(direct, this.#witness, close)
-    this.server = postgresServer(access, pool?.key)
-    this.#helpers = new Helpers(settle === undefined ? access : { ...direct, pool: undefined })
-    this.ordering = this.#helpers
-    this.#blockers = new BlockerSearch(name, clock, () =>
-      withSession(direct, LOCK_QUERY_MS_MAX, ({ run }) => postgresBlockers(run)),
-    )
-    this.inspection = {
-      inDoubt: (cluster, scope) => withSession(access, CALL_MS_MAX, ({ run }) => inspectPostgres(run, cluster, scope)),
-      examine: () =>
-        examineInSession(access, async (session) => [
+  constructor(options: PostgresOptions, driver: PostgresDriver<Client>, close: () => Promise<void>, pool?: SharedPool) {
+    const { name, clock = systemClock, admission = true, preparedMax, settle } = options
+    const access = { resource: name, driver, errors: POSTGRES_ERRORS, clock, pool }
+    const witness = PostgresWitness.of(name, options.witness)
+    super(
+      { access, phaseTwo: settle && postgresDriver<Client>(settle, clock), admission, preparedMax },
+      {
+        targetOf,
+        identify: identifyServer,
+        inspect: ({ run }, cluster, scope) => inspectPostgres(run, cluster, scope),
+        examine: async (session) => [
           ...(await examinePostgres(session.run, clock)),
-          ...(await examineWitness(session.run, this.#witness)),
+          ...(await examineWitness(session.run, witness)),
           ...(await examineHelpers(session)),
-        ]),
-    }
+        ],
+        check: async ({ run }) => [...(await surveyPostgres(run)), ...((await witness?.check(run)) ?? [])],
+        blockers: ({ run }) => postgresBlockers(run),
+        decisions: () => new PostgresDecisions(),
+        keySchema,
+        queryIn: (session, commitsDurably) => async (sql) =>
+          commitsDurably && sql.startsWith('COMMIT')
+            ? commitDurably(session, sql).then(() => [])
+            : (await session.run(sql)).rows,
+      },
+    )
+    this.settlePool = settle
+    this.#witness = witness
+    this.inDoubt = new PostgresInDoubt(this.direct, witness, close)
+    this.ordering = new Helpers(settle === undefined ? access : { ...this.direct, pool: undefined })
     this.lockWaits = {
       list: (sessions) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => postgresLockWaits(run, sessions)),
       cancel: (wait) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => cancelPostgresWait(run, wait)),
-      view: postgresLockView((work) => withSession(direct, LOCK_QUERY_MS_MAX, ({ run }) => work(run))),
+      view: postgresLockView((work) => withSession(this.direct, LOCK_QUERY_MS_MAX, ({ run }) => work(run))),
     }
   }
 
-  get sessionsMax(): number | undefined {
-    return this.#access.pool?.max()
-  }
-
-  get hasBranches(): boolean | undefined {
-    const { pool } = this.#access
-    return pool && sessionAllocator.isActive(pool)
-  }
-
-  reserveSession(): (() => void) | undefined {
-    const { pool } = this.#access
-    return pool && sessionAllocator.reserve(pool)
-  }
-
-  get poolState(): string | undefined {
-    const { pool } = this.#access
-    return pool && sessionAllocator.describe(pool)
-  }
-
-  begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
-    const { signal } = options
-    const access = options.mayUseReserved === true ? { ...this.#access, pool: undefined } : this.#access
+  protected open(held: DriverSession<Client>, identity: BranchIdentity, options: BeginOptions) {
     // The first branch may stay the only one, and then commits without PREPARE.
     const mustPrepare = identity.branch > 0 && options.mayStayUnprepared !== true
-    return beginInSession(access, identity.txid, signal, (held) => {
-      const admit = (): Promise<void> | undefined => this.#gate?.admit(() => countSlots(held.run), signal)
-      const isChecked =
-        this.#statements?.seesForeignWrites === this.#sawForeignWrites && (this.#canPrepare || !mustPrepare)
-      const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
-      const open = () =>
-        options.isStrict === true && (!this.#statements!.seesForeignWrites || this.#rules!.isStale)
-          ? this.#openAfterForeignCheck(held, identity, options)
-          : this.#open(held, identity, options)
-      return ready === undefined ? open() : ready.then(open)
-    })
+    const admit = (): Promise<void> | undefined => this.slots?.admit(() => countSlots(held.run), options.signal)
+    const { seesForeignWrites, canPrepare } = this.#statements ?? {}
+    const isChecked = seesForeignWrites && (canPrepare || !mustPrepare) && !this.#rules!.isStale
+    const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
+    const begin = () => this.#begin(held, identity, options)
+    return ready === undefined ? begin() : ready.then(begin)
   }
 
+  /** Asks again as long as something is missing, because an operator may have changed a setting or granted a privilege. */
   async #checkServer(held: DriverSession<Client>, mustPrepare: boolean): Promise<void> {
-    this.#statements ??= await this.#survey(held)
-    this.#sawForeignWrites = this.#statements.seesForeignWrites
-    // It is only for a warning, and the role may be unable to read the catalog.
-    const problem = this.#sawForeignWrites ? undefined : await explainInvisibleWrites(held.run).catch(() => undefined)
-    if (problem !== undefined) warnOnce(`database "${this.name}": ${problem}`)
-    if (this.#canPrepare || !mustPrepare) return
-    assertUsable(this.name, await surveyPostgres(held.run))
-    this.#canPrepare = true
-  }
-
-  /** Asks again each time, because a foreign table may have been created, or the privileges granted. */
-  async #openAfterForeignCheck(
-    held: DriverSession<Client>,
-    identity: BranchIdentity,
-    options: BeginOptions,
-  ): Promise<BranchSession<Client>> {
-    const statements = this.#statements!
-    const isVisible = statements.seesForeignWrites || (await seesForeignWrites(held.run))
-    const problem = isVisible ? undefined : await explainInvisibleWrites(held.run)
+    const statements = await this.#setUp(held)
+    this.#statements = statements
+    if (mustPrepare && !statements.canPrepare) assertUsable(this.name, await surveyPostgres(held.run))
+    statements.canPrepare ||= mustPrepare
+    statements.seesForeignWrites ||= await seesForeignWrites(held.run)
+    const problem = statements.seesForeignWrites ? undefined : await explainInvisibleWrites(held.run)
     if (problem !== undefined) throw new ResourceMisconfiguredError(this.name, problem)
-    statements.seesForeignWrites = isVisible
-    if (isVisible) await this.#rules!.refresh(held.run)
-    return this.#open(held, identity, options)
+    if (statements.seesForeignWrites && this.#rules!.isStale) await this.#rules!.refresh(held.run)
   }
 
-  #open(
+  #begin(
     held: DriverSession<Client>,
     identity: BranchIdentity,
-    { isolation, mayDeferBegin, ordering, isStrict }: BeginOptions,
+    { isolation, mayDeferBegin, ordering }: BeginOptions,
   ): BranchSession<Client> | Promise<BranchSession<Client>> {
-    const { resource, clock } = this.#access
+    const { resource, clock } = this.access
     const statements = this.#statements!
+    const { hasServerSessionId, checksConnection } = statements.profile
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const gateMs = ordering?.excludesWritersMs
-    const defers =
-      mayDeferBegin === true &&
-      gateMs === undefined &&
-      statements.profile.hasServerSessionId &&
-      held.pipeline !== undefined
+    const defers = mayDeferBegin === true && gateMs === undefined && hasServerSessionId && held.pipeline !== undefined
     const opening = defers ? new Opening(resource, held, isolation) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
-    const { plain, ordered, syntax, hasEagerServer } = this.#rules!
-    const rules = ordering === undefined ? plain : ordered
-    const eager = isStrict === true && hasEagerServer ? new EagerWatch(statements, syntax, held.run) : undefined
+    const { plain, ordered: orderedRules, syntax, hasEagerServer } = this.#rules!
+    const rules = ordering === undefined ? plain : orderedRules
+    const eager = hasEagerServer ? new EagerWatch(statements, syntax, held.run) : undefined
     const checks = defers ? eager : new MarkerKeeper(markerSql(gid), syntax, held.run, eager)
-    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, isStrict })
-    const foreignWrites = isStrict === true ? 'refused' : 'allowed'
-    const branch = postgresBranch({
-      gid,
-      queue,
-      checks,
-      opening,
-      access: this.#access,
-      held,
-      statements,
-      foreignWrites: statements.seesForeignWrites ? foreignWrites : 'invisible',
-      slots: this.#gate,
-      prepareObstacle: this.#prepareObstacle,
-      phaseTwo: this.#phaseTwo,
-      blockers: this.#blockers,
-      ordered: ordering && new PostgresOrderedBranch(this.#helpers, held, queue),
-    })
+    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, isStrict: true })
+    const ordered = ordering && new PostgresOrderedBranch(this.ordering, held, queue)
+    const steps = new PostgresSteps({ held, queue, statements, checks, opening, ordered, slots: this.slots })
+    const branch = this.branchOf(held, queue, steps, hasServerSessionId)
+    if (ordered !== undefined) Object.assign(branch, { ordered })
     if (defers) return branch
     return held
-      .run(openingSql(gid, isolation, !held.canCancel && statements.profile.checksConnection))
+      .run(openingSql(gid, isolation, !held.canCancel && checksConnection))
       .then(() => (gateMs === undefined ? branch : closeGate(held.run, gateMs).then(() => branch)))
-  }
-
-  /** Asks again each time, because the operator may have changed the setting. */
-  readonly #prepareObstacle = ({ run }: DriverSession<unknown>): Promise<string | undefined> | undefined => {
-    if (this.#canPrepare) return undefined
-    return surveyPostgres(run).then((problems) => {
-      const off = problems.find(({ what }) => what === 'preparedTransactionsOff')
-      this.#canPrepare = off === undefined
-      return off?.message
-    })
-  }
-
-  decisionStore(options: DecisionStoreOptions): DecisionStore {
-    const access = { ...this.#access, driver: this.#phaseTwo ?? this.#access.driver }
-    const queryIn = (session: DriverSession<Client>) => async (sql: string) =>
-      sql.startsWith('COMMIT') ? commitDurably(session, sql).then(() => []) : (await session.run(sql)).rows
-    return new SqlDecisionStore(access, queryIn, new PostgresDecisions(), options)
-  }
-
-  keyStore(options: KeyStoreOptions): KeyStore {
-    const queryIn = (session: DriverSession<Client>) => async (sql: string) => (await session.run(sql)).rows
-    return new SqlKeyStore(
-      { access: this.#access, queryIn, dialect: new PostgresDecisions(), schemaOf: keySchema },
-      options,
-    )
-  }
-
-  check(): Promise<readonly SetupProblem[]> {
-    return checkInSession(this.#access, async ({ run }) => [
-      ...(await surveyPostgres(run)),
-      ...((await this.#witness?.check(run)) ?? []),
-    ])
   }
 }

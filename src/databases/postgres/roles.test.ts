@@ -244,19 +244,16 @@ describe('a foreign table', () => {
 
   test.each(Object.keys(drivers))('P10: that a SELECT of %s has written is not committed by the vote', async (name) => {
     const driver = drivers[name]!('app')
-    const refused = { kind: 'abort', cause: { code: 'BRANCH_NOT_PREPARABLE' } }
+    const refused = { kind: 'abort', cause: { code: 'UNSAFE_CALL' } }
     expect(await voteAfter(driver, "WITH made AS (INSERT INTO far VALUES ('Ann')) SELECT 1")).toMatchObject(refused)
     expect(await voteAfter(driver, 'SELECT write_far()', true)).toMatchObject({ ...refused, isReadOnly: false })
     expect(await voteAfter(driver, 'SELECT * FROM far', true)).toEqual({ kind: 'readOnly', isReadOnly: true })
     expect(await all('SELECT who FROM fired')).toEqual([])
   })
 
-  test.each(['SELECT ON pg_foreign_table', 'EXECUTE ON FUNCTION pg_lock_status', 'EXECUTE ON FUNCTION query_to_xml'])(
-    'can be read without %s',
-    async (what) => {
-      await admin.query(`REVOKE ${what} FROM public`)
-      onTestFinished(async () => void (await admin.query(`GRANT ${what} TO public`)))
-      expect(await voteAfter(drivers.pg!('app'), 'SELECT * FROM far')).toEqual({ kind: 'readOnly' })
-    },
-  )
+  test('can be read without SELECT ON pg_foreign_table', async () => {
+    await admin.query('REVOKE SELECT ON pg_foreign_table FROM public')
+    onTestFinished(async () => void (await admin.query('GRANT SELECT ON pg_foreign_table TO public')))
+    expect(await voteAfter(drivers.pg!('app'), 'SELECT * FROM far')).toEqual({ kind: 'readOnly' })
+  })
 })

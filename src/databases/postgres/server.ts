@@ -1,12 +1,4 @@
-import {
-  type Access,
-  CALL_MS_MAX,
-  closeSessionOf,
-  type DatabaseServer,
-  hasServerSessionId,
-  type PoolTarget,
-  withSession,
-} from '../sql/index.ts'
+import { hasServerSessionId, type PoolTarget, type ServerIdentity } from '../sql/index.ts'
 import type { DriverSession } from './driver.ts'
 
 const IDENTIFY = `SELECT pg_backend_pid() AS id, current_database()::text AS database,
@@ -15,27 +7,16 @@ const IDENTIFY = `SELECT pg_backend_pid() AS id, current_database()::text AS dat
 /** The server truncates a longer name. */
 const NAME_BYTES_MAX = 63
 
-/** @param pool a `pg` Pool or a postgres.js `sql` function */
-export function postgresServer(access: Access<DriverSession<unknown>>, pool: object | undefined): DatabaseServer {
-  let target: PoolTarget | undefined
-  return {
-    get target() {
-      target ??= pool && targetOf(pool)
-      return target
-    },
-    identify: () =>
-      withSession(access, CALL_MS_MAX, async (session) => {
-        const { id, database, run } = (await session.run(IDENTIFY)).rows[0] ?? {}
-        return { run: String(run), database: String(database), isDirect: hasServerSessionId(session, id) }
-      }),
-    closeSession: () => closeSessionOf(access.driver),
-  }
+export async function identifyServer(session: DriverSession<unknown>): Promise<ServerIdentity> {
+  const { id, database, run } = (await session.run(IDENTIFY)).rows[0] ?? {}
+  return { run: String(run), database: String(database), isDirect: hasServerSessionId(session, id) }
 }
 
 type Settings = Readonly<Record<string, unknown>>
 
-function targetOf(pool: { readonly Client?: new (options: Settings) => Settings; readonly options?: Settings }) {
-  const { Client, options } = pool
+/** @param pool a `pg` Pool or a postgres.js `sql` function */
+export function targetOf(pool: object): PoolTarget | undefined {
+  const { Client, options } = pool as { Client?: new (options: Settings) => Settings; options?: Settings }
   // The application opens the sockets itself.
   if (options === undefined || options.stream !== undefined || options.socket !== undefined) return undefined
   try {

@@ -24,10 +24,3 @@ export interface ServerIdentity {
   /** False behind a pooler, which may send each database of one address to another server. */
   readonly isDirect: boolean
 }
-
-export function closeSessionOf(driver: { acquire(): Promise<{ discard(): void }> }): Promise<void> {
-  return driver.acquire().then(
-    (session) => session.discard(),
-    () => {},
-  )
-}

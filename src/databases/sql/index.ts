@@ -1,6 +1,6 @@
 /** What the SQL adapters share: the `Resource` interface, the lifecycle of a branch, and ambient transactions. */
 
-export { type Blocker, BlockerSearch } from './blockers.ts'
+export type { Blocker } from './blockers.ts'
 export type { Lender } from './branch/borrowed-connection.ts'
 export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './branch/borrowed-connection.ts'
 export { BranchLifecycle } from './branch/branch-lifecycle.ts'
@@ -39,7 +39,7 @@ export { refuse } from './context/refuse.ts'
 export { stopIntercepting } from './context/unhandled-rejections.ts'
 export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
-export { closeSessionOf, type DatabaseServer, type PoolTarget, type ServerIdentity } from './database-server.ts'
+export type { DatabaseServer, PoolTarget, ServerIdentity } from './database-server.ts'
 export {
   type CommitRow,
   canDecide,
@@ -57,7 +57,6 @@ export {
   type StoredClaim,
   type StoreState,
 } from './decisions/decision-store.ts'
-export { SqlDecisionStore } from './decisions/sql-decision-store.ts'
 export {
   type DecisionDialect,
   formatNames,
@@ -109,7 +108,6 @@ export {
   reservationOf,
   type StoredKey,
 } from './keys/key-store.ts'
-export { SqlKeyStore } from './keys/sql-key-store.ts'
 export type { LockView, LockWait, LockWaitSource } from './lock-waits.ts'
 export { LOCK_QUERY_MS_MAX, sessionNumbers } from './lock-waits.ts'
 export { once } from './once.ts'
@@ -126,10 +124,8 @@ export {
   autocommit,
   CALL_MS_MAX,
   CANCEL_MS_MAX,
-  checkInSession,
   END_MS_MAX,
   type ErrorClassifier,
-  examineInSession,
   hasServerSessionId,
   isReleaseTaken,
   mayCancel,
@@ -168,7 +164,7 @@ export type {
 } from './prepared-branches.ts'
 export { committedSiblings, witnessRowsIn } from './prepared-branches.ts'
 export type { PreparedSlots } from './prepared-slot-gate.ts'
-export { admissionLimit, checkPreparedMax, PreparedSlotGate } from './prepared-slot-gate.ts'
+export { admissionLimit, PreparedSlotGate } from './prepared-slot-gate.ts'
 export type {
   AnyResource,
   BeginOptions,
@@ -187,6 +183,7 @@ export { isSequelize, overSequelize } from './sequelize/sequelize.ts'
 export type { SharedPool } from './session-allocator.ts'
 export { sessionAllocator, sharedPool } from './session-allocator.ts'
 export { beginInSession } from './session-request.ts'
+export { SqlResource } from './sql-resource.ts'
 export { assertPool, pgClientIn, unsupportedPool } from './supported-pools.ts'
 export type { Ask, SessionFacts } from './tables/catalog.ts'
 export { askThrough, readFacts } from './tables/catalog.ts'

@@ -3,7 +3,6 @@ import { settleWithin, withinTime } from '../../base/index.ts'
 import type { Lendable } from './branch/statement-gate.ts'
 import type { StatementQueue } from './branch/statement-queue.ts'
 import { ResourceMisconfiguredError } from './errors.ts'
-import type { Observation } from './inspection.ts'
 import type { SetupProblem } from './resource.ts'
 import type { SharedPool } from './session-allocator.ts'
 
@@ -137,28 +136,6 @@ export async function checkInSession<Session extends PooledSession>(
     const isRefused = errors.isRefusal(error) || error instanceof ResourceMisconfiguredError
     const what = isRefused ? 'refused' : 'unreachable'
     return [{ severity: 'fatal', what, message: (error as Error).message }]
-  }
-}
-
-/** Runs `examine` in a session. Never throws: an unreachable database is reported as an observation. */
-export async function examineInSession<Session extends PooledSession>(
-  access: Access<Session>,
-  examine: (session: Session) => Promise<readonly Observation[]>,
-): Promise<readonly Observation[]> {
-  try {
-    return await withSession(access, CALL_MS_MAX, examine)
-  } catch (error) {
-    const isRefused = error instanceof ResourceMisconfiguredError
-    return [
-      {
-        level: 'error',
-        what: isRefused ? 'refused' : 'unreachable',
-        message: (error as Error).message,
-        advice: isRefused
-          ? "Correct the user, its privileges or the URL in the configuration's resources."
-          : 'Is it running, and can this machine reach it at the URL in the configuration?',
-      },
-    ]
   }
 }
 

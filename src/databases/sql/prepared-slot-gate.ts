@@ -1,5 +1,5 @@
 import { type Clock, sleep } from '../../base/index.ts'
-import { ResourceExhaustedError, ResourceMisconfiguredError } from './errors.ts'
+import { ResourceExhaustedError } from './errors.ts'
 
 /** The usage of one server's slots for prepared transactions. */
 export interface PreparedSlots {
@@ -128,13 +128,4 @@ export class PreparedSlotGate {
  */
 export function admissionLimit(max: number): number {
   return Math.max(1, max - Math.max(1, Math.ceil(max * RESERVE)))
-}
-
-/** @throws ResourceMisconfiguredError unless the limit is a positive integer */
-export function checkPreparedMax(resource: string, preparedMax: number | undefined): void {
-  if (preparedMax === undefined || (Number.isInteger(preparedMax) && preparedMax >= 1)) return
-  throw new ResourceMisconfiguredError(
-    resource,
-    `the option preparedMax is ${preparedMax}, and must be a positive integer`,
-  )
 }

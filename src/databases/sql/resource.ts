@@ -80,8 +80,6 @@ export interface BeginOptions {
   readonly mayUseReserved?: boolean
   /** Whether the database's transaction may begin only with the branch's first statement. A failure to begin is then that statement's. */
   readonly mayDeferBegin?: boolean
-  /** Whether the transaction runs with the option `strict`. */
-  readonly isStrict?: boolean
 }
 
 /** The levels of the SQL standard, weakest first. */
@@ -163,7 +161,7 @@ export interface BranchSession<Session>
 }
 
 /** A session that sees the application's statements, and so reveals work that was not awaited. */
-export interface GatedSession {
+interface GatedSession {
   /** Whether a statement is running. */
   readonly isBusy: boolean
   /** Whether streams are running, and nothing else. */
@@ -173,7 +171,7 @@ export interface GatedSession {
 }
 
 /** A session that takes part in deadlock detection. */
-export interface WatchedSession {
+interface WatchedSession {
   /** The server's id of the session (a pid or a connection id), if the driver reports it. */
   readonly sessionId: string | undefined
   /** The number of the running statement, from 1. */
@@ -190,14 +188,14 @@ export interface WatchedSession {
 }
 
 /** A session that knows of explicit locks. They may protect data in another database, so it commits after the other branches. */
-export interface LockingSession {
+interface LockingSession {
   readonly hasLocks: boolean
   /** Whether it took locks but wrote nothing. */
   readonly onlyLocks: boolean
 }
 
 /** A session that can tell how it would vote. */
-export interface VoteForecast {
+interface VoteForecast {
   /** True if a statement was not a SELECT or the like. */
   readonly mayHaveWritten: boolean
   /** Whether it has sent only reads. Their functions may still have taken locks or sent notifications, which its database does not reveal. */

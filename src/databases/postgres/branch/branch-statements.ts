@@ -3,7 +3,7 @@ import { admissionLimit, type CommitRow, formatNames, type PreparedSlots } from 
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions, IS_OURS } from '../decisions.ts'
 import { literal, type OwnStatement, type Row, type Run } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
-import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile } from '../setup-check.ts'
+import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile, surveyPostgres } from '../setup-check.ts'
 import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { WITH_LSN, WITH_POSITION } from '../wal-position.ts'
 import type { PostgresWitness } from '../witness.ts'
@@ -53,8 +53,10 @@ export class BranchStatements {
   readonly probes: ProbeSchedule
   /** Whether every role may call `set_config`. If not, no ending calls it before it has reset the role. */
   maySetConfig: boolean
-  /** While it is false, each branch under `strict` begins with `explainInvisibleWrites`. */
+  /** While it is false, each branch begins with `explainInvisibleWrites`. */
   seesForeignWrites: boolean
+  /** Whether the server was seen to allow prepared transactions. */
+  canPrepare = false
   /** Ends the SELECT before a PREPARE. */
   readonly #beforePrepare: string
   readonly #identify: OwnStatement
@@ -89,6 +91,16 @@ export class BranchStatements {
         : this.#identify
     const witness = this.witness === undefined ? [] : [{ text: this.witness.insertion(gid), isUnnamed: true }]
     return [identify, ...this.#resetRole, ...witness, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }]
+  }
+
+  /** See `VoteForecast`. Asks again each time, because the operator may have changed the setting. */
+  prepareObstacle(run: Run): Promise<string | undefined> | undefined {
+    if (this.canPrepare) return undefined
+    return surveyPostgres(run).then((problems) => {
+      const off = problems.find(({ what }) => what === 'preparedTransactionsOff')
+      this.canPrepare = off === undefined
+      return off?.message
+    })
   }
 
   /** Call it when an ending was refused: the database may have changed since the profile was read. */

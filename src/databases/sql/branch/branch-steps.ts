@@ -13,7 +13,7 @@ import type { StatementQueue } from './statement-queue.ts'
 export type PhaseTwoVerb = 'COMMIT' | 'ROLLBACK'
 
 /**
- * The steps that differ between databases. They only send statements and interpret results; `BranchConnection` alone
+ * The steps that differ between databases. They only send statements and interpret results; `BranchLifecycle` alone
  * releases or closes the session.
  */
 export interface BranchSteps<Session extends PooledSession> {
