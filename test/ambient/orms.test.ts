@@ -14,6 +14,7 @@ import { bookingClient } from '../../lab/support/prisma-client.ts'
 import type { ActiveTransaction } from '../../src/client/active-transaction.ts'
 import { Concordat } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
+import { protectPrisma } from '../../src/exports/prisma.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 import { DRIVER_TRANSACTIONS, testHandles } from './handles.contract.ts'
@@ -205,39 +206,14 @@ for (const { name, mariadb, open } of DRIVER_TRANSACTIONS) {
 
 test('an ORM itself, and a transaction in another database that has an outbox too, are refused as handles', async () => {
   const [{ database }, second] = [world.pg(), world.second().database]
-  const events = outbox(world.concordat, { database, create: true, table: 'refusing' })
-  const others = outbox(world.concordat, { database: second, create: true, table: 'refusing' })
-  await using client = disposing(new PrismaClient({ adapter: new PrismaPg(second.pool) }))
+  const events = outbox(world.concordat, { database, create: true, name: 'refusing' })
+  const others = outbox(world.concordat, { database: second, create: true, name: 'refusing' })
+  await using client = disposing(protectPrisma(new PrismaClient({ adapter: new PrismaPg(second.pool) })))
   const send = (transaction: object): Promise<unknown> => events.send({ topic: 'trips', value: 1 }, { transaction })
   await expect(send(client.prisma)).rejects.toThrow('a pool or an ORM itself')
   await expect(client.prisma.$transaction(send)).rejects.toThrow('one of another database')
   await expect(drizzle.overPostgres(world.second().pool).transaction(send)).rejects.toThrow('one of another database')
   expect([await events.list(), await others.list()]).toEqual([[], []])
-})
-
-/** Prisma without `protectPrisma()`, and the alternatives to a direct `findUnique()`. */
-test('concurrent transactions read their own writes with Prisma’s findFirst(), and with findUnique() in $transaction', async () => {
-  const adapter = new PrismaPg(world.pg().database.pool)
-  await using client = disposing(new PrismaClient({ adapter }))
-  const { booking } = client.prisma
-  /** How many of two transactions at the same time see what they wrote themselves. */
-  const seenBy = async (find: (id: number) => Promise<unknown>): Promise<number> => {
-    const gate = Promise.withResolvers<void>()
-    let written = 0
-    const run = () =>
-      world.concordat.transaction(async () => {
-        const id = freshId()
-        await booking.create({ data: { id, who: 'ann' } })
-        written += 1
-        if (written === 2) gate.resolve()
-        await gate.promise
-        return find(id)
-      })
-    return (await Promise.all([run(), run()])).filter((found) => found !== null).length
-  }
-  expect(await seenBy((id) => booking.findFirst({ where: { id } }))).toBe(2)
-  const inOwn = (id: number) => client.prisma.$transaction((trx) => trx.booking.findUnique({ where: { id } }))
-  expect(await seenBy(inOwn)).toBe(2)
 })
 
 function disposing(prisma: PrismaClient) {

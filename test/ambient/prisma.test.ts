@@ -4,7 +4,6 @@ import { PrismaPg } from '@prisma/adapter-pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { prismaClass } from '../../lab/support/prisma-client.ts'
 import { afterCommit, Concordat, runNested } from '../../src/client/index.ts'
-import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside, type Resource } from '../../src/databases/sql/index.ts'
 import { mariadbPool, protectPrisma } from '../../src/exports/prisma.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
@@ -43,8 +42,8 @@ function meeting(size: number): (place: number) => Promise<void> {
   }
 }
 
-function strictConcordat(database: Resource<unknown>): Concordat {
-  const concordat = new Concordat({ decideIn: database, resources: [], create: true, strict: true })
+function decidingIn(database: Resource<unknown>): Concordat {
+  const concordat = new Concordat({ decideIn: database, resources: [], create: true })
   onTestFinished(() => concordat.close())
   return concordat
 }
@@ -61,7 +60,7 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       const adapter =
         kind === 'postgres' ? new PrismaPg(database.pool as never) : new PrismaMariaDb(mariadbPool(database))
       const bare = disconnecting(new CLASSES[kind]({ adapter, transactionOptions: PATIENT }))
-      return { bare, adapter, concordat: strictConcordat(database), database }
+      return { bare, adapter, concordat: decidingIn(database), database }
     }
     const existing = async (prisma: Client, ids: readonly number[]): Promise<number[]> =>
       (await prisma.trip.findMany({ where: { id: { in: ids } }, orderBy: { id: 'asc' } })).map(
@@ -109,6 +108,22 @@ for (const kind of ['postgres', 'mariadb'] as const) {
         ])
         expect(await existing(bare, ids)).toEqual(ids.slice(1))
       }
+    })
+
+    test('P10: the client of an interactive transaction is refused in another transaction, also in a tick of its owner', async () => {
+      const { bare, concordat } = open()
+      const prisma = protectPrisma(bare)
+      const ids = freshIds(2)
+      const [meet, shared] = [meeting(2), Promise.withResolvers<{ trx: Client }>()]
+      const write = (trx: Client, place: number) =>
+        meet(place).then(() => trx.trip.create({ data: { id: ids[place] } }))
+      const other = concordat.transaction(() => shared.promise.then(({ trx }) => write(trx, 0)))
+      const own = (trx: Client) => {
+        shared.resolve({ trx })
+        return Promise.all([write(trx, 1), expect(other).rejects.toThrow('another transaction')])
+      }
+      await concordat.transaction(() => prisma.$transaction(own))
+      expect(await existing(prisma, ids)).toEqual([ids[1]])
     })
 
     test('P10: a write is not skipped because a parallel query found no record', async () => {
@@ -349,7 +364,7 @@ for (const kind of ['postgres', 'mariadb'] as const) {
       expect([await existing(prisma, [id!]), await prisma.leg.count({ where: { id } })]).toEqual([[], 0])
     })
 
-    test('a client without protection is refused under strict, and a subclass can protect itself', async () => {
+    test('a client without protection is refused, and a subclass can protect itself', async () => {
       const { bare, concordat, database } = open()
       const [refused, kept] = freshIds(2)
       const unsafe = concordat.transaction(() => bare.$transaction([bare.trip.create({ data: { id: refused } })]))
@@ -375,34 +390,12 @@ for (const kind of ['postgres', 'mariadb'] as const) {
 }
 
 describe('mistakes in the set-up', () => {
-  test('without strict, a client of the released recipe works, with a warning', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    const prisma = disconnecting(
-      new CLASSES.postgres({ adapter: new PrismaPg(postgres(world.pg().pool, { name: 'released' }).pool) }),
-    )
-    const [id] = freshIds(1)
-    await world.concordat.transaction(() => prisma.trip.create({ data: { id } }))
-    expect(await prisma.trip.count({ where: { id } })).toBe(1)
-    expect(warn).toHaveBeenCalledWith(expect.stringContaining('protectPrisma()'), 'ConcordatWarning')
-  })
-
-  test('with the released recipe, a transaction whose maxWait ran out is retried', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    const { pool, database } = world.pg(1)
+  test('an unprotected client cannot connect to a wrapped pool, whose other users are not affected', async () => {
+    const { database } = world.pg()
     const prisma = disconnecting(new CLASSES.postgres({ adapter: new PrismaPg(database.pool) }))
-    const [id] = freshIds(1)
-    const busy = await pool.connect()
-    let attempts = 0
-    await world.concordat.transaction({ attempts: 2 }, () => {
-      const writing = prisma.$transaction(
-        [prisma.trip.create({ data: { id } }), prisma.trip.count()],
-        ++attempts === 1 ? { maxWait: 1 } : PATIENT,
-      )
-      return attempts === 1 ? writing.finally(() => busy.release()) : writing
-    })
-    expect([attempts, await prisma.trip.count({ where: { id } })]).toEqual([2, 1])
+    await expect(prisma.$connect()).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    await world.concordat.transaction(() => database.query('SELECT 1'))
+    await world.concordat.transaction(() => protectPrisma(prisma).trip.count())
   })
 
   test('a client over another pool, another version of Prisma, and something else are refused', () => {
@@ -417,9 +410,10 @@ describe('mistakes in the set-up', () => {
 
   test('a message that an unprotected client skips after the failure of a parallel query is reported', async () => {
     const { database } = world.pg()
+    const adapter = new PrismaPg({ connectionString: world.firstUrl })
     const events = outbox(world.concordat, { database, name: 'skipped', create: true })
     onTestFinished(() => events.close())
-    const client = disconnecting(new CLASSES.postgres({ adapter: new PrismaPg(database.pool) }))
+    const client = disconnecting(new CLASSES.postgres({ adapter }))
     const send = (handle: Client) => {
       const afterFailure = (text: string, ...values: unknown[]) => {
         if (/^\s*INSERT/i.test(text)) handle.trip.delete({ where: { id: -1 } }).catch(() => {})

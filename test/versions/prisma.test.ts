@@ -17,7 +17,7 @@ async function start(max: number) {
   const connectionString = (await testServers().startPostgres()).url()
   const pool = testPool({ connectionString, max })
   const flights = postgres(pool, { name: 'flights' })
-  const concordat = new Concordat({ decideIn: flights, resources: [flights], create: true, strict: true })
+  const concordat = new Concordat({ decideIn: flights, resources: [flights], create: true })
   onTestFinished(() => concordat.close())
   return { pool, flights, concordat }
 }

@@ -1,5 +1,5 @@
 // Every private member of Prisma that Concordat uses. Prisma has no public way to separate its batches.
-import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { AsyncResource } from 'node:async_hooks'
 import { toError } from '../../base/index.ts'
 import {
   type AmbientTransaction,
@@ -7,8 +7,10 @@ import {
   ambientTransaction,
   checkSentQuery,
   DriverMissingError,
+  framesOf,
+  inFrame,
   type Method,
-  UnsafeCallError,
+  refuse,
 } from '../../databases/sql/index.ts'
 
 /** One call of the application, as it waits for its batch. */
@@ -16,12 +18,19 @@ interface Request {
   readonly transaction?: { readonly kind: 'batch' | 'itx'; readonly level?: Level }
 }
 
-/** An interactive transaction in a branch. Inner ones have the id of the outermost. */
-interface Level {
+/** An interactive transaction in a branch, and the frame of its client's requests. Inner ones have the id of the outermost. */
+class Level {
   /** Its position among those with the same id, in the order of their starts. */
   readonly index: number
-  hasFailed: boolean
+  hasFailed = false
+
+  constructor(index: number) {
+    this.index = index
+  }
 }
+
+/** The frame of a protected client's work. Clients may share an adapter's factory, which is not told who connects. */
+class ProtectedWork {}
 
 /** The functions through which Prisma's data loader groups and sends requests. */
 interface Loaders {
@@ -32,7 +41,7 @@ interface Loaders {
 }
 
 /** Each of these methods connects the client first. */
-export interface Engine extends Record<'start' | 'request' | 'requestBatch', Method> {
+interface Engine extends Record<'start' | 'request' | 'requestBatch', Method> {
   transaction(action: 'start' | 'commit' | 'rollback', headers: unknown, options: object): Promise<unknown>
 }
 
@@ -48,8 +57,8 @@ export interface AdapterFactory {
 
 /** A connected adapter. Its methods are public. */
 export interface Adapter {
-  /** The pool. */
-  client: object
+  /** The pool. Without this member, the adapter seems to have another pool, and is refused. */
+  client?: object
   dispose(): Promise<void>
   startTransaction(level?: string): Promise<AdapterTransaction>
 }
@@ -97,11 +106,8 @@ const MIXED =
   'in another transaction. Send those queries separately.'
 
 /** A txid would not do: a service that joins a transaction of its own process has the same one. */
-const numbers = new WeakMap<AmbientTransaction, number>()
+const numbers = new WeakMap<object, number>()
 let lastNumber = 0
-
-/** The level whose client has made the running request. */
-const requester = new AsyncLocalStorage<Level | undefined>()
 
 const TIMER_MS_MAX = 2 ** 31 - 1
 const AWAITING = ['then', 'catch', 'finally'] as const
@@ -142,7 +148,7 @@ function unsupported(got: string): DriverMissingError {
  * Prisma queues `$transaction([…])`, `findUnique()` and all queries of interactive transactions, and sends the whole queue in the async
  * context of the tick's first caller. After this call:
  *
- * 1. Only requests of the same transaction, or of none, share a batch.
+ * 1. Only requests of the same transaction and nested method, or of none, share a batch.
  * 2. A batch is sent in the context of its own first request.
  * 3. A `$transaction([…])` is never split.
  * 4. Each query of an interactive transaction is sent, or fails. Prisma stops at a batch's first error, and resolves the rest with undefined.
@@ -173,8 +179,7 @@ export function separateBatches(loaders: Loaders): void {
   loaders.batchLoader = (requests) => {
     const transactions = new Set(requests.map((request) => callers.get(request)?.tx))
     if (transactions.size === 1) return asCallerOf(requests[0]!, () => sendAll(requests))
-    const error = new UnsafeCallError(MIXED)
-    for (const tx of transactions) tx?.abortWith(error)
+    const [error] = [...transactions].filter((tx) => tx !== undefined).map((tx) => refuse(MIXED, tx))
     return Promise.reject(error)
   }
 }
@@ -183,7 +188,7 @@ function contextSuffix(): string {
   const found = ambience()
   if (found === undefined) return ''
   if (found === 'outside') return ' outside'
-  return ` in ${numbers.getOrInsertComputed(found, () => ++lastNumber)}`
+  return ` in ${numbers.getOrInsertComputed(found.scope ?? found, () => ++lastNumber)}`
 }
 
 /** P10: a retry may await a query that was made before `transaction()`. Prisma would repeat the result of the failed attempt. */
@@ -206,15 +211,14 @@ export function resendAfterFailure(root: RootClient): void {
   }
 }
 
-export function noteUse(engine: Engine, users: Set<Engine>): void {
+export function markProtected(engine: Engine): void {
   for (const key of ENGINE_METHODS) {
     const method = (engine[key] as Method).bind(engine)
-    engine[key] = (...args: unknown[]) => {
-      users.add(engine)
-      return method(...args)
-    }
+    engine[key] = (...args: unknown[]) => inFrame(new ProtectedWork(), () => method(...args))
   }
 }
+
+export const isProtectedWork = (): boolean => framesOf(ProtectedWork).length > 0
 
 /** In a transaction, Prisma's own one waits for the branch's session and for its turn there. The deadline limits that, as for any query. */
 export function liftMaxWait(engine: Engine): void {
@@ -231,7 +235,7 @@ export function trackInnerTransactions(engine: Engine, loaders: Loaders): void {
   const addLevel = (started: unknown): object => {
     const { id } = started as { readonly id: string }
     const levels = open.getOrInsert(id, [])
-    levels.push({ index: levels.length, hasFailed: false })
+    levels.push(new Level(levels.length))
     return { ...(started as object), level: levels.at(-1) }
   }
   const transaction = engine.transaction.bind(engine)
@@ -251,16 +255,10 @@ export function trackInnerTransactions(engine: Engine, loaders: Loaders): void {
     const [key, inner] = [batchBy(request), innerOf(request)]
     return key && inner ? `${key} level ${inner.index}` : key
   }
-  loaders.singleLoader = (request) => requester.run(innerOf(request), singleLoader, request)
-  loaders.batchLoader = (requests) => requester.run(innerOf(requests[0]!), batchLoader, requests)
+  const inLevel = <T>(inner: Level | undefined, send: () => T): T => (inner ? inFrame(inner, send) : send())
+  loaders.singleLoader = (request) => inLevel(innerOf(request), () => singleLoader(request))
+  loaders.batchLoader = (requests) => inLevel(innerOf(requests[0]!), () => batchLoader(requests))
 }
 
 /** Whether the running request was made with the client of an inner transaction that has been rolled back. */
-export const isOfFailedTransaction = (): boolean => requester.getStore()?.hasFailed === true
-
-/** Without `externalPool` or `client`, an adapter seems to have another pool, and is refused. */
-export const externalPoolOf = (factory: AdapterFactory): object => factory.externalPool ?? {}
-
-export async function replacePool(adapter: Adapter, replace: (pool?: object) => Promise<object>): Promise<void> {
-  adapter.client = await replace(adapter.client)
-}
+export const isOfFailedTransaction = (): boolean => framesOf(Level)[0]?.hasFailed === true

@@ -4,13 +4,11 @@ import {
   type Adapter,
   type AdapterFactory,
   type AdapterTransaction,
-  type Engine,
-  externalPoolOf,
   internalsOf,
   isOfFailedTransaction,
+  isProtectedWork,
   liftMaxWait,
-  noteUse,
-  replacePool,
+  markProtected,
   resendAfterFailure,
   separateBatches,
   trackInnerTransactions,
@@ -23,11 +21,11 @@ export interface PrismaClientShape {
   $connect(): unknown
 }
 
-/** Marks what has been changed already. Two copies of this package share it. */
+/** Marks the engine of a protected client. Two copies of this package share it. */
 const PROTECTED = Symbol.for('concordat.prisma.1')
 
-/** The key under which a factory has the engines of the protected clients that have been used. */
-const USERS = Symbol.for('concordat.prismaUsers.1')
+/** The factories that this copy has changed. Each copy recognizes only the clients that it has protected. */
+const factories = new WeakSet<AdapterFactory>()
 
 const ADAPTERS = 'new PrismaPg(flights.pool) or new PrismaMariaDb(mariadbPool(hotels))'
 
@@ -47,59 +45,28 @@ const ADAPTERS = 'new PrismaPg(flights.pool) or new PrismaMariaDb(mariadbPool(ho
  */
 export function protectPrisma<Client extends PrismaClientShape>(client: Client): Client {
   const { loaders, engine, factory, root } = internalsOf(client)
-  once(factory, () => {
-    factory.connect = connectProtected(factory, checkedConnect(factory))
-  })
-  once(engine, () => {
-    noteUse(engine, usersOf(factory))
-    liftMaxWait(engine)
-    // Before `separateBatches`, which replaces the async context.
-    trackInnerTransactions(engine, loaders)
-    resendAfterFailure(root)
-  })
-  once(loaders, () => separateBatches(loaders))
-  return client
-}
-
-function once(target: object, change: () => void): void {
-  if (PROTECTED in target) return
-  change()
-  Object.defineProperty(target, PROTECTED, { value: true })
-}
-
-function usersOf(factory: AdapterFactory): Set<Engine> {
-  if (!(USERS in factory)) Object.defineProperty(factory, USERS, { value: new Set() })
-  return Reflect.get(factory, USERS)
-}
-
-/**
- * Clients may share a factory, which is not told who connects. Each client connects once at a time, so one connection more than there
- * are protected users shows an unprotected client. That connection is left as it is, and its pool reports it.
- */
-function connectProtected(factory: AdapterFactory, checked: () => Promise<Adapter>): () => Promise<Adapter> {
-  const plain = factory.connect.bind(factory)
-  let connections = 0
-  return async () => {
-    if (connections >= usersOf(factory).size) return plain()
-    connections += 1
-    const adapter = await checked().catch((error: unknown) => {
-      connections -= 1
-      throw error
-    })
-    const dispose = adapter.dispose.bind(adapter)
-    adapter.dispose = () => {
-      connections -= 1
-      return dispose()
-    }
-    return guardTransactions(adapter)
+  if (PROTECTED in engine) return client
+  if (!factories.has(factory)) {
+    const [plain, checked] = [factory.connect.bind(factory), checkedConnect(factory)]
+    // The pool refuses an unprotected client that shares the factory.
+    factory.connect = () => (isProtectedWork() ? checked().then(guardTransactions) : plain())
+    factories.add(factory)
   }
+  Object.defineProperty(engine, PROTECTED, { value: true })
+  markProtected(engine)
+  liftMaxWait(engine)
+  // Before `separateBatches`, which replaces the async context.
+  trackInnerTransactions(engine, loaders)
+  resendAfterFailure(root)
+  separateBatches(loaders)
+  return client
 }
 
 /** With any other pool, the client's writes would commit by themselves. */
 function checkedConnect(factory: AdapterFactory): () => Promise<Adapter> {
   const connect = factory.connect.bind(factory)
   if (factory.adapterName === '@prisma/adapter-pg') {
-    const watch = Reflect.get(externalPoolOf(factory), PRISMA_WATCH) as PrismaWatch | undefined
+    const watch = Reflect.get(factory.externalPool ?? {}, PRISMA_WATCH) as PrismaWatch | undefined
     if (watch !== undefined) return () => watch.trust(connect)
     throw wrongAdapter('one over another pool. PrismaPg also ignores a pool from a second copy of pg: see "npm ls pg"')
   }
@@ -107,11 +74,9 @@ function checkedConnect(factory: AdapterFactory): () => Promise<Adapter> {
   return async () => {
     const adapter = await connect()
     try {
-      await replacePool(adapter, (pool?: Partial<MariadbPool>) => {
-        const activate = pool?.[ACTIVATE]
-        if (activate === undefined) throw wrongAdapter('one without mariadbPool() of concordat/prisma')
-        return activate()
-      })
+      const activate = (adapter.client as Partial<MariadbPool> | undefined)?.[ACTIVATE]
+      if (activate === undefined) throw wrongAdapter('one without mariadbPool() of concordat/prisma')
+      adapter.client = await activate()
       return adapter
     } catch (error) {
       await adapter.dispose()

@@ -35,12 +35,10 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
     return facade(loan.lease.lendable.client, own)
   })
   const plain = pool as Record<'query' | 'connect' | 'addListener', Method>
-  const prisma = new PrismaWatch(pool, resource.name)
+  const prisma = new PrismaWatch(resource.name)
   const query = (...args: unknown[]): unknown => {
     const tx = ambientTransaction()
     if (tx === undefined) return plain.query(...bindCallback(args))
-    const refusal = prisma.refusal(tx)
-    if (refusal !== undefined) return withCallback(callbackOf(args), () => Promise.reject(refusal))
     return withCallback(callbackOf(args), () => runBorrowed(tx, lender, pgCall(args[0], args[1])))
   }
   const connect = (...args: unknown[]): unknown => {
@@ -48,8 +46,6 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
     if (tx === undefined) return plain.connect(...bindCallback(args))
     let done: Method | undefined
     const take = async (): Promise<PgClientShape> => {
-      const refusal = prisma.refusal(tx)
-      if (refusal !== undefined) throw refusal
       const lease = await borrow(tx, lender)
       const client = lend(lease)
       // Unlike the client, this function belongs to one borrower.
@@ -59,7 +55,7 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
     return withCallback(callbackOf(args), take, (client) => [client, done])
   }
   const on = (event: unknown, listener: unknown): unknown => {
-    prisma.noteListener(event, listener)
+    prisma.checkListener(event, listener)
     return (self as typeof plain).addListener(event, listener)
   }
   const self = facade(pool, { query, connect, ...('addListener' in pool && { on }), [PRISMA_WATCH]: prisma })

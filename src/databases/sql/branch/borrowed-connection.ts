@@ -108,7 +108,7 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
     // Also after the transaction's end, where a refusal would hide the error that the caller handles.
     if (verbOf(call.text) === 'rollback' && (this.#savepoint !== undefined || this.#hasJustEnded))
       return this.rollback()
-    const refusal = refuseForeign(this.lendable.queue, this.#savepoint !== undefined)
+    const refusal = refuseForeign(this.lendable.queue)
     if (refusal !== undefined) throw refusal
     const done = this.tx.started(this.#lender.resource.name)
     try {

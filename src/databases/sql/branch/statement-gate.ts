@@ -1,6 +1,6 @@
 import type { Gid, Txid } from '../../../base/index.ts'
 import { callbackOf, withCallback } from '../context/callbacks.ts'
-import { ambientTransaction, surroundingTxid } from '../context/context.ts'
+import { ambientTransaction } from '../context/context.ts'
 import { refuse } from '../context/refuse.ts'
 import { warnOnce } from '../warn-once.ts'
 import type { Sender, StatementQueue } from './statement-queue.ts'
@@ -82,7 +82,7 @@ export function sessionGate<Client>(
   const { client, queue, settings } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
     const { text, withValues, send, isStream, isExtended } = call
-    const refusal = refuseForeign(queue, false)
+    const refusal = refuseForeign(queue)
     if (refusal !== undefined) return Promise.reject(refusal)
     settings?.note(call, lendable)
     return queue.run(
@@ -100,13 +100,11 @@ export function sessionGate<Client>(
 }
 
 /** The error for a statement that a transaction sends on a connection of another one. */
-export function refuseForeign(queue: StatementQueue, isAfterBegin: boolean): Error | undefined {
+export function refuseForeign(queue: StatementQueue): Error | undefined {
   const tx = ambientTransaction()
   if (tx?.transaction === undefined || queue.gid.includes(tx.txid)) return undefined
-  // Prisma sends the statements of its own transaction in the context of any concurrent caller, and they are right there.
-  if (isAfterBegin && surroundingTxid() === undefined) return undefined
   const message = `this connection to "${queue.resource}" belongs to another transaction; take a new one, or begin a new transaction of the ORM`
-  return isAfterBegin || tx.isStrict === true ? refuse(message, tx) : void warnOnce(message)
+  return refuse(message, tx)
 }
 
 /**
