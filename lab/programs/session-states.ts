@@ -19,7 +19,6 @@ const writeIf = (condition: string): string => `insert into bookings select ROW 
 
 const SERIAL = "insert into serials (who) values ('N')"
 const LITERAL = { literal: "select 'please insert coin'" }
-const WITHOUT_ID = { ...LITERAL, 'without-id': 'insert into owned values (0, null)' }
 
 function id(read: string, bystanders: Record<string, string>): SessionState {
   return {
@@ -73,8 +72,8 @@ const CONSTANT = setting('set @owner = N', '@owner = N')
 const ROW_COUNT: SessionState = { kind: 'result', set: SERIAL, replace: 'select 1', write: writeIf('row_count() = 1') }
 
 const MYSQL: Readonly<Record<string, SessionState>> = {
-  'last-insert-id': id('last_insert_id()', WITHOUT_ID),
-  identity: id('@@identity', WITHOUT_ID),
+  'last-insert-id': id('last_insert_id()', LITERAL),
+  identity: id('@@identity', LITERAL),
   'given-id': { kind: 'id', set: 'do last_insert_id(N)', write: writeIf('LAST_INSERT_ID( ) = N') },
   constant: CONSTANT,
   trigger: { ...CONSTANT, write: 'insert into owned values (ROW)' },

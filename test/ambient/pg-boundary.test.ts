@@ -8,7 +8,7 @@ import { Concordat, currentTransaction, runNested, type Transaction } from '../.
 import { kv } from '../../src/databases/kv/index.ts'
 import { LocalDatabase, postgresLocalDriver } from '../../src/databases/local/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
-import { outside, splitStatements } from '../../src/databases/sql/index.ts'
+import { classify, outside } from '../../src/databases/sql/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { inbox } from '../../src/exports/messages.ts'
 import { sendIn } from '../../src/workflows/sql-tables/table-sessions.ts'
@@ -80,7 +80,7 @@ test.each([false, true])(
       const results = await client.query(text).catch(() => undefined)
       if (results === undefined) return
       accepted += 1
-      expect(splitStatements(text, { kind: 'postgres', hasBackslashEscapes })).toHaveLength([results].flat().length)
+      expect(classify(text, { kind: 'postgres', hasBackslashEscapes }).statements).toHaveLength([results].flat().length)
     })
     await fc.assert(agrees, { numRuns: 1_500 }).finally(() => client.release())
     expect(accepted).toBeGreaterThan(200)

@@ -108,17 +108,21 @@ describeEach(['pg', 'mysql2'], (driver) => needsOf(driver))("Kysely's onCreateCo
   })
 })
 
-test("Kysely's onCreateConnection does not override a SET LOCAL of the transaction in which it runs", async () => {
+test("Kysely's onCreateConnection is refused instead of overriding a SET LOCAL of the transaction in which it runs", async () => {
   const { database } = world.pg(1)
   const onCreateConnection = async (connection: DatabaseConnection) =>
     void (await connection.executeQuery(CompiledQuery.raw('SET search_path TO usual')))
   const db = new Kysely({ dialect: new PostgresDialect({ pool: database.pool, onCreateConnection }) })
   const path = async () => (await sql<{ search_path: string }>`SHOW search_path`.execute(db)).rows[0]?.search_path
-  const paths = await transaction(async () => {
+  const overriding = transaction(async () => {
     await database.query('SET LOCAL search_path TO tenant')
     return Promise.all([path(), path(), path()])
   })
-  expect([paths, await transaction(path)]).toEqual([['tenant', 'tenant', 'tenant'], 'usual'])
+  await expect(overriding).rejects.toMatchObject({
+    code: 'UNSAFE_CALL',
+    message: expect.stringContaining('search_path'),
+  })
+  expect(await transaction(path)).toBe('usual')
 })
 
 test("a borrower's done() releases only its own loan, also when it is called twice", async () => {
@@ -217,17 +221,14 @@ describe('a setting of a nested transaction', () => {
     },
   )
 
-  test('ends also if its name is an identifier of postgres.js, and gets a warning if its name is computed', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
+  test('ends also if its name is an identifier of postgres.js, and is refused if its name is computed', async () => {
     const { sql } = world.js().database
     await transaction(async () => {
       await sql.begin((sql) => sql`SET LOCAL ${sql('app.tenant')} = 'b'`)
       expect([...(await sql`SELECT current_setting('app.tenant') AS tenant`)]).toEqual([{ tenant: '' }])
-      expect(warn).not.toHaveBeenCalled()
-      await sql.begin((sql) => sql`SELECT set_config('app.' || 'tenant', 'b', true)`)
     })
-    expect(warn.mock.calls[0]?.[0]).toMatch(/set_config.*stays in effect/)
+    const computing = transaction(() => sql.begin((sql) => sql`SELECT set_config('app.' || 'tenant', 'b', true)`))
+    await expect(computing).rejects.toMatchObject({ code: 'UNSAFE_CALL', message: expect.stringContaining('computed') })
   })
 })
 

@@ -22,7 +22,7 @@ import { ENGINES, type Engine } from './engine.ts'
 import type { HostProcess } from './host.ts'
 import { DatabaseRefusedError } from './refusal.ts'
 import { ONLY_ROW, SERVER_TABLE } from './server.ts'
-import { BINDING, SimSession } from './sim-session.ts'
+import { SimSession } from './sim-session.ts'
 
 export interface SimResourceOptions {
   /** The database's name, which is also its address. */
@@ -41,9 +41,6 @@ const ERRORS: ErrorClassifier = {
   explainAccess: (resource, thrown) =>
     new ResourceUnavailableError(resource, (thrown as Error).message, { cause: thrown }),
 }
-
-/** Matches nothing, because no statement of a simulated session can end a branch. */
-const NOTHING = /^(?!)/
 
 /** Makes a simulated database a participant, with a pool in the process `host`. */
 export function simResource(host: HostProcess, options: SimResourceOptions): Resource<SimSession> {
@@ -66,7 +63,7 @@ export function simResource(host: HostProcess, options: SimResourceOptions): Res
       beginInSession(access, identity.txid, signal, async (held) => {
         await held.run({ kind: 'begin' })
         const gid = makeGid(identity.cluster, identity.txid, identity.branch)
-        const queue = new StatementQueue({ gid, resource: name, rules: { refused: NOTHING, binding: BINDING }, clock })
+        const queue = new StatementQueue({ gid, resource: name, rules: {}, clock })
         const steps = new SimSteps({ resource: name, gid, identity, queue, rules, witness })
         const guard = () => new SimSession(held, queue)
         return new BranchLifecycle({ gid, guard, queue, access, held, steps, hasServerSessionId: true })

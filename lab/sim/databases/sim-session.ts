@@ -3,9 +3,6 @@ import type { DatabaseConnection } from './connections.ts'
 import type { RequestResults, Statement } from './requests.ts'
 import type { Row } from './store/index.ts'
 
-/** Locking reads and writes, as the branch's queue recognizes them. */
-export const BINDING = /^lock/
-
 /** The client that applications use in a branch, instead of a driver's. */
 export class SimSession {
   readonly #connection: DatabaseConnection

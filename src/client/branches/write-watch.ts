@@ -1,4 +1,4 @@
-import { isPlainRead, type Lendable } from '../../databases/sql/index.ts'
+import type { Lendable } from '../../databases/sql/index.ts'
 import { type Branch, databasesIn } from './branch.ts'
 import { DatabaseBranch } from './database-branch.ts'
 
@@ -40,7 +40,9 @@ export class WriteWatch {
     if (lendable === undefined) return this.#report(name)
     if (this.#observed.has(lendable)) return
     this.#observed.add(lendable)
-    lendable.queue.observe((text, isOfScope) => isOfScope || isPlainRead(text) || this.#report(name, text))
+    lendable.queue.observe(
+      (text, isOfScope) => isOfScope || lendable.queue.work.factsOf(text ?? '').isPlainRead || this.#report(name, text),
+    )
   }
 
   #report(participant: string | undefined, text?: string): void {

@@ -9,10 +9,9 @@ const CONFLICTS = new Set([1205, 1213, 3572, 1969])
 const SAVEPOINT_UNKNOWN = 1305
 const SAVEPOINT = 'concordat_begin'
 
-/** Statements that end a transaction: COMMIT and the like, and everything that commits implicitly. */
+/** The statements that commit implicitly. */
 const REFUSED_STATEMENTS = new RegExp(
   `^(${[
-    String.raw`commit|rollback(?!\s+(?:work\s+)?to\b)|begin|start\s+transaction|xa`,
     String.raw`(?:create|drop)(?=\s)(?!\s+(?:(?:or\s+replace\s+)?temporary|prepare))|alter|truncate|rename|grant|revoke`,
     String.raw`(?:un)?lock\s+tables?|flush|optimize|repair|check|analyze(?=\s+(?:\w+\s+)?tables?\b)`,
     String.raw`set\s+(?:(?:session|local)\s+|@@(?:session\.|local\.)?)?autocommit`,

@@ -1,5 +1,5 @@
 import type { IsolationLevel, UnpreparedLocks } from '../sql/index.ts'
-import { LEADING } from '../sql/index.ts'
+import { classify, MYSQL_SYNTAX, ROW_LOCK, SHARE_LOCK } from '../sql/index.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isDenied } from './errors.ts'
 import { NO_GUARD, SHOW_SETTINGS } from './own-statements.ts'
@@ -16,10 +16,7 @@ import { hasUndoLog } from './undo-log.ts'
 // A lock that guards rows of another database would be free before those rows are visible. So a branch that only locked
 // stays unprepared.
 
-const WRITE = new RegExp(`${LEADING}(?:insert|update|delete|replace)\\b`, 'i')
-const ROLLBACK = new RegExp(`${LEADING}rollback\\b`, 'i')
-const SHARE_LOCK = /\bin\s+share\s+mode\b|\bfor\s+share\b/i
-const LOCK = new RegExp(`${SHARE_LOCK.source}|\\bfor\\s+update\\b`, 'i')
+const WRITES: ReadonlySet<string> = new Set(['insert', 'update', 'delete', 'replace'])
 
 /**
  * The session's counts of written rows, including those of functions. FLUSH STATUS would reset `Com_xa_start` with
@@ -119,11 +116,12 @@ export class BranchLocks implements UnpreparedLocks {
    */
   observe(text: string | undefined): void {
     if (!this.#isAtRisk) return
-    if (text !== undefined && !text.includes(NO_GUARD)) {
-      this.#hasWrite ||= WRITE.test(text)
-      this.#hasLock ||= LOCK.test(text)
-      this.#hasShareLock ||= SHARE_LOCK.test(text)
-      if (ROLLBACK.test(text)) this.#earlierChanges = this.#held.reportedChanges
+    if (text !== undefined && !text.startsWith(`SELECT ${NO_GUARD}`)) {
+      const { statements, executed } = classify(text, MYSQL_SYNTAX)
+      this.#hasWrite ||= WRITES.has(statements[0]?.verb ?? '')
+      this.#hasLock ||= executed.some(({ code }) => ROW_LOCK.test(code))
+      this.#hasShareLock ||= executed.some(({ code }) => SHARE_LOCK.test(code))
+      if (statements[0]?.verb === 'rollback') this.#earlierChanges = this.#held.reportedChanges
     }
     if (!this.#hasWrite) this.#before ??= this.#counters()
   }

@@ -12,13 +12,12 @@ import type {
   WitnessEntry,
 } from '../sql/index.ts'
 import {
-  BLANK,
   BranchAbortedError,
   type BranchSteps,
   type CrashPointStep,
+  MYSQL_SYNTAX,
   type PhaseTwoVerb,
   ResourceMisconfiguredError,
-  START,
   type StatementRules,
   withCrashPoints,
 } from '../sql/index.ts'
@@ -30,19 +29,7 @@ import { asOneString, type KeyServer, reserveKey, resultStatement, runTogether }
 import { unusableTable, type WitnessRow } from './witness.ts'
 import { DETACH_MS, endPrepared, findHidden, isListed, xaRecover, xidLiteral } from './xa.ts'
 
-export const MYSQL_STATEMENTS: StatementRules = {
-  // The server refuses most of them by itself (1399). ROLLBACK TO SAVEPOINT is fine.
-  refused: /^(commit|rollback(?!\s+(?:work\s+)?to\b)|begin|start\s+transaction|xa)\b/i,
-  // SELECTs that lock what they read. The lock of GET_LOCK() ends with the branch too, because its session is reset.
-  binding: /\bfor\s+(?:update|share)\b|\bin\s+share\s+mode\b|\bget_lock\s*\(/i,
-  // LOCAL is a synonym of SESSION here. The other forms may contain any statement or assignment.
-  changing: new RegExp(
-    String.raw`${START}(?:set${BLANK}(?:local\b|(?:global|persist)\b[^;]*,|statement\b[^;]*\bfor\s+(?:set|use)\b)|execute\s+immediate\b|handler\b)`,
-    'i',
-  ),
-  isWithoutId: (result) => Array.isArray(result) && result[0]?.insertId === 0,
-  isRecoverable,
-}
+export const MYSQL_STATEMENTS: StatementRules = { syntax: MYSQL_SYNTAX, isRecoverable }
 
 interface Parts extends KeyServer {
   readonly held: MysqlPooledSession<unknown>

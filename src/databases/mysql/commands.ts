@@ -9,7 +9,7 @@ import type { CoreConnectionShape } from './shapes.ts'
 import { isOkPacket, type OkPacket, okPacketsIn } from './statements/session-status.ts'
 import { copyArguments, withNames } from './statements/statement-arguments.ts'
 import { SENDER, type StatementSender } from './statements/statement-sender.ts'
-import { sqlOf, statementText } from './statements/statement-text.ts'
+import { sqlOf } from './statements/statement-text.ts'
 import { writtenTables } from './statements/written-tables.ts'
 
 export type MysqlGate = StatementGate<CoreConnectionShape>
@@ -27,7 +27,7 @@ export function mysqlCall(method: QueryMethod, given: readonly unknown[]): Call<
 }
 
 function describe([statement, values]: readonly unknown[]): Required<Pick<Call<never>, 'text' | 'withValues'>> {
-  const text = statementText(statement)
+  const text = sqlOf(statement)
   const given = values ?? (statement as { readonly values?: unknown } | undefined)?.values
   return { text, withValues: () => `${text}\n# ${inspect(given, { breakLength: Infinity, compact: true })}` }
 }

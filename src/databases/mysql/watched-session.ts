@@ -110,7 +110,7 @@ export class WatchedSession {
     const { status, watch } = this
     const number = ++this.#sent
     if (sql === this.#own && sql?.startsWith('BEGIN NOT ATOMIC ')) status.sentOwnCompound()
-    else status.sent(sql ?? '')
+    else status.sent(sql ?? '', this.isHeld)
     const command = send()
     if (this.isHeld || status.isInTransaction !== undefined || !(command instanceof EventEmitter)) return command
     return command.on('result', (result: unknown) => {

@@ -1,9 +1,8 @@
 // A foreign table is eager if its wrapper may commit each write at once, as `mysql_fdw` does. P10: no rollback undoes such a write, and
 // the lock that shows it is gone after an error. So the check before the commit is too late. Under `strict`, a write that names an eager
 // table is refused, and a branch in a database with such a server looks for the lock after each statement.
-import type { Syntax } from '../sql/index.ts'
+import { classify, type Syntax } from '../sql/index.ts'
 import { MAY_COMMIT_AT_ONCE, MAY_READ_WRAPPERS } from './branch/foreign-writes.ts'
-import { codeOf } from './dblink-calls.ts'
 import { literal, type Run } from './driver.ts'
 import { isRefusal } from './errors.ts'
 
@@ -82,6 +81,12 @@ export async function lookUpEagerTable(text: string, syntax: Syntax, run: Run): 
   // Only an E string means the same with any `standard_conforming_strings`.
   const names = new Set(targets.map((parts) => `E${literal(parts.at(-1)!.replaceAll('\\', '\\\\'))}`))
   return firstOf(targets, await list(run, `${IN_THIS_SESSION} WHERE relname IN (${[...names].join()})`))
+}
+
+function codeOf(text: string, syntax: Syntax): string {
+  return classify(text, syntax)
+    .executed.map(({ sql }) => sql)
+    .join(';')
 }
 
 async function list(run: Run, query: string): Promise<EagerTables> {

@@ -9,6 +9,7 @@ export type { BranchSteps, PhaseTwoVerb } from './branch/branch-steps.ts'
 export { type NestedTransaction, openNested } from './branch/nested-transaction.ts'
 export { owningSavepoints } from './branch/savepoint-owners.ts'
 export { type Savepoint, withOuter } from './branch/savepoints.ts'
+export { OWN_INSERT } from './branch/shared-session.ts'
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './branch/statement-gate.ts'
 export { LENDABLE, type Lendable, refuseCall, refuseForeignWrite, sessionGate } from './branch/statement-gate.ts'
 export type { DeferredOpening, StatementChecks } from './branch/statement-queue.ts'
@@ -195,16 +196,12 @@ export type { Frequent, Send, SqlResult, Value } from './tables/statement.ts'
 export { filled, frequent, numbered, textOf } from './tables/statement.ts'
 export { TableLocation } from './tables/table-location.ts'
 export { databaseOption, tableOptions } from './tables/table-options.ts'
-export { LEVEL_OPTION, levelStatement } from './text/isolation-statements.ts'
-export {
-  MYSQL_SYNTAX,
-  POSTGRES_SYNTAX,
-  type Syntax,
-  splitStatements,
-  splitWithoutLiterals,
-} from './text/split-statements.ts'
-export { BLANK, isPlainRead, LEADING, markStarts, START, statementHead } from './text/sql-text.ts'
-export type { StatementRules } from './text/statement-effects.ts'
+export { CREATES_TEMPORARY, classify, isOrdinary, type SqlFacts } from './text/classify.ts'
+export { MYSQL_SYNTAX, POSTGRES_SYNTAX, type Syntax } from './text/lexer.ts'
+export { isQuery, ROW_LOCK, SHARE_LOCK } from './text/plain-reads.ts'
+export { type SqlStatement, statementsInBody } from './text/sql-statement.ts'
+export { statementHead } from './text/statement-head.ts'
+export { LEVEL_OPTION, mayHideEnd, type StatementRules } from './text/statement-rules.ts'
 export { warnOfAbandonedWork, warnOfMissingMember, warnOnce } from './warn-once.ts'
 export { withSignal } from './with-signal.ts'
 export { DECIDING_SESSIONS_MIN, SessionUse, writeBatch } from './write-batch.ts'

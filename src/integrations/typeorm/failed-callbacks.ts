@@ -1,9 +1,11 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import {
   ambientTransaction,
+  classify,
   interceptMethods,
-  isPlainRead,
   type Method,
+  MYSQL_SYNTAX,
+  POSTGRES_SYNTAX,
   UnsafeCallError,
   warnOnce,
 } from '../../databases/sql/index.ts'
@@ -32,7 +34,8 @@ export function refuseFailedCallbacks(runner: Runner): void {
   interceptMethods(runner, ['query'], (_, send, [text]) => {
     const tx = ambientTransaction()
     const isLate = tx !== undefined && callbacks.getStore()?.some(({ failedOn }) => failedOn === runner)
-    if (!isLate || isPlainRead(String(text))) return send()
+    if (!isLate || [POSTGRES_SYNTAX, MYSQL_SYNTAX].every((syntax) => classify(String(text), syntax).isPlainRead))
+      return send()
     if (tx.isStrict === true) return Promise.reject(new UnsafeCallError(OUTLIVED))
     warnOnce(OUTLIVED)
     return send()

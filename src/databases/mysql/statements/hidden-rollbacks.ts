@@ -1,7 +1,7 @@
 import { toError } from '../../../base/index.ts'
 import { UnsafeCallError } from '../../sql/index.ts'
 import type { Run } from '../shapes.ts'
-import { isPlain, READS_LAST_RESULT, withoutLiterals } from './statement-text.ts'
+import { isPlain, READS_LAST_RESULT } from './statement-text.ts'
 
 /** A prepared statement may be a CALL, and in MariaDB one may follow a prefix or a condition. */
 const MAY_CALL = /\b(?:call|execute)\b/i
@@ -48,6 +48,5 @@ export class HiddenRollbacks {
 /** Reading the counter would replace the ROW_COUNT() that an EXECUTE passes on. */
 function mayCall(statement: string): boolean {
   if (isPlain(statement) || !MAY_CALL.test(statement)) return false
-  const code = withoutLiterals(statement)
-  return /^call\b/i.test(code) || (MAY_CALL.test(code) && !READS_LAST_RESULT.test(code))
+  return /^call\b/i.test(statement) || !READS_LAST_RESULT.test(statement)
 }

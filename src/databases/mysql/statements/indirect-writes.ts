@@ -1,10 +1,8 @@
 // Whether statements may reach a non-transactional table through triggers, routines and views, as far as the catalog shows.
-import { isPlainRead } from '../../sql/index.ts'
+import { CREATES_TEMPORARY, classify, MYSQL_SYNTAX } from '../../sql/index.ts'
 import { NO_LIMIT } from '../own-statements.ts'
 import type { Row, Run } from '../shapes.ts'
-import { CREATES_TEMPORARY } from './session-status.ts'
 import { asRun, type RunAside } from './side-connection.ts'
-import { withoutLiterals } from './statement-text.ts'
 import { NON_TRANSACTIONAL_ENGINES } from './table-engines.ts'
 import { writtenTables } from './written-tables.ts'
 
@@ -71,6 +69,7 @@ export async function mayHaveWrittenPermanent(
   { isStrict, hasPoolDatabase }: Readonly<Record<'isStrict' | 'hasPoolDatabase', boolean>>,
 ): Promise<boolean> {
   const run = asRun(runAside)
+  const isPlainRead = (sql: string): boolean => classify(sql, MYSQL_SYNTAX).isPlainRead
   const statements = history?.statements.filter((statement) => !isPlainRead(statement))
   const reads = isStrict && history !== undefined ? history.statements.filter(isPlainRead) : []
   const [table] = statements?.length === 0 && reads.length === 0 ? [] : await run(NON_TRANSACTIONAL)
@@ -122,7 +121,7 @@ function bodyOf({ body, db }: Row): Code {
 }
 
 function codeOf({ statements, database }: History): Code {
-  return { text: statements.map(withoutLiterals).join(';'), database }
+  return { text: statements.join(';'), database }
 }
 
 function refersTo({ db, name }: Row): (code: Code) => boolean {

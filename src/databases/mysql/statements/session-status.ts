@@ -1,4 +1,4 @@
-import { splitStatements } from '../../sql/index.ts'
+import { CREATES_TEMPORARY, classify, isOrdinary } from '../../sql/index.ts'
 import { isPlain } from './statement-text.ts'
 
 /** The status flags of the client/server protocol. */
@@ -6,7 +6,6 @@ const Flag = { inTransaction: 1, autocommit: 2, moreResults: 8, noBackslashEscap
 
 const MAY_LOCK_TABLES = /^(?:lock|flush|execute)\b/i
 const USE = /^use\b/i
-export const CREATES_TEMPORARY = /\bcreate\s+(?:or\s+replace\s+)?temporary\b/i
 const CHANGES_TABLES = /^(?:alter|rename|create)\b/i
 /** Their affected rows are changed rows. An upsert also counts the rows that it has only found. */
 const COUNTS_CHANGES = /^(?:delete|replace|insert(?!.*\bduplicate\b))\b/is
@@ -65,15 +64,18 @@ export class SessionStatus {
     return this.isInTransaction === false && !this.mayHoldTableLocks
   }
 
-  sent(sql: string): void {
+  /** @param isHeld whether Concordat has the session, and needs `reportedChanges` */
+  sent(sql: string, isHeld: boolean): void {
     if (this.hasAutocommit !== true) this.isInTransaction ||= undefined
-    this.#countsChanges = true
-    for (const statement of splitStatements(sql, this.syntax)) {
+    this.#countsChanges = isHeld
+    if (!isHeld && isOrdinary(sql)) return
+    for (const each of classify(sql, this.syntax).statements) {
+      const statement = each.code
       this.#countsChanges &&= COUNTS_CHANGES.test(statement)
       if (isPlain(statement)) continue
       this.forget()
       if (MAY_LOCK_TABLES.test(statement)) this.mayHoldTableLocks = true
-      else if (USE.test(statement)) this.useStatement = statement
+      else if (USE.test(statement)) this.useStatement = each.sql
       else if (CREATES_TEMPORARY.test(statement)) this.mayHaveTemporaryTables = true
       else if (CHANGES_TABLES.test(statement)) this.#onTableChange()
     }

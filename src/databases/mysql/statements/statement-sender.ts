@@ -3,10 +3,10 @@ import {
   ambientTransaction,
   BranchEndedError,
   BranchEscapedError,
+  classify,
   INCOMPLETE_ROLLBACK,
   isRetryable,
   type StatementQueue,
-  splitStatements,
   UnsafeCallError,
   warnOnce,
 } from '../../sql/index.ts'
@@ -91,7 +91,7 @@ export class StatementSender {
   }
 
   split(sql: string | undefined): readonly string[] {
-    return splitStatements(sql ?? '', this.#parts.status.syntax)
+    return classify(sql ?? '', this.#parts.status.syntax).statements.map((each) => each.sql)
   }
 
   /** @throws why the statements must not be sent */

@@ -1,5 +1,3 @@
-import { withoutPrefix } from './statement-text.ts'
-
 /** A table that a statement writes. */
 export interface Target {
   /** As in the statement, perhaps quoted and qualified. */
@@ -42,10 +40,9 @@ interface Reference {
 /**
  * The tables that one statement writes by name, without those that it only reads.
  *
- * @param statement a result of `splitStatements`
+ * @param text see `SqlStatement.sql`
  */
-export function writtenTables(statement: string): readonly Target[] {
-  const text = withoutPrefix(statement)
+export function writtenTables(text: string): readonly Target[] {
   const match = ONE_TABLE.exec(text)
   if (match !== null) return [{ table: (match[1] ?? match[2] ?? match[3] ?? match[4])! }]
   if (!MAY_JOIN.test(text)) return []

@@ -1,8 +1,5 @@
-import { type StatementChecks, type StatementQueue, type Syntax, splitStatements } from '../../sql/index.ts'
+import { classify, type StatementChecks, type StatementQueue, type Syntax } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
-
-const MAY_RESET = /\breset\b/i
-const RESET_ALL = /^reset\s+all$/i
 
 /** `RESET ALL` clears a branch's marker, which would look like an escape. This checks the marker before it, and sets it again afterwards. */
 export class MarkerKeeper implements StatementChecks {
@@ -30,7 +27,7 @@ export class MarkerKeeper implements StatementChecks {
   }
 
   #resets(text = ''): boolean {
-    return MAY_RESET.test(text) && splitStatements(text, this.#syntax).some((statement) => RESET_ALL.test(statement))
+    return classify(text, this.#syntax).statements.some(({ code }) => /^reset all$/i.test(code))
   }
 
   /** In a failed transaction, the application's statement reports the error or rolls back to a savepoint. */

@@ -2,7 +2,6 @@ import type { Gid } from '../../../base/index.ts'
 import type { OrderedBranch, StatementQueue, StatementRules } from '../../sql/index.ts'
 import { type DriverSession, literal, type OwnStatement, type Run } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
-import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
 import { CLOSE_GATE, PASS_GATE } from './helper-sql.ts'
 import type { Helpers } from './helpers.ts'
 
@@ -14,13 +13,11 @@ const GATE_WAIT_MS = 1_000
 
 /** The server discounts the conflicts of a transaction that was READ ONLY when it took its snapshot. */
 const WEAKENS =
-  /set(?:\s+(?:local|session))?\s+transaction(?:_isolation|_read_only)?(?!\s+(?:isolation\s+level\s+serializable|read\s+write)\s*;?\s*$)/
-
-const REFUSED = new RegExp(`^(${WEAKENS.source}|${POSTGRES_STATEMENTS.refused.source})\\b`, 'i')
+  /^(set(?: local| session)? transaction(?:_isolation|_read_only)?)\b(?! (?:isolation level serializable|read write)$)/i
 
 /** Also refuses the statements that would change the transaction's mode. */
 export function orderedRules(rules: StatementRules): StatementRules {
-  return { ...rules, refused: REFUSED }
+  return { ...rules, refused: WEAKENS }
 }
 
 /** Keeps writers out until the branch ends. Call it after BEGIN: none of its statements takes the snapshot before it has the lock. */

@@ -1,9 +1,8 @@
 import { systemClock, type Timer } from '../../../base/index.ts'
-import { mayUseInternals, POSTGRES_SYNTAX, splitStatements, versionOf, writeBatch } from '../../sql/index.ts'
+import { classify, mayUseInternals, POSTGRES_SYNTAX, versionOf, writeBatch } from '../../sql/index.ts'
 import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
 import { noteSurvived, sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
-import { POSTGRES_STATEMENTS } from '../statement-rules.ts'
 import { encodePrelude, encodeStatements } from './extended-messages.ts'
 import type { PgClientShape } from './shapes.ts'
 
@@ -200,10 +199,7 @@ export class PgPipeline implements Pipeline {
     // ROLLBACK TO SAVEPOINT has this tag too.
     const client = this.#client
     const text = ('_activeQuery' in client ? client._activeQuery : client.activeQuery)?.text
-    return (
-      typeof text !== 'string' ||
-      splitStatements(text, POSTGRES_SYNTAX).some((each) => POSTGRES_STATEMENTS.refused.test(each))
-    )
+    return typeof text !== 'string' || classify(text, POSTGRES_SYNTAX).ending !== undefined
   }
 
   #takesForPrelude(ended: Prelude, event: string, message: unknown): boolean {

@@ -9,7 +9,6 @@ import {
   inTrackedScope,
   LEVEL_OPTION,
   type Lender,
-  levelStatement,
   refuse,
   runBorrowed,
   UnsafeCallError,
@@ -135,7 +134,8 @@ function routeOver({ resource }: Wrapped, lease: Gate, failed?: (error: unknown)
 /** `sql.begin` inside a transaction: a savepoint. */
 async function nested(wrapped: Wrapped, lease: Lease, args: readonly unknown[]): Promise<unknown> {
   const [options] = args
-  const level = typeof options === 'string' ? levelStatement(`BEGIN ${options}`)?.level : undefined
+  const asked = lease.lendable.queue.work.factsOf(`BEGIN ${typeof options === 'string' ? options : ''}`).control
+  const level = asked?.access === undefined && asked?.hasOtherOptions === false ? asked.level : undefined
   if (args.length > 1 && options !== '' && (level === undefined || level !== lease.tx.isolationOf(wrapped.resource))) {
     throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
   }

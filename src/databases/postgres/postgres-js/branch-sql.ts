@@ -1,13 +1,10 @@
 import { Readable, Stream, Writable } from 'node:stream'
 import type { AmbientTransaction, Call, Method, StatementQueue } from '../../sql/index.ts'
-import { bindCallback, keepContext } from '../../sql/index.ts'
+import { bindCallback, keepContext, mayHideEnd } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
-import { mayHideEnd } from '../statement-rules.ts'
 import type { JsQueryShape, JsReservedShape } from './shapes.ts'
 import { watchCopy } from './stalled-copy.ts'
 
-const SEVERAL = /;\s*\S/
-const MAY_END = /\b(?:commit|end|abort|rollback|prepare)\b/i
 const CURSOR_COMMANDS: ReadonlySet<string> = new Set(['DECLARE CURSOR', 'FETCH', 'CLOSE CURSOR'])
 
 /** The way of a function's queries into the queue of a branch. */
@@ -54,7 +51,7 @@ export class BranchSql {
       return result
     } finally {
       if (!(result instanceof Stream)) this.running = undefined
-      if (SEVERAL.test(text) && MAY_END.test(text)) await this.#assertInBranch(text, result instanceof Stream)
+      if (mayHideEnd(text)) await this.#assertInBranch(result instanceof Stream)
     }
   }
 
@@ -65,11 +62,10 @@ export class BranchSql {
   }
 
   /** The driver reports no transaction status, and no command tags of a string that fails. So the server is asked for the branch's marker. */
-  async #assertInBranch(text: string, isCopying: boolean): Promise<void> {
+  async #assertInBranch(isCopying: boolean): Promise<void> {
     const reply = isCopying ? undefined : await this.#run('SHOW concordat.branch').catch(() => undefined)
     // The server does not answer during a COPY or after an error.
-    const hasEnded = reply === undefined ? mayHideEnd(text) : reply.rows[0]?.['concordat.branch'] !== this.queue.gid
-    if (hasEnded) throw this.queue.escape()
+    if (reply?.rows[0]?.['concordat.branch'] !== this.queue.gid) throw this.queue.escape()
   }
 }
 

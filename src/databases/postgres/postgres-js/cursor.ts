@@ -1,20 +1,16 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { AmbientTransaction, Method } from '../../sql/index.ts'
-import { POSTGRES_SYNTAX, splitStatements } from '../../sql/index.ts'
+import { classify, isQuery, POSTGRES_SYNTAX } from '../../sql/index.ts'
 import type { BranchSql, Route } from './branch-sql.ts'
 import { fail, type RecordedQuery } from './query.ts'
-
-const QUERY = /^[(\s]*(?:select|with|values|table)\b/i
-const WRITE = /\b(?:into|delete\s+from|update(?:\s+\S+){0,4}\s+set)\b/i
 
 /** The route of the cursor whose callback runs. Costs nothing until it is used. */
 const calling = new AsyncLocalStorage<{ route: Route | undefined }>()
 
 /** Whether SQL is one statement that only reads, unless it calls a function that writes. */
-function isQuery(text = ''): boolean {
-  // The semicolon makes the scan empty the string literals.
-  const [first = '', ...more] = splitStatements(`${text}\n;`, POSTGRES_SYNTAX)
-  return more.length === 0 && QUERY.test(first) && !WRITE.test(first.replace(/"[^"]*"/g, '""'))
+function isOneQuery(text = ''): boolean {
+  const { statements } = classify(text, POSTGRES_SYNTAX)
+  return statements.length === 1 && isQuery(statements[0]!)
 }
 
 /**
@@ -28,7 +24,7 @@ export async function* batchesOf(record: RecordedQuery, route: Route, size: numb
   let failure: unknown
   try {
     const text = await (async () => record.text())().catch((error: unknown) => fail(route, error))
-    yield* (isQuery(text) && Number.isFinite(count) ? fetched : sliced)(record, route, count)
+    yield* (isOneQuery(text) && Number.isFinite(count) ? fetched : sliced)(record, route, count)
   } catch (error) {
     failure = error
     throw error
@@ -99,5 +95,5 @@ export async function forEachBatch(
  */
 export function routeInCursor(tx: AmbientTransaction, resource: string, text: string | undefined): Route | undefined {
   const route = calling.getStore()?.route
-  return route?.tx === tx && route.resource === resource && isQuery(text) ? route : undefined
+  return route?.tx === tx && route.resource === resource && isOneQuery(text) ? route : undefined
 }

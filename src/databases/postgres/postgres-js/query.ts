@@ -6,10 +6,11 @@ import {
   attachCallSite,
   callSite,
   checkSentQuery,
+  classify,
   escapeIn,
-  LEADING,
   type Method,
   neededSite,
+  POSTGRES_SYNTAX,
   surroundingTxid,
   usualSite,
 } from '../../sql/index.ts'
@@ -41,12 +42,7 @@ const BATCH_EXECUTED = 'BATCH_EXECUTED'
 const RECORD = Symbol('record')
 
 /** Fragments for other queries begin differently, and may remain unused. */
-const WRITES = new RegExp(`${LEADING}(?:insert\\s+into|update|delete\\s+from|merge\\s+into|truncate|call)\\s`, 'i')
-
-const WITH = new RegExp(`${LEADING}with\\s`, 'i')
-/** The beginning of a template that does not show its verb, because a fragment or a CTE comes first. */
-const UNDECIDED = new RegExp(`${LEADING}(?:with\\s|$)`, 'i')
-const WRITE_IN_WITH = /\b(?:insert\s+into|delete\s+from|merge\s+into|update(?<!\b(?:for|key)\s+update))\s/i
+const WRITES = /^(?:insert into|update|delete from|merge into|truncate|call) (?![=(])/i
 
 /** The methods that tie a query to one execution. */
 const ONE_TIME = /^(?:readable|writable|forEach|signal)$/
@@ -260,13 +256,11 @@ export async function fail(route: Route, error: unknown): Promise<never> {
 /** Whether it is a mistake if the query is never awaited. A file can't be a fragment. */
 function mustBeSent(source: QuerySource): boolean {
   if (source.kind !== 'template' && source.kind !== 'text') return source.kind === 'file'
-  const parts = source.kind === 'template' ? source.strings : [source.text]
-  const [beginning = ''] = parts
-  if (!UNDECIDED.test(beginning)) return WRITES.test(beginning)
-  // A fragment that writes is noted itself.
-  if (!parts.some((part) => WRITE_IN_WITH.test(part))) return false
-  const text = textOf(source, { skipsUnknown: true })
-  return WRITES.test(text) || (WITH.test(text) && WRITE_IN_WITH.test(text))
+  const firstIn = (text: string) => classify(text, POSTGRES_SYNTAX).statements[0]
+  let first = firstIn(source.kind === 'template' ? source.strings.join('$1') : source.text)
+  // A fragment that comes first may hide the verb. One that writes is noted itself.
+  if (first?.verb === '' && first.targets.length > 0) first = firstIn(textOf(source, { skipsUnknown: true }))
+  return first !== undefined && (WRITES.test(first.code) || (first.verb === 'with' && first.targets.length > 0))
 }
 
 function isAborted([method, [signal]]: Modifier): boolean {

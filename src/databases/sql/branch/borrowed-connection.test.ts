@@ -12,7 +12,7 @@ class Bench {
   readonly queue = new StatementQueue({
     gid: 'x' as StatementQueue['gid'],
     resource: 'flights',
-    rules: { refused: /^(?!)/ },
+    rules: {},
     clock: this.clock,
   })
   readonly sent: string[] = []
@@ -24,6 +24,7 @@ class Bench {
     const tx = {
       txid: 'x' as AmbientTransaction['txid'],
       transaction: {},
+      isolationOf: () => undefined,
       enlist: () => Promise.reject(new Error('not here')),
       started: () => {
         this.underWay += 1

@@ -1,10 +1,7 @@
 import type { AmbientTransaction } from '../context/ambient-transaction.ts'
-import { refuse } from '../context/refuse.ts'
 import { BranchEndedError, BranchStatementRefusedError, ConnectionReleasedError, UnsafeCallError } from '../errors.ts'
 import type { Resource } from '../resource.ts'
-import { LEVEL_OPTION, levelStatement } from '../text/isolation-statements.ts'
-import { isPlainRead, LEADING } from '../text/sql-text.ts'
-import { changesSession } from '../text/statement-effects.ts'
+import { LEVEL_OPTION } from '../text/statement-rules.ts'
 import { warnOnce } from '../warn-once.ts'
 import { beginNested, type NestedTransaction } from './nested-transaction.ts'
 import { RunningRollback } from './running-rollback.ts'
@@ -48,17 +45,6 @@ interface Savepoint {
   nested?: NestedTransaction
 }
 
-type TransactionStatement = 'begin' | 'commit' | 'rollback'
-
-const WORDS = String.raw`(?:\s+(?:work|transaction))?(?:[\s;]|/\*[^*]*\*/|--[^\n\r]*(?![^\n\r]))*$`
-const VERB = new RegExp(`${LEADING}(?:(begin|start\\s+transaction)|(commit|end)|rollback|abort)${WORDS}`, 'i')
-/** With further statements in the string, the queue refuses it, which also aborts the transaction. */
-const BEGIN_WITH_OPTIONS = new RegExp(`${LEADING}(?:begin|start\\s+transaction)\\b[^;]*(?:;\\s*)?$`, 'i')
-const MAY_SET_LEVEL = /\bisolation\b/i
-
-const SET_UP_ADVICE =
-  "Set up connections in the pool's event (connect in pg, connection in mysql2), and use SET LOCAL in transactions."
-
 /**
  * The branch's session, lent to an ORM that takes a connection from an ambient pool inside a transaction. To the ORM it
  * looks like any connection, so the ORM's own transactions work: BEGIN creates a savepoint, COMMIT releases it,
@@ -81,7 +67,6 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
    * Whether the last call ended a nested transaction or failed to begin one, so that a ROLLBACK has nothing to undo.
    */
   #hasJustEnded = false
-  #hasSent = false
   #isReleased = false
   #mayBeOutlived = false
   #lastRollback: RunningRollback | undefined
@@ -106,8 +91,8 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
   async run(call: Call<Client>): Promise<unknown> {
     this.#assertHeld()
     // Also after the transaction's end, where a refusal would hide the error that the caller handles.
-    if (verbOf(call.text) === 'rollback' && (this.#savepoint !== undefined || this.#hasJustEnded))
-      return this.rollback()
+    const { control } = this.lendable.queue.work.factsOf(call.text ?? '')
+    if (control?.kind === 'rollback' && (this.#savepoint !== undefined || this.#hasJustEnded)) return this.rollback()
     const refusal = refuseForeign(this.lendable.queue)
     if (refusal !== undefined) throw refusal
     const done = this.tx.started(this.#lender.resource.name)
@@ -121,20 +106,20 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
   /** The same for a call that the transaction counts already. */
   runCounted(call: Call<Client>): Promise<unknown> {
     const { text } = call
-    const verb = verbOf(text)
-    if (verb !== undefined) return this[verb]()
-    const asked = text !== undefined && MAY_SET_LEVEL.test(text) ? levelStatement(text) : undefined
-    if (asked !== undefined && asked.level === this.tx.isolationOf(this.#lender.resource.name)) {
-      return asked.begins ? this.begin() : Promise.resolve(this.#lender.answer('SET'))
-    }
-    this.#hasJustEnded = text !== undefined && BEGIN_WITH_OPTIONS.test(text)
+    const { control, isPlainRead } = this.lendable.queue.work.factsOf(text ?? '')
+    if (control?.kind === 'commit' || control?.kind === 'rollback') return this[control.kind]()
+    const asked = control?.level
+    const isInEffect = asked === undefined || asked === this.tx.isolationOf(this.#lender.resource.name)
+    if (control !== undefined && control.access === undefined && !control.hasOtherOptions && isInEffect)
+      return control.kind === 'begin' ? this.begin() : Promise.resolve(this.#lender.answer('SET'))
+    this.#hasJustEnded = control?.kind === 'begin'
     if (this.#hasJustEnded) {
       throw new BranchStatementRefusedError(`BEGIN with an isolation level or another option (${LEVEL_OPTION})`)
     }
     if (asked !== undefined && this.#savepoint !== undefined) {
       throw new BranchStatementRefusedError(`SET TRANSACTION in a nested transaction (${LEVEL_OPTION})`)
     }
-    if (this.#lastRollback?.hasEnded === false && this.#savepoint === undefined && !isPlainRead(text))
+    if (this.#lastRollback?.hasEnded === false && this.#savepoint === undefined && !isPlainRead)
       return this.#lastRollback.admit(text, this.tx.isStrict === true, () => this.#send(call))
     return this.#send(call)
   }
@@ -236,35 +221,13 @@ export class BorrowedConnection<Client> implements StatementGate<Client> {
   }
 
   #send(call: Call<Client>): Promise<unknown> {
-    const { client, queue, settings } = this.lendable
+    const { client, queue } = this.lendable
     const { text, withValues, isStream, isExtended } = call
-    const isFollowUp = this.#hasSent
-    this.#hasSent = true
     const nested = this.#savepoint?.settings
-    const plain = (): unknown => nested?.before(call)?.then(() => call.send(client)) ?? call.send(client)
+    const send = (): unknown => nested?.before(call)?.then(() => call.send(client)) ?? call.send(client)
     const commandsOf = (result: unknown): readonly string[] => (isStream ? [] : this.#lender.commandsOf(result, text))
-    const overridden = this.maySetUp && nested === undefined ? this.#checkSetUp(call) : undefined
-    if (overridden === undefined && nested === undefined) settings?.note(call, this)
-    const send = overridden === undefined ? plain : () => settings?.preserve(overridden, plain)
-    return queue.run({ text, withValues, send, commandsOf, isExtended, isFollowUp }, this)
-  }
-
-  /**
-   * A hook's statements look like any others, but it runs amid the transaction and could replace a role or a tenant that was set there.
-   *
-   * @returns the settings that the call would replace, if any
-   */
-  #checkSetUp(call: Call<Client>): readonly string[] | undefined {
-    if (call.text === undefined || !changesSession(call.text)) return undefined
-    const { queue, settings } = this.lendable
-    const names = settings?.overriddenBy(call, this) ?? []
-    const what = `A newly taken connection to "${queue.resource}" changes`
-    if (names.length === 0)
-      return void warnOnce(`${what} its session, so it is closed after the transaction. ${SET_UP_ADVICE}`)
-    const message = `${what} ${names.join(', ')}, which the transaction has set already.`
-    if (this.tx.isStrict === true) throw refuse(`${message} ${SET_UP_ADVICE}`, this.tx)
-    warnOnce(`${message} Only a value from SET LOCAL stays in effect. ${SET_UP_ADVICE}`)
-    return names
+    const [maySetUp, isNested] = [this.maySetUp, this.#savepoint !== undefined]
+    return queue.run({ text, withValues, send, commandsOf, isExtended, maySetUp, isNested }, this)
   }
 
   #assertHeld(): void {
@@ -300,10 +263,4 @@ export function runBorrowed<Client>(
   call: Call<Client>,
 ): Promise<unknown> {
   return withBorrowed(tx, lender, (lease) => lease.runCounted(call))
-}
-
-function verbOf(text: string | undefined): TransactionStatement | undefined {
-  const match = VERB.exec(text ?? '')
-  if (match === null) return undefined
-  return match[1] !== undefined ? 'begin' : match[2] !== undefined ? 'commit' : 'rollback'
 }

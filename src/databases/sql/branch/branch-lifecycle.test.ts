@@ -18,7 +18,7 @@ function branchOf(
 ) {
   const gid = 'x' as Gid
   const errors = { isRefusal: () => false, provesNoCommit: () => false, explainAccess: () => new Error('no session') }
-  const queue = new StatementQueue({ gid, resource: 'flights', rules: { refused: /^(?!)/ }, clock })
+  const queue = new StatementQueue({ gid, resource: 'flights', rules: {}, clock })
   send(queue)
   return new BranchLifecycle({
     gid,

@@ -2,17 +2,11 @@ import { toError } from '../../../base/index.ts'
 import { ambientTransaction } from '../context/context.ts'
 import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from '../errors.ts'
 import { sayRetryable } from '../retryable.ts'
-import type { Syntax } from '../text/split-statements.ts'
-import { LEADING } from '../text/sql-text.ts'
-import {
-  effectsOf,
-  endingIn,
-  type StatementEffects,
-  type StatementRules,
-  statementsIn,
-} from '../text/statement-effects.ts'
+import type { SqlFacts } from '../text/classify.ts'
+import type { Syntax } from '../text/lexer.ts'
+import { factsOf, mayHideEnd, type StatementRules } from '../text/statement-rules.ts'
 import { SavepointOwners } from './savepoint-owners.ts'
-import { nextSavepoint, type Savepoint, type SavepointEvent } from './savepoints.ts'
+import { nextSavepoint, type Savepoint } from './savepoints.ts'
 import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-state.ts'
 
 /**
@@ -22,13 +16,6 @@ import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-sta
 const READING_COMMANDS = new Set(['SELECT', 'SHOW', 'SET', 'SAVEPOINT', 'RELEASE', 'ROLLBACK', 'LOCK', 'LOCK TABLE'])
 
 const SAVEPOINT_COMMANDS = new Set(['SAVEPOINT', 'RELEASE', 'ROLLBACK'])
-
-const SAVEPOINT_STATEMENT = new RegExp(`${LEADING}(?<verb>savepoint|release|rollback)\\b`, 'i')
-
-const NAME = '("[^"]*"|`[^`]*`|[\\w$]+)'
-const SET = new RegExp(`\\bsavepoint(?<!\\b(?:to|release)\\s+savepoint)\\s+${NAME}`, 'i')
-const RELEASE = new RegExp(`\\brelease\\s+(?:savepoint\\s+)?${NAME}`, 'i')
-const ROLLBACK_TO = new RegExp(`\\brollback\\s+(?:(?:work|transaction)\\s+)?to\\s+(?:savepoint\\s+)?${NAME}`, 'i')
 
 /** Tracks what the application's statements did in a branch, as far as their SQL and results show. */
 export class BranchWork {
@@ -90,12 +77,12 @@ export class BranchWork {
    *
    * @param text the SQL; undefined when it is unknown, so it may be anything
    */
-  classify(text: string | undefined): StatementEffects | undefined {
+  classify(text: string | undefined): SqlFacts | undefined {
     if (text === undefined) {
-      this.#affectsOthers ||= this.#rules.binding !== undefined
+      this.#affectsOthers = true
       return undefined
     }
-    const effects = effectsOf(text, this.#rules, this.#syntax)
+    const effects = this.factsOf(text)
     this.#affectsOthers ||= effects.affectsOthers
     this.#changesSession ||= effects.changesSession
     this.#changesSyntax ||= effects.changesSyntax
@@ -104,12 +91,11 @@ export class BranchWork {
 
   /** Whether SQL that was not refused may have ended the transaction. */
   mayHideEnd(text: string | undefined): boolean {
-    return this.#changesSyntax && this.#rules.mayHideEnd?.(text ?? '') === true
+    return this.#changesSyntax && mayHideEnd(text ?? '')
   }
 
-  /** The keyword of the first statement that would end the transaction. */
-  endingIn(text: string): string | undefined {
-    return endingIn(text, this.#rules, this.#syntax)
+  factsOf(text: string): SqlFacts {
+    return factsOf(text, this.#rules, this.#syntax)
   }
 
   /**
@@ -121,14 +107,11 @@ export class BranchWork {
     if (commands.length === 0 || !commands.every((tag) => READING_COMMANDS.has(tag))) this.#mayHaveWritten = true
     if (commands.includes('ROLLBACK')) this.rollbacks += 1
     if (text === undefined || !commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) return
-    this.#apply(savepointEvent(text))
+    const { savepoints } = this.factsOf(text)
+    for (const event of savepoints) this.#apply(event)
     if (isOfScope) return
     const hasParallelWork = ambientTransaction()?.hasParallelWork() === true
-    for (const statement of statementsIn(text, this.#syntax)) {
-      const verb = SAVEPOINT_STATEMENT.exec(statement)?.groups?.verb?.toLowerCase()
-      if (verb === undefined) continue
-      const kind = verb === 'rollback' ? 'rollbackTo' : (verb as 'savepoint' | 'release')
-      const event: SavepointEvent = { kind, name: savepointEvent(statement).name }
+    for (const event of savepoints) {
       this.savepoint = nextSavepoint(this.savepoint, event, hasParallelWork)
       this.owners ??= new SavepointOwners()
       const lostWork = this.owners.noteEvent(event, sender, this.#waitingSenders())
@@ -153,17 +136,4 @@ export class BranchWork {
   #apply(event: WorkEvent): void {
     this.#state = nextWorkState(this.#state, event)
   }
-}
-
-export function savepointEvent(text: string): SavepointEvent {
-  const [to, set] = [nameIn(ROLLBACK_TO, text), nameIn(SET, text)]
-  // A string that sets a savepoint and rolls back to it undoes no earlier error.
-  if (to !== undefined && (to !== set || text.search(ROLLBACK_TO) < text.search(SET)))
-    return { kind: 'rollbackTo', name: to }
-  return set === undefined ? { kind: 'release', name: nameIn(RELEASE, text) ?? '' } : { kind: 'savepoint', name: set }
-}
-
-/** Quotes and case are ignored. If two names differ only in these, a branch may abort unnecessarily. */
-function nameIn(form: RegExp, text: string): string | undefined {
-  return form.exec(text)?.[1]?.replace(/["`]/g, '').toLowerCase()
 }

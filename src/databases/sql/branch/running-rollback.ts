@@ -1,8 +1,7 @@
 import { UnsafeCallError } from '../errors.ts'
-import { LEADING } from '../text/sql-text.ts'
 import { warnOnce } from '../warn-once.ts'
 
-const CERTAIN_WRITE = new RegExp(String.raw`${LEADING}(?:insert|update|delete|replace|merge)\b`, 'i')
+const CERTAIN_WRITE = /^\s*(?:insert|update|delete|replace|merge)\b/i
 
 const LATE =
   'a statement was sent on a connection while its ROLLBACK was running, so it would not be rolled back. ' +

@@ -1,7 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { ambientTransaction } from '../context/context.ts'
 import { UnsafeCallError } from '../errors.ts'
-import { isPlainRead } from '../text/sql-text.ts'
 import { warnOnce } from '../warn-once.ts'
 import type { SavepointEvent } from './savepoints.ts'
 
@@ -62,9 +61,9 @@ export class SavepointOwners {
   #latest: { readonly sender: unknown; readonly lastWaiting: number } | undefined
 
   /** Call it before a statement is sent, in the async context of its caller. @returns why it must not be sent */
-  noteStatement(text: string | undefined, sender: unknown): Error | undefined {
+  noteStatement(isPlainRead: boolean, sender: unknown): Error | undefined {
     this.#sent += 1
-    if (this.#stacks.size === 0 || isPlainRead(text)) return undefined
+    if (this.#stacks.size === 0 || isPlainRead) return undefined
     for (const savepoint of this.#exclusive) if (!isCaller(savepoint.owner, sender)) this.#exclusive.delete(savepoint)
     return calls.getStore()?.some((call) => call.hasFailed && this.#stacks.has(call)) ? suspect(OUTLIVED) : undefined
   }

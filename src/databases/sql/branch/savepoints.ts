@@ -1,3 +1,7 @@
+import type { SavepointEvent } from '../text/classify.ts'
+
+export type { SavepointEvent }
+
 /** A savepoint, from its creation or from the last rollback to it. */
 export interface Savepoint {
   readonly name: string
@@ -12,12 +16,6 @@ export interface Savepoint {
   isCallerInside: boolean
   /** Whether the async context shows which code is inside of it, whatever runs in parallel. */
   readonly hasContext?: true
-}
-
-export interface SavepointEvent {
-  readonly kind: 'savepoint' | 'release' | 'rollbackTo'
-  /** Empty if the SQL does not show it. */
-  readonly name: string
 }
 
 /** Follows the open savepoints of a branch. @returns the innermost one after the event */

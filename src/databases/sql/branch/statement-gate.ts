@@ -24,12 +24,6 @@ export const LENDABLE = Symbol('lendable')
 
 /** The settings that the application makes in a branch. */
 export interface BranchSettings {
-  /** Notes a call outside of nested transactions. */
-  note(call: Pick<Call<never>, 'text' | 'withValues'>, sender: object): void
-  /** The settings of other senders that the call changes for the whole session. */
-  overriddenBy(call: Pick<Call<never>, 'text' | 'withValues'>, sender: object): readonly string[]
-  /** Sends a statement, and restores those of the settings that were made with SET LOCAL. */
-  preserve(names: readonly string[], send: () => unknown): Promise<unknown>
   /** Called at the start of a nested transaction. */
   nested(): LocalSettings
 }
@@ -79,12 +73,11 @@ export function sessionGate<Client>(
   commandsOf: CommandsOf,
   sender?: Sender,
 ): StatementGate<Client> {
-  const { client, queue, settings } = lendable
+  const { client, queue } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
     const { text, withValues, send, isStream, isExtended } = call
     const refusal = refuseForeign(queue)
     if (refusal !== undefined) return Promise.reject(refusal)
-    settings?.note(call, lendable)
     return queue.run(
       {
         text,

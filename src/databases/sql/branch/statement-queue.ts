@@ -1,6 +1,7 @@
 import { assert, type Clock, type Gid, systemClock, type Timer } from '../../../base/index.ts'
 import { attachCallSite } from '../call-sites.ts'
 import { ambientTransaction } from '../context/context.ts'
+import { refuse } from '../context/refuse.ts'
 import {
   BranchEndedError,
   BranchEscapedError,
@@ -8,11 +9,10 @@ import {
   NestedTransactionOpenError,
   UnsafeCallError,
 } from '../errors.ts'
-import type { Syntax } from '../text/split-statements.ts'
-import { isPlainRead } from '../text/sql-text.ts'
-import type { StatementRules } from '../text/statement-effects.ts'
+import type { Syntax } from '../text/lexer.ts'
+import type { StatementRules } from '../text/statement-rules.ts'
 import { warnOnce } from '../warn-once.ts'
-import { BranchWork, savepointEvent } from './branch-work.ts'
+import { BranchWork } from './branch-work.ts'
 import { forgetResponse, noteResponse } from './savepoints.ts'
 import { type SessionUser, SharedSession } from './shared-session.ts'
 import { WaitingList } from './waiting-list.ts'
@@ -27,6 +27,8 @@ const ROLLBACK = /^(?:\w+\.)?(?:rollback|abort)\b/i
 
 /** A statement of the application. */
 export interface Statement<T> extends SessionUser {
+  /** Its SQL, where that is known. */
+  readonly text: string | undefined
   readonly send: () => T | PromiseLike<T>
   /** The command tags of its result; see `BranchWork.succeeded`. */
   readonly commandsOf: (result: T) => readonly string[]
@@ -108,7 +110,7 @@ export class StatementQueue {
   readonly resource: string
   readonly #clock: Clock
   readonly #parts: QueueParts
-  readonly #session: SharedSession
+  readonly #session = new SharedSession()
   #waiting: WaitingList<Sender, Waiting> | undefined
   #nested: Nested | undefined
   #observers: Set<Observer> | undefined
@@ -132,7 +134,6 @@ export class StatementQueue {
     this.resource = resource
     this.#clock = clock
     this.#parts = parts
-    this.#session = new SharedSession(parts.syntax ?? rules.syntax)
   }
 
   get isStrict(): boolean {
@@ -200,15 +201,16 @@ export class StatementQueue {
       const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
       if (obstacle !== undefined) throw obstacle
       // Also if it fails, because the owner's rollback would clear its error.
-      if (this.#nested !== undefined && sender !== this.#nested.owner && !isOfScope && !isPlainRead(text))
+      if (this.#nested !== undefined && sender !== this.#nested.owner && !isOfScope && !effects?.isPlainRead)
         this.#nested.afterGuest = new Set()
       if (this.#observers !== undefined) for (const observer of this.#observers) observer(text, isOfScope)
-      const refusal = isOfScope ? undefined : this.work.owners?.noteStatement(text, sender)
+      const refusal = isOfScope ? undefined : this.work.owners?.noteStatement(effects?.isPlainRead === true, sender)
       if (refusal !== undefined) throw refusal
-      if (!isOfScope && nesting === undefined) this.#checkSession(statement, sender, effects?.changesSession === true)
+      const isOwn = isOfScope || nesting !== undefined
+      const conflict = isOwn ? undefined : this.#session.admit(statement, sender === 'guest' ? this : sender, effects)
+      if (conflict !== undefined) throw refuse(`in "${this.resource}", ${conflict}`)
       isSent = true
       const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
-      this.#session.succeeded(result, this.#parts.rules.isWithoutId)
       const commands = commandsOf(result)
       this.#succeeded(commands, text, sender, isOfScope)
       const after = checks?.after(this, commands, text)
@@ -279,7 +281,7 @@ export class StatementQueue {
     return this.observe((text = '', isOfScope) => {
       if (isOfScope) return
       const [, rollback, found] = /^(ROLLBACK TO )?SAVEPOINT (\w+)/.exec(text) ?? []
-      if (found === undefined || !isWatched(found)) hasOtherWork ||= !isInside() && !isPlainRead(text)
+      if (found === undefined || !isWatched(found)) hasOtherWork ||= !isInside() && !this.work.factsOf(text).isPlainRead
       else if (rollback === undefined) hasOtherWork = false
       else if (hasOtherWork) onLostWork()
     })
@@ -361,17 +363,6 @@ export class StatementQueue {
     throw error
   }
 
-  /** A released program may mean to use what another sender has set. @throws UnsafeCallError under `strict` */
-  #checkSession(statement: SessionUser, sender: Sender, changesSession: boolean): void {
-    const state = this.#session.admit(statement, sender, changesSession)
-    if (state === undefined) return
-    const message =
-      `a statement in "${this.resource}" relies on ${state}, which other code or an outbox has taken over: all connections of a transaction ` +
-      "share one session. Run such work one after the other, and take generated ids from the insert's result."
-    if (this.isStrict) throw new UnsafeCallError(message)
-    warnOnce(message)
-  }
-
   #succeeded(commands: readonly string[], text: string | undefined, sender: Sender, isOfScope = false): void {
     this.work.succeeded(commands, text, isOfScope, sender)
     const escaped = this.checkServer(commands, text)
@@ -379,7 +370,7 @@ export class StatementQueue {
     const nested = this.#nested
     if (nested === undefined) return
     if (sender !== nested.owner || nested.afterGuest === undefined) return
-    const { kind, name } = savepointEvent(text ?? '')
+    const { kind, name } = this.work.factsOf(text ?? '').savepoints[0] ?? { name: '' }
     if (commands.includes('ROLLBACK') && !nested.afterGuest.has(name)) this.work.poison(undoneGuestWork(this.resource))
     else if (commands.includes('SAVEPOINT') && kind === 'savepoint') nested.afterGuest.add(name)
     else if (commands.includes('RELEASE')) nested.afterGuest.delete(name)

@@ -5,7 +5,7 @@ import { ambientTransaction } from '../context/context.ts'
 import { refuseLateHelper, refuseLateWork } from '../context/late-work.ts'
 import { refuse } from '../context/refuse.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
-import type { Syntax } from '../text/split-statements.ts'
+import type { Syntax } from '../text/lexer.ts'
 import { PoolWatch } from './pool-watch.ts'
 import type { Method } from './proxies.ts'
 import { checkRawStatement, resourceOfPool } from './raw-pool.ts'
@@ -161,7 +161,7 @@ function checkLent(
       `this connection to "${queue.resource}" belongs to another transaction; take a new one from the pool`,
       tx,
     )
-  const keyword = text === undefined ? undefined : queue.work.endingIn(text)
+  const keyword = text === undefined ? undefined : queue.work.factsOf(text).ending
   if (keyword !== undefined) return new BranchStatementRefusedError(keyword)
   return refuseLateWork(tx, `a connection to "${queue.resource}" was used`)
 }

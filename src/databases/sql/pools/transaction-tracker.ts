@@ -1,5 +1,6 @@
 import type { Txid } from '../../../base/index.ts'
-import { POSTGRES_SYNTAX, type Syntax, splitStatements } from '../text/split-statements.ts'
+import { classify, isOrdinary } from '../text/classify.ts'
+import { POSTGRES_SYNTAX, type Syntax } from '../text/lexer.ts'
 import type { Method } from './proxies.ts'
 
 const BEGINS = /^(?:begin(?!\s+not\b)|start\s+transaction|xa\s+(?:start|begin))\b/i
@@ -26,19 +27,21 @@ export class TransactionTracker {
     this.#syntax = syntax
   }
 
-  note(text: string | undefined): void {
-    for (const [index, statement] of splitStatements(text ?? '', this.#syntax).entries()) {
-      if (BEGINS.test(statement)) this.begin()
-      if (!this.#ends(statement)) continue
+  note(text = ''): void {
+    if (isOrdinary(text)) return
+    for (const [index, { code }] of classify(text, this.#syntax).statements.entries()) {
+      if (BEGINS.test(code)) this.begin()
+      if (!this.#ends(code)) continue
       this.end()
       this.mayBeInterrupted = index > 0
-      if (CHAIN.test(statement)) this.begin()
+      if (CHAIN.test(code)) this.begin()
     }
   }
 
   /** Whether the SQL does nothing but end a transaction. */
   onlyEnds(text: string | undefined): boolean {
-    return splitStatements(text ?? '', this.#syntax).every((statement) => this.#ends(statement))
+    const { statements } = classify(text ?? '', this.#syntax)
+    return statements.length > 0 && statements.every(({ code }) => this.#ends(code))
   }
 
   begin(): void {

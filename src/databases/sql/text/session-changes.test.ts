@@ -9,56 +9,6 @@ import { type LocalServer, LocalServers } from '../../../demo/local-databases/in
 import { mysql } from '../../mysql/index.ts'
 import { postgres } from '../../postgres/index.ts'
 import type { BranchSession } from '../resource.ts'
-import { changesSession } from './statement-effects.ts'
-
-test.each([
-  "SET search_path = 'x'",
-  'set session characteristics as transaction read only',
-  '/* who */ SET ROLE tenant',
-  "insert into t values (1); SET TIME ZONE 'UTC'",
-  "select set_config('app.tenant', $1, false)",
-  "select set_config('app.tenant', $1, $2), set_config('b', 'c', true)",
-  'select pg_advisory_lock(1)',
-  'select pg_try_advisory_lock_shared(1)',
-  'LISTEN orders',
-  'create temp table x (id int)',
-  'create or replace temporary table x (id int)',
-  "SELECT GET_LOCK('x', 1)",
-  'SET @seats = 1',
-  'select id into @id from t',
-  'use other',
-  "select ';--'; /* a */ -- b\n SET x = 1",
-  "select ';/*'; -- b\r SET x = 1",
-  '/* a /* nested */ comment */ RESET ALL',
-  `/*${' long'.repeat(1_000)} */ SET x = 1`,
-  'create temp table x (id int); create temp table y (id int) on commit drop',
-  'SET@seats=1',
-  'SET/**/NAMES latin1',
-  'USE`other`',
-  'select 1 into @`my seats`',
-  'select @my.seats := 1',
-  'DO $$ BEGIN SET search_path = other; END $$',
-  "update pg_settings set setting = 'other' where name = 'search_path'",
-])('%j changes the session', (text) => {
-  expect(changesSession(text)).toBe(true)
-})
-
-test.each([
-  'update t set x = 1 where y = 2',
-  'insert into t values (1) on conflict (id) do update set x = 2',
-  "SET LOCAL app.tenant = '7'",
-  "SET  /* who */ LOCAL app.tenant = '7'",
-  'set transaction isolation level serializable',
-  'SET CONSTRAINTS ALL DEFERRED',
-  "select set_config('app.tenant', $1, true)",
-  'select pg_advisory_xact_lock(1)',
-  'create temp table x (id int) on commit drop',
-  '/* tag */ update t /* all rows */ set x = 1',
-  '-- tag\n update t -- all rows\n set x = 1',
-  'select listen, use, temp from reset',
-])('%j does not', (text) => {
-  expect(changesSession(text)).toBe(false)
-})
 
 const servers = new LocalServers()
 let server: LocalServer

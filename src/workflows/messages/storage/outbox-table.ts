@@ -1,6 +1,14 @@
 import type { Concordat } from '../../../client/index.ts'
 import type { Resource } from '../../../databases/sql/index.ts'
-import { columnsOf, type Frequent, frequent, quoted, type Send, type SqlKind } from '../../../databases/sql/index.ts'
+import {
+  columnsOf,
+  type Frequent,
+  frequent,
+  OWN_INSERT,
+  quoted,
+  type Send,
+  type SqlKind,
+} from '../../../databases/sql/index.ts'
 import { ApplicationTables, deleteByKey } from '../../sql-tables/index.ts'
 import { MessageTablesError } from '../errors.ts'
 import type { WaitingMessage } from '../message.ts'
@@ -58,7 +66,7 @@ export class OutboxTable extends ApplicationTables {
     this.#keys = new KeyLocks(kind, keys)
     this.marks = new MessageMarks(kind, keys)
     this.meta = new OutboxMeta(kind, meta, (session) => this.hasEnded(session))
-    const insert = `INSERT INTO ${table} (id, topic, message_key, ${reserved(kind, 'body')}, headers) VALUES (?, ?, ?, ?, ?)`
+    const insert = `${OWN_INSERT} INTO ${table} (id, topic, message_key, ${reserved(kind, 'body')}, headers) VALUES (?, ?, ?, ?, ?)`
     this.#inserts = Array.from({ length: ROWS_MAX }, (_, more) => frequent(insert + ', (?, ?, ?, ?, ?)'.repeat(more)))
   }
 
