@@ -2,7 +2,7 @@
 // peers.ts with `pg`, in the same two databases. `one-database-costs` does the same for one UPDATE in one database. P1 and so on name the
 // promise in docs/internals/design.md that a feature keeps. The groups of rows in costs/rows.ts run this code:
 //
-// - Up to the batches: hand-written code that also sends Concordat's statements, with PREPARE and in one round trip, as the adapter does.
+// - Up to the role reset: hand-written code that also sends Concordat's statements, with PREPARE and in one round trip, as the adapter does.
 // - From the adapter to BEGIN: Concordat's PostgreSQL adapter, called by a hand-written commit protocol.
 // - Async context and deadline: the same, with these two parts of `transaction()` around it.
 // - From `transaction()` on: Concordat's client. It writes its decisions to a log file, until the rows of the three modes replace that file.

@@ -5,15 +5,13 @@ import type * as driverModule from '../../src/databases/postgres/driver.ts'
 import type * as pipelineModule from '../../src/databases/postgres/pg/pipeline.ts'
 import type { PgClientShape } from '../../src/databases/postgres/pg/shapes.ts'
 import type * as positionModule from '../../src/databases/postgres/wal-position.ts'
-import type * as sqlModule from '../../src/databases/sql/index.ts'
 import { credit, debit, nextGid, type Transfer } from '../lib/accounts.ts'
-import { built, builtFile } from '../lib/built.ts'
+import { builtFile } from '../lib/built.ts'
 import type { Shared, Transfers } from './rows.ts'
 
 const { openingSql } = await builtFile<typeof openingModule>('databases/postgres/branch/opening')
 const { PgPipeline } = await builtFile<typeof pipelineModule>('databases/postgres/pg/pipeline')
 const { WITH_LSN } = await builtFile<typeof positionModule>('databases/postgres/wal-position')
-const { writeBatch } = await built<typeof sqlModule>('databases/sql')
 
 // The statements that src/databases/postgres/branch/branch-statements.ts sends with PREPARE.
 const MARKER = { text: `SELECT current_setting('concordat.branch', true) AS branch` }
@@ -26,19 +24,17 @@ type Prepare = (session: pg.PoolClient, gid: Gid) => Promise<unknown>
 /** The hand-written transfer, with more and more of Concordat's statements. They are sent as the adapter sends them. */
 export async function openRows({ pools: [left, right], log }: Shared): Promise<Transfers<'byHand'>> {
   const transfer =
-    (begin: (gid: Gid) => string, prepare: Prepare, batchedSessions = 0): Transfer =>
+    (begin: (gid: Gid) => string, prepare: Prepare): Transfer =>
     async (account) => {
       const gid = nextGid() as Gid
       const [from, to] = await Promise.all([left.connect(), right.connect()])
-      writeBatch.sessions += batchedSessions
-      const both = (sql: string) => Promise.all([send(from, sql), send(to, sql)])
+      const both = (sql: string) => Promise.all([from.query(sql), to.query(sql)])
       await both(begin(gid))
-      await send(from, debit(account))
-      await send(to, credit(account))
+      await from.query(debit(account))
+      await to.query(credit(account))
       await Promise.all([prepare(from, gid), prepare(to, gid)])
       await log.write()
       await both(`COMMIT PREPARED '${gid}'`)
-      writeBatch.sessions -= batchedSessions
       from.release()
       to.release()
     }
@@ -51,7 +47,6 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
     marker: transfer(beginMarked, prepareAfter([MARKER])),
     evidence: transfer(beginMarked, prepareAfter([EVIDENCE])),
     role: transfer(beginMarked, prepareAfter(WITH_ROLE_RESET)),
-    batches: transfer(beginMarked, prepareAfter(WITH_ROLE_RESET), 2),
     async oneByHand(account) {
       const session = await left.connect()
       await session.query('BEGIN')
@@ -60,11 +55,6 @@ export async function openRows({ pools: [left, right], log }: Shared): Promise<T
       session.release()
     },
   }
-}
-
-function send(session: pg.PoolClient, query: string | pg.QueryConfig): Promise<unknown> {
-  writeBatch.hold((session as unknown as PgClientShape).connection?.stream)
-  return session.query(query)
 }
 
 function prepareAfter(statements: readonly driverModule.OwnStatement[]): Prepare {

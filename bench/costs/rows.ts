@@ -14,7 +14,6 @@ export const ROWS = {
     marker: '+ marker that detects a hidden `COMMIT` (P1)',
     evidence: '+ evidence of the outcome: xid and WAL position (P8)',
     role: '+ role reset, so that recovery may end the branch (P7)',
-    batches: '+ writes to the databases in batches',
   },
   adapter: {
     adapter: 'the adapter instead: statement queue and guards (P1), admission',

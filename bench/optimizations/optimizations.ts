@@ -36,11 +36,6 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
         'if (!pipelines.has(client)) pipelines.set(client, PgPipeline.#attach(client, pool))\n    return pipelines.get(client)',
         'return undefined',
       ),
-      edit(
-        'src/databases/postgres/pg/pipeline.ts',
-        'const pipeline = pipelines.get(client)\n    if (pipeline !== undefined) writeBatch.hold(pipeline.#stream)',
-        'writeBatch.hold((client as any).connection?.stream)',
-      ),
     ],
   },
   {
@@ -112,13 +107,6 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     edits: [edit('src/databases/mysql/branch.ts', ' || (isMariadb && hasServerSessionId)', '')],
   },
   {
-    id: 'database-batching',
-    title: 'Batching database writes',
-    // With a deciding database it gains less, and under 5% on a slow machine.
-    scenario: EMBEDDED,
-    edits: [edit('src/databases/sql/write-batch.ts', 'this.sessions < this.sessionsMin ||', 'true ||')],
-  },
-  {
     id: 'wal-position',
     title: 'Caching the WAL position',
     scenario: POSTGRES_JS,
@@ -175,11 +163,5 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
         '',
       ),
     ],
-  },
-  {
-    id: 'queued-keys',
-    title: "Pipelining a key's statements",
-    scenario: { ...SINGLE, title: 'MySQL, 1 caller', mode: 'keyed', credited: 'mysql', callers: 1 },
-    edits: [edit('src/databases/mysql/keys.ts', '  if (hasServerSessionId) held.sendQueued(statements)\n', '')],
   },
 ]

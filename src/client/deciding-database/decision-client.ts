@@ -1,11 +1,5 @@
 import { type Clock, type ClusterId, type Logger, RecentMap, sleep, type Txid, waitAtMost } from '../../base/index.ts'
-import {
-  type AnyResource,
-  DECIDING_SESSIONS_MIN,
-  DecisionTablesError,
-  detached,
-  writeBatch,
-} from '../../databases/sql/index.ts'
+import { type AnyResource, DecisionTablesError, detached } from '../../databases/sql/index.ts'
 import type { InquireRequest, Knowledge, OutcomeSource, Reply } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { findBranch } from '../outcomes.ts'
@@ -65,7 +59,6 @@ export class DecisionClient implements OutcomeSource {
     this.#servers = new Servers(settings)
     this.recovery = new Recovery({ ...parts, deciders: this.deciders, servers: this.#servers })
     this.deferredRows = new DeferredRows(parts.clock)
-    writeBatch.sessionsMin = DECIDING_SESSIONS_MIN
     // Otherwise every session of a pool could be waiting for the very branch that recovery must end.
     this.#unreserve = this.needsClaims ? settings.resources.map((resource) => resource.reserveSession?.()) : []
   }

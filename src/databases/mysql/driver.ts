@@ -6,14 +6,13 @@ import {
   isRetryable,
   mayCancel,
   releaseAfter,
-  SessionUse,
   takeRelease,
   warnOfAbandonedWork,
 } from '../sql/index.ts'
 import { sendText } from './commands.ts'
 import { Errno, errnoOf, isDenied, isReadOnly } from './errors.ts'
 import { guardConnection } from './guarded-connection.ts'
-import { destroySocket, sendQueued } from './internals.ts'
+import { destroySocket } from './internals.ts'
 import { IDENTIFY_SESSION, type Killer } from './killer.ts'
 import {
   overridesFor,
@@ -56,8 +55,6 @@ export interface MysqlPooledSession<Client> extends ApplicationSession<Client> {
   mayHideEscape(): Promise<boolean>
   /** @param read converts the driver's result, instead of taking its rows */
   readonly run: Run & ((sql: string, read: (result: unknown) => unknown) => Promise<unknown>)
-  /** Sends these statements, which `run` has just queued, without waiting for each other's answers. Does nothing if the driver can't. */
-  sendQueued(statements: readonly string[]): void
   /** Sends this statement before the session returns to its pool, to restore a setting. */
   beforeRelease(statement: string): void
 }
@@ -125,7 +122,6 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   readonly #killer: Killer
   readonly #release: CoreConnectionShape['release']
   readonly #clock: Clock
-  readonly #use = new SessionUse()
   /** Concordat's latest statement, until the server has answered it. Empty if its text is unknown. */
   #unanswered: string | undefined
   /** The result of `interrupt`. */
@@ -206,7 +202,6 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       interrupt: () => this.interrupt(),
     })
     Reflect.set(this.#core, SENDER, this.#sender)
-    this.#use.begin()
     watched.watch.branch = { client: this.#core, queue, send: sendText }
     return watched.watch.branch
   }
@@ -278,10 +273,6 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     for (const statement of apply) await this.run(statement)
   }
 
-  sendQueued(statements: readonly string[]): void {
-    sendQueued(this.#core, this.#watched.pool.core, statements)
-  }
-
   beforeRelease(statement: string): void {
     this.#restore = [statement, ...this.#restore]
   }
@@ -293,7 +284,6 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       this.#restore = []
       return releaseAfter(this, this.#clock, Promise.all(restoring))
     }
-    this.#use.end()
     this.#watched.isHeld = false
     this.#watched.watch.branch = undefined
     Reflect.set(this.#core, SENDER, undefined)
@@ -305,7 +295,6 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   discard(): void {
     if (this.#isDiscarded) return
     this.#isDiscarded = true
-    this.#use.end()
     const sender = this.#sender
     sender?.closed()
     this.#lose(new Error('the session was closed'))

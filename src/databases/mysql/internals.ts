@@ -1,62 +1,7 @@
 // This file has all use of the private members of mysql2.
 import { EventEmitter } from 'node:events'
-import {
-  keepContext,
-  type Method,
-  mayUseInternals,
-  type Own,
-  UnsafeCallError,
-  versionOf,
-  warnOfMissingMember,
-  writeBatch,
-} from '../sql/index.ts'
+import { keepContext, type Method, type Own, UnsafeCallError, warnOfMissingMember } from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
-
-const TESTED_VERSIONS = [3, 11, 27] as const
-
-/** Lets the next write of a connection join a batch. */
-export type HoldWrites = (connection: object) => void
-
-/** `WriteBatch` checks the shape of the socket. Without internals, each write is sent at once. */
-export function writeBatching(pool: object): HoldWrites | undefined {
-  if (!mayUseInternals(versionOf('mysql2', pool), TESTED_VERSIONS)) return undefined
-  return (connection) => writeBatch.hold((connection as { readonly stream?: unknown }).stream)
-}
-
-interface Command {
-  readonly sql?: unknown
-  /** Writes the statement. @returns the handler of its answer */
-  start(packet: undefined, connection: object): unknown
-}
-
-interface CommandQueue {
-  readonly config?: { readonly compress?: unknown }
-  /** The command in flight, and those that wait for it. */
-  readonly _command?: Command | null
-  readonly _commands?: { toArray?(): readonly Command[] }
-  /** The number of the next packet. Each command begins with 0. */
-  sequenceId?: unknown
-}
-
-/**
- * Writes the waiting statements behind the one in flight, which mysql2 would do only after each answer. The server reads and answers them
- * in order. Does nothing unless the connection has exactly `statements`, and has received no part of an answer.
- */
-export function sendQueued(core: object, pool: object, statements: readonly string[]): void {
-  const connection = core as CommandQueue
-  if (!mayUseInternals(versionOf('mysql2', pool), TESTED_VERSIONS) || connection.config?.compress) return
-  const commands = [connection._command, ...(connection._commands?.toArray?.() ?? [])]
-  const isExpected = commands.length === statements.length && commands.every((each, at) => each?.sql === statements[at])
-  if (!isExpected || connection.sequenceId !== 1) return
-  for (const command of commands.slice(1) as Command[]) {
-    connection.sequenceId = 0
-    const handler = command.start(undefined, connection)
-    command.start = () => {
-      connection.sequenceId = 1
-      return handler
-    }
-  }
-}
 
 /** Opens a connection outside of any pool, with the settings of `connection`. Undefined if that is not possible. */
 export function connectLike(connection: CoreConnectionShape): CoreConnectionShape | undefined {

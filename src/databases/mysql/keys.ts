@@ -73,13 +73,12 @@ export function resultStatement(table: string, row: CompleteKeyRow): string {
  */
 export async function runTogether(
   held: MysqlPooledSession<unknown>,
-  { isMariadb, hasServerSessionId }: KeyServer,
+  { isMariadb }: KeyServer,
   statements: readonly string[],
 ): Promise<readonly unknown[]> {
   if (held.allowsMultipleStatements || isMariadb)
     return (await held.run(asOneString(held, statements), asItIs)) as readonly unknown[]
   const answers = statements.map((statement) => held.run(statement, asItIs))
-  if (hasServerSessionId) held.sendQueued(statements)
   await Promise.allSettled(answers)
   return Promise.all(answers)
 }

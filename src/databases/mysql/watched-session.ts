@@ -9,7 +9,6 @@ import {
   sessionGate,
 } from '../sql/index.ts'
 import { executeArgs, type QueryMethod, sendInTurn } from './commands.ts'
-import { type HoldWrites, writeBatching } from './internals.ts'
 import { Killer, type SessionIdentity } from './killer.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { isOkPacket, SessionStatus } from './statements/session-status.ts'
@@ -29,7 +28,6 @@ const USE_PLACEHOLDER = /\buse\s*\?\?/i
 export interface WatchedPool {
   readonly core: object
   readonly engines: TableEngines
-  readonly holdWrites: HoldWrites | undefined
   readonly killer: Killer
 }
 
@@ -39,7 +37,7 @@ const pools = new WeakMap<object, WatchedPool>()
 export function watchPool(core: Partial<EventEmitter>): WatchedPool {
   const known = pools.get(core)
   if (known !== undefined) return known
-  const pool: WatchedPool = { core, engines: new TableEngines(), holdWrites: writeBatching(core), killer: new Killer() }
+  const pool: WatchedPool = { core, engines: new TableEngines(), killer: new Killer() }
   pools.set(core, pool)
   // First, because the application's listeners may keep a connection's `query`.
   core.prependListener?.('connection', (connection) => {
@@ -94,7 +92,6 @@ export class WatchedSession {
 
   /** Concordat's only call of the driver's methods that send a statement. */
   pass(author: 'concordat' | 'application', method: string, args: readonly unknown[]): unknown {
-    this.pool.holdWrites?.(this.#connection)
     if (author === 'concordat') this.#own = args[0]
     const send = (): unknown => this.#connection[method]!(...args)
     return method === 'prepare' ? send() : this.watch.pass(author, method, send)

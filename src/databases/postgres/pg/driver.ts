@@ -6,7 +6,6 @@ import {
   detached,
   type Lendable,
   mayCancel,
-  SessionUse,
   type StatementQueue,
   takeRelease,
   warnOfAbandonedWork,
@@ -76,7 +75,6 @@ class PgSession<Client> implements DriverSession<Client> {
   readonly #onError = (error: Error): void => {
     this.#lost ??= error
   }
-  readonly #use = new SessionUse()
   #lost: Error | undefined
   #queue: StatementQueue | undefined
   /** Concordat's latest statement, until the server has answered it. */
@@ -158,7 +156,6 @@ class PgSession<Client> implements DriverSession<Client> {
 
   lend(queue: StatementQueue): Lendable {
     this.#queue = queue
-    this.#use.begin()
     this.#watch.branch = { client: this.#client, queue, send: pgQuery, settings: new PostgresSettings(this.run) }
     return this.#watch.branch
   }
@@ -198,7 +195,6 @@ class PgSession<Client> implements DriverSession<Client> {
   release(): void {
     if (this.#isDiscarded) return
     if (isReadOnly(this.#queue?.work.poisonedBy) || this.#queue?.hasFailedToOpen === true) return this.discard()
-    this.#use.end()
     this.#watch.branch = undefined
     this.#client.release = this.#release
     this.#client.release()
@@ -209,7 +205,6 @@ class PgSession<Client> implements DriverSession<Client> {
   discard(): void {
     if (this.#isDiscarded) return
     this.#isDiscarded = true
-    this.#use.end()
     const [client, lost] = [this.#client, this.#lost]
     const unanswered = this.#pipeline()?.unanswered ?? this.#unanswered
     const isBusy = unanswered !== undefined || mayBeBusy(client)

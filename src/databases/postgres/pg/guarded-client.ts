@@ -22,7 +22,6 @@ import { sqlStateOf } from '../errors.ts'
 import { withParameters } from '../local-settings.ts'
 import { queueMembers, watchSuperCalls } from './internals.ts'
 import { type ParserContext, parseInCallerContext } from './parser-context.ts'
-import { PgPipeline } from './pipeline.ts'
 import { setsIsoDates } from './prisma-watch.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 import { watchStream } from './stalled-streams.ts'
@@ -105,7 +104,6 @@ function callbackIn(config: unknown, rest: readonly unknown[]): Method | undefin
 
 /** The only call of the driver's `query`. */
 export function passQuery(client: PgClientShape, author: 'concordat' | 'application', ...args: unknown[]): void {
-  PgPipeline.holdWrites(client)
   ConnectionWatch.of(client)!.pass(author, 'query', () => client.query(...args))
 }
 

@@ -1,5 +1,5 @@
 import { systemClock, type Timer } from '../../../base/index.ts'
-import { classify, mayUseInternals, POSTGRES_SYNTAX, versionOf, writeBatch } from '../../sql/index.ts'
+import { classify, mayUseInternals, POSTGRES_SYNTAX, versionOf } from '../../sql/index.ts'
 import type { OwnStatement, Pipeline, PostgresResult, Row } from '../driver.ts'
 import { noteSurvived, sqlStateOf } from '../errors.ts'
 import { valueFrom } from '../result-values.ts'
@@ -103,12 +103,6 @@ export class PgPipeline implements Pipeline {
     return pipelines.get(client)
   }
 
-  /** Lets the client's next write join a batch; see `WriteBatch`. */
-  static holdWrites(client: PgClientShape): void {
-    const pipeline = pipelines.get(client)
-    if (pipeline !== undefined) writeBatch.hold(pipeline.#stream)
-  }
-
   static #attach(client: ClientInternals, pool: object): PgPipeline | undefined {
     if (!mayUseInternals(versionOf('pg', client), TESTED_VERSIONS)) return undefined
     const connection = client.connection as Partial<Connection> | undefined
@@ -138,7 +132,6 @@ export class PgPipeline implements Pipeline {
       this.unanswered = statements.at(-1)!.text
       const timer = this.#startQueryTimeout(reject)
       this.#batch = { resolve, reject, main, timer, rows: [], columns: columns ?? [], command: '' }
-      writeBatch.hold(this.#stream)
       this.#stream.write(bytes)
     })
   }
