@@ -6,7 +6,6 @@ import {
   detached,
   type Hook,
   type OrmHooks,
-  type RawUse,
   type Savepoint,
 } from '../databases/sql/index.ts'
 import type { DeadlockVictim, ReportedBranch, ReportedEscape } from '../protocol/index.ts'
@@ -20,7 +19,6 @@ import type { AnswerHeaders } from './calls/answer-headers.ts'
 import { BranchNumbers } from './calls/branch-numbers.ts'
 import { type CallOptions, OutgoingCalls, type SendCall } from './calls/outgoing-calls.ts'
 import type { Service } from './calls/service.ts'
-import { noteRawUse } from './direct-pool-calls.ts'
 import { TooManyBranchesError, TransactionEndedError, UnsupportedTransactionError } from './errors.ts'
 import { Hooks } from './hooks.ts'
 import type { Unawaited } from './not-awaited.ts'
@@ -239,21 +237,6 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
   abortWait(reason: 'deadlock' | 'unavailable', what: string, participant: string): void {
     for (const { session } of databasesIn(this.branches)) session?.noteBlocked?.()
     this.interrupt(this.abortedError(reason, what, true, undefined, participant))
-  }
-
-  /** Notes that the callback called a database's own pool directly. */
-  usedRaw(use: RawUse): void {
-    noteRawUse(this, use, this.parts.clock)
-  }
-
-  /**
-   * Aborts the transaction, because its callback awaits a direct call of a pool, and that call waits for the transaction's end.
-   *
-   * @param goal what the call waits for, in words
-   */
-  abortSelfDeadlock(resource: string, place: string, goal: string): void {
-    const what = `a direct call of the pool${place} waited in "${resource}" for ${goal}; call the database that postgres() or mysql() returned`
-    this.interrupt(this.abortedError('deadlock', what, false, undefined, resource))
   }
 
   /** Commits `resource` after all other databases, and then calls `listener`. Its branch must be open. */

@@ -8,7 +8,6 @@ import {
   type Hook,
   neededSite,
   type OrmHooks,
-  type RawUse,
   refuseLateWork,
   usualSite,
 } from '../databases/sql/index.ts'
@@ -128,10 +127,6 @@ export class Ambient implements AmbientTransaction {
 
   forbidRepeat(reason: string): void {
     this.repeatObjection ??= reason
-  }
-
-  usedRaw(use: RawUse): void {
-    this.#tx?.usedRaw(use)
   }
 
   isolationOf(participant: string): string | undefined {

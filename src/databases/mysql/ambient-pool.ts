@@ -1,14 +1,9 @@
-import type { EventEmitter } from 'node:events'
-import type { PoolWatch, Resource } from '../sql/index.ts'
+import type { Resource } from '../sql/index.ts'
 import {
-  type AmbientTransaction,
   ambientTransaction,
-  announceUse,
-  attachCallSite,
   bindCallback,
   borrow,
   callbackOf,
-  callSite,
   facade,
   intercept,
   isReleaseTaken,
@@ -17,10 +12,8 @@ import {
   type Loan,
   lending,
   type Method,
+  refuse,
   runBorrowed,
-  trackerOf,
-  view,
-  withBorrowed,
   withCallback,
 } from '../sql/index.ts'
 import { type MysqlResult, mysqlCall, type QueryMethod, sendInTurn, sendText } from './commands.ts'
@@ -96,7 +89,11 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
     query: (...args: unknown[]): unknown => {
       const tx = ambientTransaction()
       if (tx === undefined) return pool.query(...bindCallback(args))
-      if (Object.hasOwn(pool, 'query')) return replacedQuery(pool, tx, lender, args)
+      // The caller may await a promise, and would take the command for the result.
+      if (Object.hasOwn(pool, 'query') && callbackOf(args) === undefined)
+        throw refuse(
+          `query() of the original pool of "${lender.resource.name}" was replaced, which a transaction would bypass. Use pool.promise(), or replace query() of the wrapped pool.`,
+        )
       return sendInTurn({ run: (call) => runBorrowed(tx, lender, call) }, 'query', args)
     },
     execute: (...args: unknown[]): unknown => {
@@ -116,33 +113,11 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
     get config(): unknown {
       const { config } = pool
       if (config?.connectionConfig === undefined) return config
-      return view(config, { connectionConfig: view(config.connectionConfig, { pool: self }) })
+      return facade(config, { connectionConfig: facade(config.connectionConfig, { pool: self }) })
     },
   }
   const self: CorePool = facade(pool, own)
   return self
-}
-
-/** Calls the application's replacement of `query`, such as a promisified one, over a pool that hands out the branch's connection. */
-function replacedQuery(pool: CorePool, tx: AmbientTransaction, lender: MysqlLender, args: readonly unknown[]): unknown {
-  const site = callSite()
-  const getConnection = (take: Method): void => {
-    const taking = withBorrowed(tx, lender, (lease) => {
-      const release = (): void => lease.release()
-      take(
-        null,
-        connectionView(view, () => lease, { release, destroy: release }),
-      )
-    })
-    taking.catch(take)
-  }
-  const callback = callbackOf(args)
-  function withCallSite(this: unknown, error: unknown, ...results: unknown[]): void {
-    attachCallSite(error, site)
-    callback?.call(this, error, ...results)
-  }
-  const ownArgs = args.map((arg) => (arg === callback && arg !== undefined ? withCallSite : arg))
-  return pool.query.apply(Object.create(pool, { getConnection: { value: getConnection } }), ownArgs)
 }
 
 /** The branch's connection, as a callback pool would return it. */
@@ -160,7 +135,7 @@ function lentConnection(loan: Loan<CoreConnectionShape, CoreConnectionShape>): C
       )
     }
   const release = (): void => loan.release()
-  return connectionView(facade, () => loan.lease, {
+  return connectionView(() => loan.lease, {
     beginTransaction: control('begin'),
     commit: control('commit'),
     rollback: control('rollback'),
@@ -170,13 +145,5 @@ function lentConnection(loan: Loan<CoreConnectionShape, CoreConnectionShape>): C
     end: (callback?: Method) => Promise.resolve(release()).then(() => callback?.()),
     [Symbol.dispose]: release,
     [Symbol.asyncDispose]: release,
-  })
-}
-
-/** Reports the transactions in the sessions of mysql2's callback pool. */
-export function observeMysqlPool(pool: object, watch: PoolWatch): void {
-  announceUse(pool, 'getConnection', watch)
-  ;(pool as Partial<EventEmitter>).on?.('acquire', (connection: object) => {
-    trackerOf(connection)!.pool = watch.open
   })
 }

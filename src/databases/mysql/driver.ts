@@ -3,6 +3,7 @@ import type { ApplicationSession, Lendable, StatementQueue, Syntax } from '../sq
 import {
   assertPool,
   CALL_MS_MAX,
+  detached,
   isRetryable,
   mayCancel,
   releaseAfter,
@@ -84,7 +85,9 @@ export function mysqlDriver<Client>(pool: unknown, clock = systemClock): MysqlDr
   }
   const acquire = async (): Promise<MysqlPooledSession<Client>> => {
     for (let discards = 1; ; discards++) {
-      const given = await (isPromisePool(pool) ? pool.getConnection() : takeCore(pool as CorePoolShape))
+      const given = await detached<Promise<PromiseConnectionShape | CoreConnectionShape>>(() =>
+        isPromisePool(pool) ? pool.getConnection() : takeCore(pool as CorePoolShape),
+      )
       const session = new Mysql2Session<Client>(given, watched, clock)
       if (session.isReady && isolation?.apply.length === 0) return session
       try {
@@ -285,7 +288,7 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
       return releaseAfter(this, this.#clock, Promise.all(restoring))
     }
     this.#watched.isHeld = false
-    this.#watched.watch.branch = undefined
+    this.#watched.watch.release()
     Reflect.set(this.#core, SENDER, undefined)
     this.#core.removeListener('error', this.#lose)
     this.#core.release = this.#release

@@ -1,7 +1,6 @@
 import type { Lendable } from '../sql/index.ts'
-import { bindCallback, LENDABLE, type Method, type Own, refuseCall, sessionGate, view } from '../sql/index.ts'
+import { bindCallback, facade, LENDABLE, type Method, type Own, refuseCall, sessionGate } from '../sql/index.ts'
 import { executeArgs, type MysqlGate, mysqlCall, type QueryMethod, sendInTurn } from './commands.ts'
-import { closedInternals } from './internals.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { bindError } from './statements/statement-arguments.ts'
 import { commandsOf, sqlOf } from './statements/statement-text.ts'
@@ -23,7 +22,7 @@ export function guardConnection(lendable: Lendable<CoreConnectionShape>): CoreCo
   const gate = sessionGate(lendable, commandsOf)
   // The session belongs to the branch, also after the end of a `using` block.
   const ends = Object.fromEntries(DISPOSALS.map((key) => [key, () => {}]))
-  return connectionView(view, () => gate, ends)
+  return connectionView(() => gate, ends)
 }
 
 /**
@@ -31,7 +30,7 @@ export function guardConnection(lendable: Lendable<CoreConnectionShape>): CoreCo
  *
  * @param ends the methods with which it may end its work; all others of that kind are refused
  */
-export function connectionView(wrap: typeof view, gate: () => MysqlGate, ends: Own): CoreConnectionShape {
+export function connectionView(gate: () => MysqlGate, ends: Own): CoreConnectionShape {
   const { client } = gate().lendable
   const core = client as unknown as Record<'unprepare' | 'ping' | 'promise', Method>
   const refused = Object.fromEntries(
@@ -42,7 +41,6 @@ export function connectionView(wrap: typeof view, gate: () => MysqlGate, ends: O
   const own = {
     ...refused,
     ...ends,
-    ...closedInternals((what) => gate().lendable.queue.refuse(what)),
     query: (...args: unknown[]) => send('query', args),
     execute: (...args: unknown[]) => {
       const error = bindError(args[1])
@@ -61,13 +59,13 @@ export function connectionView(wrap: typeof view, gate: () => MysqlGate, ends: O
       withPromises(core.promise.apply(self, args), gate, { ...refused, ...ends, unprepare }),
     get config(): unknown {
       // The configuration refers to the unwrapped pool, whose queries would escape the transaction.
-      return client.config && view(client.config, { pool: undefined })
+      return client.config && facade(client.config, { pool: undefined })
     },
     get [LENDABLE]() {
       return gate().lendable
     },
   }
-  const self = wrap(client, own)
+  const self = facade(client, own)
   return self
 }
 
@@ -80,10 +78,10 @@ function withPromises(wrapper: object, gate: () => MysqlGate, own: Own): object 
     (method: QueryMethod) =>
     (...args: unknown[]): Promise<unknown> =>
       gate().run(mysqlCall(method, args))
-  Object.defineProperty(wrapper, LENDABLE, { get: () => gate().lendable })
   // The wrapper's own would call the prototype's methods, which `watchPauses` does not see.
   const flow = { pause: () => gate().lendable.client.pause(), resume: () => gate().lendable.client.resume() }
-  return Object.assign(wrapper, own, flow, { query: statement('query'), execute: statement('execute') })
+  const members = { ...own, ...flow, query: statement('query'), execute: statement('execute') }
+  return facade(wrapper, Object.defineProperty(members, LENDABLE, { get: () => gate().lendable }))
 }
 
 function prepared(gate: () => MysqlGate, given: unknown, statement: PreparedStatement | undefined): object | undefined {
@@ -94,7 +92,7 @@ function prepared(gate: () => MysqlGate, given: unknown, statement: PreparedStat
     const closing = gate().run({ text: '', send: () => void statement.close(), isStream: true })
     return void closing.catch(() => {})
   }
-  return view(statement, {
+  return facade(statement, {
     execute: (...args: unknown[]) => sendInTurn(gate(), 'execute', executeArgs(sqlOf(given), args)),
     close,
   })

@@ -1,7 +1,50 @@
 // This file has all use of the private members of mysql2.
 import { EventEmitter } from 'node:events'
-import { keepContext, type Method, type Own, UnsafeCallError, warnOfMissingMember } from '../sql/index.ts'
+import { PassThrough } from 'node:stream'
+import {
+  detached,
+  intercept,
+  interceptClass,
+  keepContext,
+  type Method,
+  refuse,
+  warnOfMissingMember,
+} from '../sql/index.ts'
 import type { CoreConnectionShape } from './shapes.ts'
+
+/** Anything that a connection sends. It ends with the event `end`, also after an error. */
+export interface Command extends EventEmitter {
+  readonly sql?: string
+  readonly statement?: { readonly query: string }
+  onResult?: Method
+}
+
+/** Calls `added` with each command of the class of `connection`. Unlike `query` and `execute`, that includes prepared statements. */
+export function watchCommands(
+  connection: object,
+  added: (connection: CoreConnectionShape, command: Command, add: () => unknown) => unknown,
+): void {
+  if (!('addCommand' in connection)) warnOfMissingMember('mysql2', 'writes through other connections')
+  interceptClass<CoreConnectionShape>(connection, 'addCommand', ([command], add, self) =>
+    added(self, command as Command, add),
+  )
+}
+
+/** Only a connection reveals its class. So this lets a stand-in for the pool create one, over a stream that leads nowhere. */
+export function sampleConnection(pool: {
+  readonly config?: { readonly connectionConfig?: object }
+}): object | undefined {
+  const made: object[] = []
+  const connectionConfig = { ...pool.config?.connectionConfig, stream: new PassThrough(), connectTimeout: 0 }
+  const standIn = { config: { connectionLimit: 0, connectionConfig }, _freeConnections: [], _allConnections: made }
+  const prototype = Object.getPrototypeOf(pool)
+  try {
+    Object.setPrototypeOf(standIn, prototype).getConnection(() => {})
+  } catch {
+    // The first real connection shows the class.
+  }
+  return made[0]
+}
 
 /** Opens a connection outside of any pool, with the settings of `connection`. Undefined if that is not possible. */
 export function connectLike(connection: CoreConnectionShape): CoreConnectionShape | undefined {
@@ -13,7 +56,10 @@ export function connectLike(connection: CoreConnectionShape): CoreConnectionShap
   while ('release' in type) type = Object.getPrototypeOf(type) as object
   try {
     const copy: object = Object.create(Object.getPrototypeOf(config), Object.getOwnPropertyDescriptors(config))
-    return Reflect.construct(type.constructor, [{ config: copy }])
+    const made: CoreConnectionShape = Reflect.construct(type.constructor, [{ config: copy }])
+    // Its statements are Concordat's own, whichever transaction causes them.
+    intercept(made, 'query', (_args, send) => detached(send))
+    return made
   } catch {
     return undefined
   }
@@ -28,15 +74,6 @@ export function destroySocket(connection: CoreConnectionShape): void {
 /** False once the pool has removed the connection, and for an unknown shape. */
 export function isInPool(connection: object): boolean {
   return Boolean((connection as { readonly _pool?: unknown })._pool)
-}
-
-/** Members for a view of a connection. A method of the driver's prototype that is called on the view would bypass the branch through them. */
-export function closedInternals(refuse: (what: string) => Error): Own {
-  return {
-    addCommand(): never {
-      throw refuse('connection.addCommand()')
-    },
-  }
 }
 
 /** Makes a command call `typeCast` in the present async context. `execute` handles each packet of its answer. */
@@ -60,9 +97,7 @@ export function isQueryObject(given: unknown): given is EventEmitter {
  */
 export function swapCallback(query: EventEmitter, callback: Method): Method | undefined {
   if (!('onResult' in query))
-    throw new UnsafeCallError(
-      'a transaction cannot follow a query object of this version of mysql2; pass its SQL instead',
-    )
+    throw refuse('a transaction cannot follow a query object of this version of mysql2; pass its SQL instead')
   const previous = query.onResult
   if (typeof previous !== 'function') return undefined
   query.onResult = callback

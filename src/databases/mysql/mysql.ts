@@ -2,7 +2,6 @@ import { type Clock, makeGid, systemClock } from '../../base/index.ts'
 import type { BeginOptions, BranchIdentity, BranchSession, LockWaitSource, Resource } from '../sql/index.ts'
 import {
   assertUsable,
-  autocommit,
   CALL_MS_MAX,
   hasServerSessionId,
   isSequelize,
@@ -16,10 +15,9 @@ import {
   SqlResource,
   StatementQueue,
   sharedPool,
-  watchRawPool,
   withSession,
 } from '../sql/index.ts'
-import { ambientMysqlPool, observeMysqlPool } from './ambient-pool.ts'
+import { ambientMysqlPool } from './ambient-pool.ts'
 import { MYSQL_STATEMENTS, MysqlSteps } from './branch.ts'
 import { BranchLocks, ServerLocks } from './branch-locks.ts'
 import { MysqlDecisions } from './decisions.ts'
@@ -33,8 +31,9 @@ import { mysqlLockView } from './lock-view.ts'
 import { LOCKING_BRANCH, RestartFence } from './ordering/restart-fence.ts'
 import { identifyServer, targetOf } from './server.ts'
 import { isMariadb, surveyMysql } from './setup-check.ts'
-import type { CoreConnectionShape, Run } from './shapes.ts'
+import type { Run } from './shapes.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './waits/lock-waits.ts'
+import { addMysqlParticipant } from './watched-session.ts'
 import { Witness } from './witness.ts'
 import { xaRecover, xidLiteral } from './xa.ts'
 
@@ -132,20 +131,12 @@ export function mysql(pool: MysqlPool | SequelizeShape, options: MysqlOptions): 
 function overPool<Pool extends MysqlPool>(pool: Pool, options: MysqlOptions): MysqlDatabase<Pool> {
   const { clock = systemClock } = options
   const driver = mysqlDriver<MysqlSession<Pool>>(pool, clock)
-  const resource = new MysqlResource<MysqlSession<Pool>>(
-    options,
-    driver,
-    async () => {},
-    sharedPool(pool, options.name),
-  )
+  const shared = sharedPool(pool, options.name)
+  const resource = new MysqlResource<MysqlSession<Pool>>(options, driver, async () => {}, shared)
   const core = isPromisePool(pool) ? (pool.pool as object) : pool
-  watchRawPool<CoreConnectionShape>(core, options.name, 'getConnection', ({ threadId }) => threadId?.toString())
-  const access = { resource: options.name, driver, errors: MYSQL_ERRORS, clock }
-  PoolWatch.ofPool(core, {
-    inSession: (work) => withSession(access, CALL_MS_MAX, ({ run }) => work(run)),
-    autocommit: (send) => autocommit(access, keepsSession, send),
-    observe: (watch) => observeMysqlPool(core, watch),
-  }).attach(resource)
+  const access = { resource: options.name, driver, errors: MYSQL_ERRORS, clock, pool: shared }
+  PoolWatch.ofPool(resource, core, 'getConnection', { access, runIn: ({ run }) => run, keepsSession })
+  addMysqlParticipant(core, options.name)
   const ambient = ambientMysqlPool(pool, resource)
   const { query, execute } = ambient as { query?: unknown; execute?: unknown }
   return Object.assign(resource, { pool: ambient, query, execute }) as unknown as MysqlDatabase<Pool>

@@ -37,7 +37,15 @@ export interface CoreConnectionShape {
   promise(): object
   /** The server's connection id. */
   readonly threadId?: number | null
-  readonly config?: { readonly multipleStatements?: boolean }
+  readonly config?: ConnectionConfig
+}
+
+export interface ConnectionConfig {
+  readonly host?: string
+  readonly port?: number
+  readonly socketPath?: string
+  readonly database?: string
+  readonly multipleStatements?: boolean
 }
 
 /** Set explicitly, because the application's pool may have other defaults. */

@@ -1,27 +1,31 @@
-import { EventEmitter, errorMonitor } from 'node:events'
+import { type EventEmitter, errorMonitor } from 'node:events'
 import {
-  ambientTransaction,
+  type Address,
+  addParticipant,
+  admitCall,
   ConnectionWatch,
-  callbackOf,
+  inCallersTransaction,
   intercept,
   type Method,
+  MYSQL_SYNTAX,
+  needsAdmission,
   refuseCall,
-  sessionGate,
+  watchCopies,
+  watchPoolClass,
 } from '../sql/index.ts'
-import { executeArgs, type QueryMethod, sendInTurn } from './commands.ts'
+import { type Command, sampleConnection, watchCommands } from './internals.ts'
 import { Killer, type SessionIdentity } from './killer.ts'
-import type { CoreConnectionShape } from './shapes.ts'
+import type { ConnectionConfig, CoreConnectionShape } from './shapes.ts'
 import { isOkPacket, SessionStatus } from './statements/session-status.ts'
 import { watchPauses } from './statements/stalled-streams.ts'
 import { withNames } from './statements/statement-arguments.ts'
 import { SENDER } from './statements/statement-sender.ts'
-import { commandsOf, sqlOf } from './statements/statement-text.ts'
+import { sqlOf } from './statements/statement-text.ts'
 import { TableEngines } from './statements/table-engines.ts'
 
 /** Two copies of this package share it. The number is the version of its interface. */
 const SESSION = Symbol.for('concordat.mysqlSession.1')
 
-const METHODS: readonly QueryMethod[] = ['query', 'execute']
 const USE_PLACEHOLDER = /\buse\s*\?\?/i
 
 /** What the sessions of a pool share. */
@@ -44,23 +48,74 @@ export function watchPool(core: Partial<EventEmitter>): WatchedPool {
     WatchedSession.of(connection, pool).status.mayHoldTableLocks = false
   })
   core.prependListener?.('acquire', (connection) => WatchedSession.of(connection, pool))
+  // There is no event if the pool passes a connection directly to a waiting caller.
+  intercept(core, 'getConnection', ([callback], take) =>
+    take([
+      (error: unknown, connection: CoreConnectionShape) => {
+        if (!error) WatchedSession.of(connection, pool)
+        ;(callback as Method)(error, connection)
+      },
+    ]),
+  )
   return pool
 }
 
-/** A connection of mysql2 for its whole life. Its `watch` decides where a call goes, and its `status` follows those that reach the driver. */
+/** From now on, only a branch writes to the database of this callback pool. */
+export function addMysqlParticipant(
+  core: { readonly config?: { readonly connectionConfig?: object } },
+  name: string,
+): void {
+  addParticipant(addressOf(core.config?.connectionConfig), name)
+  const sample = sampleConnection(core)
+  if (sample !== undefined) watchCommands(sample, commandAdded)
+  watchPoolClass(core, 'getConnection')
+  watchCopies(watchMysqlClass)
+}
+
+function watchMysqlClass(prototype: object): void {
+  if (Object.hasOwn(prototype, 'addCommand') && 'unprepare' in prototype) watchCommands(prototype, commandAdded)
+  if (Object.hasOwn(prototype, '_removeIdleTimeoutConnections')) watchPoolClass(prototype, 'getConnection')
+}
+
+function addressOf({ host, port, socketPath, database }: ConnectionConfig = {}): Address {
+  return { host, port: socketPath ?? port, database }
+}
+
+function commandAdded(connection: CoreConnectionShape, command: Command, add: () => unknown): unknown {
+  const sql = command.sql ?? command.statement?.query
+  const session = Reflect.get(connection, SESSION) as WatchedSession | undefined
+  const address = (): Address => addressOf(connection.config)
+  const isOther = needsAdmission(connection, address)
+  if (isOther && command.onResult) command.onResult = inCallersTransaction(command.onResult)
+  if (sql === undefined) return add()
+  const refusal = isOther ? admitCall(connection, address, sql, session?.status.syntax ?? MYSQL_SYNTAX) : undefined
+  if (refusal === undefined) {
+    session?.follow(command, sql, isOther)
+    return add()
+  }
+  process.nextTick(() => {
+    if (command.onResult) command.onResult(refusal)
+    else command.emit('error', refusal)
+    command.emit('end')
+  })
+  return command
+}
+
+/** A connection of mysql2 for its whole life. Its `status` follows the statements that reach the driver. */
 export class WatchedSession {
   readonly pool: WatchedPool
   readonly status: SessionStatus
-  readonly watch: ConnectionWatch<CoreConnectionShape>
+  readonly watch: ConnectionWatch
   /** Whether Concordat has the session, and reports the server's answers to `status`. */
   isHeld = false
   /** Undefined until Concordat has used the session. */
   identity: SessionIdentity | undefined
   readonly #connection: CoreConnectionShape & Record<string, Method>
-  readonly #prepared = new WeakSet<object>()
   #sent = 0
   /** Concordat's latest statement. */
   #own: unknown
+  /** During a call of `query`, its SQL without the values, which may be large. */
+  #unformatted: string | undefined
 
   private constructor(connection: CoreConnectionShape, pool: WatchedPool) {
     this.#connection = connection as CoreConnectionShape & Record<string, Method>
@@ -68,33 +123,34 @@ export class WatchedSession {
     const status = new SessionStatus(() => pool.engines.forget())
     this.status = status
     watchPauses(connection, () => Reflect.get(connection, SENDER))
-    this.watch = ConnectionWatch.start(connection, pool.core, {
-      syntax: status.syntax,
-      methods: METHODS,
-      follow: (args, send) => this.#follow(this.#withDatabaseName(args), send),
-      // Without autocommit, a read begins a transaction too.
-      isInTransaction: () => status.isInTransaction ?? (status.hasAutocommit === false || undefined),
-      divert: (lendable, method, args) =>
-        sendInTurn(sessionGate(lendable, commandsOf, 'guest'), method as QueryMethod, args),
-      refuse: (_connection, error, args) => sendInTurn({ run: () => Promise.reject(error) }, 'query', args),
+    this.watch = ConnectionWatch.start(connection, pool.core, () => addressOf(connection.config), status.syntax)
+    watchCommands(connection, commandAdded)
+    intercept(connection, 'query', (args, send) => {
+      this.#unformatted = this.#withDatabaseName(args)
+      try {
+        return send()
+      } finally {
+        this.#unformatted = undefined
+      }
     })
-    intercept(connection, 'prepare', (args, send) => send(this.#watchingPrepared(args)))
     for (const method of ['reset', 'changeUser', 'destroy'].filter((each) => each in connection))
       intercept(connection, method, (args, send) => this.#endSession(method, args, send))
     for (const event of ['end', errorMonitor]) connection.on(event, () => this.watch.tracker.end())
   }
 
+  /** Call it whenever the pool hands the connection out. */
   static of(connection: CoreConnectionShape, pool: WatchedPool): WatchedSession {
     if (!(SESSION in connection))
       Object.defineProperty(connection, SESSION, { value: new WatchedSession(connection, pool) })
-    return Reflect.get(connection, SESSION) as WatchedSession
+    const session = Reflect.get(connection, SESSION) as WatchedSession
+    session.watch.isReturned = false
+    return session
   }
 
   /** Concordat's only call of the driver's methods that send a statement. */
   pass(author: 'concordat' | 'application', method: string, args: readonly unknown[]): unknown {
     if (author === 'concordat') this.#own = args[0]
-    const send = (): unknown => this.#connection[method]!(...args)
-    return method === 'prepare' ? send() : this.watch.pass(author, method, send)
+    return this.watch.pass(() => this.#connection[method]!(...args))
   }
 
   /** Formatting every statement would be costly. */
@@ -103,39 +159,22 @@ export class WatchedSession {
     return sql?.includes('??') && USE_PLACEHOLDER.test(sql) ? withNames(this.#connection, args) : sql
   }
 
-  #follow(sql: string | undefined, send: () => unknown): unknown {
+  /** @param isOther whether the application sends the command itself, outside of branches */
+  follow(command: Command, formatted: string, isOther: boolean): void {
     const { status, watch } = this
-    const number = ++this.#sent
-    if (sql === this.#own && sql?.startsWith('BEGIN NOT ATOMIC ')) status.sentOwnCompound()
-    else status.sent(sql ?? '', this.isHeld)
-    const command = send()
-    if (this.isHeld || status.isInTransaction !== undefined || !(command instanceof EventEmitter)) return command
-    return command.on('result', (result: unknown) => {
+    const [number, sql] = [++this.#sent, this.#unformatted ?? formatted]
+    if (sql === this.#own && sql.startsWith('BEGIN NOT ATOMIC ')) status.sentOwnCompound()
+    else status.sent(sql, this.isHeld)
+    if (isOther) watch.tracker.note(sql)
+    const end = isOther ? watch.pool?.statements.begin() : undefined
+    if (end !== undefined) command.once('end', end)
+    if (this.isHeld || status.isInTransaction !== undefined) return
+    command.on('result', (result: unknown) => {
       if (number !== this.#sent || !isOkPacket(result)) return
       status.answered(result)
       // An implicit commit, for example.
       if (status.isInTransaction === false && watch.tracker.isOpen === true) watch.tracker.end()
     })
-  }
-
-  /** A prepared statement calls none of the watched methods, so in a transaction `execute` runs in its place. */
-  #watchingPrepared(args: readonly unknown[]): readonly unknown[] {
-    const [sql, callback] = [sqlOf(args[0]), callbackOf(args)]
-    return callback === undefined ? args : [args[0], this.#afterWatching.bind(this, sql, callback)]
-  }
-
-  #afterWatching(sql: string | undefined, callback: Method, error: unknown, statement?: object): void {
-    if (statement !== undefined && !this.#prepared.has(statement)) this.#watchPrepared(statement, sql)
-    callback(error, statement)
-  }
-
-  #watchPrepared(statement: object, sql: string | undefined): void {
-    this.#prepared.add(statement)
-    intercept(statement, 'execute', (args, send) =>
-      this.isHeld || ambientTransaction() !== undefined
-        ? this.#connection.execute!(...executeArgs(sql, args))
-        : this.#follow(sql, send),
-    )
   }
 
   /** These methods roll back. After `reset` or `changeUser`, the further statements of a branch would commit by themselves. */

@@ -1,7 +1,5 @@
 import type { EventEmitter } from 'node:events'
 import type { PoolWatch } from '../sql/index.ts'
-import { announceUse, POSTGRES_SYNTAX, track, trackerOf } from '../sql/index.ts'
-import { RawSqlWatch } from './postgres-js/raw-pool.ts'
 
 const UTF8 = /^(?:utf-?8|unicode)$/i
 
@@ -10,28 +8,21 @@ interface PgClient extends EventEmitter {
   readonly connection?: EventEmitter
 }
 
-/** Reports what happens in the sessions of a `pg` pool. */
+/** Reports the encodings of the sessions of a `pg` pool. */
 export function observePgPool(pool: object, watch: PoolWatch): void {
-  announceUse(pool, 'connect', watch)
+  const observed = new WeakSet<object>()
   ;(pool as Partial<EventEmitter>).on?.('acquire', (client: PgClient) => {
-    if (trackerOf(client)?.pool !== undefined) return
-    const tracker = track(client, POSTGRES_SYNTAX)
-    tracker.pool = watch.open
-    client.once('end', () => tracker.end())
+    if (observed.has(client)) return
+    observed.add(client)
     client.connection?.on('parameterStatus', (status: { parameterName: string; parameterValue: string }) => {
       if (status.parameterName === 'client_encoding') watch.sawOtherEncoding ||= !UTF8.test(status.parameterValue)
     })
   })
 }
 
-/** The same for a postgres.js function. */
+/** The same for postgres.js, which stores each setting that a server reports in one object for the whole pool. */
 export function observeSql(pool: object, watch: PoolWatch): void {
-  RawSqlWatch.of(pool).observer = watch
-  observeEncoding((pool as { readonly parameters?: object }).parameters, watch)
-}
-
-/** The driver stores each setting that a server reports in one object for the whole pool. */
-function observeEncoding(parameters: { client_encoding?: string } | undefined, watch: PoolWatch): void {
+  const { parameters } = pool as { readonly parameters?: { client_encoding?: string } }
   if (parameters === undefined) return
   let encoding = parameters.client_encoding
   const set = (value: string): void => {

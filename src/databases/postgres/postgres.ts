@@ -3,7 +3,6 @@ import type { BeginOptions, BranchIdentity, BranchSession, LockWaitSource, Resou
 import {
   assertPool,
   assertUsable,
-  autocommit,
   CALL_MS_MAX,
   isSequelize,
   LOCK_QUERY_MS_MAX,
@@ -16,7 +15,7 @@ import {
   SqlResource,
   StatementQueue,
   sharedPool,
-  watchRawPool,
+  watchCopies,
   withSession,
 } from '../sql/index.ts'
 import { PostgresSteps } from './branch/branch.ts'
@@ -40,11 +39,12 @@ import { examineHelpers } from './ordering/helper-setup.ts'
 import { Helpers } from './ordering/helpers.ts'
 import { closeGate, PostgresOrderedBranch } from './ordering/ordered-branch.ts'
 import { ambientPgPool } from './pg/ambient-pool.ts'
+import { addPgParticipant, watchPgClass } from './pg/class-watch.ts'
 import { pgDriver } from './pg/driver.ts'
-import type { PgClientShape, PgPoolShape } from './pg/shapes.ts'
+import type { PgPoolShape } from './pg/shapes.ts'
 import { ambientSql } from './postgres-js/ambient-sql.ts'
 import { assertReservable, postgresJsDriver } from './postgres-js/driver.ts'
-import { RawSqlWatch } from './postgres-js/raw-pool.ts'
+import { addSqlParticipant } from './postgres-js/raw-pool.ts'
 import { identifyServer, targetOf } from './server.ts'
 import { readServerProfile, surveyPostgres } from './setup-check.ts'
 import { commitDurably } from './standby-wait.ts'
@@ -151,27 +151,23 @@ export function postgres(pool: PostgresPool | SequelizeShape, options: PostgresO
 function overPool<Pool extends PostgresPool>(pool: Pool, options: PostgresOptions): PostgresDatabase<Pool> {
   const { clock = systemClock } = options
   const driver = postgresDriver<PostgresSession<Pool>>(pool, clock)
-  const access = { resource: options.name, driver, errors: POSTGRES_ERRORS, clock }
-  const watch = PoolWatch.ofPool(pool, {
-    inSession: (work) => withSession(access, CALL_MS_MAX, ({ run }) => work(async (sql) => (await run(sql)).rows)),
-    autocommit: (send) => autocommit(access, keepsSession, send),
-    observe: (each) => (isPg(pool) ? observePgPool(pool, each) : observeSql(pool, each)),
+  const shared = sharedPool(pool, options.name)
+  const resource = new PostgresResource<PostgresSession<Pool>>(options, driver, async () => {}, shared)
+  const watch = PoolWatch.ofPool(resource, pool, isPg(pool) ? 'connect' : undefined, {
+    access: { resource: options.name, driver, errors: POSTGRES_ERRORS, clock, pool: shared },
+    runIn: (session) => async (sql) => (await session.run(sql)).rows,
+    keepsSession,
+    observe: (each) => (isPg(pool) ? observePgPool : observeSql)(pool, each),
   })
-  const resource = new PostgresResource<PostgresSession<Pool>>(
-    options,
-    // The postgres.js driver does not go through the methods that the watch observes.
-    isPg(pool) ? driver : { acquire: () => watch.beforeUse()?.then(driver.acquire) ?? driver.acquire() },
-    async () => {},
-    sharedPool(pool, options.name),
-  )
-  watch.attach(resource)
   if (isPg(pool)) {
-    watchRawPool<PgClientShape>(pool, options.name, 'connect', ({ processID }) => processID?.toString())
+    addPgParticipant(pool as PgPoolShape, options.name)
     const ambient = ambientPgPool(pool, resource)
     const query = (ambient as { query?: unknown }).query
     return Object.assign(resource, { pool: ambient, query }) as unknown as PostgresDatabase<Pool>
   }
-  RawSqlWatch.of(pool).resource ??= options.name
+  addSqlParticipant(pool, watch)
+  // A library may reach the same database through the other driver.
+  watchCopies(watchPgClass)
   const sql = ambientSql(pool, resource)
   return Object.assign(resource, { pool: sql, sql }) as unknown as PostgresDatabase<Pool>
 }

@@ -16,7 +16,7 @@ export type { DeferredOpening, StatementChecks } from './branch/statement-queue.
 export { NESTED_WAIT_MS, StatementQueue } from './branch/statement-queue.ts'
 export { StreamWatch } from './branch/stream-watch.ts'
 export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
-export type { Hook, OrmHooks, RawUse, UsedSession } from './context/ambient-transaction.ts'
+export type { Hook, OrmHooks } from './context/ambient-transaction.ts'
 export {
   type AmbientTransaction,
   type Enlistable,
@@ -137,19 +137,20 @@ export {
   withSessionTimeout,
 } from './pooled-session.ts'
 export { Loan, lending } from './pools/connection-loans.ts'
-export { ConnectionWatch, type WatchedConnections } from './pools/connection-watch.ts'
-export { announceUse, PoolWatch, type RunStatement } from './pools/pool-watch.ts'
-export type { Method, Own } from './pools/proxies.ts'
-export { facade, view } from './pools/proxies.ts'
-export { checkRawStatement, rawUse, refuseRawPool, watchRawPool } from './pools/raw-pool.ts'
+export { admitCall, ConnectionWatch, needsAdmission } from './pools/connection-watch.ts'
 export {
-  inTrackedScope,
-  intercept,
-  setTracker,
-  TransactionTracker,
-  track,
-  trackerOf,
-} from './pools/transaction-tracker.ts'
+  type Address,
+  addParticipant,
+  answeringCaller,
+  inCallersTransaction,
+  participantAt,
+  refuseWrite,
+  watchCopies,
+  watchPoolClass,
+} from './pools/other-connections.ts'
+export { PoolWatch, type RunStatement } from './pools/pool-watch.ts'
+export { facade, intercept, interceptClass, type Method, type Own } from './pools/proxies.ts'
+export { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from './pools/transaction-tracker.ts'
 export type {
   BranchIdentity,
   BranchPlace,

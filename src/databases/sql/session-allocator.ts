@@ -268,6 +268,8 @@ export class SessionAllocator {
     if (youngest === undefined) return
     const what = `all ${youngest.pool.max()} sessions of its pool are held by transactions that wait for further sessions themselves; increase the size of the pool`
     this.#refuse(youngest, new ResourceUnavailableError(youngest.resource, what))
+    // It may have further waiters.
+    this.#share()
   }
 
   /** Those of `suspects` that wait for one another, even after all other transactions have ended. */

@@ -1,8 +1,11 @@
 import { settleWithin, type Txid } from '../../base/index.ts'
-import { surroundingTxid } from './context/context.ts'
+import { ambience, ambientTransaction, surroundingTxid } from './context/context.ts'
 import { ResourceExhaustedError, ResourceMisconfiguredError, ResourceUnavailableError } from './errors.ts'
 import { type Access, CALL_MS_MAX, type PooledSession } from './pooled-session.ts'
 import { type SharedPool, sessionAllocator } from './session-allocator.ts'
+
+/** After this time, a call that waits for a connection is taken to hold up its transaction. One that is not awaited is usually served by then. */
+const PATIENCE_MS = 1_000
 
 /**
  * Begins a branch of `txid` in its own session.
@@ -116,6 +119,39 @@ class SessionRequest<Session extends PooledSession, T> {
     const holder = this.#holder
     this.#holder = undefined
     if (holder !== undefined) sessionAllocator.giveBack(holder, this.#access.pool!)
+  }
+}
+
+/**
+ * A call in `outside()` or on the original pool takes a connection that the allocator does not count, and the transaction around it may
+ * hold the last one. So a call that has to wait also joins the allocator's queue, which finds such deadlocks.
+ *
+ * @param fail called if the call would wait forever
+ * @returns what to call when the pool has served it
+ */
+export function limitWait(
+  { pool, resource, clock }: Access<PooledSession>,
+  fail: (error: Error) => void,
+  isWaiting = () => true,
+): () => void {
+  const txid = [surroundingTxid(), ambientTransaction()?.txid].find((each) => each && sessionAllocator.has(each))
+  if (pool === undefined || txid === undefined || ambience() === undefined) return () => {}
+  const served = new AbortController()
+  const queueUp = async (): Promise<void> => {
+    if (!isWaiting() || !sessionAllocator.has(txid)) return
+    await sessionAllocator.take(txid, pool, resource, served.signal)
+    sessionAllocator.giveBack(txid, pool)
+    if (!served.signal.aborted) timer = clock.after(PATIENCE_MS, check)
+  }
+  const what =
+    'a call in outside() or on the original pool waits for a connection, but transactions that wait themselves hold all of them; ' +
+    'increase the size of the pool, or make the call in afterCommit() or afterRollback()'
+  const check = (): void =>
+    void queueUp().catch(() => served.signal.aborted || fail(new ResourceUnavailableError(resource, what)))
+  let timer = clock.after(PATIENCE_MS, check)
+  return () => {
+    clock.cancel(timer)
+    served.abort(null)
   }
 }
 

@@ -94,9 +94,7 @@ async function askInUtf8(connection: MysqlConnection, sql: string): Promise<SqlR
   if (lent !== undefined) {
     // Queued as a single SELECT, because a branch discards a session in which SET was used.
     const send = (): Promise<SqlResult> =>
-      ConnectionWatch.of(lent.client as object)!.pass('concordat', 'query', () =>
-        askInUtf8(withPromises(lent.client), sql),
-      )
+      ConnectionWatch.of(lent.client as object)!.pass(() => askInUtf8(withPromises(lent.client), sql))
     return lent.queue.run({ text: sql, send, commandsOf: () => ['SELECT'] })
   }
   // All three are queued together, so that no statement of the application comes between them.

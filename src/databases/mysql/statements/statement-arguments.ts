@@ -16,12 +16,12 @@ export function copyArguments(method: string, [given, values]: readonly unknown[
   const copy = method === 'query' ? copyValue : snapshot
   const statement = snapshot(given) as { values?: unknown; infileStreamFactory?: Method }
   if (statement !== given && statement.values !== undefined) statement.values = copy(statement.values)
-  if (statement !== given && statement.infileStreamFactory && ambientTransaction()?.isStrict === true)
+  if (statement !== given && statement.infileStreamFactory && ambientTransaction() !== undefined)
     statement.infileStreamFactory = inCallerContext(statement.infileStreamFactory)
   return values === undefined || typeof values === 'function' ? [statement] : [statement, copy(values)]
 }
 
-/** The driver creates and reads the file of a LOAD DATA in its connection's context. Released programs may rely on that. */
+/** The driver creates and reads the file of a LOAD DATA in its connection's context. */
 function inCallerContext(factory: Method): Method {
   return AsyncResource.bind((path: string) => {
     const stream: object = factory(path)

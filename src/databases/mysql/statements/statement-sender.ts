@@ -86,7 +86,7 @@ export class StatementSender {
 
   pass(method: string, args: readonly unknown[]): unknown {
     const command = this.#parts.pass(method, watchInfile(args, this.queue))
-    if (ambientTransaction()?.isStrict === true) parseInCallerContext(command)
+    if (ambientTransaction() !== undefined) parseInCallerContext(command)
     return command
   }
 

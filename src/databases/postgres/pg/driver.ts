@@ -2,7 +2,7 @@ import { type Clock, silentLogger, systemClock, toError, waitAtMost, warn, withi
 import {
   CALL_MS_MAX,
   CANCEL_MS_MAX,
-  ConnectionWatch,
+  type ConnectionWatch,
   detached,
   type Lendable,
   mayCancel,
@@ -16,7 +16,8 @@ import { isReadOnly, isSurvived, isTermination, noteSurvived, sqlStateOf } from 
 import { PostgresSettings } from '../local-settings.ts'
 import { OWN_TYPES, reparsed } from '../result-values.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
-import { guardPgClient, mayLackSync, PG_CLIENTS, passQuery, pgQuery } from './guarded-client.ts'
+import { watchClient } from './class-watch.ts'
+import { guardPgClient, mayLackSync, passQuery, pgQuery } from './guarded-client.ts'
 import { canCancel, cancelTarget, destroySocket, mayBeBusy } from './internals.ts'
 import { PgPipeline } from './pipeline.ts'
 import type { PgClientShape, PgPoolShape, PgResultShape } from './shapes.ts'
@@ -34,10 +35,10 @@ export function pgDriver<Client>(pool: PgPoolShape, clock = systemClock): Postgr
   if (!watchedPools.has(pool)) {
     watchedPools.add(pool)
     // First, because the application's listeners may keep a client's `query`.
-    pool.prependListener?.('connect', (client) => ConnectionWatch.start(client, pool, PG_CLIENTS).tracker.end())
-    pool.prependListener?.('acquire', (client) => ConnectionWatch.start(client, pool, PG_CLIENTS))
+    pool.prependListener?.('connect', (client) => watchClient(client, pool).tracker.end())
+    pool.prependListener?.('acquire', (client) => watchClient(client, pool))
   }
-  return { acquire: () => acquire(pool, clock) }
+  return { acquire: () => detached(() => acquire(pool, clock)) }
 }
 
 /**
@@ -70,7 +71,7 @@ class PgSession<Client> implements DriverSession<Client> {
   readonly #pool: PgPoolShape
   readonly #release: PgClientShape['release']
   readonly #clock: Clock
-  readonly #watch: ConnectionWatch<PgClientShape>
+  readonly #watch: ConnectionWatch
   readonly #waits: { readonly count: number } | undefined
   readonly #onError = (error: Error): void => {
     this.#lost ??= error
@@ -87,7 +88,7 @@ class PgSession<Client> implements DriverSession<Client> {
     this.#clock = clock
     this.#pool = pool
     this.#release = takeRelease(client)
-    this.#watch = ConnectionWatch.start(client, pool, PG_CLIENTS)
+    this.#watch = watchClient(client, pool)
     // pg-native prints warnings, and does not pass them on.
     if (client.native === undefined) this.#waits = cancelledWaits.get(client) ?? countCancelledWaits(client)
     // A checked-out client has no other listener: without one, a lost connection would end the process.
@@ -96,9 +97,11 @@ class PgSession<Client> implements DriverSession<Client> {
 
   /** Answers `request` when the session is in no transaction. P10: our COMMIT must not commit what an earlier user has abandoned. */
   whenClean({ resolve, reject }: PromiseWithResolvers<PgSession<Client>>, replaced: number): void {
-    const { tracker, mayBeInTransaction } = this.#watch
-    if (!mayBeInTransaction) return resolve(this)
+    const { tracker } = this.#watch
     const isAbandoned = tracker.isOpen === true
+    // The server's report lags behind the statements that are still in flight.
+    if (!isAbandoned && !tracker.mayBeInterrupted && (this.isInTransaction ?? tracker.isOpen) === false)
+      return resolve(this)
     if (isAbandoned) warnOfAbandonedWork()
     tracker.end()
     // The rollback also undoes what the pool's `acquire` listeners have set, so they must run again.
@@ -118,7 +121,8 @@ class PgSession<Client> implements DriverSession<Client> {
   }
 
   get isInTransaction(): boolean | undefined {
-    return PG_CLIENTS.isInTransaction(this.#client)
+    const status = this.#client.getTransactionStatus?.()
+    return status === 'T' || status === 'E' ? true : status === 'I' ? false : undefined
   }
 
   get id(): string | undefined {
@@ -172,7 +176,7 @@ class PgSession<Client> implements DriverSession<Client> {
       if (this.#lost !== undefined) return reject(this.#lost)
       const query = { text: sql, types: OWN_TYPES }
       this.#unanswered = sql
-      passQuery(this.#client, 'concordat', query, (error: Error | null, result: PgResultShape | PgResultShape[]) => {
+      passQuery(this.#client, query, (error: Error | null, result: PgResultShape | PgResultShape[]) => {
         if (error) return this.#failed(error, reject)
         this.#unanswered = undefined
         try {
@@ -195,7 +199,7 @@ class PgSession<Client> implements DriverSession<Client> {
   release(): void {
     if (this.#isDiscarded) return
     if (isReadOnly(this.#queue?.work.poisonedBy) || this.#queue?.hasFailedToOpen === true) return this.discard()
-    this.#watch.branch = undefined
+    this.#watch.release()
     this.#client.release = this.#release
     this.#client.release()
     // Only now has the pool attached its own listener again.
@@ -244,7 +248,7 @@ class PgSession<Client> implements DriverSession<Client> {
     if (this.#lost === undefined && !isNative && isSurvived(error)) return this.#survived(error, reject)
     const gone = (): void => reject(isNative ? Object.assign(error, { severity: 'FATAL' }) : error)
     if (this.#lost !== undefined) return gone()
-    passQuery(this.#client, 'concordat', ';', (failure: unknown) => (failure ? gone() : this.#survived(error, reject)))
+    passQuery(this.#client, ';', (failure: unknown) => (failure ? gone() : this.#survived(error, reject)))
   }
 
   #survived(error: Error, reject: (error: Error) => void): void {

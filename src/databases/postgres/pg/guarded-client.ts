@@ -1,26 +1,22 @@
 import { Readable } from 'node:stream'
 import {
-  ambientTransaction,
   bindCallback,
   type Call,
   ConnectionWatch,
   callbackOf,
+  facade,
   keepContext,
   LENDABLE,
   type Lendable,
   type Method,
-  POSTGRES_SYNTAX,
   refuseCall,
   type StatementGate,
   sessionGate,
   snapshot,
-  view,
-  type WatchedConnections,
   withCallback,
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { withParameters } from '../local-settings.ts'
-import { queueMembers, watchSuperCalls } from './internals.ts'
 import { type ParserContext, parseInCallerContext } from './parser-context.ts'
 import { setsIsoDates } from './prisma-watch.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
@@ -61,36 +57,25 @@ export function guardPgClient(lendable: Lendable<PgClientShape>): PgClientShape 
   const release = (): unknown => lendable.queue.refuseCall('client', 'release')
   const own = clientMembers(() => gate, release)
   own[LENDABLE] = lendable
-  return view(lendable.client, own)
+  return facade(lendable.client, own)
 }
 
 /** The members of a client that are replaced in a branch. */
 export function clientMembers(gate: () => PgGate, release: Method): Record<PropertyKey, unknown> {
   return {
     query: (...args: unknown[]): unknown => query(gate(), args),
-    ...queueMembers((made) => submit(gate(), made, undefined)),
     release,
     end: (...args: unknown[]) => refuseCall(gate(), 'client', 'end', args),
     connect: (...args: unknown[]) => refuseCall(gate(), 'client', 'connect', args),
   }
 }
 
-/** How to watch the clients of a pool. */
-export const PG_CLIENTS: WatchedConnections<PgClientShape> = {
-  syntax: POSTGRES_SYNTAX,
-  methods: ['query'],
-  watchSuperCalls,
-  isInTransaction(client) {
-    const status = client.getTransactionStatus?.()
-    return status === 'T' || status === 'E' ? true : status === 'I' ? false : undefined
-  },
-  divert: (lendable, _method, args) => query(sessionGate(lendable, commandsOf, 'guest'), args),
-  refuse(client, error, [config, ...rest]) {
-    const callback = callbackIn(config, rest)
-    if (!isSubmittable(config)) return withCallback(callback, () => Promise.reject(error))
-    process.nextTick(() => (callback === undefined ? config.handleError(error, client.connection) : callback(error)))
-    return config
-  },
+/** Answers a call of `query` with an error, as the driver would. */
+export function failQuery(client: PgClientShape, [config, ...rest]: readonly unknown[], error: Error): unknown {
+  const callback = callbackIn(config, rest)
+  if (!isSubmittable(config)) return withCallback(callback, () => Promise.reject(error))
+  process.nextTick(() => (callback === undefined ? config.handleError(error, client.connection) : callback(error)))
+  return config
 }
 
 function query(gate: PgGate, [config, ...rest]: readonly unknown[]): unknown {
@@ -103,8 +88,8 @@ function callbackIn(config: unknown, rest: readonly unknown[]): Method | undefin
 }
 
 /** The only call of the driver's `query`. */
-export function passQuery(client: PgClientShape, author: 'concordat' | 'application', ...args: unknown[]): void {
-  ConnectionWatch.of(client)!.pass(author, 'query', () => client.query(...args))
+export function passQuery(client: PgClientShape, ...args: unknown[]): void {
+  ConnectionWatch.of(client)!.pass(() => client.query(...args))
 }
 
 /** A call of `query`. @param second its values, or its callback */
@@ -140,7 +125,7 @@ export function pgQuery(client: PgClientShape, config: unknown, values?: unknown
       return error ? reject(error) : resolve(result)
     }
     const given = (config as Config | undefined)?.callback
-    passQuery(client, 'application', ...(values === undefined ? [config, answer] : [config, values, answer]))
+    passQuery(client, ...(values === undefined ? [config, answer] : [config, values, answer]))
     // Not earlier, because a call that throws gets no answer.
     parsing = parseInCallerContext(client)
     // Older versions leave the callback in the configuration, where it would count as the application's at the next
@@ -154,7 +139,7 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
   const { client, queue } = gate.lendable
   if (given !== undefined) config.callback ??= given
   // A COPY stream reads the socket itself, so its events come from no handler.
-  keepContext(config, ambientTransaction()?.isStrict === true ? [...HANDLERS, 'emit'] : HANDLERS)
+  keepContext(config, [...HANDLERS, 'emit'])
   const cursor = config.cursor ?? config
   const noteTurn = watchStream(config, cursor, queue)
   const handleError = config.handleError.bind(config)
@@ -182,7 +167,7 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
     }
     queue.work.hasStreamed = true
     noteTurn?.()
-    passQuery(client, 'application', config)
+    passQuery(client, config)
     isSent = true
   }
   gate.run({ ...pgCall(cursor, undefined), send, isStream: true, isExtended: false }).then(
@@ -202,8 +187,8 @@ function isSubmittable(config: unknown): config is PgSubmittableShape {
   return typeof (config as { submit?: unknown } | null)?.submit === 'function'
 }
 
-function textOf(config: unknown): string | undefined {
+export function textOf(config: unknown): string | undefined {
   if (typeof config === 'string') return config
-  const text = (config as Config | null)?.text
+  const { text } = (config as Config | null)?.cursor ?? (config as Config | null) ?? {}
   return typeof text === 'string' ? text : undefined
 }

@@ -3,9 +3,9 @@
 import type { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
-import { intercept, type Method, type Own, type WatchedConnections, warnOfMissingMember } from '../../sql/index.ts'
+import { type Method, warnOfMissingMember } from '../../sql/index.ts'
 import type { CancelTarget } from '../cancel-request.ts'
-import type { PgPoolShape, PgSubmittableShape } from './shapes.ts'
+import type { PgPoolShape } from './shapes.ts'
 
 /** The private members with which a statement is stopped. pg-native has none, and its own `cancel` would block the process. */
 interface ClientInternals {
@@ -19,23 +19,6 @@ interface ClientInternals {
   readonly processID: number
   readonly secretKey?: unknown
   readonly readyForQuery?: unknown
-}
-
-/** Members for a view of a client. `super.query()` in a subclass's method adds its query directly to the driver's queue. */
-export function queueMembers(push: (query: PgSubmittableShape) => unknown): Own {
-  const queue = { length: 0, indexOf: () => -1, push }
-  return { queryQueue: queue, _queryQueue: queue }
-}
-
-/** The same for the raw client, which is `this` in arrow functions and in methods that use private fields. */
-export const watchSuperCalls: NonNullable<WatchedConnections<object>['watchSuperCalls']> = (client, called) => {
-  const base = Object.getPrototypeOf(Object.getPrototypeOf(client)) as object | null
-  // Newer versions warn about the second name.
-  const queue: unknown = Reflect.get(client, '_queryQueue') ?? Reflect.get(client, 'queryQueue')
-  if (base === null || !('query' in base)) return false
-  if (Array.isArray(queue)) intercept(queue, 'push', called)
-  else warnOfMissingMember('pg', "a subclass's super.query()")
-  return Array.isArray(queue)
 }
 
 /** Wraps the function that calls the type parsers. The option `types` can't do that: pg-native ignores it. */

@@ -9,9 +9,9 @@ export interface ParserContext {
 
 const contexts = new WeakMap<object, ParserContext>()
 
-/** P10: under `strict`, the plain calls of a type parser join the caller's transaction. Reset `caller` when the query has ended. */
+/** P10: the plain calls of a type parser join the caller's transaction. Reset `caller` when the query has ended. */
 export function parseInCallerContext(client: object): ParserContext | undefined {
-  if (ambientTransaction()?.isStrict !== true) return undefined
+  if (ambientTransaction() === undefined) return undefined
   const context = contexts.get(client) ?? attach(client)
   context.caller = new AsyncResource('concordat.parser')
   return context

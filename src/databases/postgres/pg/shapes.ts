@@ -1,18 +1,21 @@
+import type { Address } from '../../sql/index.ts'
+
 /** The parts of a `pg` pool this adapter uses; any driver of this shape will do. */
 export interface PgPoolShape {
   connect(callback: (error: Error | undefined, client: PgClientShape | undefined) => void): void
   prependListener?(event: 'connect' | 'acquire', listener: (client: PgClientShape) => void): unknown
   end(): Promise<void>
   readonly options?: { readonly stream?: unknown }
+  readonly Client?: new (options: unknown) => PgClientShape
 }
 
 /** The parts of a `pg` client. */
-export interface PgClientShape {
+export interface PgClientShape extends Address {
   query(text: string): Promise<PgResultShape | PgResultShape[]>
   query(config: { readonly text: string; readonly types: object }): Promise<PgResultShape | PgResultShape[]>
   query(...args: readonly unknown[]): unknown
   release(error?: Error | boolean): void
-  on(event: 'error', listener: (error: Error) => void): unknown
+  on(event: 'error' | 'end', listener: (error: Error) => void): unknown
   on(event: 'notice', listener: (notice: { readonly routine?: string }) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   /** Passed to a submittable's `handleError`. */

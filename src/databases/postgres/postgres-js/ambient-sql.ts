@@ -15,7 +15,6 @@ import {
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { type BranchSql, commandsOf, type Route, sendText } from './branch-sql.ts'
-import { routeInCursor } from './cursor.ts'
 import { internalsOf, openLargeObject } from './internals.ts'
 import { uncancellable } from './raw-pool.ts'
 import { isTemplate, type JsFunction, type JsSqlShape } from './shapes.ts'
@@ -59,14 +58,14 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
   const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify' | 'largeObject', Method>
   const { hasKnownShape } = internalsOf(sql)
   const checked = (tx: AmbientTransaction): AmbientTransaction => {
-    if (hasKnownShape || tx.isStrict !== true) return tx
+    if (hasKnownShape) return tx
     throw refuse(
-      `strict can't detect queries of the original pool of "${resource.name}" with this version of postgres.js; use a tested one`,
+      `Concordat can't detect queries of the original pool of "${resource.name}" with this version of postgres.js; use a tested one`,
       tx,
     )
   }
   const routeIn = (tx: AmbientTransaction): Route => ({
-    run: (call) => routeInCursor(tx, resource.name, call.text)?.run(call) ?? runBorrowed(checked(tx), lender, call),
+    run: (call) => runBorrowed(checked(tx), lender, call),
     hold: () => tx.started(resource.name),
     tx,
     resource: resource.name,
@@ -127,7 +126,6 @@ function routeOver({ resource }: Wrapped, lease: Gate, failed?: (error: unknown)
     hold: () => lease.tx.started(resource),
     tx: lease.tx,
     resource,
-    mayOwnBranch: true,
   }
 }
 

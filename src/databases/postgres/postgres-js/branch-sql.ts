@@ -12,8 +12,6 @@ export interface Route {
   readonly resource: string
   /** Undefined for the session that `tx.enlist` returns. */
   readonly tx?: AmbientTransaction
-  /** Whether its sender may have a nested transaction, for whose end plain calls wait. */
-  readonly mayOwnBranch?: boolean
   run(call: Call<BranchSql>): Promise<unknown>
   /** Counts as a running statement until the returned function is called, with the error that ended the work, if any. */
   hold(): (error?: unknown) => void

@@ -2,7 +2,7 @@ import { subscribe } from 'node:diagnostics_channel'
 import type { CancelTarget } from '../cancel-request.ts'
 import { isTermination } from '../errors.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
-import { internalsOf } from './internals.ts'
+import { internalsOf, markOwnSession } from './internals.ts'
 import type { JsFunction, JsQueryShape, JsSqlShape } from './shapes.ts'
 
 interface Connection {
@@ -62,7 +62,9 @@ export class JsConnection {
   query(text: string): JsQueryShape {
     const query = this.#session.unsafe(text)
     this.#latest = query as SentQuery
-    if (this.#sent.connection === undefined) this.#sent = this.#latest
+    if (this.#sent.connection !== undefined) return query
+    this.#sent = this.#latest
+    markOwnSession(query)
     return query
   }
 

@@ -1,11 +1,6 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
-import type { AmbientTransaction, Method } from '../../sql/index.ts'
-import { classify, isQuery, POSTGRES_SYNTAX } from '../../sql/index.ts'
+import { classify, isQuery, type Method, POSTGRES_SYNTAX } from '../../sql/index.ts'
 import type { BranchSql, Route } from './branch-sql.ts'
 import { fail, type RecordedQuery } from './query.ts'
-
-/** The route of the cursor whose callback runs. Costs nothing until it is used. */
-const calling = new AsyncLocalStorage<{ route: Route | undefined }>()
 
 /** Whether SQL is one statement that only reads, unless it calls a function that writes. */
 function isOneQuery(text = ''): boolean {
@@ -73,27 +68,10 @@ export async function forEachBatch(
   size: number,
   callback: Method,
 ): Promise<unknown> {
-  const running: { route: Route | undefined } = { route }
-  const sharesRoute = route.mayOwnBranch === true && route.tx?.isStrict !== true
-  const call = async (rows: unknown): Promise<unknown> =>
-    sharesRoute ? calling.run(running, async () => await callback(rows)) : callback(rows)
   let last: unknown[] = []
-  try {
-    for await (last of batchesOf(record, route, size)) {
-      const answer = await call(last).catch((error: unknown) => fail(route, error))
-      if (answer !== undefined && answer === record.pool.CLOSE) break
-    }
-    return last
-  } finally {
-    running.route = undefined
+  for await (last of batchesOf(record, route, size)) {
+    const answer = await Promise.try(callback, last).catch((error: unknown) => fail(route, error))
+    if (answer !== undefined && answer === record.pool.CLOSE) break
   }
-}
-
-/**
- * A plain call waits for the end of a nested transaction. Without `strict`, the callback of a cursor in that transaction may still read
- * with plain calls: they take the cursor's route.
- */
-export function routeInCursor(tx: AmbientTransaction, resource: string, text: string | undefined): Route | undefined {
-  const route = calling.getStore()?.route
-  return route?.tx === tx && route.resource === resource && isOneQuery(text) ? route : undefined
+  return last
 }

@@ -1,18 +1,17 @@
 import { systemClock } from '../../../base/index.ts'
-import { DriverMissingError, unsupportedPool } from '../../sql/index.ts'
+import { DriverMissingError, detached, trackerOf, unsupportedPool } from '../../sql/index.ts'
 import type { PostgresDriver } from '../driver.ts'
 import { assertNoPoolTransaction } from './abandoned-work.ts'
-import { OWN_SESSION, RawSqlWatch } from './raw-pool.ts'
 import { JsSession } from './session.ts'
 import type { JsFunction, JsSqlShape, JsTransform } from './shapes.ts'
 
 /** Adapts a `sql` function of the `postgres` package (postgres.js). */
 export function postgresJsDriver<Client>(sql: JsSqlShape, clock = systemClock): PostgresDriver<Client> {
-  const { tracker, reserve } = RawSqlWatch.of(sql)
   return {
     async acquire() {
-      if (tracker.isOpen === true) await assertNoPoolTransaction(sql as unknown as JsFunction, tracker)
-      return new JsSession<Client>(Object.assign(await reserve(), { [OWN_SESSION]: true }), sql, clock)
+      const tracker = trackerOf(sql.options)
+      if (tracker?.isOpen === true) await assertNoPoolTransaction(sql as unknown as JsFunction, tracker)
+      return new JsSession<Client>(await detached(() => sql.reserve()), sql, clock)
     },
   }
 }

@@ -8,22 +8,24 @@
  * Wherever the shape is known, because the public API has no equivalent:
  * - Cancelling a statement, seeing warnings, and closing a silent connection. With another shape, only the server is asked to close it.
  * - Seeing that an idle session was lost. With another shape, the next statement fails with an unknown outcome.
- * - Seeing the queries of the original function. With another shape it warns, and `strict` refuses the wrapped function.
+ * - Seeing the queries that no branch sends. With another shape, a transaction refuses the wrapped function.
  * - Reading a fragment of the original function. With another shape it refuses the query.
  * - Opening a large object in a branch. If the driver works differently, it refuses the call.
  */
-import { DriverMissingError, type Method, mayUseInternals, type UsedSession } from '../../sql/index.ts'
-import type { JsFunction, JsQueryShape, Modifier, QuerySource, Source } from './shapes.ts'
+import { type Address, DriverMissingError, interceptClass, type Method, mayUseInternals } from '../../sql/index.ts'
+import type { JsFunction, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
 import { versionOfSql } from './version.ts'
 
-interface Query extends Record<'handler' | 'handle' | 'resolve' | 'reject', Method> {
+interface Query extends Record<'handle' | 'resolve' | 'reject' | 'cancel', Method> {
+  handler: Method & { readonly options?: JsSqlShape['options']; [LISTENER]?: ((query: object) => void) | 'own' }
+  [OUTSIDE]?: true
   readonly strings: readonly string[]
   readonly args: readonly unknown[]
   readonly options: object
   readonly tagged: boolean
   readonly executed: boolean
   readonly isRaw?: boolean | 'values'
-  readonly state?: { readonly pid?: number | null } | null
+  readonly connection?: object
   readonly parts?: readonly object[]
   readonly untransformed?: boolean
   readonly ownParsers?: object | null
@@ -38,9 +40,10 @@ interface Internals {
 const NO_TEXT = Object.assign([''], { raw: [''] })
 
 const pools = new WeakMap<object, Internals>()
-const patched = new WeakSet<object>()
-/** By the handler that a function gives its queries. */
-const listeners = new WeakMap<object, (query: object) => void>()
+
+/** Two copies of this package share these marks. The first is on the handler that a function gives its queries, and files copy it. */
+const LISTENER = Symbol.for('concordat.postgresJsListener.1')
+const OUTSIDE = Symbol.for('concordat.postgresJsOutside.1')
 
 /** Examines a pool, once. */
 export function internalsOf(pool: object): Internals {
@@ -50,7 +53,6 @@ export function internalsOf(pool: object): Internals {
 function examine(pool: object): Internals {
   const sample = typeof pool === 'function' ? (pool(NO_TEXT) as object) : {}
   if (!isKnown(sample)) return { hasKnownShape: false, isTested: false }
-  patch(sample.constructor.prototype as Query)
   const version = versionOfSql(pool as JsFunction, sample.constructor)
   return { hasKnownShape: true, isTested: mayUseInternals(version, [4, 3, 4]) }
 }
@@ -62,42 +64,56 @@ function isKnown(value: object): value is Query {
   return hasMethods && hasFlags && Array.isArray(strings) && Array.isArray(args) && typeof options === 'object'
 }
 
-function patch(prototype: Query): void {
-  if (patched.has(prototype)) return
-  patched.add(prototype)
-  const { handle } = prototype
-  prototype.handle = function (this: Query) {
-    if (!this.executed) listeners.get(this.handler)?.(this)
-    return handle.call(this)
-  }
+/** Asks `check` about each query that no branch sends, in all pools of the driver. It is asked a microtask before the query is sent. */
+export function watchQueryClass(
+  sql: JsFunction,
+  check: (query: object, options: JsSqlShape['options']) => Error | undefined,
+): void {
+  if (!internalsOf(sql).hasKnownShape) return
+  interceptClass<Query>(sql(NO_TEXT), 'handle', (_args, handle, query) => {
+    const { options, [LISTENER]: listener } = query.handler
+    if (query.executed || listener === 'own') return handle()
+    const refusal = options === undefined || OUTSIDE in query ? undefined : check(query, options)
+    if (refusal === undefined) listener?.(query)
+    // The driver reads its options from the properties of a handler.
+    else query.handler = Object.assign(() => query.reject(refusal), query.handler)
+    return handle()
+  })
 }
 
-/** Calls `listener` with each query of `sql`, one microtask before the driver sends it. */
+/** Calls `listener` with each query of `sql` that has passed the check. */
 export function onQuery(sql: JsFunction, listener: (query: object) => void): void {
-  const listen = (query: JsQueryShape): JsQueryShape => {
-    if (isKnown(query) && !listeners.has(query.handler)) listeners.set(query.handler, listener)
-    return query
-  }
-  listen(sql(NO_TEXT))
-  // Each file has a handler of its own.
-  const { file } = sql
-  sql.file = (...args) => listen(file.apply(sql, args))
+  const sample = sql(NO_TEXT)
+  if (isKnown(sample)) sample.handler[LISTENER] = listener
+}
+
+/** Exempts all queries of the reserved session that has made this one, because Concordat holds it. */
+export function markOwnSession(query: object): void {
+  if (isKnown(query)) query.handler[LISTENER] = 'own'
+}
+
+/** Exempts a query that was made in `outside()`. */
+export function markOutside(query: object): void {
+  ;(query as Query)[OUTSIDE] = true
+}
+
+export function addressesOf({ host = [], port = [], database }: JsSqlShape['options']): readonly Address[] {
+  return host.map((each, index) => ({ host: each, port: port[index] ?? port[0], database }))
 }
 
 export function hasStarted(query: object): boolean {
   return (query as Query).executed && isKnown(query)
 }
 
-/** Keeps the driver from sending a query that has just started. */
-export function answerWith(started: object, answer: () => Promise<unknown>): void {
-  const query = started as Query
-  const handler = (): unknown =>
-    answer().then(
-      (result) => query.resolve(result),
-      (error) => query.reject(error),
-    )
-  // The driver reads its options from the properties of a handler.
-  query.handler = Object.assign(handler, query.handler)
+/** Whether a query that has started has no connection yet. */
+export function isWaiting(query: object): boolean {
+  return (query as Query).connection === undefined
+}
+
+/** Rejects a query that waits for a connection. */
+export function failQuery(query: object, error: Error): void {
+  ;(query as Query).reject(error)
+  void (query as Query).cancel()
 }
 
 /** Calls `ended` when the driver answers a query. */
@@ -109,11 +125,6 @@ export function onAnswer(query: object, ended: () => void): void {
       method.call(query, answer)
     }
   }
-}
-
-export function sessionOf(query: object): UsedSession | undefined {
-  const { state } = query as Query
-  return state ? { id: state.pid?.toString() } : undefined
 }
 
 /** How the original function made a query or a helper. Undefined for other values. */

@@ -11,11 +11,12 @@ import {
   type Method,
   neededSite,
   POSTGRES_SYNTAX,
+  refuse,
   surroundingTxid,
   usualSite,
 } from '../../sql/index.ts'
 import type { BranchSql, Route } from './branch-sql.ts'
-import { answerWith, hasStarted, modifiersOf } from './internals.ts'
+import { hasStarted, markOutside } from './internals.ts'
 import { inCallerContext } from './parser-context.ts'
 import { setSource, textOf } from './query-text.ts'
 import type { JsFunction, JsQueryShape, JsSqlShape, Modifier, QuerySource, Source } from './shapes.ts'
@@ -87,9 +88,11 @@ export class RecordedQuery {
     this.#site = usualSite()
     // The enlisted function does not know its transaction.
     this.#madeIn = route.tx ?? ambientTransaction()
-    if (mustBeSent(source)) this.#used = this.#madeIn?.unsent?.(route.resource, () => false)
-    // A wrapper of the original function has awaited it.
-    if (hasStarted(query)) this.takeOver()
+    if (mustBeSent(source)) this.#used = this.#madeIn?.unsent(route.resource, () => false)
+    if (hasStarted(query))
+      throw refuse(
+        `a wrapper of the original function of "${route.resource}" has awaited a query, so it is not part of the transaction; wrap the function that postgres() returned instead`,
+      )
   }
 
   static of(query: object): RecordedQuery | undefined {
@@ -118,6 +121,7 @@ export class RecordedQuery {
       const route = this.router()
       this.#state = typeof route === 'object' ? { kind: 'routed', route } : { kind: 'outside' }
     }
+    if (this.#state.kind === 'outside' && state.kind === 'madeOutside') markOutside(this.query)
     return 'route' in this.#state ? this.#state.route : undefined
   }
 
@@ -132,12 +136,6 @@ export class RecordedQuery {
     if (route === undefined) return undefined
     if (this.#state.kind !== 'started') this.#state = { kind: 'started', route, result: this.#run(route) }
     return this.#state.result
-  }
-
-  /** Sends a query in its branch although the driver is about to send it. */
-  takeOver(): void {
-    this.modifiers.push(...modifiersOf(this.query))
-    answerWith(this.query, () => this.start()!)
   }
 
   cancel(): unknown {

@@ -7,6 +7,7 @@ export interface JsSqlShape {
     readonly max: number
     readonly host?: readonly string[]
     readonly port?: readonly number[]
+    readonly database?: string | null
     readonly path?: string | false
     readonly ssl?: boolean | string | object
     readonly sslnegotiation?: string | null

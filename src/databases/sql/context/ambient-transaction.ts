@@ -64,8 +64,6 @@ export interface AmbientTransaction {
   interrupt(error: Error): void
   /** The isolation level that was requested for this database. */
   isolationOf(participant: string): string | undefined
-  /** The application used a database's unwrapped pool. */
-  usedRaw(use: RawUse): void
   /**
    * Notes a statement that its driver sends only when it is awaited. The transaction does not commit unless the
    * returned function is called, or `isPart` says that the statement became a part of another one.
@@ -96,37 +94,5 @@ export async function inBranch<Session, T>(
     return await work(await tx.enlist(participant))
   } finally {
     done()
-  }
-}
-
-/** The session that a `RawUse` got. */
-export interface UsedSession {
-  /** The server's id of the session, if known. */
-  readonly id: string | undefined
-}
-
-/** A use of the application's unwrapped pool inside a transaction. Such work is not part of the transaction. */
-export class RawUse {
-  readonly resource: string
-  readonly site: Error
-  isOver = false
-  #getSession: () => UsedSession | undefined = () => undefined
-
-  constructor(resource: string, site: Error) {
-    this.resource = resource
-    this.site = site
-  }
-
-  /** Undefined while the call waits for a session. */
-  get session(): UsedSession | undefined {
-    return this.#getSession()
-  }
-
-  end(): void {
-    this.isOver = true
-  }
-
-  runsIn(getSession: () => UsedSession | undefined): void {
-    this.#getSession = getSession
   }
 }

@@ -42,20 +42,3 @@ export function checkSentQuery(
   if (sentIn.isRolledBack === true && canResend()) return 'resend'
   return refuse(`this query was already sent in ${sentIn.txid}, which failed; make it inside the callback`, tx)
 }
-
-/** The raw connections whose members each transaction has used. A helper method may still hold one when it is idle or has another user. */
-const used = new WeakMap<AmbientTransaction, Set<object>>()
-
-export function noteHelperCall(tx: AmbientTransaction | undefined, connection: object): void {
-  if (tx !== undefined) used.getOrInsertComputed(tx, () => new Set()).add(connection)
-}
-
-/** Code that outlives a transaction may use the original pool, and get the same connection again. */
-export function forgetHelperCalls(tx: AmbientTransaction, connection: object): void {
-  used.get(tx)?.delete(connection)
-}
-
-export function refuseLateHelper(tx: AmbientTransaction | undefined, connection: object): Error | undefined {
-  if (tx === undefined || tx.transaction !== undefined || used.get(tx)?.has(connection) !== true) return undefined
-  return new UnsafeCallError(`transaction ${tx.txid} has ended, so its connection accepts no more statements`)
-}

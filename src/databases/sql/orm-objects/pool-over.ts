@@ -15,6 +15,8 @@ export interface ConnectionSource {
   /** The driver's module. */
   readonly driver: { readonly Pool: new (options: object) => EventEmitter; createPool(options: object): EventEmitter }
   readonly connectionsMax: number
+  /** The host, port, user and database, as both drivers name them. */
+  readonly address: object
   getConnection(options?: object): Promise<Connection>
   releaseConnection(connection: Connection): void
   destroyConnection(connection: Connection): Promise<void>
@@ -30,7 +32,7 @@ export function poolOver(database: SqlKind, source: ConnectionSource): EventEmit
 
 /** A pg Pool that hands out the ORM's connections, and opens none itself. */
 function pgPool(source: ConnectionSource): EventEmitter {
-  const pool = new source.driver.Pool({ max: source.connectionsMax })
+  const pool = new source.driver.Pool({ ...source.address, max: source.connectionsMax })
   const take = async (): Promise<Connection> => {
     const client = await source.getConnection({})
     client.release = (error?: unknown) => (error ? destroy(source, client) : source.releaseConnection(client))
@@ -46,7 +48,7 @@ function pgPool(source: ConnectionSource): EventEmitter {
 
 /** The same for mysql2. */
 function mysqlPool(source: ConnectionSource): EventEmitter {
-  const pool = source.driver.createPool({ connectionLimit: source.connectionsMax })
+  const pool = source.driver.createPool({ ...source.address, connectionLimit: source.connectionsMax })
   const watched = new WeakSet<Connection>()
   const getConnection = (callback: Method): void =>
     void source.getConnection({}).then((connection) => {

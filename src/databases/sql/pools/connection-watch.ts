@@ -1,167 +1,93 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Lendable } from '../branch/statement-gate.ts'
-import type { AmbientTransaction } from '../context/ambient-transaction.ts'
-import { ambientTransaction } from '../context/context.ts'
-import { refuseLateHelper, refuseLateWork } from '../context/late-work.ts'
+import { LENDABLE, type Lendable } from '../branch/statement-gate.ts'
+import { atPlace, callSite } from '../call-sites.ts'
+import { ambience, ambientTransaction, framesOf, inFrame } from '../context/context.ts'
 import { refuse } from '../context/refuse.ts'
-import { BranchStatementRefusedError } from '../errors.ts'
 import type { Syntax } from '../text/lexer.ts'
+import { type Address, addParticipant, participantAt, refuseWrite, writesNothing } from './other-connections.ts'
 import { PoolWatch } from './pool-watch.ts'
-import type { Method } from './proxies.ts'
-import { checkRawStatement, resourceOfPool } from './raw-pool.ts'
-import { intercept, setTracker, TransactionTracker, textOf, trackerOf } from './transaction-tracker.ts'
-
-/** What differs between the drivers. */
-export interface WatchedConnections<Connection> {
-  readonly syntax: Syntax
-  /** The methods that send statements. */
-  readonly methods: readonly string[]
-  /**
-   * If the connection's class is a subclass, passes every statement that is about to enter the driver's own queue to `called`, because
-   * `super.query()` passes none of `methods`.
-   *
-   * @returns whether it does so
-   */
-  watchSuperCalls?(connection: Connection, called: (args: readonly unknown[], send: () => unknown) => unknown): boolean
-  /** Whether the server last reported an open transaction; undefined if the driver does not tell. */
-  isInTransaction(connection: Connection): boolean | undefined
-  /** Makes the call through the queue of a branch. */
-  divert(lendable: Lendable<Connection>, method: string, args: readonly unknown[]): unknown
-  /** Sees each call that reaches the driver, and makes it with `send`. */
-  follow?(args: readonly unknown[], send: () => unknown): unknown
-  /** Answers the call with an error, as the driver would. */
-  refuse(connection: Connection, error: Error, args: readonly unknown[]): unknown
-}
-
-/** Who wrote the statement that Concordat passes to the driver. */
-type Author = 'concordat' | 'application'
+import { setTracker, TransactionTracker } from './transaction-tracker.ts'
 
 /** Two copies of this package share a connection's watch. The number is the version of its interface. */
-const WATCH = Symbol.for('concordat.connectionWatch.1')
-
-/** Follows a call through the application's own wrapper, which may delay it. Once it is used, it slows every promise of the process. */
-const wrappedCall = new AsyncLocalStorage<{ readonly watch: object; readonly author: Author }>()
+const WATCH = Symbol.for('concordat.connectionWatch.2')
 
 /**
- * Sees every call of a driver's own connection. The application gets that from the pool's events and outside of transactions, and may
- * keep it: in a closure, or in an ORM's transaction. P10:
+ * The state of one connection of a wrapped pool. The application gets the driver's own connection from the pool's events and outside of
+ * transactions, and may keep it, so the watch of the driver's class asks here about each call. P10:
  *
- * 1. While a branch has the connection, its transaction's calls go through its queue, and no other caller can end it.
- * 2. Any other call in a transaction is not a part of it: see `checkRawStatement`.
- * 3. Concordat rolls back what an earlier user left open, before it sends anything: see `mayBeInTransaction`.
+ * 1. While a branch has the connection, only its queue calls it.
+ * 2. Code of a transaction can't use it after the branch has returned it.
+ * 3. `tracker` follows the other calls, so that Concordat can roll back what an earlier user has left open.
  */
-export class ConnectionWatch<Connection extends object> {
+export class ConnectionWatch {
   readonly tracker: TransactionTracker
+  readonly pool: PoolWatch | undefined
   /** The branch that has the connection. */
-  branch: Lendable<Connection> | undefined
-  readonly #connection: Connection
-  readonly #pool: object
-  readonly #driver: WatchedConnections<Connection>
-  /** Only those with the driver's own method directly behind them. */
-  readonly #interceptors: Record<string, Method> = {}
-  #isPassing = false
+  branch: Lendable | undefined
+  /** True from the end of a branch until the pool hands the connection out again. */
+  isReturned = false
 
-  private constructor(connection: Connection, pool: object, driver: WatchedConnections<Connection>) {
-    this.#connection = connection
-    this.#pool = pool
-    this.#driver = driver
-    this.tracker = trackerOf(connection) ?? new TransactionTracker(driver.syntax)
+  private constructor(connection: object, pool: object, address: Address, syntax: Syntax) {
+    this.pool = PoolWatch.of(pool)
+    this.tracker = new TransactionTracker(syntax)
+    this.tracker.pool = this.pool?.open
     setTracker(connection, this.tracker)
-    const { follow } = driver
-    const isSubclass = driver.watchSuperCalls?.(connection, (args, send) => this.#queued(args, send)) === true
-    for (const method of driver.methods) {
-      const isOverridden = isSubclass || definitionsOf(connection, method) > 1
-      const interceptor = intercept(connection, method, (args, send) =>
-        this.#called(method, args, follow ? (changed = args) => follow(changed, () => send(changed)) : send),
-      )
-      if (!isOverridden) this.#interceptors[method] = interceptor
-    }
+    // A hook or a subclass may have chosen another address than the pool's.
+    if (this.pool !== undefined) addParticipant(address, this.pool.resource)
   }
 
-  /** Watches the connection from now on. */
-  static start<C extends object>(connection: C, pool: object, driver: WatchedConnections<C>): ConnectionWatch<C> {
+  /** Call it whenever the pool hands the connection out. */
+  static start(connection: object, pool: object, address: () => Address, syntax: Syntax): ConnectionWatch {
     if (!(WATCH in connection))
-      Object.defineProperty(connection, WATCH, { value: new ConnectionWatch(connection, pool, driver) })
-    return ConnectionWatch.of(connection)!
+      Object.defineProperty(connection, WATCH, { value: new ConnectionWatch(connection, pool, address(), syntax) })
+    const watch = ConnectionWatch.of(connection)!
+    watch.isReturned = false
+    return watch
   }
 
-  static of<C extends object>(connection: C): ConnectionWatch<C> | undefined {
-    return (connection as { [WATCH]?: ConnectionWatch<C> })[WATCH]
+  static of(connection: object): ConnectionWatch | undefined {
+    return (connection as { [WATCH]?: ConnectionWatch })[WATCH]
   }
 
-  /** False only with evidence. The server's report lags behind the statements that are still in flight. */
-  get mayBeInTransaction(): boolean {
-    const { isOpen, mayBeInterrupted } = this.tracker
-    return isOpen === true || mayBeInterrupted || (this.#driver.isInTransaction(this.#connection) ?? isOpen !== false)
+  /** Runs `send`, which calls the connection for Concordat. The frame follows the call through wrappers, which may delay it. */
+  pass<T>(send: () => T): T {
+    return inFrame(this, send)
   }
 
-  /** Runs `send`, which calls the connection's `method` for Concordat. */
-  pass<T>(author: Author, method: string, send: () => T): T {
-    if ((this.#connection as Record<string, unknown>)[method] !== this.#interceptors[method])
-      return wrappedCall.run({ watch: this, author }, send)
-    this.#isPassing = true
-    try {
-      return send()
-    } finally {
-      this.#isPassing = false
-    }
+  get isPassing(): boolean {
+    return framesOf(ConnectionWatch as unknown as new () => ConnectionWatch).includes(this)
   }
 
-  #called(method: string, args: readonly unknown[], send: (changed?: readonly unknown[]) => unknown): unknown {
-    if (this.#isPassing) return send()
-    const wrapped = wrappedCall.getStore()
-    if (wrapped?.watch === this && wrapped.author === 'concordat') return send()
-    const tx = wrapped?.watch === this ? undefined : ambientTransaction()
-    const { branch } = this
-    if (tx !== undefined && branch?.queue.gid.includes(tx.txid)) return this.#driver.divert(branch, method, args)
-    const text = textOf(args[0])
-    const refusal = this.#refusal(tx, text)
-    if (refusal !== undefined) return this.#driver.refuse(this.#connection, refusal, args)
-    if (branch !== undefined) return send()
-    this.tracker.note(text)
-    const statements = PoolWatch.of(this.#pool)?.statements
-    return statements === undefined ? send() : statements.follow(args, send)
-  }
-
-  /** A statement may have passed `#called` already, so this changes no state. */
-  #queued(args: readonly unknown[], send: () => unknown): unknown {
-    if (wrappedCall.getStore()?.watch === this) return send()
-    const tx = ambientTransaction()
-    const { branch } = this
-    if (tx !== undefined && branch?.queue.gid.includes(tx.txid)) return this.#driver.divert(branch, 'query', args)
-    const refusal = this.#refusal(tx, textOf(args[0]))
-    return refusal === undefined ? send() : this.#driver.refuse(this.#connection, refusal, args)
-  }
-
-  /** Why a statement that is not the branch's own must not be sent. */
-  #refusal(tx: AmbientTransaction | undefined, text: string | undefined): Error | undefined {
-    const late = refuseLateHelper(tx, this.#connection)
-    if (late !== undefined) return late
-    if (this.branch !== undefined) return checkLent(this.branch, tx, text)
-    const resource = resourceOfPool(this.#pool)
-    const isInTransaction = this.#driver.isInTransaction(this.#connection)
-    return resource === undefined ? undefined : checkRawStatement(resource, this.tracker, text, isInTransaction)
+  /** Call it before the connection returns to its pool. */
+  release(): void {
+    this.isReturned = this.branch !== undefined
+    this.branch = undefined
   }
 }
 
-function definitionsOf(object: object | null, method: string): number {
-  return object === null
-    ? 0
-    : Number(Object.hasOwn(object, method)) + definitionsOf(Object.getPrototypeOf(object), method)
+/** Whether the calls of a connection, of whichever pool, need `admitCall`. */
+export function needsAdmission(connection: object, address: () => Address): boolean {
+  const watch = ConnectionWatch.of(connection)
+  return watch === undefined ? participantAt(address()) !== undefined : !watch.isPassing
 }
 
-/** A call of a listener, of a wrapper, or of code that has released the connection. */
-function checkLent(
-  { queue }: Lendable,
-  tx: AmbientTransaction | undefined,
+/** @returns why a statement that no queue has sent must not reach the server */
+export function admitCall(
+  connection: object,
+  address: () => Address,
   text: string | undefined,
+  syntax: Syntax,
 ): Error | undefined {
-  if (tx?.transaction !== undefined)
+  const watch = ConnectionWatch.of(connection)
+  // A facade is `this` in a `super` call.
+  const isFacade = Reflect.get(connection, LENDABLE) !== undefined
+  if (isFacade || watch?.branch !== undefined || (watch?.isReturned === true && ambientTransaction() !== undefined)) {
+    // A listener of the pool may still be setting up the connection.
+    if (!isFacade && ambience() === undefined && writesNothing(text, syntax, false)) return undefined
     return refuse(
-      `this connection to "${queue.resource}" belongs to another transaction; take a new one from the pool`,
-      tx,
+      `a statement${atPlace(callSite())} was sent directly on the driver's connection of a transaction, as by a bound or arrow method, a ` +
+        'super call, or code that has released the connection. Call query() on the connection that the wrapped pool or tx.enlist() returned.',
     )
-  const keyword = text === undefined ? undefined : queue.work.factsOf(text).ending
-  if (keyword !== undefined) return new BranchStatementRefusedError(keyword)
-  return refuseLateWork(tx, `a connection to "${queue.resource}" was used`)
+  }
+  const participant = ambientTransaction() && participantAt(address())
+  return participant === undefined ? undefined : refuseWrite(participant, text, syntax)
 }

@@ -1,5 +1,10 @@
+import { promisify } from 'node:util'
 import { systemClock, waitAtMost } from '../../../base/index.ts'
-import { detached } from '../context/context.ts'
+import { callbackOf } from '../context/callbacks.ts'
+import { ambience, detached } from '../context/context.ts'
+import { type Access, type ApplicationSession, autocommit, CALL_MS_MAX, withSession } from '../pooled-session.ts'
+import { limitWait } from '../session-request.ts'
+import { intercept, type Method } from './proxies.ts'
 import { RunningStatements } from './running-statements.ts'
 import type { TransactionTracker } from './transaction-tracker.ts'
 
@@ -13,40 +18,51 @@ export type RunStatement = (sql: string) => Promise<readonly Readonly<Record<str
 export type PoolTask = () => Promise<unknown> | undefined
 
 /** What differs between the drivers. */
-export interface WatchedDriver {
-  /** Runs `work` in a session of the pool. It must request the session before it returns. */
-  readonly inSession: <T>(work: (run: RunStatement) => Promise<T>) => Promise<T>
-  readonly autocommit: <T>(send: (client: object) => Promise<T>) => Promise<T>
-  /** Starts to report transactions and changes of the encoding to `watch`. */
-  readonly observe: (watch: PoolWatch) => void
+interface WatchedDriver<Session extends ApplicationSession> {
+  readonly access: Access<Session>
+  readonly runIn: (session: Session) => RunStatement
+  /** Whether a session is usable after this error. */
+  readonly keepsSession: (error: unknown) => boolean
+  /** Starts to report changes of the encoding to `watch`. */
+  readonly observe?: (watch: PoolWatch) => void
 }
 
 const watches = new WeakMap<object, PoolWatch>()
 
-/**
- * What sagas, outbox and inbox need to know about the application's own use of a pool. It observes nothing until
- * `start`.
- */
+/** The application's own use of a wrapped pool, outside of branches. */
 export class PoolWatch {
   /** The transactions that ORMs and the application have begun themselves, and not ended. */
   readonly open = new Set<TransactionTracker>()
-  /** For recovery with a deciding database. Does not need `start`. */
+  /** For recovery with a deciding database. */
   readonly statements = new RunningStatements()
-  /** Whether a PostgreSQL session has reported a `client_encoding` other than UTF-8. */
+  /** Whether a PostgreSQL session has reported a `client_encoding` other than UTF-8, since `start`. */
   sawOtherEncoding = false
-  readonly #driver: WatchedDriver
+  readonly #driver: WatchedDriver<ApplicationSession>
   readonly #tasks: PoolTask[] = []
   #isStarted = false
   #isStartingTasks = false
   #hold: Promise<unknown> | undefined
 
-  private constructor(driver: WatchedDriver) {
+  private constructor(driver: WatchedDriver<ApplicationSession>) {
     this.#driver = driver
   }
 
-  /** A pool has one watch, however many resources use it. */
-  static ofPool(pool: object, driver: WatchedDriver): PoolWatch {
-    return watches.getOrInsertComputed(pool, () => new PoolWatch(driver))
+  /**
+   * A pool has one watch, however many resources use it.
+   *
+   * @param method the one through which the pool's other methods take a connection, if it has one
+   */
+  static ofPool<Session extends ApplicationSession>(
+    resource: object,
+    pool: object,
+    method: string | undefined,
+    driver: WatchedDriver<Session>,
+  ): PoolWatch {
+    const watch = watches.get(pool) ?? new PoolWatch(driver as unknown as WatchedDriver<ApplicationSession>)
+    if (method !== undefined && !watches.has(pool))
+      intercept(pool, method, (args, take) => watch.#requested(args, take))
+    watches.set(pool, watch).set(resource, watch)
+    return watch
   }
 
   /** Also finds the watch of a pool. Undefined for a resource that was not made of an application's pool. */
@@ -54,25 +70,25 @@ export class PoolWatch {
     return watches.get(resource)
   }
 
-  /** Lets `PoolWatch.of` find this watch. */
-  attach(resource: object): void {
-    watches.set(resource, this)
+  /** The name under which the pool was first wrapped. */
+  get resource(): string {
+    return this.#driver.access.resource
   }
 
   start(): void {
-    if (!this.#isStarted) this.#driver.observe(this)
+    if (!this.#isStarted) this.#driver.observe?.(this)
     this.#isStarted = true
   }
 
   /** Runs `work` in a session that is in no transaction. Does not involve a coordinator. */
   inSession<T>(work: (run: RunStatement) => Promise<T>): Promise<T> {
-    return detached(() => this.#driver.inSession(work))
+    const { access, runIn } = this.#driver
+    return detached(() => withSession(access, CALL_MS_MAX, (session) => work(runIn(session))))
   }
 
   /** Lets `send` pass one statement to the driver's own client, in a session without abandoned work. */
-  get autocommit(): WatchedDriver['autocommit'] {
-    return this.#driver.autocommit
-  }
+  readonly autocommit = <T>(send: (client: object) => Promise<T>): Promise<T> =>
+    autocommit(this.#driver.access, this.#driver.keepsSession, send)
 
   /**
    * Calls `task` once, just before the next request for a connection. A session that it requests is first in the pool's
@@ -90,6 +106,42 @@ export class PoolWatch {
     return this.#hold
   }
 
+  /** See the function `limitWait`. */
+  limitWait(fail: (error: Error) => void, isWaiting?: () => boolean): () => void {
+    return limitWait(this.#driver.access, fail, isWaiting)
+  }
+
+  /**
+   * Makes a request for a connection, after `beforeUse` and with `limitWait`.
+   *
+   * @param take passes the request to the pool, with a callback
+   * @param giveBack gets a connection that arrives after the request has failed
+   */
+  request(take: (answer: Method) => unknown, callback: Method, giveBack: Method = (late) => late.release()): void {
+    let hasFailed = false
+    const send = (): void => {
+      const served = this.limitWait((error) => {
+        hasFailed = true
+        callback(error)
+      })
+      take((error, connection, ...rest) => {
+        served()
+        if (!hasFailed) callback(error, connection, ...rest)
+        else if (!error) giveBack(connection)
+      })
+    }
+    const hold = this.beforeUse()
+    if (hold === undefined) send()
+    else hold.then(send).catch(callback)
+  }
+
+  #requested(args: readonly unknown[], take: (changed?: readonly unknown[]) => unknown): unknown {
+    if (ambience() === undefined && this.beforeUse() === undefined) return take()
+    const request = (callback: Method): void => this.request((answer) => take([answer]), callback)
+    const callback = callbackOf(args)
+    return callback === undefined ? promisify(request)() : request(callback)
+  }
+
   #startTasks(): void {
     this.#isStartingTasks = true
     const holding = this.#tasks.splice(0).flatMap((task) => detached(task) ?? [])
@@ -100,19 +152,4 @@ export class PoolWatch {
     })
     this.#hold = hold
   }
-}
-
-/** Makes `method`, with which the pool hands out connections, call `watch.beforeUse` first. */
-export function announceUse(pool: object, method: string, watch: PoolWatch): void {
-  const take = Reflect.get(pool, method) as (...args: unknown[]) => unknown
-  const announcing = function (this: unknown, ...args: unknown[]): unknown {
-    const hold = watch.beforeUse()
-    if (hold === undefined) return take.apply(this, args)
-    const taken = hold.then(() => take.apply(this, args))
-    const callback = args.at(-1)
-    if (typeof callback !== 'function') return taken
-    taken.catch((error: unknown) => callback(error))
-    return undefined
-  }
-  Object.defineProperty(pool, method, { value: announcing, writable: true, configurable: true })
 }

@@ -1,7 +1,6 @@
-import type { Txid } from '../../../base/index.ts'
 import { classify, isOrdinary } from '../text/classify.ts'
 import { POSTGRES_SYNTAX, type Syntax } from '../text/lexer.ts'
-import type { Method } from './proxies.ts'
+import { intercept } from './proxies.ts'
 
 const BEGINS = /^(?:begin(?!\s+not\b)|start\s+transaction|xa\s+(?:start|begin))\b/i
 const ENDS = /^(?:xa\s+)?(?:commit|end|abort|prepare\s+transaction|rollback(?!\s+(?:(?:work|transaction)\s+)?to\b))\b/i
@@ -17,8 +16,6 @@ export class TransactionTracker {
   ended = 0
   /** The open transactions of the connection's pool, if that is watched. */
   pool: Set<TransactionTracker> | undefined
-  /** The transaction of Concordat that may use this connection: it was warned, or has called `outside()`. */
-  usedIn: Txid | undefined
   /** Whether the last COMMIT or ROLLBACK followed other statements in its string. If one of them failed, it was skipped. */
   mayBeInterrupted = false
   readonly #syntax: Syntax
@@ -36,12 +33,6 @@ export class TransactionTracker {
       this.mayBeInterrupted = index > 0
       if (CHAIN.test(code)) this.begin()
     }
-  }
-
-  /** Whether the SQL does nothing but end a transaction. */
-  onlyEnds(text: string | undefined): boolean {
-    const { statements } = classify(text ?? '', this.#syntax)
-    return statements.length > 0 && statements.every(({ code }) => this.#ends(code))
   }
 
   begin(): void {
@@ -86,22 +77,6 @@ export function track(connection: object, syntax: Syntax, method = 'query'): Tra
     return send()
   })
   return tracker
-}
-
-/** Replaces a method of one connection. @returns the new method */
-export function intercept(
-  connection: object,
-  method: string,
-  called: (args: readonly unknown[], send: (changed?: readonly unknown[]) => unknown) => unknown,
-): Method {
-  // Tracing libraries replace the method in the prototype, perhaps later.
-  const prototype = Object.getPrototypeOf(connection) as Record<string, Method>
-  const own = Object.getOwnPropertyDescriptor(connection, method)?.value as Method | undefined
-  const value = function (this: unknown, ...args: unknown[]): unknown {
-    return called(args, (changed = args) => (own ?? prototype[method]!).apply(this, changed as unknown[]))
-  }
-  Object.defineProperty(connection, method, { value, writable: true, configurable: true })
-  return value
 }
 
 /** Runs the callback of postgres.js's `sql.begin` or `sql.savepoint`, and tracks the function that it gets. */

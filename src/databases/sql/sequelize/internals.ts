@@ -26,14 +26,19 @@ interface Library {
   readonly Transaction: new (sequelize: object) => object
 }
 
-interface Connections extends Omit<ConnectionSource, 'driver' | 'connectionsMax'> {
+interface Connections extends Omit<ConnectionSource, 'driver' | 'connectionsMax' | 'address'> {
   connect(config: object): Promise<Connection>
 }
+
+type Server = Readonly<Record<'host' | 'port' | 'username' | 'database', unknown>>
 
 /** Every statement and transaction of Sequelize takes its connection from here. */
 interface ConnectionManager extends Connections {
   readonly lib: ConnectionSource['driver']
-  readonly config: { readonly pool: { readonly max: number } }
+  readonly config: Server & {
+    readonly pool: { readonly max: number }
+    readonly replication?: { readonly write?: Server }
+  }
   readonly dialect: { supports: { readonly EXCEPTION?: boolean } }
 }
 
@@ -124,7 +129,9 @@ function sampleOf(Model: Library['Model']): object {
 /** Sequelize's own connections. A later `overrideConnections` does not affect the result. */
 export function connectionsOf(sequelize: SequelizeShape): Connections & ConnectionSource {
   const manager = sequelize.connectionManager as ConnectionManager
+  const { host, port, username: user, database } = { ...manager.config, ...manager.config.replication?.write }
   return {
+    address: { host, port, user, database },
     driver: manager.lib,
     connectionsMax: manager.config.pool.max,
     connect: manager.connect.bind(manager),

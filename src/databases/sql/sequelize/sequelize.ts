@@ -1,3 +1,4 @@
+import { callbackify, promisify } from 'node:util'
 import { LENDABLE } from '../branch/statement-gate.ts'
 import { ambience, ambientTransaction } from '../context/context.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
@@ -40,8 +41,10 @@ export function overSequelize<Wrapped extends Resource<unknown> & { readonly poo
     },
     getConnection: async (options) => {
       if (ambientTransaction() !== undefined) return (await lend()) as Connection
-      await PoolWatch.of(resource)?.beforeUse()
-      const connection = await own.getConnection(options)
+      const take = callbackify(() => own.getConnection(options))
+      const connection = await promisify<Connection>((done) =>
+        PoolWatch.of(resource)!.request(take, done, own.releaseConnection),
+      )()
       pool.emit('acquire', connection)
       return connection
     },
