@@ -1,20 +1,12 @@
 import { EventEmitter } from 'node:events'
 import mysql2 from 'mysql2'
-import pg from 'pg'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { parseInCallerContext } from '../../src/databases/mysql/internals.ts'
-import { watchSuperCalls, wrapRowParsing } from '../../src/databases/postgres/pg/internals.ts'
+import { wrapRowParsing } from '../../src/databases/postgres/pg/internals.ts'
 
 const ignore = (): void => {}
-const subclassed = () => new (class extends pg.Client {})('postgres://127.0.0.1:1/unused')
 
 test.each<[string, (member: object) => unknown, () => object, object]>([
-  [
-    'pg.*super.query',
-    (client) => watchSuperCalls(client, ignore),
-    subclassed,
-    Object.create(Object.create({ query: ignore })),
-  ],
   [
     'pg.*type parser',
     (client) => wrapRowParsing(client, ignore),

@@ -193,17 +193,22 @@ eachProduct((product) => {
     },
   }
 
-  test.each(Object.keys(HELPERS))('P10: a helper method that uses %s works in the branch', anyServer, async (way) => {
-    const { core } = open()
-    const cars = mysql(core, { name: 'hotels' })
-    core.on('connection', (raw) => Object.assign(raw, { insert: HELPERS[way]!(raw) }))
-    const insert = async (tx: Transaction, id: number) =>
-      ((await tx.enlist(cars)) as unknown as { insert: Insert }).insert(id)
-    await concordat.transaction((tx) => insert(tx, 1))
-    const error = await errorOf((tx) => insert(tx, 2).then(() => insert(tx, 1).catch(ignore)))
-    expect(error).toMatchObject({ cause: { code: 'ER_DUP_ENTRY' } })
-    expect(await ids()).toEqual([1])
-  })
+  test.each(Object.keys(HELPERS))(
+    'P10: a helper method that uses %s works in the branch, or is refused',
+    anyServer,
+    async (way) => {
+      const { core } = open()
+      const cars = mysql(core, { name: 'hotels' })
+      core.on('connection', (raw) => Object.assign(raw, { insert: HELPERS[way]!(raw) }))
+      const insert = async (tx: Transaction, id: number) =>
+        ((await tx.enlist(cars)) as unknown as { insert: Insert }).insert(id)
+      if (way !== 'this') return expect([await errorOf((tx) => insert(tx, 1)), await ids()]).toMatchObject([UNSAFE, []])
+      await concordat.transaction((tx) => insert(tx, 1))
+      const error = await errorOf((tx) => insert(tx, 2).then(() => insert(tx, 1).catch(ignore)))
+      expect(error).toMatchObject({ cause: { code: 'ER_DUP_ENTRY' } })
+      expect(await ids()).toEqual([1])
+    },
+  )
 
   test(
     'P10: a helper method that holds the raw connection is refused after the transaction has ended',
@@ -249,15 +254,16 @@ eachProduct((product) => {
     },
   )
 
-  test('a promisified query of the pool works, and values may change after a call', anyServer, async () => {
+  test('a query of the pool is promisified on its wrapper, and values may change after a call', anyServer, async () => {
     const { core } = open()
     const cars = mysql(core, { name: 'hotels' })
     await concordat.transaction(async () => {
       const row = [0]
       for (row[0] = 1; row[0] < 3; row[0]++) cars.query('INSERT INTO t (id) VALUES ?', [[row]], ignore)
-      Object.assign(core, { query: promisify(core.query) })
-      await cars.query(INSERT, [3])
+      await (promisify(cars.pool.query) as (...args: unknown[]) => unknown)(INSERT, [3])
     })
+    Object.assign(core, { query: promisify(core.query) })
+    expect(await errorOf(async () => cars.query(INSERT, [4]))).toMatchObject(UNSAFE)
     expect(await ids()).toEqual([1, 2, 3])
   })
 
@@ -266,14 +272,14 @@ eachProduct((product) => {
     await early.query(sql)
     await early.query('SELECT * FROM t FOR UPDATE')
     const prepared = await early.prepare(INSERT)
-    expect(String(await errorOf(() => early.query(INSERT, [1])))).toContain('began outside')
-    expect(String(await errorOf(() => prepared.execute([2])))).toContain('began outside')
+    expect(String(await errorOf(() => early.query(INSERT, [1])))).toContain('not part of the transaction')
+    expect(String(await errorOf(() => prepared.execute([2])))).toContain('not part of the transaction')
     await concordat.transaction(() => outside(() => early.query(INSERT, [3])))
     await early.commit()
     expect(await ids()).toEqual([3])
   })
 
-  test('strict refuses the original pool', anyServer, async () => {
+  test('the original pool cannot write', anyServer, async () => {
     const { pool } = open()
     expect(await errorOf(() => pool.query(INSERT, [1]))).toMatchObject(UNSAFE)
     expect(await errorOf(() => pool.execute(INSERT, [1]))).toMatchObject(UNSAFE)

@@ -27,14 +27,14 @@ const REFUSED = { code: 'BRANCH_STATEMENT_REFUSED' }
 const notes = async () => (await world.admin.query('SELECT what FROM notes ORDER BY 1')).rows.map(({ what }) => what)
 
 function open(
-  strict: boolean,
+  _strict: boolean,
   options: object = {},
   onConnect: (client: pg.PoolClient) => void = () => {},
   name = 'shop',
 ) {
   const pool = new pg.Pool({ connectionString: world.firstUrl, max: 2, ...options }).on('connect', onConnect)
   const database = postgres(pool, { name })
-  const concordat = new Concordat({ decideIn: database, strict })
+  const concordat = new Concordat({ decideIn: database })
   onTestFinished(() => concordat.close().then(() => pool.end()))
   const transaction = <T>(work: (tx: Transaction) => Promise<T>) => concordat.transaction(work)
   const aborted = (work: (tx: Transaction) => Promise<unknown>) =>
@@ -133,40 +133,46 @@ class Shop extends pg.Client {
   bySuperInArrow = (what: string) => super.query(INSERT, [what])
 }
 
-const RAW_SUPER_CALLS = ['bySuperAndPrivateField', '_bySuper', 'bySuperInArrow']
+test.each(['byThis', 'byGetter'])('P10: a helper method is part of the transaction: %s', async (helper) => {
+  const { database, transaction, aborted } = open(true, { Client: Shop })
+  await aborted(async (tx) => Reflect.get(await tx.enlist(database), helper)('aborted'))
+  await transaction(async () => Reflect.get(await database.pool.connect(), helper)('committed'))
+  expect(await notes()).toEqual(['committed'])
+})
 
-test.each(['byThis', 'bySuper', 'byPrivateField', 'byGetter', 'byArrow', 'byBinding', ...RAW_SUPER_CALLS])(
-  'P10: a helper method is part of the transaction: %s',
-  async (helper) => {
-    const { database, transaction, aborted } = open(true, { Client: Shop }, (client) => {
-      const query = promisify(client.query).bind(client) as (...args: unknown[]) => unknown
-      Object.assign(client, { byBinding: (what: string) => query(INSERT, [what]) })
-    })
-    await aborted(async (tx) => Reflect.get(await tx.enlist(database), helper)('aborted'))
-    await transaction(async () => Reflect.get(await database.pool.connect(), helper)('committed'))
-    expect(await notes()).toEqual(['committed'])
-  },
-)
+test.each([
+  'bySuper',
+  'byPrivateField',
+  'byArrow',
+  'byBinding',
+  'bySuperAndPrivateField',
+  '_bySuper',
+  'bySuperInArrow',
+])('P10: a helper method that would bypass the queue is refused, also after the transaction: %s', async (helper) => {
+  const { pool, database, transaction } = open(true, { Client: Shop, max: 1 }, (client) => {
+    const query = promisify(client.query).bind(client) as (...args: unknown[]) => unknown
+    Object.assign(client, { byBinding: (what: string) => query(INSERT, [what]) })
+  })
+  const call = async (client: object): Promise<unknown> => Reflect.get(client, helper)('refused')
+  await expect(transaction(() => database.pool.connect().then(call))).rejects.toMatchObject(UNSAFE)
+  const ended = Promise.withResolvers<void>()
+  const [late] = await transaction(async (tx) => {
+    const client = await tx.enlist(database)
+    return [ended.promise.then(() => call(client).finally(() => pool.query(INSERT, ['original pool'])))]
+  })
+  ended.resolve()
+  await expect(late).rejects.toMatchObject(UNSAFE)
+  expect(await notes()).toEqual(['original pool'])
+})
 
-test.each(['byArrow', 'byPrivateField', 'bySuperInArrow'] as const)(
-  'P10: %s is refused after the transaction has ended',
-  async (helper) => {
-    const { pool, database, aborted } = open(false, { Client: Shop, max: 1 })
-    const [ended, late] = [Promise.withResolvers<void>(), Promise.withResolvers<unknown>()]
-    await aborted(async (tx) => {
-      const client = (await tx.enlist(database)) as unknown as Shop
-      const goOn = async () => {
-        const refusal = await client[helper]('late').catch((error) => error)
-        await pool.query(INSERT, ['original pool'])
-        return refusal
-      }
-      ended.promise.then(goOn).then(late.resolve, late.reject)
-    })
-    ended.resolve()
-    expect(await late.promise).toMatchObject(UNSAFE)
-    expect(await notes()).toEqual(['original pool'])
-  },
-)
+test('a listener of the pool may finish its set-up while a branch has the connection', async () => {
+  const setUp = Promise.withResolvers<unknown>()
+  const { database, transaction } = open(true, {}, (client) =>
+    setUp.resolve(client.query('SELECT 1').then(() => client.query("SET application_name = 'shop'"))),
+  )
+  await transaction(() => Promise.all([database.query(INSERT, ['a']), setUp.promise]))
+  expect(await notes()).toEqual(['a'])
+})
 
 test('P10: under strict, a write that waits in vain for a nested transaction aborts, even if its error is caught', async () => {
   const { database, transaction } = open(true)
@@ -280,32 +286,32 @@ test('P10: code that has released a connection can not end the branch that has i
   stale.release()
   await aborted(async () => {
     await database.query(INSERT, ['a'])
-    await expect(outside(() => stale.query('COMMIT'))).rejects.toMatchObject(REFUSED)
+    await expect(outside(() => stale.query('COMMIT'))).rejects.toMatchObject(UNSAFE)
   })
   expect(await notes()).toEqual([])
 })
 
-test.each([
-  [false, 'BEGIN'],
-  [true, 'SELECT 1'],
-])('P10: a connection from before the transaction is refused (strict: %s, after %s)', async (strict, first) => {
-  const { database, transaction } = open(strict)
-  const earlier = await database.pool.connect()
-  await earlier.query(first)
-  const caught = transaction(async () => {
-    await database.query(INSERT, ['own'])
-    await outside(() => earlier.query(INSERT, ['outside']))
-    await earlier.query(INSERT, ['earlier']).catch(() => {})
-  })
-  const error = await caught.catch((thrown) => thrown)
-  await earlier.query('COMMIT').finally(() => earlier.release())
-  expect([error, await notes()]).toMatchObject([UNSAFE, ['outside']])
-})
+test.each(['BEGIN', 'SELECT 1'])(
+  'P10: a connection from before the transaction cannot write (after %s)',
+  async (first) => {
+    const { database, transaction } = open(true)
+    const earlier = await database.pool.connect()
+    await earlier.query(first)
+    const caught = transaction(async () => {
+      await database.query(INSERT, ['own'])
+      await outside(() => earlier.query(INSERT, ['outside']))
+      await earlier.query(INSERT, ['earlier']).catch(() => {})
+    })
+    const error = await caught.catch((thrown) => thrown)
+    await earlier.query('COMMIT').finally(() => earlier.release())
+    expect([error, await notes()]).toMatchObject([UNSAFE, ['outside']])
+  },
+)
 
-test('P10: strict refuses the original pool, with promises and with callbacks', async () => {
+test('P10: the original pool cannot write, with promises and with callbacks', async () => {
   const { pool, transaction } = open(true)
   const withCallback = () => new Promise((resolve) => pool.query(INSERT, ['a'], resolve))
-  for (const use of [() => pool.query(INSERT, ['a']), () => pool.connect(), withCallback])
+  for (const use of [() => pool.query(INSERT, ['a']), withCallback])
     await expect(transaction<unknown>(use)).rejects.toMatchObject(UNSAFE)
   expect(await notes()).toEqual([])
 })
@@ -435,7 +441,7 @@ test.each(['COMMIT', 'COMMIT AND CHAIN', 'ROLLBACK; BEGIN'])(
   },
 )
 
-test('under strict, the calls of a listener for notices are part of the transaction', async () => {
+test('the calls of a listener for notices are part of the transaction', async () => {
   const { database, aborted } = open(true)
   await aborted(async (tx) => {
     const client = await tx.enlist(database)
@@ -521,19 +527,6 @@ test('without strict, a rollback that undoes no write of the enlisted client is 
   expect(await notes()).toEqual(['a'])
 })
 
-test('without strict, a transaction that began in outside() stays separate', async () => {
-  const { pool, aborted } = open(false)
-  await aborted(async () => {
-    const audit = await outside(() => pool.connect())
-    await outside(() => audit.query('BEGIN'))
-    await audit
-      .query(INSERT, ['audit'])
-      .then(() => audit.query('COMMIT'))
-      .finally(() => audit.release())
-  })
-  expect(await notes()).toEqual(['audit'])
-})
-
 describe('code that outlives a failed attempt', () => {
   /** Fails a transaction, and then runs the function that `prepare` has returned, in the callback's context. */
   async function afterFailure(shop: ReturnType<typeof open>, prepare: (tx: Transaction) => unknown): Promise<unknown> {
@@ -546,19 +539,7 @@ describe('code that outlives a failed attempt', () => {
     return late
   }
 
-  test('may begin a transaction without strict, with a warning', async () => {
-    const shop = open(false)
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    await afterFailure(shop, () => () => shop.transaction(() => shop.database.query(INSERT, ['late'])))
-    expect(warn).toHaveBeenCalledWith(
-      expect.stringMatching(/pg-boundary\.test\.ts:\d+.*has already failed/),
-      'ConcordatWarning',
-    )
-    expect(await notes()).toEqual(['late'])
-  })
-
-  test('needs outside() under strict, also for a connection that was taken earlier', async () => {
+  test('needs outside(), also for a connection that was taken earlier', async () => {
     const shop = open(true)
     const earlier = await shop.pool.connect()
     const writes = [
@@ -604,19 +585,15 @@ describe('code that outlives a failed attempt', () => {
     expect(await notes()).toEqual(expected)
   })
 
-  test('cannot write through a helper object that holds the raw connection, but through the original pool', async () => {
+  test('cannot write through a helper object that holds the raw connection', async () => {
     const addRepository = (client: pg.PoolClient) =>
       Object.assign(client, { repository: { add: (what: string) => client.query(INSERT, [what]) } })
     const shop = open(false, { max: 1 }, addRepository)
     await afterFailure(shop, async (tx) => {
       const { repository } = (await tx.enlist(shop.database)) as ReturnType<typeof addRepository>
-      return async () => {
-        await expect(repository.add('helper')).rejects.toMatchObject(UNSAFE)
-        const client = await shop.pool.connect()
-        await client.query(INSERT, ['original']).finally(() => client.release())
-      }
+      return () => expect(repository.add('helper')).rejects.toMatchObject(UNSAFE)
     })
-    expect(await notes()).toEqual(['original'])
+    expect(await notes()).toEqual([])
   })
 })
 
@@ -626,21 +603,6 @@ test('a failed statement is no escape only because another setting would read it
     await (await tx.enlist(database)).query("SELECT 1 / 0, 'C:\\', 'old; end -- 2019'")
   })
   await expect(failing).rejects.toMatchObject({ code: '22012' })
-})
-
-test('without strict, a connection that is misused causes a warning', async () => {
-  const { database, transaction } = open(false, {}, undefined, 'misused')
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  await transaction(async (tx) => {
-    const enlisted = await tx.enlist(database)
-    await outside(() => transaction(() => enlisted.query('SELECT 1')))
-    const borrowed = await database.pool.connect()
-    await borrowed.query('BEGIN')
-    borrowed.release()
-    await database.query('SELECT 1')
-  })
-  expect(warn.mock.calls.join()).toMatch(/"misused" belongs to another transaction.*"misused" was released after BEGIN/)
 })
 
 describe("the work of once() that fails in a driver's transaction", () => {
@@ -897,7 +859,7 @@ test('the client of a committed nested transaction is lent again, so an ORM does
   })
 })
 
-test('P10: strict lets no forgotten work commit by itself while its transaction fails to commit', async () => {
+test('P10: no forgotten work commits by itself while its transaction fails to commit', async () => {
   const { pool, database, concordat, transaction } = open(true, { max: 6 })
   const billing = inbox(concordat, { database, name: 'billing', create: true })
   const earlier = await pool.connect()

@@ -1,7 +1,4 @@
 // @module-tag slow
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { setTimeout } from 'node:timers/promises'
@@ -10,19 +7,15 @@ import postgresJs from 'postgres'
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { newIdentity } from '../../lab/contracts/resource.contract.ts'
-import { Concordat, type Transaction } from '../../src/client/index.ts'
+import type { Transaction } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { versionOfSql } from '../../src/databases/postgres/postgres-js/version.ts'
 import { ambientTransaction, outside, PoolWatch } from '../../src/databases/sql/index.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
-let strict: Concordat
 beforeAll(async () => {
   world = await AmbientWorld.start({ mariadb: false })
-  const dataDir = mkdtempSync(join(tmpdir(), 'concordat-strict-'))
-  strict = await Concordat.embedded({ data: dataDir, cluster: 'strict', strict: true })
-  return () => strict.close().finally(() => rmSync(dataDir, { recursive: true, force: true }))
 })
 afterEach(() => world.clear())
 afterAll(() => world?.close())
@@ -234,7 +227,7 @@ describe('the wrapped function', () => {
       })
       for await (const rows of sql`INSERT INTO notes VALUES ('a'), ('b'), ('c') RETURNING what`.cursor(2))
         await sql`DELETE FROM notes WHERE what = ${rows[0]!.what}`
-      await sql.begin((inner) => inner`SELECT 1`.cursor(async () => expect(await sql`TABLE notes`).toHaveLength(3)))
+      await sql.begin((inner) => inner`SELECT 1`.cursor(async () => expect(await inner`TABLE notes`).toHaveLength(3)))
       expect(await sql`SELECT FROM pg_cursors WHERE name <> ''`).toHaveLength(0)
     })
     expect(notes).toEqual(['b', 'into 1', 'into 2'])
@@ -345,18 +338,19 @@ describe('the wrapped function', () => {
     expect(notes).toEqual(['ENLISTED', 'NESTED', 'RESERVED', 'WRAPPED'])
   })
 
-  test('P10: a wrapper of the original function may change a query and await it', async () => {
+  test('P10: a wrapper of the original function may change a query, but not await it', async () => {
     const { sql, pool } = open()
     const { unsafe } = pool
-    const counts: number[] = []
-    const logging = (text: string) => {
-      const query = unsafe(text.replace('?', 'changed'))
-      void query.then(({ count }) => counts.push(count))
+    Object.assign(pool, { unsafe: (text: string) => unsafe(text.replace('?', 'changed')) })
+    expect(await notesOf(() => sql.unsafe("INSERT INTO notes VALUES ('?')"))).toEqual(['changed'])
+    const awaiting = (text: string) => {
+      const query = unsafe(text)
+      query.catch(() => {})
       return query
     }
-    Object.assign(pool, { unsafe: logging })
-    expect(await notesOf(() => sql.unsafe("INSERT INTO notes VALUES ('?')"))).toEqual(['changed'])
-    expect(counts).toEqual([1, 1])
+    Object.assign(pool, { unsafe: awaiting })
+    await expect(transaction(() => sql.unsafe("INSERT INTO notes VALUES ('a')"))).rejects.toMatchObject(UNSAFE)
+    expect(await world.notes('')).toEqual(['changed'])
   })
 
   test.each(['', '; SELECT 1 / 0'])('P10: work that a reserved session abandoned is rolled back%s', async (rest) => {
@@ -386,7 +380,7 @@ describe('the wrapped function', () => {
     expect(await world.notes('')).toEqual(['a', 'manual'])
   })
 
-  test('P10: strict refuses the original function, and a session from before the transaction', async () => {
+  test('P10: the original function cannot write, nor can a session from before the transaction', async () => {
     const { pool } = open({ max: 2 })
     const write = "INSERT INTO notes VALUES ('a')"
     const session = await pool.reserve()
@@ -396,12 +390,14 @@ describe('the wrapped function', () => {
       () => pool.unsafe(write).cursor()[Symbol.asyncIterator]().next(),
       () => pool.file(world.file(write)),
       () => pool.begin((sql) => sql.unsafe(write)),
-      () => pool.reserve(),
+      () => pool.reserve().then((own) => own.unsafe(write).finally(() => own.release())),
       () => session.file(world.file(write)),
     ])
-      await expect(strict.transaction(async () => use())).rejects.toMatchObject(UNSAFE)
+      await expect(world.concordat.transaction(async () => use())).rejects.toMatchObject(UNSAFE)
     session.release()
-    await strict.transaction(() => outside(() => pool.begin((sql) => sql`INSERT INTO notes VALUES ('outside')`)))
+    await world.concordat.transaction(() =>
+      outside(() => pool.begin((sql) => sql`INSERT INTO notes VALUES ('outside')`)),
+    )
     expect(await world.notes('')).toEqual(['outside'])
   })
 
@@ -574,11 +570,11 @@ describe('the wrapped function', () => {
 })
 
 describe('streams, batches and signals', () => {
-  test('under strict, a statement waits behind a COPY only while that is read', async () => {
+  test('a statement waits behind a COPY only while that is read', async () => {
     const copying = (work: (rows: Readable, send: () => Promise<unknown>) => Promise<unknown>, count = 300_000) => {
       const { sql } = open()
       const copy = `COPY (SELECT repeat('x', 20) FROM generate_series(1, ${count})) TO STDOUT`
-      return strict.transaction({ timeoutMs: 600_000 }, async () =>
+      return world.concordat.transaction({ timeoutMs: 600_000 }, async () =>
         work(await sql.unsafe(copy).readable(), async () => sql`SELECT 1`),
       )
     }
@@ -594,9 +590,9 @@ describe('streams, batches and signals', () => {
     await Promise.all([expect(stalled).rejects.toMatchObject(UNSAFE), steady, over])
   })
 
-  test('under strict, a statement is refused behind a COPY whose first packet fills the buffer', async () => {
+  test('a statement is refused behind a COPY whose first packet fills the buffer', async () => {
     const { sql } = open()
-    const unread = strict.transaction({ timeoutMs: 600_000 }, async () => {
+    const unread = world.concordat.transaction({ timeoutMs: 600_000 }, async () => {
       await sql`SELECT 1`
       // A blocked event loop lets the server's packets accumulate.
       const blocker = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200), 0)
@@ -633,15 +629,13 @@ describe('streams, batches and signals', () => {
     await transaction(run).then(run)
   })
 
-  test('a driver whose queries have an unknown shape works, except under strict', async () => {
+  test('a transaction refuses a driver whose queries have an unknown shape', async () => {
     const changed = (...args: [string]) =>
       new Proxy(postgresJs(...args), {
         apply: (sql, _self, given) => Object.assign(Reflect.apply(sql, undefined, given), { tagged: 1 }),
       })
-    const { sql, pool } = open({}, changed as never)
-    expect(await notesOf(() => sql`INSERT INTO notes ${sql`VALUES (${'a'})`}`)).toEqual(['a'])
-    await expect(transaction(() => sql`SELECT ${pool`1`}`)).rejects.toMatchObject(UNSAFE)
-    await expect(strict.transaction(() => sql`SELECT 1`)).rejects.toMatchObject(UNSAFE)
+    const { sql } = open({}, changed as never)
+    await expect(world.concordat.transaction(() => sql`SELECT 1`)).rejects.toMatchObject(UNSAFE)
   })
 
   test.each(['COMMIT', 'BEGIN', 'ROLLBACK'])('a batch with %s in it is not sent', async (word) => {

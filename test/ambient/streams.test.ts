@@ -27,7 +27,7 @@ const SERIES = 'SELECT generate_series(1, 500)'
 const COPY_OUT = "COPY (SELECT repeat('x', 1000) FROM generate_series(1, 1000)) TO STDOUT"
 const LOAD = "LOAD DATA LOCAL INFILE 'rows' INTO TABLE notes"
 
-function open(strict: boolean) {
+function open() {
   const flights = postgres(new pg.Pool({ connectionString: world.firstUrl, max: 40 }), { name: 'flights' })
   const hotels = mysql(mysql2.createPool({ uri: world.eastUrl!, connectionLimit: 20 }), { name: 'hotels' })
   // No timeout ends a stalled transaction before its test fails.
@@ -35,7 +35,6 @@ function open(strict: boolean) {
     decideIn: flights,
     resources: [hotels],
     create: true,
-    strict,
     timeoutMs: 1_000_000,
   })
   onTestFinished(async () => {
@@ -92,8 +91,8 @@ async function* lineAfter(work: () => Promise<unknown>) {
   yield Buffer.from(`line ${randomUUID().slice(0, 8)}\n`)
 }
 
-test('under strict, a statement that is awaited inside a stream aborts the transaction without a retry', async () => {
-  const { concordat, flights, hotels, client, readers, copyOut, copyIn, load, paused } = open(true)
+test('a statement that is awaited inside a stream aborts the transaction without a retry', async () => {
+  const { concordat, flights, hotels, client, readers, copyOut, copyIn, load, paused } = open()
   const works = readers.map(({ rows, send }) => async (): Promise<unknown> => {
     for await (const _ of rows()) await send()
     return undefined
@@ -122,7 +121,7 @@ test('under strict, a statement that is awaited inside a stream aborts the trans
 })
 
 test('the pause of an idle connection of mysql2 blocks neither a statement nor the commit', async () => {
-  const { concordat, hotels } = open(true)
+  const { concordat, hotels } = open()
   const [rows] = await concordat.transaction(async () => {
     ;(await hotels.pool.promise().getConnection()).pause()
     return hotels.pool.promise().query('SELECT 1 AS n')
@@ -131,7 +130,7 @@ test('the pause of an idle connection of mysql2 blocks neither a statement nor t
 })
 
 test('a slow stream that blocks nothing or makes progress, a slow query and a stream that has ended are not refused', async () => {
-  const { concordat, flights, hotels, client, readers, stream, copyOut, copyIn, load, paused } = open(true)
+  const { concordat, flights, hotels, client, readers, stream, copyOut, copyIn, load, paused } = open()
   const linger = () => setTimeout(5_500)
   const works: (() => Promise<unknown>)[] = readers.flatMap(({ rows, send }) => [
     async () => {
@@ -181,7 +180,7 @@ test('a slow stream that blocks nothing or makes progress, a slow query and a st
 })
 
 test('a LOAD DATA that waits for the server is not refused', async () => {
-  const { concordat, hotels } = open(true)
+  const { concordat, hotels } = open()
   const pool = hotels.pool.promise()
   await pool.query('CREATE TABLE gate (id int PRIMARY KEY, note longtext)')
   const holder = await pool.getConnection()
@@ -200,7 +199,7 @@ test('a LOAD DATA that waits for the server is not refused', async () => {
 })
 
 test('a COPY stream that is read after its transaction was aborted ends without an uncaught error', async () => {
-  const { concordat, client } = open(true)
+  const { concordat, client } = open()
   const controller = new AbortController()
   const opened = Promise.withResolvers<Readable>()
   const aborted = concordat.transaction({ signal: controller.signal }, async () => {
@@ -217,21 +216,8 @@ test('a COPY stream that is read after its transaction was aborted ends without 
   await expect(rows.toArray()).rejects.toMatchObject({ code: 'ERR_STREAM_PREMATURE_CLOSE' })
 })
 
-test('without strict, a reader that keeps a statement waiting causes a warning, and may continue', async () => {
-  const { concordat, flights, client } = open(false)
-  const warned = Promise.withResolvers<void>()
-  const listen = ({ message }: Error) => message.includes('was not read') && warned.resolve()
-  process.on('warning', listen)
-  onTestFinished(() => void process.off('warning', listen))
-  await concordat.transaction(async () => {
-    const rows = (await client()).query(new Cursor(SERIES))
-    await Promise.all([flights.query("INSERT INTO notes VALUES ('waited')"), warned.promise.then(() => rows.close())])
-  })
-  expect(await world.notes('waited')).toEqual(['waited'])
-})
-
-test("P10: under strict, a statement's infileStreamFactory works in its transaction", async () => {
-  const { concordat, flights, hotels } = open(true)
+test("P10: a statement's infileStreamFactory works in its transaction", async () => {
+  const { concordat, flights, hotels } = open()
   async function* lines() {
     await flights.query("INSERT INTO notes VALUES ('loaded from')")
     yield Buffer.from('loaded into\n')

@@ -48,7 +48,7 @@ const FORMS: Partial<Record<Driver, Record<string, Form>>> = {
 }
 
 eachOf(Object.keys(FORMS) as Driver[])('with %s', (driver) => {
-  async function setUp(form: Form, strict: boolean) {
+  async function setUp(form: Form) {
     const shop = await servers.shop(driver)
     const writes = new Map<number, Promise<unknown>>()
     const parse: Parse = (id) => {
@@ -56,7 +56,7 @@ eachOf(Object.keys(FORMS) as Driver[])('with %s', (driver) => {
       return writes.set(Number(id), write)
     }
     const database = connect(driver, shop.url, { max: 3, own: form.pool?.(parse) ?? {} })
-    const concordat = new Concordat({ decideIn: database.resource as Untyped, create: true, strict })
+    const concordat = new Concordat({ decideIn: database.resource as Untyped, create: true })
     onTestFinished(() => concordat.close())
     const book = async (id: number) => {
       await form.read(database.resource, driver === 'MariaDB' ? `SELECT '${id}'` : `SELECT ${id}::float4`, parse)
@@ -69,24 +69,18 @@ eachOf(Object.keys(FORMS) as Driver[])('with %s', (driver) => {
   }
   const forms = FORMS[driver]!
 
-  test.for(Object.keys(forms))("P10: under strict, the parser of %s works in its query's transaction", async (name) => {
-    const { shop, abort, commit } = await setUp(forms[name]!, true)
+  test.for(Object.keys(forms))("P10: the parser of %s works in its query's transaction", async (name) => {
+    const { shop, abort, commit } = await setUp(forms[name]!)
     await Promise.all([abort(1), commit(2)])
     await Promise.all([commit(3), abort(4)])
     expect(await shop.ids()).toEqual([2, 3])
   })
 
   test("the connection's next user is outside of that transaction", async () => {
-    const { shop, abort, book, mistype } = await setUp(Object.values(forms)[0]!, true)
+    const { shop, abort, book, mistype } = await setUp(Object.values(forms)[0]!)
     await abort(1)
     if (driver === 'pg') await expect(mistype()).rejects.toThrow()
     await Promise.all([2, 3, 4].map(book))
     expect(await shop.ids()).toEqual([2, 3, 4])
-  })
-
-  test("without strict, a parser's call commits by itself", async () => {
-    const { shop, abort } = await setUp(Object.values(forms)[0]!, false)
-    await abort(1)
-    expect(await shop.ids()).toEqual([1])
   })
 })

@@ -437,7 +437,7 @@ test('a pool of an unsupported kind is refused by name, with what to do', async 
 })
 
 testEach(['pg', 'callbacks', 'promises'] as const, (driver) => (driver === 'pg' ? [] : ['mariadb']))(
-  'P10: a helper of a wrapped pool works in the transaction even if its `this` is the original pool (%s)',
+  'P10: a helper of a wrapped pool is refused if its `this` is the original pool, or it needs a private field (%s)',
   async (driver) => {
     const { pool, database } = world[driver]()
     const insert = async (target: object, what: string, method = 'query'): Promise<unknown> => {
@@ -463,11 +463,10 @@ testEach(['pg', 'callbacks', 'promises'] as const, (driver) => (driver === 'pg' 
     }
     Object.setPrototypeOf(new Helpers(), Object.setPrototypeOf(Helpers.prototype, Object.getPrototypeOf(pool)))
     const helpers = database.pool as unknown as Helpers
-    const work = () => Promise.all([helpers.arrow(), helpers.bound(), helpers.field(), helpers._underscore()])
-    await aborted(() => work().then(helpers.audit))
+    for (const helper of ['arrow', 'bound', 'field', '_underscore'] as const)
+      await expect(transaction(async () => helpers[helper]())).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    await aborted(helpers.audit)
     expect(await world.notes(`${driver} helper`)).toEqual([`${driver} helper audit`])
-    await transaction(work)
-    expect(await world.notes(`${driver} helper`)).toHaveLength(5)
   },
 )
 

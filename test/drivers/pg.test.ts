@@ -19,17 +19,19 @@ async function open() {
   const shop = await servers.shop('pg')
   const pool = new pg.Pool({ connectionString: shop.url, max: 1, Client: Subclass })
   const database = postgres(pool, { name: 'shop' })
-  const concordat = new Concordat({ decideIn: database, strict: true })
+  const concordat = new Concordat({ decideIn: database })
   onTestFinished(() => concordat.close().then(() => pool.end()))
   return { shop, pool, database, concordat }
 }
 
-test("a subclass's super.query() is part of the branch, and is refused in code that outlives it", async () => {
+test("a subclass's super.query() is refused in the branch, and in code that outlives it", async () => {
   const { shop, database, concordat } = await open()
   const ended = Promise.withResolvers<void>()
+  const direct = concordat.transaction(async (tx) => ((await tx.enlist(database)) as unknown as Subclass).book(3))
+  await expect(direct).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
   const [late] = await concordat.transaction(async (tx) => {
     const client = (await tx.enlist(database)) as unknown as Subclass
-    await client.book(1)
+    await client.query(INSERT, [1])
     return [ended.promise.then(() => client.book(2))]
   })
   ended.resolve()

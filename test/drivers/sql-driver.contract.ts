@@ -25,7 +25,7 @@ export function sqlDriverContract(driver: Driver): Servers {
       const shop = await servers.shop(driver)
       const [flights, hotels] = [connect(driver, shop.url), connect(driver, shop.url, { name: 'hotels' })]
       const resources = [hotels.resource]
-      const concordat = new Concordat({ decideIn: flights.resource, resources, create: true, strict: true })
+      const concordat = new Concordat({ decideIn: flights.resource, resources, create: true })
       onTestFinished(() => concordat.close())
       /** Writes `id` and the next one, in two branches. */
       const book = async (id: number): Promise<number> => {

@@ -2,7 +2,6 @@ import { type Clock, makeGid, systemClock } from '../../base/index.ts'
 import type { BeginOptions, BranchIdentity, BranchSession, LockWaitSource, Resource } from '../sql/index.ts'
 import {
   assertUsable,
-  CALL_MS_MAX,
   hasServerSessionId,
   isSequelize,
   LOCK_QUERY_MS_MAX,

@@ -12,14 +12,14 @@ import {
   refuseCall,
   watchCopies,
   watchPoolClass,
+  watchStall,
 } from '../sql/index.ts'
 import { type Command, sampleConnection, watchCommands } from './internals.ts'
 import { Killer, type SessionIdentity } from './killer.ts'
 import type { ConnectionConfig, CoreConnectionShape } from './shapes.ts'
 import { isOkPacket, SessionStatus } from './statements/session-status.ts'
-import { watchPauses } from './statements/stalled-streams.ts'
 import { withNames } from './statements/statement-arguments.ts'
-import { SENDER } from './statements/statement-sender.ts'
+import { SENDER, type StatementSender } from './statements/statement-sender.ts'
 import { sqlOf } from './statements/statement-text.ts'
 import { TableEngines } from './statements/table-engines.ts'
 
@@ -122,7 +122,7 @@ export class WatchedSession {
     this.pool = pool
     const status = new SessionStatus(() => pool.engines.forget())
     this.status = status
-    watchPauses(connection, () => Reflect.get(connection, SENDER))
+    watchPauses(connection)
     this.watch = ConnectionWatch.start(connection, pool.core, () => addressOf(connection.config), status.syntax)
     watchCommands(connection, commandAdded)
     intercept(connection, 'query', (args, send) => {
@@ -190,4 +190,21 @@ export class WatchedSession {
     else this.status.forget()
     return send()
   }
+}
+
+/** Watches each pause of a connection in a branch, whether the application or a full stream has caused it. */
+function watchPauses(connection: object): void {
+  let pauses = 0
+  intercept(connection, 'pause', (_args, pause) => {
+    const { queue, stream } = (Reflect.get(connection, SENDER) ?? {}) as Partial<StatementSender>
+    // mysql2 never sends a statement that it gets while it is idle and paused, not even after `resume`. That would also stop the rollback.
+    if (queue?.isBusy === false && stream === undefined) return undefined
+    const number = ++pauses
+    if (queue !== undefined) watchStall(queue, undefined, () => (pauses === number ? 'application' : 'nothing'))()
+    return pause()
+  })
+  intercept(connection, 'resume', (_args, resume) => {
+    pauses += 1
+    return resume()
+  })
 }

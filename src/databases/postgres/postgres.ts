@@ -3,7 +3,6 @@ import type { BeginOptions, BranchIdentity, BranchSession, LockWaitSource, Resou
 import {
   assertPool,
   assertUsable,
-  CALL_MS_MAX,
   isSequelize,
   LOCK_QUERY_MS_MAX,
   once,

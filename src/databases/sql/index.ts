@@ -14,7 +14,7 @@ export type { BranchSettings, Call, LocalSettings, StatementGate } from './branc
 export { LENDABLE, type Lendable, refuseCall, refuseForeignWrite, sessionGate } from './branch/statement-gate.ts'
 export type { DeferredOpening, StatementChecks } from './branch/statement-queue.ts'
 export { NESTED_WAIT_MS, StatementQueue } from './branch/statement-queue.ts'
-export { StreamWatch } from './branch/stream-watch.ts'
+export { type Awaited, watchStall } from './branch/stream-watch.ts'
 export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
 export type { Hook, OrmHooks } from './context/ambient-transaction.ts'
 export {

@@ -1,5 +1,13 @@
 import { AsyncResource } from 'node:async_hooks'
-import { ambientTransaction, DriverMissingError, keepContext, type Method, snapshot } from '../../sql/index.ts'
+import type { Readable } from 'node:stream'
+import {
+  DriverMissingError,
+  keepContext,
+  type Method,
+  type StatementQueue,
+  snapshot,
+  watchStall,
+} from '../../sql/index.ts'
 import type { CoreConnectionShape } from '../shapes.ts'
 import { sqlOf } from './statement-text.ts'
 
@@ -14,20 +22,24 @@ const SETS_OBJECT = /\bset\s+[?:]/i
 export function copyArguments(method: string, [given, values]: readonly unknown[]): readonly unknown[] {
   assertMysql2Call(given)
   const copy = method === 'query' ? copyValue : snapshot
-  const statement = snapshot(given) as { values?: unknown; infileStreamFactory?: Method }
+  const statement = snapshot(given) as { values?: unknown }
   if (statement !== given && statement.values !== undefined) statement.values = copy(statement.values)
-  if (statement !== given && statement.infileStreamFactory && ambientTransaction() !== undefined)
-    statement.infileStreamFactory = inCallerContext(statement.infileStreamFactory)
   return values === undefined || typeof values === 'function' ? [statement] : [statement, copy(values)]
 }
 
-/** The driver creates and reads the file of a LOAD DATA in its connection's context. */
-function inCallerContext(factory: Method): Method {
-  return AsyncResource.bind((path: string) => {
-    const stream: object = factory(path)
-    keepContext(stream, ['read'])
-    return stream
+/** The arguments of a call in its turn. The driver would create and read the file of a LOAD DATA in its connection's context. */
+export function watchInfile(args: readonly unknown[], queue: StatementQueue): readonly unknown[] {
+  const statement = args[0] as { readonly infileStreamFactory?: Method } | undefined
+  const factory = statement?.infileStreamFactory
+  if (!factory || statement.constructor !== Object) return args
+  const infileStreamFactory = AsyncResource.bind((path: string) => {
+    const source: Readable = factory(path)
+    keepContext(source, ['read'])
+    // The driver pauses the source while the server does not read.
+    watchStall(queue, source, () => (source.readable ? (source.isPaused() ? 'server' : 'application') : 'nothing'))()
+    return source
   })
+  return args.with(0, { ...statement, infileStreamFactory })
 }
 
 /** Prisma's adapter takes any pool for one of the driver `mariadb`, and would misread every result. Only that driver has this option. */

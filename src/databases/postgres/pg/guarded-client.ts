@@ -1,10 +1,12 @@
-import { Readable } from 'node:stream'
+import { Readable, Writable } from 'node:stream'
 import {
+  type Awaited,
   bindCallback,
   type Call,
   ConnectionWatch,
   callbackOf,
   facade,
+  intercept,
   keepContext,
   LENDABLE,
   type Lendable,
@@ -13,6 +15,7 @@ import {
   type StatementGate,
   sessionGate,
   snapshot,
+  watchStall,
   withCallback,
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
@@ -20,7 +23,6 @@ import { withParameters } from '../local-settings.ts'
 import { type ParserContext, parseInCallerContext } from './parser-context.ts'
 import { setsIsoDates } from './prisma-watch.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
-import { watchStream } from './stalled-streams.ts'
 
 type PgResults = PgResultShape | PgResultShape[]
 type PgGate = StatementGate<PgClientShape>
@@ -29,6 +31,9 @@ type PgGate = StatementGate<PgClientShape>
 const HANDLERS = 'RowDescription DataRow PortalSuspended CommandComplete ReadyForQuery Error CopyInResponse CopyData'
   .split(' ')
   .map((message) => `handle${message}`)
+
+/** In its other states, pg-cursor waits for the application. */
+const CURSOR_STATES: Readonly<Record<string, Awaited>> = { busy: 'server', done: 'nothing', error: 'nothing' }
 
 /**
  * The clients whose last query failed in a way after which `pg` may send no Sync, and then waits forever for ReadyForQuery: with the option
@@ -46,6 +51,8 @@ interface Config {
   /** pg-query-stream has its statement here. */
   readonly cursor?: Config
   close?: Method
+  /** Only pg-cursor has it. */
+  readonly state?: string
 }
 
 /**
@@ -141,7 +148,6 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
   // A COPY stream reads the socket itself, so its events come from no handler.
   keepContext(config, [...HANDLERS, 'emit'])
   const cursor = config.cursor ?? config
-  const noteTurn = watchStream(config, cursor, queue)
   const handleError = config.handleError.bind(config)
   const { close } = cursor
   let [isSent, isClosed] = [false, false]
@@ -166,7 +172,16 @@ function submit(gate: PgGate, config: PgSubmittableShape & Config, given: Method
       complete?.(message, connection)
     }
     queue.work.hasStreamed = true
-    noteTurn?.()
+    const start = watchStall(
+      queue,
+      config,
+      cursor.state === undefined ? undefined : () => CURSOR_STATES[cursor.state!] ?? 'application',
+    )
+    // It blocks nothing while it waits in the driver's queue.
+    intercept(config, config instanceof Writable ? 'handleCopyInResponse' : 'submit', (_args, call) => {
+      start()
+      return call()
+    })
     passQuery(client, config)
     isSent = true
   }

@@ -1,9 +1,8 @@
 import { Readable, Stream, Writable } from 'node:stream'
 import type { AmbientTransaction, Call, Method, StatementQueue } from '../../sql/index.ts'
-import { bindCallback, keepContext, mayHideEnd } from '../../sql/index.ts'
+import { bindCallback, keepContext, mayHideEnd, watchStall } from '../../sql/index.ts'
 import type { Run } from '../driver.ts'
 import type { JsQueryShape, JsReservedShape } from './shapes.ts'
-import { watchCopy } from './stalled-copy.ts'
 
 const CURSOR_COMMANDS: ReadonlySet<string> = new Set(['DECLARE CURSOR', 'FETCH', 'CLOSE CURSOR'])
 
@@ -45,7 +44,7 @@ export class BranchSql {
         this.#copy = inThisContext(result)
         this.queue.work.hasStreamed = true
       }
-      if (result instanceof Readable) watchCopy(result, this.queue)
+      if (result instanceof Readable) watchStall(this.queue, result)()
       return result
     } finally {
       if (!(result instanceof Stream)) this.running = undefined

@@ -1,55 +1,58 @@
-import { systemClock, type Timer } from '../../../base/index.ts'
+import { Readable, Writable } from 'node:stream'
+import { systemClock } from '../../../base/index.ts'
 import { ambientTransaction } from '../context/context.ts'
-import { UnsafeCallError } from '../errors.ts'
-import { warnOnce } from '../warn-once.ts'
+import { refuse } from '../context/refuse.ts'
+import { intercept } from '../pools/proxies.ts'
 import type { StatementQueue } from './statement-queue.ts'
 
 const STALL_MS = 5_000
 const CHECK_MS = 250
 
+/** What the work that occupies a connection waits for. */
+export type Awaited = 'server' | 'application' | 'nothing'
+
 /**
  * A cursor or a stream occupies its branch's connection. If its reader or writer awaits another statement in that branch, neither can
- * continue, and a retry after the timeout would hang again. A slow one looks the same, so the transaction aborts only under `strict`.
+ * continue, and a retry after the timeout would hang again. So the transaction aborts if a statement waits for a stream that in turn waits
+ * for the application, and makes no progress. Call it during the stream's turn.
+ *
+ * @param stream each of its reads and writes counts as progress
+ * @returns what to call when the stream occupies the connection
  */
-export class StreamWatch {
-  readonly #tx = ambientTransaction()
-  readonly #queue: StatementQueue
-  readonly #isBlocking: () => boolean
-  #isPaused = false
-  #stalledMs = 0
-  #timer: Timer | undefined
-
-  /** @param isBlocking whether a statement waits for the stream. The default suits a stream that the queue counts as running */
-  constructor(queue: StatementQueue, isBlocking = () => queue.statements > (queue.underWay ?? Infinity)) {
-    this.#queue = queue
-    this.#isBlocking = isBlocking
+export function watchStall(
+  queue: StatementQueue,
+  stream: object | undefined,
+  awaited = () => awaitedBy(stream),
+): () => void {
+  const tx = ambientTransaction()
+  const turn = queue.underWay ?? queue.statements
+  let stalledMs = 0
+  for (const method of ['read', 'write', 'push'].filter((each) => each in Object(stream)))
+    intercept(stream!, method, (_args, call) => {
+      stalledMs = 0
+      return call()
+    })
+  const check = (): void => {
+    if (tx?.transaction === undefined || awaited() === 'nothing') return
+    stalledMs = awaited() === 'application' && queue.statements > turn ? stalledMs + CHECK_MS : 0
+    if (stalledMs <= STALL_MS) return void systemClock.after(CHECK_MS, check)
+    refuse(
+      `a statement in "${queue.resource}" waits for a cursor, a stream or a paused connection that was not read or written for ` +
+        `${STALL_MS} ms. Finish, close or resume it before you await another statement in that database.`,
+      { abortWith: (error) => tx.interrupt(error) },
+    )
   }
+  return () => void systemClock.after(CHECK_MS, check)
+}
 
-  /** Call it when the stream occupies the connection. */
-  start(): void {
-    this.#timer ??= systemClock.every(CHECK_MS, () => this.#check())
+/** For a stream that the application reads from the server, or writes to it. */
+function awaitedBy(stream: unknown): Awaited {
+  if (stream instanceof Writable) {
+    if (stream.destroyed || stream.writableEnded) return 'nothing'
+    return stream.writableLength === 0 ? 'application' : 'server'
   }
-
-  stop(): void {
-    if (this.#timer !== undefined) systemClock.cancel(this.#timer)
-    this.#timer = undefined
-  }
-
-  /** @param isPaused whether the stream now waits for the application, and not for the server */
-  progressed(isPaused = this.#isPaused): void {
-    this.#isPaused = isPaused
-    this.#stalledMs = 0
-  }
-
-  #check(): void {
-    if (this.#tx?.transaction === undefined) return this.stop()
-    this.#stalledMs = this.#isPaused && this.#isBlocking() ? this.#stalledMs + CHECK_MS : 0
-    if (this.#stalledMs <= STALL_MS) return
-    this.stop()
-    const message =
-      `a statement in "${this.#queue.resource}" waits for a cursor, a stream or a paused connection that was not read or written for ` +
-      `${STALL_MS} ms. Finish, close or resume it before you await another statement in that database.`
-    if (this.#tx.isStrict === true) this.#tx.interrupt(new UnsafeCallError(message))
-    else warnOnce(message)
-  }
+  // No public member tells that the source has ended while rows are still unread.
+  if (!(stream instanceof Readable) || stream.destroyed || Reflect.get(stream, '_readableState')?.ended)
+    return 'nothing'
+  return stream.readableLength > 0 || stream.readableFlowing === null ? 'application' : 'server'
 }
