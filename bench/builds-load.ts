@@ -59,8 +59,8 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
   }
   const [left, right] = [connect('left', urls[0]!), connectCredited(urls[1]!)]
   const resources = [left, right.resource]
-  // Earlier builds refuse this option.
-  const strict = process.env.STRICT === '1' && { strict: true }
+  // Release 0.5.0 makes the same checks only with this option.
+  const strict = { strict: true } as const
   const concordat =
     mode === 'embedded'
       ? // Earlier builds know only this name of `data`.

@@ -23,7 +23,7 @@ percent, so each build has --processes of them, and each makes --warm-up transac
 filters narrow the intervals. The fleet runs this clone.
 Transfers go from one PostgreSQL server to another, or with --mariadb to a MariaDB server.
 The further mode "single" measures a transaction with one statement in one database, and "orm" adds five long queries to it.
-The variable DRIVER=postgres selects postgres.js instead of pg, and STRICT=1 sets the option strict.
+The variable DRIVER=postgres selects postgres.js instead of pg.
 
 --without compares this clone with builds that each lack one optimization. --write then updates the table in docs/reference/benchmarks.md.
 The ids are ${OPTIMIZATIONS.map(({ id }) => id).join(', ')}.`

@@ -53,7 +53,13 @@ class Counter {
 function outboxLoad(concordat: client.Concordat, shop: Shop) {
   const published = new Counter()
   const openOutbox = (): messagesModule.Outbox =>
-    outbox(concordat, { database: shop, create: true, publish: async (messages) => published.add(messages.length) })
+    outbox(concordat, {
+      database: shop,
+      name: 'shop',
+      table: 'concordat_outbox',
+      create: true,
+      publish: async (messages) => published.add(messages.length),
+    })
 
   /** Work with an outbox that publishes meanwhile. */
   const publishing = async <T>(work: (events: messagesModule.Outbox) => Promise<T>): Promise<T> => {

@@ -58,7 +58,13 @@ async function withConcordat({ url, callers }: Options): Promise<Workloads> {
   const concordat = new Concordat({ decideIn: shop, resources: [shop], create: true })
   // The default logger would warn that nothing publishes the messages.
   const { silentLogger } = await built<typeof base>('base')
-  const events = outbox(concordat, { database: shop, create: true, logger: silentLogger })
+  const events = outbox(concordat, {
+    database: shop,
+    name: 'shop',
+    table: 'concordat_outbox',
+    create: true,
+    logger: silentLogger,
+  })
   // Creates the table.
   await events.list()
   return {

@@ -10,7 +10,7 @@ const { COORDINATORS, CLUSTER, DATABASE, STOCK, PORT } = process.env
 const pool = new pg.Pool({ connectionString: DATABASE })
 pool.on('error', (error) => console.error(error.message))
 const orders = postgres(pool, { name: 'orders' })
-const joins = await joining({ coordinators: COORDINATORS, cluster: CLUSTER, resources: [orders], strict: true })
+const joins = await joining({ coordinators: COORDINATORS, cluster: CLUSTER, resources: [orders] })
 
 const server = createServer(
   joins.node(async (request, response) => {

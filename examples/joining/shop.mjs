@@ -8,7 +8,7 @@ const { COORDINATORS, DATABASE, ORDERS } = process.env
 const [who, item, count] = process.argv.slice(2)
 const pool = new pg.Pool({ connectionString: DATABASE })
 const money = postgres(pool, { name: 'money' })
-const concordat = new Concordat({ coordinators: COORDINATORS, strict: true })
+const concordat = new Concordat({ coordinators: COORDINATORS })
 
 try {
   await concordat.transaction(async (tx) => {

@@ -10,7 +10,7 @@ const { COORDINATORS, CLUSTER, DATABASE, PORT } = process.env
 const pool = new pg.Pool({ connectionString: DATABASE })
 pool.on('error', (error) => console.error(error.message))
 const stock = postgres(pool, { name: 'stock' })
-const joins = await joining({ coordinators: COORDINATORS, cluster: CLUSTER, resources: [stock], strict: true })
+const joins = await joining({ coordinators: COORDINATORS, cluster: CLUSTER, resources: [stock] })
 
 const server = createServer(
   joins.node(async (request, response) => {

@@ -10,7 +10,7 @@ const [who, amount] = process.argv.slice(2)
 const pool = new pg.Pool({ connectionString: DATABASE })
 await pool.query('create table if not exists seats (who text primary key)')
 
-const concordat = new Concordat({ coordinators: COORDINATORS, strict: true })
+const concordat = new Concordat({ coordinators: COORDINATORS })
 const flights = postgres(pool, { name: 'flights' })
 const accounts = kv({ name: 'accounts', address: ACCOUNTS })
 

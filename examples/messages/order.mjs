@@ -17,7 +17,7 @@ async function publish(messages) {
   console.log('published')
 }
 
-const concordat = new Concordat({ decideIn: shop, strict: true })
+const concordat = new Concordat({ decideIn: shop })
 const events = outbox(concordat, { database: shop, name: 'shop', create: true, publish })
 await events.start() // publishes the messages of this process and of all others
 

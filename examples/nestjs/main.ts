@@ -16,7 +16,6 @@ const hotels = postgres(new pg.Pool({ connectionString: process.env.HOTELS_URL }
       decideIn: flights,
       resources: [flights, hotels],
       create: true,
-      strict: true,
       closePools: true,
     }),
   ],

@@ -13,7 +13,7 @@ export async function openShop(mongodbUrl: string, pool: Pool) {
 
   const orders = mongooseDatabase(connection, { name: 'orders' })
   const payments = postgres(pool, { name: 'payments' })
-  const concordat = new Concordat({ decideIn: orders, resources: [payments], create: true, strict: true })
+  const concordat = new Concordat({ decideIn: orders, resources: [payments], create: true })
 
   return {
     Order,

@@ -28,7 +28,7 @@ async function charge(trip, key) {
   return 'a receipt'
 }
 
-const concordat = new Concordat({ decideIn: flights, strict: true })
+const concordat = new Concordat({ decideIn: flights })
 const trips = sagas(concordat, { database: flights, create: true })
 
 const bookTrip = trips.define('book-trip', async (saga, trip) => {

@@ -9,7 +9,7 @@ import pg from 'pg'
 const [what = 'ask', expense = 'lunch', person = 'Ann'] = process.argv.slice(2)
 const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres://postgres@localhost:5432/postgres' })
 const books = postgres(pool, { name: 'books' })
-const concordat = new Concordat({ decideIn: books, strict: true })
+const concordat = new Concordat({ decideIn: books })
 const expenses = sagas(concordat, { database: books, create: true })
 
 const pay = expenses.define('expense', async (saga) => {

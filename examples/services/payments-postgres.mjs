@@ -43,7 +43,6 @@ const payments = await participant({
   name: 'payments',
   coordinators: COORDINATORS,
   cluster: CLUSTER,
-  strict: true,
   journal: postgresJournal(pool, { create: true }),
   prepare: ({ gid }, sql) => holdMoney(sql, gid), // throws to vote abort
   commit: ({ gid }, sql) => book(sql, gid),

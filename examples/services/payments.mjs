@@ -16,7 +16,6 @@ const payments = await participant({
   name: 'payments',
   coordinators: COORDINATORS,
   cluster: CLUSTER,
-  strict: true,
   journal: JOURNAL,
   async prepare({ gid }) {
     // PostgreSQL has it on disk already, so all that is left is to see that it is there.

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type Clock, type Logger, silentLogger, systemClock } from '../../src/base/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { Outbox, type OutboxOptions, outbox } from '../../src/workflows/messages/index.ts'
 import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
 import { Broker, type MessagesWorld } from '../support/messages/messages.ts'
@@ -11,7 +12,7 @@ export function mistakesContract(world: () => MessagesWorld): void {
     const { concordat, words } = world()
     const logger = recordingLogger()
     const after = vi.fn<Clock['after']>((ms, task) => systemClock.after(ms >= 2_000 && ms !== 30_000 ? 1 : ms, task))
-    const settings = { database: words.resource, create: true, logger, ...options }
+    const settings = { database: words.resource, name: 'app', create: true, logger, ...options }
     const events = new Outbox(concordat, settings, { clock: { ...systemClock, after } })
     onTestFinished(() => events.close())
     return { events, after, warnings: logger.warnings }
@@ -23,7 +24,7 @@ export function mistakesContract(world: () => MessagesWorld): void {
     const table = new OutboxTable(concordat, words.resource, 'forgotten')
     await table.open(true)
     await table.meta.lease(table.plainly, 'another process', 600_000)
-    await events.send({ topic: 'forgotten', value: 1 })
+    await outside(() => events.send({ topic: 'forgotten', value: 1 }))
     await expect.poll(() => after.mock.calls.length).toBeGreaterThan(12)
     expect(warnings).toEqual([])
     await table.meta.leave(table.plainly, 'another process')
@@ -31,41 +32,26 @@ export function mistakesContract(world: () => MessagesWorld): void {
   })
 
   test('an outbox that got a name warns of messages that are left in the default table', async () => {
-    const before = hurried({}).events
-    const id = await before.send({ topic: 'left behind', value: 1 })
+    const before = hurried({ table: 'concordat_outbox' }).events
+    const id = await outside(() => before.send({ topic: 'left behind', value: 1 }))
     await before.close()
     onTestFinished(() => before.delete(id).then(() => {}))
     const { events, warnings } = hurried({ name: 'renamed', publish: async () => {} })
     await events.start()
-    await expect.poll(() => warnings[0]).toContain('messages wait in concordat_outbox, but')
+    await expect.poll(() => warnings[0]).toMatch(/messages wait in concordat_outbox, but.*table to 'concordat_outbox'/)
   })
 
   test('applications with names get only their own messages, and can’t share a table', async () => {
     const { concordat, words, started } = world()
     const [shop, mailer] = [new Broker(), new Broker()]
     const outboxes = [await started(shop, { name: 'shop' }), await started(mailer, { name: 'the-mailer' })]
-    await Promise.all(outboxes.map((events, value) => events.send({ topic: 'own', value })))
+    await Promise.all(outboxes.map((events, value) => outside(() => events.send({ topic: 'own', value }))))
     expect([await shop.has('own', 1), await mailer.has('own', 1)]).toEqual([[0], [1]])
     const intruder = { name: 'the-mailer', table: 'concordat_shop_outbox' }
     const refusal = { code: 'MESSAGE_TABLES', message: expect.stringContaining('belongs to the outbox named "shop"') }
     await expect(started(mailer, intruder)).rejects.toMatchObject(refusal)
     const sender = outbox(concordat, { database: words.resource, ...intruder })
-    await expect(sender.send({ topic: 'own', value: 2 })).rejects.toMatchObject(refusal)
-  })
-
-  test('a publisher without a name warns of another application in its table, but not of a replica', async () => {
-    const { concordat, words, started } = world()
-    const [broker, logger] = [new Broker(), recordingLogger()]
-    const options = { table: 'shared', logger }
-    const replicas = [await started(broker, options), await started(broker, options)]
-    expect(logger.warnings).toEqual([])
-    replicas.push(await started(new Broker(), options))
-    expect(logger.warnings).toEqual([expect.stringContaining('shared is also used by another outbox of this process')])
-    await Promise.all(replicas.map((events) => events.close()))
-    const table = new OutboxTable(concordat, words.resource, 'shared')
-    await table.meta.replace(table.plainly, 'program', 'mailer|main.js|00000000')
-    await started(broker, options)
-    expect(logger.warnings[1]).toContain('shared is also used by main.js of the package "mailer"')
+    await expect(outside(() => sender.send({ topic: 'own', value: 2 }))).rejects.toMatchObject(refusal)
   })
 }
 

@@ -2,6 +2,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { parseBranchId, parseClusterId, silentLogger } from '../../src/base/index.ts'
 import { JoinedTransaction, JoinedWork } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { OutboxTable } from '../../src/workflows/messages/storage/outbox-table.ts'
 import { TXIDS } from '../support/base/txids.ts'
@@ -21,7 +22,7 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
     const mayCommit = Promise.withResolvers<void>()
     onTestFinished(() => mayCommit.resolve())
     const slow = delayed(other.resource, mayCommit.promise)
-    const second = outbox(concordat, { database: slow, table: 'second', create: true })
+    const second = outbox(concordat, { database: slow, name: 'app', table: 'second', create: true })
     onTestFinished(() => second.close())
     const work = concordat.transaction(async (tx) => {
       await tx.enlist(slow)
@@ -30,8 +31,8 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
       await second.send({ topic: 'two', value: 1 })
     })
     await expect.poll(async () => (await events.list()).length + broker.messages.length).toBeGreaterThan(0)
-    await events.send({ topic: 'two', key: 'ann', value: 'behind' })
-    await events.send({ topic: 'two', key: 'bob', value: 'free' })
+    await outside(() => events.send({ topic: 'two', key: 'ann', value: 'behind' }))
+    await outside(() => events.send({ topic: 'two', key: 'bob', value: 'free' }))
     expect(await broker.has('two', 1)).toEqual(['free'])
     mayCommit.resolve()
     await work
@@ -43,7 +44,7 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
 
   test('only a transaction with several branches records its txid, for each of its messages', async () => {
     const { concordat, words, other } = world()
-    const events = outbox(concordat, { database: words.resource, table: 'marked', create: true })
+    const events = outbox(concordat, { database: words.resource, name: 'app', table: 'marked', create: true })
     onTestFinished(() => events.close())
     const message = { topic: 'marked', value: 1 }
     await concordat.transaction(() => events.send(message))
@@ -59,7 +60,7 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
 
   test('a service that joined a transaction records the txid, because it does not know the other branches', async () => {
     const { concordat, words } = world()
-    const events = outbox(concordat, { database: words.resource, table: 'joined', create: true })
+    const events = outbox(concordat, { database: words.resource, name: 'app', table: 'joined', create: true })
     onTestFinished(() => events.close())
     const table = new OutboxTable(concordat, words.resource, 'joined')
     await table.open(true)
@@ -99,7 +100,7 @@ export function otherBranchesContract(driver: string, world: () => MessagesWorld
     const events = await started(broker, { database: other.resource, table: 'legacy', waitFor: [words.resource] })
     const { plainly } = new OutboxTable(concordat, other.resource, 'legacy')
     await plainly(`INSERT INTO legacy (id, topic, body, headers) VALUES ('1', 'legacy', '"old"', '{}')`)
-    await events.send({ topic: 'legacy', value: 'new' })
+    await outside(() => events.send({ topic: 'legacy', value: 'new' }))
     const early = await broker.has('legacy', 1)
     await own.abort()
     expect(early).toEqual(['new'])

@@ -13,10 +13,11 @@ export function storageContract(driver: string, world: () => MessagesWorld): voi
       if (messages.some(({ body }) => body === '"bad"')) throw new Error('not this one')
     }
     const events = await started(broker, { table: 'aside' })
-    const send = (key: string, value: string): Promise<string> => events.send({ topic: 'aside', key, value })
+    const send = (key: string, value: string): Promise<string> =>
+      outside(() => events.send({ topic: 'aside', key, value }))
     const [bad, behind] = [await send('änn', 'bad'), await send('änn', 'behind'), await send('bob', 'free')]
     expect(await broker.has('aside', 1)).toEqual(['free'])
-    const operator = outbox(concordat, { database: words.resource, table: 'aside' })
+    const operator = outbox(concordat, { database: words.resource, name: 'app', table: 'aside' })
     expect([await operator.putBack(behind), await operator.setAside('unknown')]).toEqual([false, false])
     expect([await operator.setAside(bad), await operator.setAside(bad)]).toEqual([true, true])
     expect(await broker.has('aside', 2)).toEqual(['free', 'behind'])
@@ -48,7 +49,7 @@ export function storageContract(driver: string, world: () => MessagesWorld): voi
     const { plainly } = new OutboxTable(concordat, words.resource, 'reused')
     broker.onBatch = () => plainly("UPDATE reused SET id = 'other', body = '2' WHERE body = '1'")
     const events = await started(broker, { table: 'reused' })
-    await events.send({ topic: 'reused', value: 1 })
+    await outside(() => events.send({ topic: 'reused', value: 1 }))
     expect(await broker.has('reused', 2)).toEqual([1, 2])
   })
 
@@ -79,10 +80,10 @@ export function storageContract(driver: string, world: () => MessagesWorld): voi
 
   test('a transaction can send with a key that was used after its snapshot', async () => {
     const { concordat, words } = world()
-    const events = outbox(concordat, { database: words.resource, table: 'snapshot', create: true })
+    const events = outbox(concordat, { database: words.resource, name: 'app', table: 'snapshot', create: true })
     onTestFinished(() => events.close())
     const send = (value: number): Promise<string> => events.send({ topic: 'snapshot', key: 'ann', value })
-    await send(1)
+    await outside(() => send(1))
     await concordat.transaction(async () => {
       await words.all()
       await outside(() => send(2))
@@ -94,7 +95,7 @@ export function storageContract(driver: string, world: () => MessagesWorld): voi
   if (driver === 'MariaDB')
     test('after a send, snapshot isolation still protects the application’s rows', async () => {
       const { concordat, words } = world()
-      const events = outbox(concordat, { database: words.resource, table: 'protected', create: true })
+      const events = outbox(concordat, { database: words.resource, name: 'app', table: 'protected', create: true })
       onTestFinished(() => events.close())
       const { plainly } = new OutboxTable(concordat, words.resource, 'protected')
       expect(

@@ -374,8 +374,8 @@ test('a database that crashes after the decision is finished in the background, 
   await expect.poll(() => trips.prepared()).toBe(0)
 })
 
-test('P10: strict refuses a callback that returns lazy work', async () => {
-  const strict = Concordat.over(new ScriptedCoordinators(), { strict: true })
-  await expect(strict.transaction(async function* () {})).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
-  await strict.close()
+test('P10: a callback that returns lazy work is refused', async () => {
+  const concordat = Concordat.over(new ScriptedCoordinators())
+  await expect(concordat.transaction(async function* () {})).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+  await concordat.close()
 })

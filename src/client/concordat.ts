@@ -76,7 +76,7 @@ export interface ConcordatSeams {
  *
  * const flights = postgres(new pg.Pool({ connectionString: process.env.FLIGHTS_URL }), { name: 'flights' })
  * const hotels = mysql(mysql2.createPool(process.env.HOTELS_URL!), { name: 'hotels' })
- * const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true, strict: true })
+ * const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true })
  *
  * await concordat.transaction(async () => {
  *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
@@ -170,7 +170,7 @@ export class Concordat {
       logger,
       outcomes,
       deadlockDetection,
-      isStrict: settings.strict,
+      isStrict: true,
       deciders: deciding?.deciders,
       statementRuns: deciding?.needsClaims ? (name, ms) => deciding.recovery.statementRuns(name, ms) : undefined,
       waits: deciding && new WaitMonitor({ settings: deciding.settings, deadlockDetection, clock, random, logger }),
@@ -180,7 +180,6 @@ export class Concordat {
     this.#keyHomes = new KeyHomes({
       options: settings.keys,
       deciding: deciding?.settings,
-      isStrict: settings.strict,
       clock,
       random,
       logger,
@@ -215,7 +214,7 @@ export class Concordat {
    * @example
    * import { Concordat } from 'concordat'
    *
-   * const concordat = await Concordat.embedded({ data: './decisions', resources: [flights, hotels], strict: true })
+   * const concordat = await Concordat.embedded({ data: './decisions', resources: [flights, hotels] })
    */
   static async embedded(options: EmbeddedOptions): Promise<Concordat> {
     // Imported here, so applications that use a fleet don't load the log, the replica and the coordinator.
@@ -243,7 +242,7 @@ export class Concordat {
    * @throws CoordinatorUnavailableError when no coordinator sent the cluster's id in time: nothing was done
    * @throws RequestRefusedError when the coordinators refuse the certificate or token: nothing was done
    * @throws KeyReusedError, KeyPendingError, KeyResultError, KeyTableError with a `key`
-   * @throws NestedTransactionError inside the callback of another transaction; with `strict`, UnsafeCallError if that one has failed
+   * @throws NestedTransactionError inside the callback of another transaction; UnsafeCallError if that one has failed
    * @throws ConcordatClosedError after `close()`; InvalidOptionsError
    * @example
    * const txid = await concordat.transaction(async (tx) => {
@@ -404,11 +403,6 @@ export class Concordat {
   /** @internal The longest `timeoutMs` that `transaction()` accepts, for the defaults of sagas. */
   get timeoutMaxMs(): number {
     return this.#timeoutLimitMs - 1
-  }
-
-  /** @internal The option `strict`, for sagas and messages. */
-  get isStrict(): boolean {
-    return this.#settings.strict
   }
 
   /**

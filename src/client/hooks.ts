@@ -8,7 +8,7 @@ import {
   UnsafeCallError,
   withOuter,
 } from '../databases/sql/index.ts'
-import { awaitEager } from './lazy-work.ts'
+import { checkEager } from './lazy-work.ts'
 
 /** How an attempt has ended. It is also `unknown` after an escape, because a part of the work may be committed. */
 export type Ending = 'committed' | 'rolledBack' | 'unknown'
@@ -82,7 +82,7 @@ export class Hooks implements OrmHooks {
 }
 
 async function runHook(hook: Hook, txid: Txid, logger: Logger): Promise<void> {
-  const run = (): Promise<unknown> => awaitEager('a hook', hook(), false)
+  const run = async (): Promise<unknown> => checkEager('a hook', await hook())
   try {
     // The context may belong to a transaction that has ended, and would refuse the hook's queries.
     await (ambientTransaction() === undefined ? run() : detached(run))

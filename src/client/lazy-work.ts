@@ -1,35 +1,30 @@
 // An Observable or a generator does its work when it is consumed. Awaiting one does nothing, so its work must not count as done.
-import { UnsafeCallError, warnOnce } from '../databases/sql/index.ts'
-
-/** Several callbacks may pass one value on. The innermost has the most useful name. */
-const warned = new WeakSet<object>()
+import { refuse } from '../databases/sql/index.ts'
 
 /**
- * Checks a result that is passed on to the application, which may mean to consume it later.
+ * Checks a result that is passed on to the application, which would start its work later.
  *
  * @param name of the callback, for messages
- * @throws UnsafeCallError if `result` is lazy and `mustRefuse` is set. Otherwise a lazy result causes a warning
+ * @throws UnsafeCallError
  */
-export function checkEager<T>(name: string, result: T, mustRefuse: boolean): T {
-  const kind = lazyKindOf(result)
-  if (kind === undefined) return result
-  const advice = kind === 'a generator' ? 'Use an async function instead' : 'Return lastValueFrom() of it'
-  const message = `${name} returns ${kind}, whose work is not awaited. ${advice}.`
-  if (mustRefuse) throw new UnsafeCallError(message)
-  if (!warned.has(result as object)) warnOnce(message)
-  warned.add(result as object)
-  return result
+export function checkEager<T>(name: string, result: T): T {
+  return isHot(result) ? result : refuseLazy(name, result)
 }
 
 /**
- * Awaits what a callback has returned, where nothing would consume a lazy result. A callback that returns one directly has awaited
- * nothing, and is always refused. One that returns a promise of it may have done its work first, so only `strict` refuses it.
+ * Awaits what a callback has returned, where its work must have ended. So a hot Observable is refused too.
  *
  * @throws UnsafeCallError, and the callback's rejection
  */
-export async function awaitEager<T>(name: string, returned: T | PromiseLike<T>, isStrict: boolean): Promise<T> {
-  const result = await returned
-  return checkEager(name, result, isStrict || (result === returned && !mayBeRunning(result)))
+export async function awaitEager<T>(name: string, returned: T | PromiseLike<T>): Promise<T> {
+  return refuseLazy(name, await returned)
+}
+
+function refuseLazy<T>(name: string, result: T): T {
+  const kind = lazyKindOf(result)
+  if (kind === undefined) return result
+  const advice = kind === 'a generator' ? 'Use an async function instead' : 'Return lastValueFrom() of it'
+  throw refuse(`${name} returns ${kind}, whose work is not awaited. ${advice}.`)
 }
 
 /** A Redis client, a store, a Subject and a stream can be subscribed to as well, and a cursor has `next`. None of them counts. */
@@ -41,11 +36,11 @@ function lazyKindOf(value: unknown): 'an Observable' | 'a generator' | undefined
   return has(value, 'subscribe') && has(value, 'pipe') && !has(value, 'on') ? 'an Observable' : undefined
 }
 
-/** Whether an Observable derives from a hot one. For example, `ClientProxy.emit()` of NestJS sends without a subscriber. */
-function mayBeRunning(value: unknown): boolean {
-  if (lazyKindOf(value) !== 'an Observable') return false
+/** Whether subscribing starts no work, because the Observable only shares a source and has no operator. NestJS's `emit()` returns one. */
+function isHot(value: unknown): boolean {
+  if (lazyKindOf(value) !== 'an Observable' || has(value, 'operator')) return false
   const { source } = value as { readonly source?: unknown }
-  return has(value, 'connect') || has(source, 'next') || mayBeRunning(source)
+  return has(value, 'connect') || (has(source, 'next') && lazyKindOf(source) === undefined)
 }
 
 /** Uses `in` first, because a proxy may return a function for any name, or throw. */

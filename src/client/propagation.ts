@@ -17,7 +17,7 @@ import type { Transaction } from './transaction.ts'
  */
 export function runEager<T>(name: string, work: () => T | PromiseLike<T>): Promise<T> {
   const tx = ambientTransaction()!
-  return within(tx, work).then((result) => checkEager(name, result, tx.isStrict === true))
+  return within(tx, work).then((result) => checkEager(name, result))
 }
 
 /**
@@ -33,7 +33,7 @@ export async function runNested<T>(work: () => T | PromiseLike<T>, name = 'a nes
   const ambient = ambientTransaction()!
   const done = ambient.started('a nested transaction')
   try {
-    return await NestedScopes.of(tx).run(async () => checkEager(name, await within(ambient, work), true))
+    return await NestedScopes.of(tx).run(async () => checkEager(name, await within(ambient, work)))
   } finally {
     done()
   }
@@ -54,7 +54,7 @@ export async function runJoined<T>(name: string, work: () => T | PromiseLike<T>,
   const done = mustBeWhole ? ambient.started(name) : undefined
   try {
     // A lazy result would fail later, where nothing marks the transaction.
-    return checkEager(name, await within(ambient, work), mustBeWhole)
+    return checkEager(name, await within(ambient, work))
   } catch (error) {
     if (ambient.transaction === undefined) throw error
     const what = `${name} failed inside its caller's transaction, and the error was caught`

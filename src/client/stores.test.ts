@@ -284,12 +284,12 @@ describe('plain calls within the callback', () => {
   })
 })
 
-test('P10: strict refuses a write in the branch of another transaction', async () => {
-  await using strict = Concordat.over(new ScriptedCoordinators(), { strict: true })
+test('P10: a write in the branch of another transaction is refused', async () => {
+  await using other = Concordat.over(new ScriptedCoordinators())
   await concordat.transaction(async (tx) => {
     const branch = await tx.enlist(stock)
-    await outside(() => strict.transaction(() => branch.get('a')))
-    const inner = outside(() => strict.transaction(() => branch.put('a', 1).catch(() => {})))
+    await outside(() => other.transaction(() => branch.get('a')))
+    const inner = outside(() => other.transaction(() => branch.put('a', 1).catch(() => {})))
     await expect(inner).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
     await outside(() => branch.put('b', 2))
   })

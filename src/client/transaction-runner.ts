@@ -189,7 +189,7 @@ export class TransactionRunner {
     try {
       if (tx.abortCause !== undefined) throw tx.abortCause
       const value = await tx.unlessAborted(within(ambient, () => callback(tx)))
-      checkEager('the callback of transaction()', value, this.#parts.isStrict)
+      checkEager('the callback of transaction()', value)
       // The callback did not await a call that still runs, even if the call ends within the next moments.
       const running = ambient.running ?? tx.running
       // An ORM may send the first statement of a call only after a few promises. Wait for them, so that such a call is found as well.

@@ -57,7 +57,7 @@ export interface Transaction {
    * @param init as for `fetch`; the transaction's `signal` ends the call as well
    * @throws TransactionEndedError, CoordinatorUnavailableError, InvalidOptionsError before it sends anything
    * @throws TooManyBranchesError when too few branch numbers are free, before it sends anything
-   * @throws TransactionAbortedError under `strict`, when an optional call has a status below 400 but no report
+   * @throws TransactionAbortedError when an optional call has a status below 400 but no report
    * @throws the errors of `fetch`
    */
   fetch(input: string | URL | Request, init?: RequestInit, options?: CallOptions): Promise<Response>

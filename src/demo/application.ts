@@ -34,7 +34,7 @@ class Application {
     const { name, endpoints } = config
     const concurrency = config.concurrency + (config.hasAuditor === true ? 3 : 0)
     if ('coordinators' in endpoints) {
-      this.#concordat = new Concordat({ coordinators: endpoints.coordinators, name, strict: true })
+      this.#concordat = new Concordat({ coordinators: endpoints.coordinators, name })
       this.#book = bookings(this.#concordat, openCompanies(endpoints, concurrency + 2))
     } else {
       // Recovery keeps one more session of each pool free.

@@ -80,7 +80,7 @@ export function bookings(concordat: Concordat, companies: Companies): Bookings {
 /** Books a seat and a room without any coordinator: the database of flights keeps the decisions. */
 export function databaseBookings(databases: Databases): Bookings & { readonly concordat: Concordat } {
   const { flights, hotels, takeSeat, freeSeat, takeRoom } = seatsAndRooms(databases)
-  const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true, strict: true })
+  const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true })
 
   const trips = sagas(concordat, { database: flights, create: true, logger: SILENT })
   const bookTrip = trips.define('book-trip', async (saga, trip: Trip) => {

@@ -78,7 +78,7 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
     beforeAll(() => {
       const { database } = setting()
       ;({ concordat, transaction } = setting())
-      events = outbox(concordat, { database, create: true })
+      events = outbox(concordat, { database, name: 'shop', table: 'concordat_outbox', create: true })
       billing = inbox(concordat, { database, name: 'billing', create: true })
       all = sagas(concordat, { database, create: true })
       trip = define()
@@ -99,8 +99,8 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
     const stored = async (id: string) => ({
       messages: await sent(id),
       isProcessed: !(await billing.once(id, () => {})),
-      isBegun: !(await trip.begin(id, VALUE)),
-      isTold: !(await trip.tell(id, 'paid', 'another answer')),
+      isBegun: !(await outside(() => trip.begin(id, VALUE))),
+      isTold: !(await outside(() => trip.tell(id, 'paid', 'another answer'))),
     })
     const EVERYTHING = { messages: [VALUE], isProcessed: true, isBegun: true, isTold: true }
     const NOTHING = { messages: [], isProcessed: false, isBegun: false, isTold: false }

@@ -1,5 +1,5 @@
 // The sagas of an application as a deploy would bring them. STEPS names the steps of a trip.
-import { Concordat } from 'concordat'
+import { Concordat, outside } from 'concordat'
 import { postgres } from 'concordat/postgres'
 import { sagas } from 'concordat/saga'
 import pg from 'pg'
@@ -16,5 +16,5 @@ const book = trips.define('book', async (saga) => {
   for (const step of process.env.STEPS.split(' ')) await saga.step(step, refuse, { compensate: refuse })
 })
 await trips.start()
-if (process.env.BEGINS) await book.begin('another', {})
+if (process.env.BEGINS) await outside(() => book.begin('another', {}))
 setInterval(() => {}, 1_000)

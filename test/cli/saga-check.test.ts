@@ -6,6 +6,7 @@ import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { sagas } from '../../src/workflows/saga/index.ts'
 import { concordat as command, root } from '../support/program.support.ts'
@@ -39,7 +40,7 @@ test('S13: a deploy is refused whose code no longer reaches what an open saga mu
   expect((await check({ STEPS: 'seat' }, module)).stdout).toBe('All 0 open sagas can continue with this code.\n')
 
   await trips.start()
-  await Promise.all([book.begin('one', {}), other.begin('two', {})])
+  await Promise.all([outside(() => book.begin('one', {})), outside(() => other.begin('two', {}))])
   await until('both wait', async () => (await trips.list({ state: 'waiting' })).length === 2)
 
   const good = await check({ STEPS: 'seat room car' }, module)

@@ -10,6 +10,7 @@ import { tagsOf, testEach } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Refused, type Sagas, sagas } from '../../src/workflows/saga/index.ts'
 import { concordat as command } from '../support/program.support.ts'
@@ -84,7 +85,7 @@ inEachDatabase(
     })
     await trips.start()
     await expect(book.run('one', { waits: false })).rejects.toMatchObject({ code: 'SAGA_STUCK' })
-    await book.begin('two', { waits: true })
+    await outside(() => book.begin('two', { waits: true }))
     const list = await run('list', '--state', 'stuck')
     expect(list.stdout).toMatch(/^NAME +ID +STATE +BEGUN +PROBLEM\nbook +one +stuck +.* ago +.*the seat is locked/)
     const shown = await run('show', 'book', 'one')
@@ -167,7 +168,7 @@ inEachDatabase('a person gives a saga in $title its event, and hears of a wrong 
   const { trips, run } = await start(open)
   const spend = trips.define('spend', (saga, _: object) => saga.event<{ by: string }>('approved'))
   await trips.start()
-  await spend.begin('one', {})
+  await outside(() => spend.begin('one', {}))
   await until('it waits', async () => (await trips.list({ state: 'waiting' })).length === 1)
   expect(await trips.counts()).toEqual([{ name: 'spend', state: 'waiting', count: 1, oldestMs: expect.any(Number) }])
   const metrics = new Registry()

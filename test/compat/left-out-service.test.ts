@@ -15,7 +15,7 @@ test('a fleet of the previous release, whose leader is killed, passes a commit i
   const bookings = await Bookings.start()
   const fleet = await MixedFleet.start('previous', bookings)
   const flights = postgres(testPool({ connectionString: bookings.urls.flights }), { name: 'flights' })
-  const concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, strict: true })
+  const concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS })
   onTestFinished(() => concordat.close())
   const joins = await joiningOf(
     { addresses: fleet.addresses, cluster: 'upgrade' },

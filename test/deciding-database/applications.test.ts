@@ -52,7 +52,7 @@ eachDialect()('%s decides', (driver) => {
     const [sender, publisher] = [app.replica(), app.replica()]
     const seen: number[][][] = []
     const publish = async () => void seen.push(await app.bookings())
-    const events = outbox(sender.concordat, { database: sender.flights.resource, create: true, publish })
+    const events = outbox(sender.concordat, { database: sender.flights.resource, name: 'trips', create: true, publish })
     // Phase two never reaches the database, so the branch stays prepared until recovery commits it.
     const { begin } = sender.hotels.resource
     sender.hotels.resource.begin = async (...args) => {
@@ -64,7 +64,7 @@ eachDialect()('%s decides', (driver) => {
       await events.send({ topic: 'trips', value: 1 })
     })
     await sender.concordat.close()
-    const publishing = outbox(publisher.concordat, { database: publisher.flights.resource, publish })
+    const publishing = outbox(publisher.concordat, { database: publisher.flights.resource, name: 'trips', publish })
     await publishing.start()
     onTestFinished(() => publishing.close())
     await expect.poll(() => seen).toEqual([[[], [1]]])

@@ -1,4 +1,4 @@
-// One process sends a message and stops. Another, under `strict`, must find out whether that transaction has committed everywhere.
+// One process sends a message and stops. Another must find out whether that transaction has committed everywhere.
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { silentLogger } from '../../src/base/index.ts'
 import { Concordat, type DecidingDatabaseOptions } from '../../src/client/index.ts'
@@ -18,7 +18,7 @@ eachDialect()('an outbox in %s', (driver) => {
     const [published, errors]: [string[], unknown[]] = [[], []]
 
     function replica(deciding: DecidingDatabaseOptions, options: Partial<OutboxOptions> = {}) {
-      const concordat = new Concordat({ ...deciding, create: true, strict: true, logger: silentLogger })
+      const concordat = new Concordat({ ...deciding, create: true, logger: silentLogger })
       const events = outbox(concordat, {
         database: shop.resource,
         name: 'shop',

@@ -7,6 +7,7 @@ import type { Page } from 'playwright-core'
 import { expect, onTestFinished, test } from 'vitest'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { DECIDING_CLUSTER } from '../../src/client/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { newTxid } from '../support/decisions.support.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
 import { concordat } from '../support/program.support.ts'
@@ -70,7 +71,9 @@ test('without a fleet, an operator follows a shop from its first table to an out
     [sagaPath('gone')]: 'There is no such saga',
     [sagaPath('order-2')]: 'times out in',
   })
-  await shop.events.sendAll(['invoices', 'mails'].map((topic) => ({ topic, key: SECRET, value: { card: SECRET } })))
+  await outside(() =>
+    shop.events.sendAll(['invoices', 'mails'].map((topic) => ({ topic, key: SECRET, value: { card: SECRET } }))),
+  )
   await shop.begin(ODD_ID, 'stuck')
   await tellsAnEvent(page)
   await showsAViewerNoPayloads(page, viewer)

@@ -2,6 +2,7 @@
 import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { openDatabaseUrl } from '../../src/workflows/sql-tables/index.ts'
 import { testPool, testServers } from '../support/fixtures.support.ts'
@@ -127,8 +128,8 @@ describeEach(['PostgreSQL', 'MariaDB'], (kind) => needsOf(kind))('on %s', (kind)
     const { shop, send, ask } = await start()
     const outbox = async () => (await ask('messages')).outboxes[0]
     const sentMs = Date.now()
-    const [first] = await shop.events.sendAll(
-      ['invoices', 'mails', 'mails'].map((topic) => ({ topic, key: 'ann', value: SECRET })),
+    const [first] = await outside(() =>
+      shop.events.sendAll(['invoices', 'mails', 'mails'].map((topic) => ({ topic, key: 'ann', value: SECRET }))),
     )
     await expect.poll(outbox).toMatchObject({ state: 'noPublisher', pendingCount: 3 })
     expect((await outbox()).pending[0].sentAtMs).toBeGreaterThanOrEqual(sentMs)

@@ -5,6 +5,7 @@ import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
 import { Refused, sagas } from '../../src/workflows/saga/index.ts'
 import { testPool } from '../support/fixtures.support.ts'
@@ -34,7 +35,14 @@ export async function openShop(shop: Resource<unknown>, others: readonly Resourc
   const publish = async (messages: readonly { readonly topic: string }[]): Promise<void> => {
     if (messages.some(({ topic }) => topic === 'invoices')) throw new Error('the topic invoices does not exist')
   }
-  const events = outbox(concordat, { database: shop, create: true, logger, publish })
+  const events = outbox(concordat, {
+    database: shop,
+    name: 'shop',
+    table: 'concordat_outbox',
+    create: true,
+    logger,
+    publish,
+  })
   /** What the refunds received. */
   const refunded: unknown[] = []
   let isFixed = false
@@ -72,7 +80,7 @@ export async function openShop(shop: Resource<unknown>, others: readonly Resourc
     },
     /** Begins a saga, and waits until it is in that state. */
     begin: async (id: string, ending: 'done' | 'stuck' | 'waiting'): Promise<void> => {
-      await order.begin(id, { ending, card: SECRET })
+      await outside(() => order.begin(id, { ending, card: SECRET }))
       await expect.poll(() => stateOf(id)).toBe(ending)
     },
   }

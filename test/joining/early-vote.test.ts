@@ -46,7 +46,7 @@ test.for([
     })
     onTestFinished(() => fleet.stop())
     const joins = await joiningOf(fleet, { resources: [places.stock], logger: { ...silentLogger } })
-    const concordat = new Concordat({ coordinators: fleet.addresses, strict: true })
+    const concordat = new Concordat({ coordinators: fleet.addresses })
     onTestFinished(() => concordat.close())
 
     const txid = await concordat.transaction(async (tx) => {

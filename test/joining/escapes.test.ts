@@ -84,7 +84,6 @@ function suite(product: Product): void {
       fleet,
       {
         resources: [mail, places.stock],
-        strict: true,
         timeoutMaxMs: NEVER_MS,
         logger: { ...silentLogger },
         ...options,
@@ -166,7 +165,7 @@ function suite(product: Product): void {
     await places.clear()
     for (const table of ['audit', 'audited']) await places.mailPool!.query(`delete from ${table}`)
     attempts = 0
-    concordat = new Concordat({ coordinators: fleet.addresses, strict: true, timeoutMs: NEVER_MS, closeTimeoutMs: 500 })
+    concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, closeTimeoutMs: 500 })
     onTestFinished(() => concordat.close())
     clock = expiringClock()
     joins = await service({}, clock)

@@ -9,7 +9,7 @@ import { Metadata } from '@grpc/grpc-js'
 import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
-import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { NEVER_MS } from '../../lab/support/base/never.ts'
 import { currentTransaction } from '../../src/client/index.ts'
 import { outside } from '../../src/exports/concordat.ts'
@@ -18,10 +18,6 @@ import { Shop } from './shop.support.ts'
 
 const shop = new Shop()
 const { note, expectEntries, service } = shop
-
-async function withoutStrict(): Promise<void> {
-  shop.joins = await service(false)
-}
 
 type Ticket = { 'concordat-tx': string }
 type Handler = (ticket: Ticket) => Promise<Response>
@@ -117,7 +113,7 @@ const order = (url: string): Promise<unknown> =>
     await (await tx.fetch(url)).text()
   })
 
-describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (framework, start) => {
+describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (_framework, start) => {
   test('reports its own work if it returns the response of its own call', async () => {
     const last = await serve(await lastListener())
     await order(await start(() => note('middle').then(() => currentTransaction()!.fetch(last))))
@@ -140,7 +136,7 @@ describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (framework
   })
 
   test.each(['fetch and returns the body', 'node:http2 and returns the response'])(
-    'that forwards its ticket under strict with %s, but does not wait, is refused by the other service',
+    'that forwards its ticket with %s, but does not wait, is refused by the other service',
     async (client) => {
       const work = vi.fn(() => note('last'))
       const proxy = await PROXIES[client]!(await lastListener(work))
@@ -161,7 +157,7 @@ describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (framework
   )
 
   test.each(['fetch', 'node:http'])(
-    'that forwards its ticket under strict with %s fails, even if it swallows a lost response',
+    'that forwards its ticket with %s fails, even if it swallows a lost response',
     async (client) => {
       const last = await serve(({ socket }) => socket.destroy())
       const send = (headers: Ticket) =>
@@ -174,55 +170,30 @@ describe.each(Object.entries(FRAMEWORKS))('P10: a service behind %s', (framework
       await expectEntries()
     },
   )
+})
 
-  describe.each(Object.entries(PROXIES))('that forwards its ticket without strict with %s', (way, proxyTo) => {
-    beforeEach(withoutStrict)
-
-    test('commits the other service’s work', async () => {
-      await order(await start(await proxyTo(await lastListener())))
-      await expectEntries('caller', 'last')
-    })
-
-    // It waits for the other service's inquiry, so CI pairs each framework with one proxy.
-    const ways = Object.keys(PROXIES)
-    const isPaired = ways[Object.keys(FRAMEWORKS).indexOf(framework) % ways.length] === way
-    test('fails if both have work', { tags: isPaired ? [] : ['long'] }, async () => {
-      const proxy = await proxyTo(await lastListener())
-      const url = await start((ticket) => note('middle').then(() => proxy(ticket)))
-      await expect(order(url)).rejects.toMatchObject({ reason: 'callFailed' })
-      await expectEntries()
-    })
-
-    test('fails if the other service was rolled back despite its status', async () => {
-      const proxy = await proxyTo(await lastListener(() => note('last').then(() => note('last').catch(() => {}))))
-      await expect(order(await start(proxy))).rejects.toMatchObject({ reason: 'callFailed' })
-      await expectEntries()
-    })
+/** A service whose earlier middleware has copied the ticket. It forwards the copy in `outside()`, where its request is not noticed. */
+function serveCopying(proxy: Handler): Promise<string> {
+  return serve((request, response) => {
+    const ticket = ticketOf(request)
+    shop.joins.node(async () => {
+      await note('middle')
+      const answer = await outside(() => proxy(ticket))
+      response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(await answer.text())
+    })(request, response)
   })
-})
+}
 
-test('P10: a ticket that is forwarded to two services fails the call', async () => {
-  await withoutStrict()
-  const urls = [await serve(await lastListener()), await serve(await lastListener(() => note('other')))]
-  const url = await FRAMEWORKS.fetch!((headers) =>
-    Promise.all(urls.map((each) => fetch(each, { headers }))).then(() => new Response()),
-  )
-  await expect(order(url)).rejects.toMatchObject({ reason: 'callFailed' })
-  await expectEntries()
-})
+test.each(Object.keys(PROXIES))(
+  'P10: a call that forwards a copy of its ticket with %s fails for good',
+  async (way) => {
+    const url = await serveCopying(await PROXIES[way]!(await lastListener()))
+    await expect(order(url)).rejects.toMatchObject({ reason: 'callFailed', retryable: false })
+    await expectEntries()
+  },
+)
 
-test('a ticket that is forwarded to a service without work does no harm', async () => {
-  await withoutStrict()
-  const urls = [await serve(await lastListener(async () => {})), await serve((_, response) => response.end())]
-  const url = await FRAMEWORKS.fetch!(async (headers) => {
-    await Promise.all([note('middle'), ...urls.map((each) => fetch(each, { headers }))])
-    return new Response()
-  })
-  await order(url)
-  await expectEntries('caller', 'middle')
-})
-
-test('under strict, the raw headers of a request hold no ticket that can be used', async () => {
+test('the raw headers of a request hold no ticket that can be used', async () => {
   const last = await serve(await lastListener())
   let answer: unknown
   const url = await serve(
@@ -237,7 +208,7 @@ test('under strict, the raw headers of a request hold no ticket that can be used
   await expectEntries('caller')
 })
 
-test('P10: under strict, joins.run fails if its handler forwards the ticket over HTTP', async () => {
+test('P10: joins.run fails if its handler forwards the ticket over HTTP', async () => {
   const last = await serve(await lastListener())
   const ended = shop.concordat.transaction((tx) =>
     tx.call(async ({ ticket, report }) => {
@@ -250,7 +221,7 @@ test('P10: under strict, joins.run fails if its handler forwards the ticket over
   await expectEntries()
 })
 
-test('P10: under strict, an earlier copy of the ticket that is sent after the response rolls the call back', async () => {
+test('P10: an earlier copy of the ticket that is sent after the response rolls the call back', async () => {
   const last = await serve(await lastListener())
   const isAnswered = Promise.withResolvers<void>()
   let sent: Promise<unknown> | undefined
@@ -271,7 +242,7 @@ test('P10: under strict, an earlier copy of the ticket that is sent after the re
   await expectEntries()
 })
 
-test('under strict, Hono also marks the request of Node.js', async () => {
+test('Hono also marks the request of Node.js', async () => {
   const app = new Hono<{ Bindings: { incoming: IncomingMessage } }>().use(shop.joins.hono())
   app.get('/', (context) => context.json(ticketOf(context.env.incoming)))
   const url = await serve((incoming, response) => {
@@ -284,7 +255,7 @@ test('under strict, Hono also marks the request of Node.js', async () => {
   expect(await shop.joins.run((copy as Ticket)['concordat-tx'], () => {})).toMatchObject({ ok: false })
 })
 
-test('P10: under strict, a ticket in the metadata of gRPC cannot be forwarded', async () => {
+test('P10: a ticket in the metadata of gRPC cannot be forwarded', async () => {
   const last = await service()
   const ended = shop.concordat.transaction((tx) =>
     tx.call(async ({ ticket, report }) => {

@@ -6,7 +6,7 @@ import pg from 'pg'
 
 const { coordinators, cluster, url } = JSON.parse(process.argv[2])
 const stock = postgres(new pg.Pool({ connectionString: url }), { name: 'stock' })
-const joins = await joining({ coordinators, cluster, resources: [stock], strict: true })
+const joins = await joining({ coordinators, cluster, resources: [stock] })
 
 async function note(call, respond) {
   const { error, report } = await joins.run(call.metadata.get('concordat-tx'), async () => {

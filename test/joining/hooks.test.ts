@@ -36,12 +36,12 @@ describe('hooks in a joined call', { tags: ['slow', 'mariadb'] }, () => {
     await places.clear()
     events = []
     logger.warn.mockClear()
-    concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS, strict: true })
+    concordat = new Concordat({ coordinators: fleet.addresses, timeoutMs: NEVER_MS })
     onTestFinished(() => concordat.close())
     joins = await replica()
   })
 
-  const replica = () => joiningOf(fleet, { resources: [stock, mail], strict: true, logger, timeoutMaxMs: NEVER_MS })
+  const replica = () => joiningOf(fleet, { resources: [stock, mail], logger, timeoutMaxMs: NEVER_MS })
   const note = (what: string) => stock.query('insert into entries values ($1)', [what])
   const calling =
     (handler: JoinHandler<unknown>, signal?: AbortSignal): SendCall<void> =>

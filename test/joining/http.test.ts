@@ -4,10 +4,9 @@ import { finished, pipeline, Writable } from 'node:stream'
 import { setTimeout } from 'node:timers/promises'
 import express from 'express'
 import fastify from 'fastify'
-import { describe, expect, onTestFinished, test } from 'vitest'
-import { NEVER_MS } from '../../lab/support/base/never.ts'
-import { Concordat, type Transaction } from '../../src/client/index.ts'
-import { joiningOf, serve } from './joining.support.ts'
+import { describe, expect, test } from 'vitest'
+import type { Transaction } from '../../src/client/index.ts'
+import { serve } from './joining.support.ts'
 import { Shop } from './shop.support.ts'
 
 const shop = new Shop()
@@ -104,18 +103,15 @@ test.each(['end', 'close'])('a listener for %s that precedes the middleware comm
   await expectEntries('log')
 })
 
-test.each([
-  [true, []],
-  [false, ['hook']],
-])('an early hook of Fastify joins if and only if the service is strict: %s', async (strict, entries) => {
+test('an early hook of Fastify joins', async () => {
   const app = fastify()
-  await app.register((await joiningOf(shop.fleet, { resources: [shop.stock], strict })).fastify())
+  await app.register(shop.joins.fastify())
   app.addHook('onRequest', async () => void (await note('hook')))
   await app.get('/', () => note('handler').then(() => 'done')).ready()
   const url = await serve(app.server)
   const ended = shop.concordat.transaction((tx) => tx.fetch(url).then(() => Promise.reject(new Error('no money'))))
   await expect(ended).rejects.toThrow('no money')
-  await expectEntries(...entries)
+  await expectEntries()
 })
 
 type Client = (tx: Transaction, url: string, optional: boolean) => Promise<boolean>
@@ -180,17 +176,11 @@ describe('an optional call that succeeds without a report', () => {
   const call = async (tx: Transaction) =>
     (await tx.fetch(await serve((_, response) => response.end()), {}, { optional: true })).status
 
-  test('throws under strict, and the transaction can still commit', async () => {
+  test('throws, and the transaction can still commit', async () => {
     const error = await shop.concordat.transaction((tx) =>
       note('caller').then(() => call(tx).catch((thrown) => thrown)),
     )
     expect(error).toMatchObject({ reason: 'callFailed' })
     await expectEntries('caller')
-  })
-
-  test('returns its response by default', async () => {
-    const lenient = new Concordat({ coordinators: shop.fleet.addresses, timeoutMs: NEVER_MS })
-    onTestFinished(() => lenient.close())
-    expect(await lenient.transaction(call)).toBe(200)
   })
 })

@@ -25,9 +25,9 @@ const GATES = `
   create constraint trigger waits after insert on gates initially deferred for each row execute function waits()`
 const LOST = expect.stringMatching(/"stock".*notification/)
 
-describe("under strict, a function's notification", { tags: ['slow'] }, () => {
+describe("a function's notification", { tags: ['slow'] }, () => {
   const logger = { ...silentLogger, warn: vi.fn() }
-  const options = { strict: true, timeoutMs: NEVER_MS, logger }
+  const options = { timeoutMs: NEVER_MS, logger }
   /** For each notification, whether its order was visible when it arrived. */
   const received = new Map<string, Promise<boolean>>()
   let places: Places
@@ -126,9 +126,9 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
   })
 
   test('in a joined call waits for the outcome', async () => {
-    const joins = await joiningOf(fleet, { resources: [stock], strict: true, logger, timeoutMaxMs: NEVER_MS })
+    const joins = await joiningOf(fleet, { resources: [stock], logger, timeoutMaxMs: NEVER_MS })
     // The caller's branches are prepared before any service votes, so another service must refuse.
-    const other = await joiningOf(fleet, { resources: [shop], strict: true, logger, timeoutMaxMs: NEVER_MS })
+    const other = await joiningOf(fleet, { resources: [shop], logger, timeoutMaxMs: NEVER_MS })
     const concordat = MODES.coordinators()
     onTestFinished(() => concordat.close())
     const order = (what: string) =>
@@ -162,9 +162,9 @@ describe("under strict, a function's notification", { tags: ['slow'] }, () => {
     'in a joined call is given up %s if the outcome stays unknown',
     async (when) => {
       const clock = expiringClock()
-      const options = { resources: [stock], strict: true, logger, timeoutMaxMs: NEVER_MS, closeTimeoutMs: 50 }
+      const options = { resources: [stock], logger, timeoutMaxMs: NEVER_MS, closeTimeoutMs: 50 }
       const joins = await joiningOf(fleet, options, clock)
-      const other = await joiningOf(fleet, { resources: [shop], strict: true, logger, timeoutMaxMs: NEVER_MS })
+      const other = await joiningOf(fleet, { resources: [shop], logger, timeoutMaxMs: NEVER_MS })
       const concordat = MODES.coordinators()
       onTestFinished(() => concordat.close())
       logger.warn.mockClear()

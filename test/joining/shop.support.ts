@@ -6,7 +6,7 @@ import type { Joining } from '../../src/participant/joining/index.ts'
 import { joiningOf, LoneCoordinator, Places } from './joining.support.ts'
 
 /**
- * Gives each test of the enclosing suite an empty database, a caller and a service that joins, all in this process and under `strict`.
+ * Gives each test of the enclosing suite an empty database, a caller and a service that joins, all in this process.
  * Nothing times out, so no deadline can do the work of a rollback or a cancellation.
  */
 export class Shop {
@@ -28,15 +28,15 @@ export class Shop {
     })
     beforeEach(async () => {
       await this.places.clear()
-      this.concordat = new Concordat({ coordinators: this.fleet.addresses, timeoutMs: NEVER_MS, strict: true })
+      this.concordat = new Concordat({ coordinators: this.fleet.addresses, timeoutMs: NEVER_MS })
       onTestFinished(() => this.concordat.close())
       this.joins = await this.service()
     })
   }
 
   /** Starts a service. With its own logger, it emits no process warnings. */
-  readonly service = (strict = true): Promise<Joining> =>
-    joiningOf(this.fleet, { resources: [this.stock], strict, timeoutMaxMs: NEVER_MS, logger: { ...silentLogger } })
+  readonly service = (): Promise<Joining> =>
+    joiningOf(this.fleet, { resources: [this.stock], timeoutMaxMs: NEVER_MS, logger: { ...silentLogger } })
 
   readonly note = (what: string) => this.stock.query('insert into entries values ($1)', [what])
 

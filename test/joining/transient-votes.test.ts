@@ -48,7 +48,7 @@ afterAll(async () => {
 
 beforeEach(async () => {
   await places.clear()
-  concordat = new Concordat({ coordinators: fleet.addresses, strict: true, closeTimeoutMs: 500 })
+  concordat = new Concordat({ coordinators: fleet.addresses, closeTimeoutMs: 500 })
   onTestFinished(() => concordat.close())
 })
 
@@ -76,7 +76,7 @@ async function expectAbort(work: Promise<unknown>, retryable: boolean): Promise<
 
 describe('a service that joins', () => {
   test.each(FAILURES)('PREPARE fails with %s: the abort is retryable: %s', async (state, retryable) => {
-    const joins = await joiningOf(fleet, { resources: [places.stock], strict: true })
+    const joins = await joiningOf(fleet, { resources: [places.stock] })
     const work = concordat.transaction(async (tx) => {
       await note('caller')
       await call(tx, joins, () => places.stock.query('insert into late_failures values ($1)', [state]))
@@ -85,7 +85,7 @@ describe('a service that joins', () => {
   })
 
   test('attempts repeats a transaction whose service lost its session before PREPARE', async () => {
-    const joins = await joiningOf(fleet, { resources: [places.stock], strict: true })
+    const joins = await joiningOf(fleet, { resources: [places.stock] })
     let attempts = 0
     await concordat.transaction({ attempts: 2 }, async (tx) => {
       attempts += 1
@@ -103,7 +103,7 @@ describe('a service that joins', () => {
 
   test('the abort is retryable if the service has rolled the call back at its own time limit', async () => {
     const clock = expiringClock()
-    const joins = await joiningOf(fleet, { resources: [places.stock], strict: true, timeoutMaxMs: NEVER_MS }, clock)
+    const joins = await joiningOf(fleet, { resources: [places.stock], timeoutMaxMs: NEVER_MS }, clock)
     const work = concordat.transaction({ timeoutMs: NEVER_MS }, async (tx) => {
       await note('caller')
       await call(tx, joins, () => note('service'))
@@ -137,7 +137,6 @@ describe('a service with its own handlers', () => {
       name,
       cluster: fleet.cluster,
       journal,
-      strict: true,
       prepare: async (_: unknown, sql: Sql = places.stockPool) => void (await prepare(sql)),
       commit: () => {},
       abort: () => {},
@@ -228,7 +227,7 @@ describe('a service with its own handlers', () => {
     })
   })
 
-  test('P10: under strict, a branch whose work() returns an Observable votes to abort', async () => {
+  test('P10: a branch whose work() returns an Observable votes to abort', async () => {
     const work = transactionWith(
       directory(),
       async () => {},

@@ -61,7 +61,7 @@ test.for<[string, (tx: Transaction) => Promise<unknown>]>([
   ['call', (tx) => tx.call(() => {}, { optional: true })],
   ['headers and no status', (tx) => tx.headers({ optional: true }).then(() => tx.joined({}))],
   ['headers', (tx) => tx.headers({ optional: true }).then(() => tx.joined({}, 200))],
-])('P10: under strict, an optional call with %s also prevents the retry', async ([, call]) => {
+])('P10: an optional call with %s also prevents the retry', async ([, call]) => {
   let attempts = 0
   const work = shop.concordat.transaction({ attempts: 2 }, async (tx) => {
     attempts += 1
@@ -91,7 +91,7 @@ test('P10: a response during the pause prevents the retry', async () => {
 
 test.for(['step', 'compensation'] as const)('P10: a saga is stuck after such a call in a %s', async (place) => {
   const plain = await plainService()
-  const concordat = new Concordat({ coordinators: shop.fleet.addresses, strict: true })
+  const concordat = new Concordat({ coordinators: shop.fleet.addresses })
   const runner = sagas(concordat, { database: shop.stock, create: true, logger: { ...silentLogger } })
   onTestFinished(() => runner.close().then(() => concordat.close()))
   const call = (tx: Transaction) => plain.call(tx).then(() => {})
@@ -107,7 +107,7 @@ test.for(['step', 'compensation'] as const)('P10: a saga is stuck after such a c
 })
 
 test('P10: a saga is stuck if the response arrives between two attempts', async () => {
-  const concordat = new Concordat({ coordinators: shop.fleet.addresses, strict: true })
+  const concordat = new Concordat({ coordinators: shop.fleet.addresses })
   let respond = () => {}
   // The saga logs a failed attempt before its pause.
   const logger = { ...silentLogger, info: () => respond(), warn: () => respond() }
@@ -127,21 +127,19 @@ test('P10: a saga is stuck if the response arrives between two attempts', async 
   expect(attempts).toBe(1)
 })
 
-test('P10: a handler that has forwarded its ticket passes on what the other service reports', async () => {
+test('P10: a handler that has forwarded a copy of its ticket is not retried', async () => {
   const plain = await plainService()
-  const [gateway, last] = await Promise.all([shop.service(false), shop.service(false)])
+  const [gateway, last] = await Promise.all([shop.service(), shop.service()])
   const lastUrl = await serve(
     last.node(async (request, response) => {
       await plain.call(last.transaction(request)!)
       response.writeHead(500).end()
     }),
   )
-  const url = await serve(
-    gateway.node(async (request, response) => {
-      const { status } = await fetch(lastUrl, { headers: { 'concordat-tx': String(request.headers['concordat-tx']) } })
-      response.writeHead(status).end()
-    }),
-  )
+  const url = await serve((request, response) => {
+    const headers = { 'concordat-tx': String(request.headers['concordat-tx']) }
+    gateway.node(async () => response.writeHead((await fetch(lastUrl, { headers })).status).end())(request, response)
+  })
   const work = shop.concordat.transaction({ attempts: 2 }, (tx) => tx.fetch(url))
   await expect(work).rejects.toMatchObject({ code: 'TXN_ABORTED', retryable: false })
   expect(plain.calls).toBe(1)

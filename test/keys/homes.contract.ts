@@ -1,6 +1,6 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Concordat, outside, type Transaction } from '../../src/exports/concordat.ts'
 import { joining } from '../../src/exports/joining.ts'
@@ -32,12 +32,12 @@ export function testHomes(servers: Servers): void {
     expect(await shop.flights.query(`SELECT asked FROM ${schema}.concordat_key`)).toHaveLength(1)
   })
 
-  test('P11: under strict, a home that may leave or join decideIn needs the name of its table', async () => {
+  test('P11: a home that may leave or join decideIn needs the name of its table', async () => {
     const [shop, { schema }] = [await servers.shop('pg'), await servers.place('pg')]
     const [home, other] = [shop.flights.resource, shop.hotels.resource]
     await shop.hotels.query(`CREATE SCHEMA IF NOT EXISTS ${schema}`)
     const call = (options: object) => {
-      const common = { resources: [home, other], table: `${schema}.decided`, create: true, strict: true }
+      const common = { resources: [home, other], table: `${schema}.decided`, create: true }
       const concordat = new Concordat({ ...common, decideIn: home, keys: { home }, ...options })
       return concordat.transaction({ key: 'a' }, async ({ txid }) => txid).finally(() => concordat.close())
     }
@@ -47,10 +47,6 @@ export function testHomes(servers: Servers): void {
       await expect(call({ decideIn })).rejects.toMatchObject(refusal)
       expect(await call({ decideIn, keys: { home, table: `${schema}.concordat_key` } })).toBe(first)
     }
-    const warnings = vi.spyOn(process, 'emitWarning')
-    onTestFinished(() => warnings.mockRestore())
-    expect(await call({ decideIn: [home], strict: false })).toBe(first)
-    expect(warnings).toHaveBeenCalledWith(expect.stringContaining('keys.table'), 'ConcordatWarning')
   })
 
   test('a user without privileges on the table is told what to grant', async () => {

@@ -204,7 +204,7 @@ export class Shop {
     const hotels = connect('pg', { ...this.hotelsPlace, url: hotelsUrl ?? this.hotelsPlace.url }, 'hotels')
     const used = mode === 'alone' ? [flights] : [flights, hotels]
     // Only a test that sets a deadline may depend on one.
-    const common = { strict: true, timeoutMs: 600_000, resources: used.map(({ resource }) => resource) }
+    const common = { timeoutMs: 600_000, resources: used.map(({ resource }) => resource) }
     const keys = { home: flights.resource, create: true }
     const concordat = await (mode === 'embedded'
       ? Concordat.embedded({ ...common, data: testFolder(), keys })

@@ -238,7 +238,7 @@ describe('MongoDB', { tags: ['mongodb'] }, () => {
       // @ts-expect-error the types refuse it too
       expect(() => sagas(concordat, { database: orders })).toThrow('a SQL database')
       // @ts-expect-error
-      expect(() => outbox(concordat, { database: orders })).toThrow('a SQL database')
+      expect(() => outbox(concordat, { database: orders, name: 'shop' })).toThrow('a SQL database')
       // @ts-expect-error
       expect(() => inbox(concordat, { database: orders })).toThrow('a SQL database')
     })

@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import { type BuildOptions, build } from 'esbuild'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
-import { root } from '../support/program.support.ts'
 import { until } from '../support/waiting.support.ts'
 import { Applications } from './application.support.ts'
 import { env, succeed } from './installing.support.ts'
@@ -33,7 +32,7 @@ describe('esbuild, with pg as the only driver', { tags: ['slow'] }, () => {
   test.each<[string, BuildOptions]>([
     ['CommonJS', { format: 'cjs' }],
     ['an ES module', { format: 'esm', banner: { js: REQUIRE } }],
-    ['minified with its names kept', { format: 'cjs', minify: true, keepNames: true }],
+    ['minified', { format: 'cjs', minify: true }],
   ])('a bundle that is %s runs transactions', async (_, options) => {
     const { folder, command } = await bundled(options)
     await applications.expectToWork(folder, command)
@@ -46,12 +45,6 @@ describe('esbuild, with pg as the only driver', { tags: ['slow'] }, () => {
     writeFileSync(join(application, 'mixed.js'), program)
     const { folder, command } = await bundled({ format: 'cjs', entryPoints: ['mixed.js'] })
     expect(await succeed(folder, command)).toBe('true')
-  })
-
-  test('a bundle whose classes were renamed runs transactions, and warns about sagas', async () => {
-    const { folder, command } = await bundled({ format: 'cjs', minify: true })
-    expect(await succeed(folder, command, applications.urls)).toContain('a minifier has renamed the classes')
-    await applications.expectBookings(['deciding', 'embedded'])
   })
 })
 
@@ -96,16 +89,6 @@ describe('Next.js, with pg as the only driver', { tags: ['long'] }, () => {
       await applications.expectBookings(['kept 1', 'reloaded 1'])
     },
   )
-
-  test('class names survive the build with the setting that the manual gives', async () => {
-    const manual = readFileSync(join(root, 'docs/operating/install.md'), 'utf8')
-    const file = join(application, 'next.config.mjs')
-    writeFileSync(file, /^\/\/ next\.config\.mjs\n([^`]+)/m.exec(manual)![1]!)
-    onTestFinished(() => rmSync(file))
-    await succeed(application, [process.execPath, ...next, 'build'], variables())
-    const request = await serve('start')
-    expect(await request('GET')).toMatchObject({ errorName: 'Refused' })
-  })
 
   test('`next dev` runs transactions before and after each hot reload', async () => {
     const file = join(application, 'databases.js')

@@ -6,6 +6,7 @@ import { quiet } from '../../lab/support/saga/application.ts'
 import { sleep, systemClock } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Refused, Sagas } from '../../src/workflows/saga/index.ts'
 import { Signal } from '../../src/workflows/saga/signal.ts'
@@ -79,9 +80,9 @@ test('S22: a function that renders a letter beside its event goes on to mail it'
     return await approval
   })
   await trips.start()
-  await claim.begin('1', {})
+  await outside(() => claim.begin('1', {}))
   await mailed.fired
-  await claim.tell('1', 'approved', 'Ann')
+  await outside(() => claim.tell('1', 'approved', 'Ann'))
   expect(await claim.run('1', {})).toBe('Ann')
 })
 

@@ -12,7 +12,14 @@ const say = (...words) => {
   if (words[0] === KILLED_AFTER) process.kill(process.pid, 'SIGKILL')
 }
 const publish = async (messages) => messages.map(({ id }) => say('published', id))
-const events = outbox(concordat, { database: flights, waitFor: resources.slice(1), create: true, publish })
+const events = outbox(concordat, {
+  database: flights,
+  name: 'shop',
+  table: 'concordat_outbox',
+  waitFor: resources.slice(1),
+  create: true,
+  publish,
+})
 
 const isNew = await inbox(concordat, { database: flights, name: 'shop', create: true }).once(CONSUMES, async () => {
   for (const database of resources) await database.query("insert into booked values ('a place')")

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { standbyOf } from '../../lab/support/databases/standby.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import { Sagas } from '../../src/workflows/saga/index.ts'
 import { testPool } from '../support/fixtures.support.ts'
@@ -88,7 +89,7 @@ test('S7: while the database of the sagas is away none begins, a running one wai
   await until('it pays', () => isCalled)
   await crash(flightsServer!)
   answer()
-  await expect(trip.begin('two', {})).rejects.toThrow()
+  await expect(outside(() => trip.begin('two', {}))).rejects.toThrow()
   await first
   await flightsServer!.restart()
   // The call may come again, because its receipt could not be written.
@@ -116,7 +117,7 @@ test('S8: while the database of a step is away its saga waits, and turns back at
   const [patient, hurried] = [book(), book(2_000)]
   await trips.start()
   await crash(hotelsServer!)
-  await patient.begin('1', 'patient')
+  await outside(() => patient.begin('1', 'patient'))
   await expect(hurried.run('1', 'hurried')).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
   expect(await patient.run('2', 'seat only')).toBeUndefined()
   await hotelsServer!.restart()
@@ -134,7 +135,7 @@ test('S9: without coordinators, steps in the database of the sagas go on, and ot
     await saga.step('room', () => hotels.book('room'))
   })
   await trips.start()
-  await trip.begin('1', {})
+  await outside(() => trip.begin('1', {}))
   await until('the seat is booked', async () => (await flights.booked()).length === 1)
   await expect(trip.run('1', {}, { waitMs: 500 })).rejects.toMatchObject({ code: 'SAGA_PENDING' })
   expect(await hotels.booked()).toEqual([])
@@ -155,7 +156,7 @@ test('while the coordinators refuse the token, a step waits and uses up no attem
     await saga.step('room', book, { attempts: 1 })
   })
   await trips.start()
-  await trip.begin('1', {})
+  await outside(() => trip.begin('1', {}))
   await expect.poll(() => runs).toBeGreaterThan(2)
   const sha256 = createHash('sha256').update('new').digest('hex')
   fleet.rewrite(1, { access: { tokens: [{ name: 'shop', role: 'application', sha256 }] } })
@@ -193,17 +194,17 @@ test('S14: a standby that takes over without the last commits has lost a step wi
   await trips.start()
   const waits = (): Promise<boolean> =>
     until('it waits', async () => (await trips.list({ state: 'waiting' }).catch(() => [])).length === 1)
-  await trip.begin('1', {})
+  await outside(() => trip.begin('1', {}))
   await waits()
   const { rows } = await flights.database.query('show data_directory')
   const replace = await standbyOf(flightsServer!, String(rows[0]?.data_directory))
-  await until('it is told', () => trip.tell('1', 'go').catch(() => false))
+  await until('it is told', () => outside(() => trip.tell('1', 'go')).catch(() => false))
   await until('it is booked', async () => (await flights.booked().catch(() => [])).length === 1)
   await waits()
   await replace('takesOver')
   await until('the booking is lost', async () => (await flights.booked().catch(() => ['?'])).length === 0)
-  await until('it is told again', () => trip.tell('1', 'go').catch(() => false))
-  await trip.tell('1', 'end')
+  await until('it is told again', () => outside(() => trip.tell('1', 'go')).catch(() => false))
+  await outside(() => trip.tell('1', 'end'))
   expect(await trip.run('1', {})).toBeUndefined()
   expect(await flights.booked()).toEqual(['seat'])
 })

@@ -56,7 +56,7 @@ function shardAt(driver: Driver, url: string, name: string): Shard {
 
 /** Its transactions have the usual timeout, even if `keepMs` is short so that the test need not wait for the clean-up. */
 export function replica(options: DecidingDatabaseOptions): Concordat {
-  const usual = { create: true, strict: true, logger: silentLogger, closeTimeoutMs: 100 }
+  const usual = { create: true, logger: silentLogger, closeTimeoutMs: 100 }
   const concordat = new Concordat({ ...usual, ...options }, undefined, { mayOutliveKeepMs: true })
   onTestFinished(() => concordat.close())
   return concordat

@@ -1,6 +1,7 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { describeEach, perDialect } from '../../lab/support/base/tags.ts'
 import { Concordat, DECIDING_CLUSTER, namedClusterOf } from '../../src/client/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { Refused, sagas } from '../../src/exports/saga.ts'
 import { connect, type Database, type Driver, isPostgres } from '../deciding-database/deployment.support.ts'
 import { Relay } from '../deciding-database/relay.support.ts'
@@ -214,7 +215,7 @@ test('a saga compensates with a list whose keepMs is below the default timeout o
     throw new Refused('no room')
   })
   await trips.start()
-  await trip.begin('one', {})
+  await outside(() => trip.begin('one', {}))
   await expect.poll(() => idsIn(shard)).toEqual([1, 2])
 })
 

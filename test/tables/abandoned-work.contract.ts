@@ -28,7 +28,7 @@ export function testAbandonedWork(servers: TableServers, driver: Driver): void {
     const count = async (table: string): Promise<number> => (await observer.query(`SELECT 1 FROM ${table}`)).length
 
     await abandon()
-    const events = outbox(servers.concordat, { database, create: true })
+    const events = outbox(servers.concordat, { database, name: 'shop', table: 'concordat_outbox', create: true })
     const billing = inbox(servers.concordat, { database, name: 'billing', create: true })
     const trips = sagas(servers.concordat, { database, create: true })
     onTestFinished(() => trips.close().then(() => events.close()))

@@ -7,6 +7,7 @@ import { Concordat } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { checkWorkflows } from '../../src/operator/doctor/workflow-checks.ts'
 import { inbox, Outbox } from '../../src/workflows/messages/index.ts'
@@ -103,7 +104,7 @@ export async function openShop(driver: string) {
   return {
     ...{ url, user, admin, each, on, grant, schema, lines, published, events, billing, newOutbox, deploy },
     ...{ concordat, database: database as Resource<unknown> & { query(sql: string): Promise<unknown> } },
-    send: (value: number) => events.send({ topic: 'orders', key: 'one', value }),
+    send: (value: number) => outside(() => events.send({ topic: 'orders', key: 'one', value })),
     logged: (pattern: RegExp) => lines.filter((line) => pattern.test(line)),
     stateOf: async (id: string) => (await admin(`SELECT state FROM saga WHERE id = '${id}'`))[0]?.[0],
     /** Resolves when the timers with this period have fired `count` more times. */

@@ -7,7 +7,7 @@ import { type Driver, isMysql, migrate, type TableServers, type TestPool } from 
 export function testFirstUse(servers: TableServers, driver: Driver): void {
   const declare = ({ database }: TestPool, create: boolean) => {
     const { concordat } = servers
-    const events = outbox(concordat, { database, create })
+    const events = outbox(concordat, { database, name: 'shop', table: 'concordat_outbox', create })
     const billing = inbox(concordat, { database, name: 'billing', create })
     const all = sagas(concordat, { database, create })
     const trip = all.define('trip', async () => {})

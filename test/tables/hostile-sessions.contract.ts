@@ -37,19 +37,21 @@ function testSetting(servers: TableServers, driver: Driver, setting: HostileSett
 
   test('messages are published unchanged, in order, and only after their commit', async () => {
     const { concordat } = servers
-    const { hostile, usual, transaction } = await open(({ database }) => outbox(concordat, { database }).schema)
+    const { hostile, usual, transaction } = await open(
+      ({ database }) => outbox(concordat, { database, name: 'shop' }).schema,
+    )
     const published: WaitingMessage[] = []
     const publish = async (batch: readonly WaitingMessage[]): Promise<void> => void published.push(...batch)
-    const events = outbox(concordat, { database: hostile.database, create: true, publish })
-    const others = outbox(concordat, { database: usual.database })
+    const events = outbox(concordat, { database: hostile.database, name: 'shop', create: true, publish })
+    const others = outbox(concordat, { database: usual.database, name: 'shop' })
     onTestFinished(() => events.close())
     const message = (n: number) => ({ topic: TEXT, key: TEXT, value: { n, ...VALUE }, headers: { [TEXT]: TEXT } })
     const read = ({ topic, key, body, headers }: WaitingMessage) => ({ topic, key, value: JSON.parse(body), headers })
 
     await transaction(() => events.sendAll([message(1), message(2)]))
     await hostile.transaction((trx) => events.send(message(3), { transaction: trx }))
-    await events.send(message(4))
-    await others.send(message(5))
+    await outside(() => events.send(message(4)))
+    await outside(() => others.send(message(5)))
     const expected = [1, 2, 3, 4, 5].map(message)
     expect((await others.list()).map(read)).toEqual(expected)
     expect((await events.list()).map(read)).toEqual(expected)
@@ -108,7 +110,7 @@ function testSetting(servers: TableServers, driver: Driver, setting: HostileSett
       expect(await trip.tell(ids[0], 'paid', VALUE)).toBe(true)
       expect(await trip.tell(ids[0], 'paid', VALUE)).toBe(true)
     })
-    await trip.tell(ids[1], 'paid', 'no')
+    await outside(() => trip.tell(ids[1], 'paid', 'no'))
     expect(await trip.run(ids[0], VALUE)).toEqual({ held: VALUE, answer: VALUE })
     await expect(trip.run(ids[1], VALUE)).rejects.toThrow(TEXT)
     expect(calls.filter((call) => typeof call !== 'string')).toEqual([VALUE])

@@ -121,7 +121,6 @@ export function testNested(servers: TableServers, driver: Driver): void {
         },
         work,
         slackMs: 0,
-        isStrict: strict,
         resource: () => ({ participant: 'shop', finisher, ack: ignore }) as never,
       })
       onTestFinished(() => joined.expire())

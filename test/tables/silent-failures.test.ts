@@ -3,6 +3,7 @@
 import { Registry } from 'prom-client'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { describeEach, perDialect } from '../../lab/support/base/tags.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import { Refused, type SagaFunction, StoredSagas } from '../../src/workflows/saga/index.ts'
 import { openShop } from './administered-shop.support.ts'
 
@@ -55,7 +56,12 @@ describeEach(
     let attempts = 0
     const order = shop.deploy((saga) => saga.step('ship', () => ++attempts, { attempts: 1 }))
     await Promise.all([revoke('INSERT', 'saga_step'), revoke('DELETE', 'outbox')])
-    await Promise.all([shop.events.start(), order.all.start(), order.begin('1', {}), order.begin('2', {})])
+    await Promise.all([
+      shop.events.start(),
+      order.all.start(),
+      outside(() => order.begin('1', {})),
+      outside(() => order.begin('2', {})),
+    ])
     await shop.send(1)
     await expect.poll(() => attempts).toBeGreaterThan(5)
     await expect.poll(() => shop.logged(/outbox.*denied/)).toHaveLength(1)
@@ -87,7 +93,7 @@ describeEach(
     const [older, newer] = [shop.deploy(code, { version: 1 }), shop.deploy(code, { version: 2 })]
     await older.all.start()
     // The web servers are deployed first.
-    for (const id of ['sleeps', 'told', 'waits']) await newer.begin(id, {})
+    for (const id of ['sleeps', 'told', 'waits']) await outside(() => newer.begin(id, {}))
     await shop.admin('UPDATE saga SET changed_ms = changed_ms - 9000')
     expect(await older.all.stranded()).toEqual([])
     await newer.all.start()
@@ -97,7 +103,7 @@ describeEach(
     await shop.admin("DELETE FROM saga_event WHERE id = 'waits' AND event = '#wake'")
     // Version 2 is still announced, as by a process that has no free slot, or that restarts.
     await shop.admin("UPDATE saga_runner SET seen_ms = seen_ms + 1800000 WHERE id LIKE '#code%:2'")
-    await older.tell('told', 'paid')
+    await outside(() => older.tell('told', 'paid'))
     await shop.admin("UPDATE saga SET changed_ms = changed_ms - 600000 WHERE id = 'told'")
     await shop.afterTicks(3_000, 3)
     expect([await older.all.stranded(), await shop.doctor(), shop.logged(/version/)]).toEqual([[], [], []])
@@ -142,10 +148,10 @@ describe('under row-level security', () => {
   ])('the outbox reports a hidden %s over %s, and waits', async (table, driver) => {
     const shop = await openShop(driver)
     const { events } = shop
-    await events.setAside(await events.send({ topic: 'orders', value: 'set aside' }))
+    await events.setAside(await outside(() => events.send({ topic: 'orders', value: 'set aside' })))
     await events.start()
     await shop.admin(hide(table))
-    await events.send({ topic: 'orders', value: 1 })
+    await outside(() => events.send({ topic: 'orders', value: 1 }))
     await expect.poll(() => shop.logged(HIDDEN)).toHaveLength(1)
     await shop.afterTicks(500, 4)
     expect([shop.logged(HIDDEN).length, shop.published]).toEqual([1, []])
@@ -182,7 +188,7 @@ describe('under row-level security', () => {
       await saga.event('shipped')
     })
     await order.all.start()
-    await order.begin('1', {})
+    await outside(() => order.begin('1', {}))
     await expect.poll(() => shop.stateOf('1')).toBe('waiting')
     await shop.admin(`${hide(table)}; UPDATE saga SET state = 'running', problem = 'cancelled'`)
     await expect.poll(() => shop.logged(HIDDEN)).not.toEqual([])
@@ -190,7 +196,12 @@ describe('under row-level security', () => {
     expect([log, await shop.stateOf('1')]).toEqual([['seat', 'pay'], 'running'])
     expect(shop.logged(HIDDEN).length).toBeLessThanOrEqual(2)
     const { all } = order
-    const calls = [() => order.cancel('1', 'no'), () => order.tell('1', 'shipped'), () => all.list(), () => all.check()]
+    const calls = [
+      () => order.cancel('1', 'no'),
+      () => outside(() => order.tell('1', 'shipped')),
+      () => all.list(),
+      () => all.check(),
+    ]
     for (const call of [...calls, () => all.deleteEnded(new Date(9e12)), () => shop.deploy(() => {}).all.start()])
       await expect(call()).rejects.toMatchObject({ code: 'SAGA_TABLES', message: expect.stringMatching(HIDDEN) })
     expect(await shop.doctor()).toEqual([expect.stringMatching(/^workflowRowsHidden/)])
@@ -210,7 +221,7 @@ describe('under row-level security', () => {
       throw new Refused('sold out')
     })
     await order.all.start()
-    await order.begin('1', {})
+    await outside(() => order.begin('1', {}))
     await paying.promise
     await shop.admin(hide('saga_step'))
     paid.resolve()
@@ -229,7 +240,7 @@ describe('under row-level security', () => {
       saga.step('ship', async () => void (await shop.database.query(`SET LOCAL ROLE ${tenant}`))),
     )
     await order.all.start()
-    await order.begin('1', {})
+    await outside(() => order.begin('1', {}))
     await expect.poll(() => shop.logged(/step ship.*row-level security/)).toHaveLength(1)
   })
 

@@ -5,8 +5,8 @@ import { testFirstUse } from './first-use.contract.ts'
 import { testHostileSessions } from './hostile-sessions.contract.ts'
 import { testInbox } from './inbox.contract.ts'
 import { testNested } from './nested.contract.ts'
+import { testRefusals } from './refusals.contract.ts'
 import { DRIVERS, TableServers } from './servers.support.ts'
-import { testStrict } from './strict.contract.ts'
 
 // One file, so that all suites share the servers.
 const servers = new TableServers()
@@ -23,4 +23,4 @@ describeEach(DRIVERS, (driver) => perDialect(driver))('%s', (driver) => {
   testHostileSessions(servers, driver)
 })
 
-testStrict(servers)
+testRefusals(servers)

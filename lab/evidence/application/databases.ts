@@ -13,7 +13,7 @@ const pgPool = new pg.Pool({ connectionString: order.urls[0], max: SESSIONS }).o
 export const first = postgres(pgPool, { name: 'postgres' })
 export const second = mysql(mysql2.createPool({ uri: order.urls[1]!, connectionLimit: SESSIONS }), { name: 'mariadb' })
 
-const options = { strict: true, timeoutMs: TIMEOUT_MS }
+const options = { timeoutMs: TIMEOUT_MS }
 export const concordat =
   order.coordinators.length > 0
     ? new Concordat({ coordinators: order.coordinators, ...options })

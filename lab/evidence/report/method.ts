@@ -9,7 +9,7 @@ export function method({ applications, rate }: Results): Html {
 <p><b>The system.</b> The harness packs Concordat with <code>npm pack</code>, and installs the tarball and the two drivers in an empty project
 outside of the repository. The applications import Concordat only from there. Each run has a new PostgreSQL, a new MariaDB and ${applications}
 application processes with ${CLIENTS} clients each, which together begin at most ${count(rate)} calls per second. Concordat runs with
-<code>strict</code>, a timeout of ${TIMEOUT_MS / 1_000} s, and its default settings for recovery and elections.</p>
+a timeout of ${TIMEOUT_MS / 1_000} s and its default settings for recovery and elections.</p>
 <p><b>The faults.</b> A kill is SIGKILL, and a pause is SIGSTOP. Every connection of an application or a coordinator passes through a TCP proxy in
 the harness. The proxy starts most faults when it sees a PREPARE or a COMMIT, because random moments would mostly miss the commit. The next fault
 comes when every replica succeeds again, whether or not recovery is complete. The seed determines the faults and the random choices of the clients,

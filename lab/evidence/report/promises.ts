@@ -69,8 +69,7 @@ const COVERAGE: Readonly<Record<string, Coverage>> = {
   P9: { checks: [], gap: 'No log or database is wiped, restored, copied or failed over.' },
   P10: {
     checks: ['atomic', 'durable', 'aborted'],
-    attack:
-      'The transfers are plain queries on wrapped pools under strict, and one callback in ten throws after its writes.',
+    attack: 'The transfers are plain queries on wrapped pools, and one callback in ten throws after its writes.',
     gap: 'ORMs, savepoints, forgotten awaits and statements that try to leave the transaction do not occur.',
   },
   P11: {

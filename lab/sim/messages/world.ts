@@ -49,7 +49,7 @@ export class ShopWorld extends ApplicationWorld {
       await this.onPoint('published', process)
     }
     const seams = { clock: process.clock, Table: SimOutbox, newId: () => `id ${++this.#lastNumber}` }
-    const events = new Outbox(concordat, { database, publish, logger: silentLogger }, seams)
+    const events = new Outbox(concordat, { database, name: 'shop', publish, logger: silentLogger }, seams)
     const inbox = new Inbox(concordat, { database, name: 'shop' }, SimInbox)
     const note = async (table: string, order: string): Promise<void> =>
       (await currentTransaction()!.enlist(other)).insert(table, { order })

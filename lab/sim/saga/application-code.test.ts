@@ -2,6 +2,7 @@
 // @module-tag slow
 import { expect, test } from 'vitest'
 import { armFailpoints, sleep } from '../../../src/base/index.ts'
+import { outside } from '../../../src/databases/sql/index.ts'
 import { Refused, type Saga } from '../../../src/workflows/saga/index.ts'
 import { never } from '../../../src/workflows/saga/signal.ts'
 import { type Code, CodeWorld, type CodeWorldOptions, play } from './code-world.ts'
@@ -195,7 +196,7 @@ test.each([
     isPaid = true
     await saga.sleep(1_000)
   }
-  const { states } = await play(code, options, { script: (saga) => saga.tell('1', 'approved') })
+  const { states } = await play(code, options, { script: (saga) => outside(() => saga.tell('1', 'approved')) })
   expect(states).toEqual([state])
 })
 
@@ -219,7 +220,7 @@ test('S23: old code does not take over the saga of a newer version, however long
     const version = number === 1 ? 1 : 2
     const pay = (): unknown => versions.push(version) === 1 && world.kill(process, 15_000)
     const order = sagas.define('order', (saga) => saga.call('pay', pay), { version })
-    return () => order.begin('1', {})
+    return () => outside(() => order.begin('1', {}))
   }
   expect(await new CodeWorld({ define }).play()).toEqual([])
   expect(versions).toEqual([2, 2])
@@ -256,9 +257,9 @@ test.each([
       }),
     )
     return async () => {
-      for (let id = 0; id < 20; id++) await greet.begin(`${id}`, {})
+      for (let id = 0; id < 20; id++) await outside(() => greet.begin(`${id}`, {}))
       await sleep(process.clock, 7_000 - world.nowMs)
-      await order.begin('1', {})
+      await outside(() => order.begin('1', {}))
     }
   }
   expect(await new CodeWorld({ define, concurrency: 2, until: () => orderMs > 0 }).play()).toEqual([])
@@ -274,10 +275,9 @@ test('S20: a saga that waits for phase two holds no slot', async () => {
       isOrdered = true
     })
     return () =>
-      trip
-        .begin('1', {})
+      outside(() => trip.begin('1', {}))
         .then(() => sleep(process.clock, 10_000))
-        .then(() => order.begin('1', {}))
+        .then(() => outside(() => order.begin('1', {})))
   }
   const played = new CodeWorld({ define, concurrency: 1, until: () => isOrdered })
   const { disarm } = armFailpoints(({ name }) => {

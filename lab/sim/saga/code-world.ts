@@ -1,6 +1,7 @@
 import { expect } from 'vitest'
 import { sleep } from '../../../src/base/index.ts'
 import type { Transaction } from '../../../src/client/index.ts'
+import { outside } from '../../../src/databases/sql/index.ts'
 import {
   type Saga,
   type SagaDefinition,
@@ -102,7 +103,9 @@ export async function play(
   const define: CodeWorldOptions['define'] = (application, world) => {
     const definition = application.sagas.define('test', (saga) => code(saga, application, world), options)
     return () =>
-      definition.begin('1', {}).then(() => script?.(definition, (ms) => sleep(application.process.clock, ms)))
+      outside(() => definition.begin('1', {})).then(() =>
+        script?.(definition, (ms) => sleep(application.process.clock, ms)),
+      )
   }
   const world = new CodeWorld({ define, ...rest })
   expect(await world.play()).toEqual([])

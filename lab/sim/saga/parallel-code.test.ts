@@ -1,6 +1,7 @@
 // @module-tag search
 import { expect, test } from 'vitest'
 import { sleep } from '../../../src/base/index.ts'
+import { outside } from '../../../src/databases/sql/index.ts'
 import { Refused, type Saga } from '../../../src/workflows/saga/index.ts'
 import { type Code, play } from './code-world.ts'
 
@@ -67,7 +68,7 @@ test.each(['adds a step', 'removes a step', 'reads for seconds'])(
           while (log.length === 0) await wait(500)
           await wait(5_000)
           if (change === 'removes a step') removed.push('newsletter')
-          for (const event of ['paid', 'closed']) await saga.tell('1', event, true)
+          for (const event of ['paid', 'closed']) await outside(() => saga.tell('1', event, true))
         },
       },
     )
@@ -96,7 +97,11 @@ test('two branches that wait for one event both get it while a third one works',
       saga.call('pack', () => sleep(process.clock, 300)).then(() => saga.event('paid')),
       saga.call('slow', () => sleep(process.clock, 1_400)),
     ])
-  const { states } = await play(code, {}, { script: (saga, wait) => wait(1_000).then(() => saga.tell('1', 'paid')) })
+  const { states } = await play(
+    code,
+    {},
+    { script: (saga, wait) => wait(1_000).then(() => outside(() => saga.tell('1', 'paid'))) },
+  )
   expect(states).toEqual(['done'])
 })
 

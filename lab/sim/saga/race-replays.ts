@@ -1,4 +1,5 @@
 import { sleep } from '../../../src/base/index.ts'
+import { outside } from '../../../src/databases/sql/index.ts'
 import { dryRun } from '../../../src/workflows/saga/code-changes/dry-run.ts'
 import { Refused, type Saga, Sagas } from '../../../src/workflows/saga/index.ts'
 import { eventOf, type SagaHistory, sagaOf, stepOf } from '../../../src/workflows/saga/journal/saga-rows.ts'
@@ -117,9 +118,9 @@ class Replays {
     const { toldMs, cancelMs } = this.#program
     const drive = async (id: string, beganMs: number): Promise<unknown> => {
       const told = [...toldMs].map(([event, ms]) =>
-        until(ms < 0 ? 0 : beganMs + ms).then(() => definition.tell(id, event)),
+        until(ms < 0 ? 0 : beganMs + ms).then(() => outside(() => definition.tell(id, event))),
       )
-      await until(beganMs).then(() => definition.begin(id, {}))
+      await until(beganMs).then(() => outside(() => definition.begin(id, {})))
       if (cancelMs !== undefined) await until(beganMs + cancelMs).then(() => definition.cancel(id, CANCELLED))
       return Promise.all(told)
     }

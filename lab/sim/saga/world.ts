@@ -1,5 +1,6 @@
 import { sleep } from '../../../src/base/index.ts'
 import type { Transaction } from '../../../src/client/index.ts'
+import { outside } from '../../../src/databases/sql/index.ts'
 import { type SagaDefinition, Sagas } from '../../../src/workflows/saga/index.ts'
 import type { SagaPoint } from '../../../src/workflows/saga/runner/runner-parts.ts'
 import { quiet } from '../../support/saga/application.ts'
@@ -98,9 +99,9 @@ export class SagaWorld extends ApplicationWorld {
   }
 
   async #begin(process: Process, saga: SagaDefinition<unknown, unknown>): Promise<void> {
-    this.begun.push(await insist(process, () => saga.begin('1', {})))
+    this.begun.push(await insist(process, () => outside(() => saga.begin('1', {}))))
     for (const [event, data] of Object.entries(this.#options.events ?? {})) {
-      await insist(process, () => saga.tell('1', event, data))
+      await insist(process, () => outside(() => saga.tell('1', event, data)))
     }
   }
 
@@ -108,7 +109,7 @@ export class SagaWorld extends ApplicationWorld {
   readonly #processes = new WeakMap<object, Process>()
 
   #effects(): Effects {
-    const outside = async (saga: object, work: () => void): Promise<void> => {
+    const external = async (saga: object, work: () => void): Promise<void> => {
       const process = this.#processes.get(saga)!
       await sleep(process.clock, process.random.below(50))
       if (process.alive) work()
@@ -119,8 +120,8 @@ export class SagaWorld extends ApplicationWorld {
         const session: SimSession = await tx.enlist(this.#resources.get(this.#processes.get(saga)!)![place]!)
         await session.insert('effects', { ...row, overtakes: this.#halfCommitted() })
       },
-      pay: (saga, key) => outside(saga, () => void this.#paid.add(key)),
-      refund: (saga, key) => outside(saga, () => void this.#refunded.add(key)),
+      pay: (saga, key) => external(saga, () => void this.#paid.add(key)),
+      refund: (saga, key) => external(saga, () => void this.#refunded.add(key)),
     }
   }
 

@@ -5,8 +5,7 @@ import {
   calledWithin,
   detached,
   isRetryable,
-  UnsafeCallError,
-  warnOnce,
+  refuse,
 } from '../../databases/sql/index.ts'
 import type { BranchRecord, CastVote, CoordinatorClient, Decision } from '../../protocol/index.ts'
 import {
@@ -16,6 +15,7 @@ import {
   ESCAPES_HEADER,
   formatCallReport,
   formatEscapes,
+  parseCallReport,
   REPORT_HEADER,
   type ReportedBranch,
   type ReportedEscape,
@@ -31,7 +31,6 @@ import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
 import { type AnswerHeaders, headerIn } from './answer-headers.ts'
-import { ForwardedTicket } from './forwarded-ticket.ts'
 import { emptySession, JoinedHooks } from './joined-hooks.ts'
 import type { JoinedResource, JoinedWork } from './joined-work.ts'
 
@@ -42,8 +41,6 @@ export interface JoinedParts {
   readonly resource: (name: string) => JoinedResource | undefined
   /** How long after the transaction's deadline a coordinator may still send PREPARE, in ms. */
   readonly slackMs: number
-  /** The option `strict`. */
-  readonly isStrict?: boolean
   /** For hooks: the database under whose name a call without a branch receives PREPARE, and where to ask for the outcome. */
   readonly home?: JoinedHome | undefined
 }
@@ -65,9 +62,6 @@ const FORWARDED_TICKET =
 
 const LEFT_OUT =
   'a transaction may have committed without a call that had succeeded here and is now rolled back; check for a lost response, a dead caller, or a ticket that was sent more than once'
-
-const SHARED_TICKET =
-  'a joined call has failed, because its handler forwarded the header concordat-tx and several services did work for it; call other services with tx.fetch()'
 
 /**
  * What one service handler does in its caller's transaction. It is `working` while the handler runs, then `joined` (reported to the
@@ -101,7 +95,8 @@ export class JoinedTransaction {
   /** Resolves when the databases have shown the escapes that the answer must name. */
   #revealing: Promise<unknown> = Promise.resolve()
   readonly #escapesOnAbort: ReportedEscape[] = []
-  readonly #forwarded: ForwardedTicket
+  /** Whether another service has answered this call's ticket. Its work is unknown, and no report can cover it. */
+  #isShared = false
 
   constructor(parts: JoinedParts) {
     const { ticket, work, slackMs } = parts
@@ -109,7 +104,6 @@ export class JoinedTransaction {
     const timeoutMs = Math.max(1, ticket.timeoutMs)
     this.#parts = parts
     this.ticket = ticket
-    this.#forwarded = new ForwardedTicket(ticket)
     this.#tx = new ActiveTransaction({
       txid: ticket.txid,
       timeoutMs,
@@ -117,7 +111,7 @@ export class JoinedTransaction {
       clock,
       clusterId: () => ticket.cluster,
       numbers: ticket.numbers,
-      isStrict: parts.isStrict,
+      isStrict: true,
     })
     this.tx = this.#tx
     this.#ambient = new Ambient(this.#tx)
@@ -126,10 +120,6 @@ export class JoinedTransaction {
 
   get txid(): Txid {
     return this.ticket.txid
-  }
-
-  get isStrict(): boolean {
-    return this.#tx.isStrict
   }
 
   get phase(): JoinedState['kind'] {
@@ -234,29 +224,29 @@ export class JoinedTransaction {
   /** Takes the start of a request that carries this call's ticket. Outside the call's context, it may be the caller's own request. */
   noteRequest(ticket: string): void {
     if (ambientTransaction() !== this.#ambient || this.#tx.calls?.owns(ticket) === true) return
-    // Also under `strict`, because the caller learns only that the call has failed.
-    warnOnce(FORWARDED_TICKET)
-    if (!this.isStrict) return
-    if (this.phase === 'working') this.abortWith(new UnsafeCallError(FORWARDED_TICKET))
+    // The caller learns only that the call has failed.
+    warn(this.#parts.work.logger, { txid: this.txid }, FORWARDED_TICKET)
+    if (this.phase === 'working') refuse(FORWARDED_TICKET, this)
     else this.giveUp('its handler forwarded the ticket after the response')
   }
 
   /**
-   * Takes another service's response, which matters if the handler has forwarded its ticket to that service.
+   * Takes another service's response, which shows a forwarded ticket even if `noteRequest` has missed the request.
    *
    * @param sent the ticket of the request, if that is known
    */
-  noteResponse(headers: AnswerHeaders, status: number, sent = headerIn(headers, REPORT_HEADER)): void {
-    if (this.#tx.calls?.owns(sent) !== true) this.#forwarded.note(headers, status)
+  noteResponse(headers: AnswerHeaders, sent = headerIn(headers, REPORT_HEADER)): void {
+    const report = parseCallReport(headerIn(headers, REPORT_HEADER) ?? '')
+    if (report?.txid === this.txid && report.call === this.ticket.call)
+      this.#isShared ||= this.#tx.calls?.owns(sent) !== true
   }
 
   /** @param succeeded a framework may still turn the response of a sealed call into a failure */
   headers(succeeded: boolean): ReadonlyMap<string, string> {
-    const report = this.#forwarded.merge(this.#report(succeeded))
-    if (report === undefined) warn(this.#parts.work.logger, { txid: this.txid }, SHARED_TICKET)
-    const headers = new Map([[REPORT_HEADER, formatCallReport(report ?? this.#report(false))]])
-    const hasUnreportedCall = this.#tx.calls?.hasUnreportedCall === true || this.#forwarded.hasUnreportedCall
-    const escapes = [...this.#escapes(), ...this.#forwarded.escapes]
+    if (this.#isShared) warn(this.#parts.work.logger, { txid: this.txid }, FORWARDED_TICKET)
+    const headers = new Map([[REPORT_HEADER, formatCallReport(this.#report(succeeded && !this.#isShared))]])
+    const hasUnreportedCall = this.#tx.calls?.hasUnreportedCall === true || this.#isShared
+    const escapes = this.#escapes()
     if (escapes.length === 0 && !hasUnreportedCall) return headers
     return headers.set(ESCAPES_HEADER, formatEscapes(escapes, hasUnreportedCall ? this.txid : undefined))
   }
@@ -400,9 +390,9 @@ export class JoinedTransaction {
     })
   }
 
-  /** Under `strict`, a branch that only read stays open until the outcome is known, because it may have sent a notification. */
+  /** A branch that only read stays open until the outcome is known, because it may have sent a notification. */
   #mayHold(branch: DatabaseBranch): boolean {
-    return this.isStrict && this.phase === 'joined' && branch.seemsReader
+    return this.phase === 'joined' && branch.seemsReader
   }
 
   #endHolding(decision: Decision | undefined): void {

@@ -53,7 +53,6 @@ export interface CallingTransaction {
   /** False when the transaction has ended or can only abort. */
   readonly isOpen: boolean
   readonly abortCause?: Error | undefined
-  readonly isStrict: boolean
   ticketCluster(): ClusterId | Promise<ClusterId>
   /** Adds branches that a service reported. */
   accept(branches: readonly ReportedBranch[]): void
@@ -79,8 +78,7 @@ const CALLS_MAX = 1_000_000
  *    the report says, because the application may repeat the call.
  * 3. The coordinators send PREPARE only to branches that a report named, so no other branch can commit.
  * 4. A success without a report is not retryable: the handler has probably run outside the transaction, and a retry would repeat its work.
- *    That also holds if a called service has received such a response. An optional call counts only under `strict`, because released
- *    programs may call a service that does not join.
+ *    That also holds if a called service has received such a response, or if the call is optional.
  */
 export class OutgoingCalls {
   readonly escapes = new ServiceEscapes()
@@ -217,9 +215,9 @@ export class OutgoingCalls {
     const hasJoined = isReported
       ? this.#take(report, status)
       : this.#unreported(call, unreported, status >= FAILED_STATUS)
-    // Only the response tells the application that an optional call has failed. Released programs may call a service that does not join.
+    // Only the response tells the application that an optional call has failed.
     const isMisleading = !hasJoined && options.optional === true && status < FAILED_STATUS
-    if (!isMisleading || !(isReported || this.#tx.isStrict)) return answer
+    if (!isMisleading) return answer
     ender.abort()
     if (!isReported) throw this.#aborted(`call ${call} ${unreported}, so its outcome is unknown`, false, undefined)
     return new Response(rolledBackDespite(call, status), { status: 502, statusText: 'Rolled Back' })
@@ -229,10 +227,10 @@ export class OutgoingCalls {
   joined(headers: AnswerHeaders, status?: number): void {
     const report = this.#read(headers)
     if (report === undefined || !this.#open.has(report.call)) {
-      // Without a status it may be a success, but released programs retry then.
-      const hasFailed = status === undefined ? !this.#tx.isStrict : status >= FAILED_STATUS
+      // Without a status it may be a success.
+      const hasFailed = status !== undefined && status >= FAILED_STATUS
       const isRequired = [...this.#open.values()].some(({ optional }) => !optional)
-      this.#hasUnreportedCall ||= !hasFailed && (isRequired || (this.#tx.isStrict && this.#open.size > 0))
+      this.#hasUnreportedCall ||= !hasFailed && this.#open.size > 0
       const what = `an answer has no ${REPORT_HEADER} header for an open call of this transaction`
       const error = this.#aborted(what, hasFailed, undefined)
       if (isRequired) this.#tx.abortWith(error)
@@ -334,7 +332,7 @@ export class OutgoingCalls {
   }
 
   #unreported(call: number, what: string, retryable: boolean): false {
-    this.#hasUnreportedCall ||= !retryable && (this.#tx.isStrict || this.#open.get(call)?.optional === false)
+    this.#hasUnreportedCall ||= !retryable
     return this.#failed(call, what, retryable, undefined)
   }
 

@@ -269,20 +269,20 @@ export class Committer {
 
   /**
    * Phase one: sends PREPARE to all databases at the same time. The coordinators send it to services and key-value stores. A
-   * branch that only locked, and would lose locks at PREPARE, stays unprepared. Under `strict`, so does one that only read.
+   * branch that only locked, and would lose locks at PREPARE, stays unprepared. So does one that only read.
    *
    * @param commitRow the vote of the deciding branch
    * @returns the votes. Each rejects with a TransactionAbortedError when its database refuses or does not answer
    */
   #prepareDatabases(
-    { txid, isStrict }: ActiveTransaction,
+    { txid }: ActiveTransaction,
     branches: readonly DatabaseBranch[],
     commitRow?: Promise<void>,
   ): Promise<unknown>[] {
     const guards = branches.filter(({ losesLocksAtPrepare }) => losesLocksAtPrepare)
     const votes = branches
       .filter((branch) => !guards.includes(branch))
-      .map((branch) => (isStrict && branch.seemsReader ? this.#hold(txid, branch) : this.#prepare(txid, branch)))
+      .map((branch) => (branch.seemsReader ? this.#hold(txid, branch) : this.#prepare(txid, branch)))
     if (commitRow !== undefined) votes.push(commitRow)
     if (guards.length === 0) return votes
     // Last, so that the transaction aborts if it has lost these locks while the others prepared.

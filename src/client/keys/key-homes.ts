@@ -5,8 +5,7 @@ import {
   type KeyStore,
   KeyTableError,
   Retention,
-  UnsafeCallError,
-  warnOnce,
+  refuse,
 } from '../../databases/sql/index.ts'
 import type { DecidingSettings } from '../deciding-database/options.ts'
 import { UnsupportedTransactionError } from '../errors.ts'
@@ -17,7 +16,6 @@ export interface KeyHomesParts {
   /** Undefined without the option `keys`. */
   readonly options: KeySettings | undefined
   readonly deciding: Pick<DecidingSettings, 'deciding' | 'isList' | 'create' | 'table'> | undefined
-  readonly isStrict: boolean
   readonly clock: Clock
   readonly random: () => number
   readonly logger: Logger
@@ -122,15 +120,14 @@ export class KeyHomes {
 
   /** P11: a home that joins or leaves `decideIn` could get another, empty table, and its keys would run again. */
   #checkDefaultTable(resource: AnyResource<unknown>): void {
-    const { options, deciding, isStrict } = this.#parts
+    const { options, deciding } = this.#parts
     if (options?.table !== undefined || deciding === undefined || tenantOf(resource) !== undefined) return
     const schema = schemaPrefixOf(deciding.table)
     if (schema === '' || (!deciding.isList && deciding.deciding.includes(resource))) return
-    const message =
+    throw refuse(
       `The default table of keys in "${resource.name}" is ${schema}${DEFAULT_KEY_TABLE} while that database is in decideIn, and ` +
-      `${DEFAULT_KEY_TABLE} otherwise. Set the option keys.table. It applies to all homes, so move any existing keys to that table.`
-    if (isStrict) throw new UnsafeCallError(message)
-    warnOnce(message)
+        `${DEFAULT_KEY_TABLE} otherwise. Set the option keys.table. It applies to all homes, so move any existing keys to that table.`,
+    )
   }
 
   #storeIn(resource: AnyResource<unknown>): KeyStore {

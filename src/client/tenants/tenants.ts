@@ -1,10 +1,11 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { awake, InvalidOptionsError, RecentMap, systemClock, toError, waitAtMost } from '../../base/index.ts'
 import {
   type AnyResource,
   ambientTransaction,
   CALL_MS_MAX,
   detached,
+  framesOf,
+  inFrame,
   once,
   ResourceMisconfiguredError,
 } from '../../databases/sql/index.ts'
@@ -33,8 +34,12 @@ export interface TenantObserver {
   used(tenant: Tenant): void
 }
 
-/** The innermost call of `use()`. */
-const uses = new AsyncLocalStorage<Holder>()
+/** A transaction, or a call of `use()` outside of one, which is also a frame. */
+class TenantUser implements Holder {
+  readonly parent: Holder | undefined = framesOf(TenantUser)[0]
+  leases = 0
+}
+
 const transactions = new WeakMap<object, Holder>()
 
 /**
@@ -92,11 +97,11 @@ export class Tenants<Database extends AnyResource<unknown> = AnyResource<unknown
    */
   async get(name: string): Promise<Database> {
     const ambient = ambientTransaction()
-    if (ambient?.onRelease === undefined) throw new TransactionRequiredError('unlike tenants.use(), tenants.get()')
+    if (ambient === undefined) throw new TransactionRequiredError('unlike tenants.use(), tenants.get()')
     const { txid, transaction } = ambient
     if (transaction === undefined) throw new TransactionEndedError(txid)
     const { signal } = transaction as Transaction
-    const holder = transactions.getOrInsert(ambient, { parent: uses.getStore(), leases: 0 })
+    const holder = transactions.getOrInsertComputed(ambient, () => new TenantUser())
     // Like a statement, so that a callback which does not await it can't commit the rest of its work.
     const lease = await this.#lease(name, holder, signal).finally(ambient.started(String(name)))
     if (ambient.transaction === undefined) {
@@ -115,10 +120,10 @@ export class Tenants<Database extends AnyResource<unknown> = AnyResource<unknown
    */
   async use<T>(name: string, work: (database: Database) => T | PromiseLike<T>): Promise<T> {
     if (ambientTransaction()?.transaction !== undefined) return work(await this.get(name))
-    const holder = { parent: uses.getStore(), leases: 0 }
+    const holder = new TenantUser()
     const lease = await awake(systemClock, () => this.#lease(name, holder, AbortSignal.timeout(DEFAULTS.timeoutMs)))
     try {
-      return await uses.run(holder, async () => work(lease.pool.database as Database))
+      return await inFrame(holder, async () => work(lease.pool.database as Database))
     } finally {
       this.#release(lease)
     }

@@ -15,7 +15,7 @@ export async function startSupportDesk(url: string): Promise<() => Promise<void>
   const pool = openPostgres(url, 4)
   const support = postgres(pool, { name: 'support' })
   const logger = silentLogger
-  const concordat = new Concordat({ decideIn: support, logger, strict: true })
+  const concordat = new Concordat({ decideIn: support, logger })
   const mails = outbox(concordat, {
     database: support,
     name: 'support',

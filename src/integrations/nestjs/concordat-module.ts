@@ -140,8 +140,6 @@ function concordatOf({
       'in its result',
     )
   if (!('concordat' in options)) return new Concordat(options)
-  if ('strict' in options && options.strict === true && !options.concordat.isStrict)
-    throw new InvalidOptionsError('strict', 'set where the given Concordat is created', options.strict)
   return options.concordat
 }
 

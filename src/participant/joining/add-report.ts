@@ -20,7 +20,7 @@ export function reportIn(response: ServerResponse, joined: JoinedTransaction): v
     if (response.headersSent) return Reflect.apply(writeHead, response, [status, ...rest]) as ServerResponse
     const others = rest.map((argument) => moveReport(argument, response))
     // If an earlier call has thrown, the header is this service's own.
-    if (response.getHeader(REPORT_HEADER) !== own) joined.noteResponse(response.getHeaders() as AnswerHeaders, status)
+    if (response.getHeader(REPORT_HEADER) !== own) joined.noteResponse(response.getHeaders() as AnswerHeaders)
     joined.seal(status < FAILED_STATUS)
     const headers = joined.headers(status < FAILED_STATUS)
     own = headers.get(REPORT_HEADER)
@@ -46,7 +46,7 @@ export async function withReport(response: Response, joined: JoinedTransaction, 
   // As in `runCall`: a statement that was not awaited may be sent only after a few promises.
   await new Promise<void>((resolve) => process.nextTick(resolve))
   const { status, statusText } = response
-  joined.noteResponse(response.headers, status)
+  joined.noteResponse(response.headers)
   const headers = new Headers(response.headers)
   for (const [name, value] of await joined.answer(isHandled && status < FAILED_STATUS)) headers.set(name, value)
   return new Response(response.body && readWithin(joined, response.body), { status, statusText, headers })

@@ -84,7 +84,7 @@ export class CallAdmission {
       return this.#refuse(400, 'JOIN_BAD_HEADER', message, undefined)
     }
     const admitted = this.#refusalFor(ticket) ?? this.#join(request, ticket)
-    if (admitted.kind === 'joined' && admitted.joined.isStrict) spend(SPENT + header)
+    if (admitted.kind === 'joined') spend(SPENT + header)
     return admitted
   }
 

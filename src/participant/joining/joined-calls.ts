@@ -12,15 +12,13 @@ const ESCAPES_MAX = 10_000
 export class JoinedCalls {
   readonly #work: JoinedWork
   readonly #resources: ReadonlyMap<string, JoinedResource>
-  readonly #isStrict: boolean
   readonly #home: JoinedHome | undefined
   readonly #calls = new Set<JoinedTransaction>()
   readonly #byBranch = new Map<string, JoinedTransaction>()
   readonly #escaped = new RecentMap<Txid, true>(ESCAPES_MAX)
 
-  constructor(work: JoinedWork, resources: ReadonlyMap<string, JoinedResource>, isStrict = false, home?: JoinedHome) {
+  constructor(work: JoinedWork, resources: ReadonlyMap<string, JoinedResource>, home?: JoinedHome) {
     this.#home = home
-    this.#isStrict = isStrict
     this.#work = work
     this.#resources = resources
   }
@@ -47,7 +45,6 @@ export class JoinedCalls {
       ticket,
       work: this.#work,
       slackMs,
-      isStrict: this.#isStrict,
       home: this.#home,
       resource: (name) => this.#resources.get(name),
     })

@@ -55,7 +55,7 @@ export class Joining {
   constructor(options: JoiningOptions, given: Partial<ParticipantSeams> = {}) {
     const seams = participantSeams(given)
     const { clock } = seams
-    const { cluster, timeoutMaxMs, openMax, closeTimeoutMs, strict, interceptRejections } = checkJoiningOptions(options)
+    const { cluster, timeoutMaxMs, openMax, closeTimeoutMs, interceptRejections } = checkJoiningOptions(options)
     if (!interceptRejections) stopIntercepting()
     const { resources, logger = silentLogger } = options
     const clusterId = parseClusterId(cluster)
@@ -76,7 +76,7 @@ export class Joining {
     const isClosing = (): boolean => this.#closing !== undefined
     const [first] = this.#endpoints.values()
     const home = { resource: resources[0]!, coordinators: first!.coordinators }
-    const calls = new JoinedCalls(this.#work, joinedResources, strict, home)
+    const calls = new JoinedCalls(this.#work, joinedResources, home)
     this.#calls = calls
     const waits = new LockWaitReporter({ coordinators: first!.coordinators, clock, running: calls })
     this.#waits = waits
@@ -193,7 +193,7 @@ const CLOSE_POLL_MS = 20
  * import { joining } from 'concordat/joining'
  * import express from 'express'
  *
- * const joins = await joining({ coordinators: ['10.0.0.1:7400'], cluster: 'trips', resources: [flights], strict: true })
+ * const joins = await joining({ coordinators: ['10.0.0.1:7400'], cluster: 'trips', resources: [flights] })
  * const app = express()
  * app.use(joins.express())
  * app.post('/seats/:id', async (request, response) => {

@@ -8,7 +8,6 @@ import { FakeFleet } from '../../../lab/support/client/fake-coordinators.ts'
 import { MemoryResource } from '../../../lab/support/client/memory-resource.ts'
 import { type BranchId, InvalidOptionsError, makeTxid } from '../../base/index.ts'
 import { currentTransaction, type Transaction } from '../../client/index.ts'
-import { ambientTransaction } from '../../databases/sql/index.ts'
 import { formatCallTicket, parseCallReport, REPORT_HEADER } from '../../protocol/index.ts'
 import { type Joining, joining } from './joining.ts'
 import type { JoiningOptions } from './options.ts'
@@ -36,7 +35,7 @@ beforeEach(async () => {
 
 function options(): JoiningOptions {
   const coordinators = fleet.addresses.map(({ host, port }) => `${host}:${port}`)
-  return { coordinators, cluster: fleet.clusterId, resources: [stock], strict: true, closeTimeoutMs: 50 }
+  return { coordinators, cluster: fleet.clusterId, resources: [stock], closeTimeoutMs: 50 }
 }
 
 /** The work of every handler. */
@@ -46,7 +45,6 @@ async function work(request: object): Promise<string> {
   // Plain database calls use this context. It must survive reading the body and an await.
   await new Promise((resolve) => setImmediate(resolve))
   expect(currentTransaction()).toBe(tx)
-  expect(ambientTransaction()?.isStrict).toBe(tx && true)
   await tx?.enlist(stock)
   return tx === undefined ? 'plain' : 'joined'
 }

@@ -70,17 +70,14 @@ export function fastifyJoining(admission: CallAdmission): FastifyJoining {
       if (admitted.kind === 'joined') reply.raw.once('close', () => admitted.joined.hungUp())
       return undefined
     })
-    // Released programs may rely on early hooks that commit by themselves.
-    instance.addHook('onRequest', ({ raw }: JoiningFastifyRequest, _reply: JoiningFastifyReply, done: () => void) => {
-      const joined = admission.joinedBy(raw)
-      if (joined?.isStrict) continueIn(joined, raw, done)
-      else done()
-    })
-    instance.addHook('preValidation', ({ raw }, _reply, done) => {
+    const proceed = ({ raw }: JoiningFastifyRequest, _reply: JoiningFastifyReply, done: () => void): void => {
       const joined = admission.joinedBy(raw)
       if (joined === undefined) done()
       else continueIn(joined, raw, done)
-    })
+    }
+    instance.addHook('onRequest', proceed)
+    // A parser may have lost the async context.
+    instance.addHook('preValidation', proceed)
     instance.addHook('onSend', async ({ raw }, reply, payload) => {
       const joined = admission.joinedBy(raw)
       // Fastify applies the status and the headers of a `Response` after this hook. With a running stream, `reportIn` seals the call.

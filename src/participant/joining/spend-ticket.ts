@@ -4,7 +4,7 @@ import { BRANCH_HEADER } from '../../protocol/index.ts'
 
 /**
  * P10: a ticket is for one service, because the caller reads one report. A handler that copies its request's headers would forward the
- * ticket with any client, seen or not. So under `strict`, the request's ticket gets this prefix, with which every release refuses it.
+ * ticket with any client, seen or not. So the request's ticket gets this prefix, with which every release refuses it.
  */
 export const SPENT = 'spent;'
 

@@ -11,7 +11,7 @@ const TICKET_LINE = new RegExp(`^${BRANCH_HEADER}: (.*)`, 'im')
 
 interface UndiciMessage {
   readonly request: { readonly headers: unknown }
-  readonly response: { readonly headers: unknown; readonly statusCode: number }
+  readonly response: { readonly headers: unknown }
 }
 
 interface NodeMessage {
@@ -34,13 +34,13 @@ export function watchForwarding(holderOf: FindHolder): () => void {
     'http.client.request.start': (message) => sent(nodeTicket(message as NodeMessage)),
     'undici:request:headers': (message) => {
       const ticket = undiciTicket(message as UndiciMessage)
-      const { headers, statusCode } = (message as UndiciMessage).response
-      if (ticket !== undefined) holderOf(ticket)?.noteResponse(byName(headers), statusCode, ticket)
+      const { headers } = (message as UndiciMessage).response
+      if (ticket !== undefined) holderOf(ticket)?.noteResponse(byName(headers), ticket)
     },
     'http.client.response.finish': (message) => {
       const ticket = nodeTicket(message as NodeMessage)
-      const { headers, statusCode } = (message as NodeMessage).response
-      if (ticket !== undefined) holderOf(ticket)?.noteResponse(headers, statusCode!, ticket)
+      const { headers } = (message as NodeMessage).response
+      if (ticket !== undefined) holderOf(ticket)?.noteResponse(headers, ticket)
     },
   }
   for (const [name, subscriber] of Object.entries(subscribers)) subscribe(name, subscriber)

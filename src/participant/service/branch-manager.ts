@@ -88,7 +88,7 @@ export class BranchManager implements LocalParticipant {
         await open.joined
         if (open.decision !== undefined) throw branchOver(open.key)
         return await journal.work(open.key, timeouts, async (sql) =>
-          checkEager('the callback of work()', await work(open.key, sql), options.isStrict),
+          checkEager('the callback of work()', await work(open.key, sql)),
         )
       } catch (thrown) {
         if (escapeIn(thrown) !== undefined) open.evidence = ESCAPED

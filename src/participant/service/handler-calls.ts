@@ -114,7 +114,7 @@ export class HandlerCalls {
     try {
       return await journal.end(key, decision, async (sql) => {
         const result: unknown = await this.#ending.inside(async () =>
-          awaitEager<unknown>(`the handler ${decision}`, handlers[decision](key, sql), false),
+          awaitEager<unknown>(`the handler ${decision}`, handlers[decision](key, sql)),
         )
         if (decision === 'commit') return result === 'unknown' ? 'unknown' : 'committed'
         // Another instance may have committed it, which only a shared journal would know.

@@ -24,7 +24,7 @@ export interface InstanceOptions<Sql = undefined> extends ServiceHandlers<Sql> {
   readonly logger?: Logger
   /** Limit of concurrent `prepare` handlers, and of concurrent `commit` and `abort` handlers. Default 32. */
   readonly concurrency?: number
-  /** Refuses an Observable or a generator from the callback of `work`, whose work is not awaited. Default false: a warning. */
+  /** Has no effect: unsafe calls are always refused. `false` is refused. */
   readonly strict?: boolean
 }
 

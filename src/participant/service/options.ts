@@ -6,7 +6,6 @@ export interface BranchManagerOptions {
   readonly endedMax: number
   /** Limit of concurrent `prepare` handlers, and of concurrent `commit` and `abort` handlers. */
   readonly concurrency: number
-  readonly isStrict: boolean
   /**
    * How long after the deadline a branch without a vote waits until abort is presumed, because the commit request may
    * be late.
@@ -31,7 +30,6 @@ export const BRANCH_MANAGER_DEFAULTS: BranchManagerOptions = {
   openMax: 10_000,
   endedMax: 50_000,
   concurrency: 32,
-  isStrict: true,
   joinedSlackMs: 10_000,
   ticketMaxMs: 86_400_000,
   joinedTimeoutMs: 30_000,

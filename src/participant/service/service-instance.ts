@@ -87,12 +87,12 @@ export function openBranchViewOf({ key, phase }: OpenBranch): OpenBranchView {
 /** Opens an instance's journal and the branches in it. @throws what `WalJournal.open` and `SqlJournal.open` throw */
 export async function openInstance<Sql>(
   instance: InstanceOptions<Sql>,
-  { cluster, concurrency, logger, strict }: CheckedInstanceOptions,
+  { cluster, concurrency, logger }: CheckedInstanceOptions,
   isAskedAlone: boolean,
   seams: InstanceSeams,
 ): Promise<OpenedInstance> {
   const { clock, disk, later, journal: tuning } = seams
-  const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency, isStrict: strict }
+  const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency }
   const shared = { name: instance.name, clusterId: parseClusterId(cluster), clock, logger }
   const { promise: failed, resolve: fail } = Promise.withResolvers<Error>()
   const openLocal = async (directory: string): Promise<LocalJournal> => {

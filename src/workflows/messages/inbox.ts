@@ -56,7 +56,7 @@ const ATTEMPTS = 5
  *
  * async function onMessage(id: string, seat: number, guest: string): Promise<void> {
  *   const book = () => flights.query('insert into seats values ($1, $2)', [seat, guest])
- *   await concordat.transaction(() => bookings.once(id, book))
+ *   await bookings.once(id, book)
  * }
  */
 export function inbox(concordat: Concordat, options: InboxOptions): Inbox {
@@ -94,8 +94,8 @@ export class Inbox {
 
   /**
    * Runs `work` in a transaction that also records the message's id, so both commit or neither does. Uses the caller's
-   * transaction if there is one. Blocks while another process is handling the same message. Acknowledge the message to
-   * your broker afterwards.
+   * transaction if there is one, and otherwise its own. Blocks while another process is handling the same message.
+   * Acknowledge the message to your broker afterwards.
    *
    * @param id the message's id, identical on every delivery: a string of up to 200 characters
    * @returns false if the message was already processed
@@ -109,7 +109,7 @@ export class Inbox {
     const take = async (send: Send): Promise<boolean> => {
       this.#retention?.start()
       if (!(await this.#table.add(send, this.#name, id))) return false
-      await awaitEager('the work of once()', work(), this.#concordat.isStrict)
+      await awaitEager('the work of once()', work())
       return true
     }
     const alone = (): Promise<boolean> => this.#inOwnTransaction(take)

@@ -19,7 +19,7 @@ import { Concordat, JoinedTransaction, JoinedWork } from '../../client/index.ts'
 import { mysql } from '../../databases/mysql/index.ts'
 import { postgres } from '../../databases/postgres/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { nowOf } from '../../databases/sql/index.ts'
+import { nowOf, outside } from '../../databases/sql/index.ts'
 import { LocalServers } from '../../demo/local-databases/index.ts'
 import { inbox, type Outbox, type OutboxOptions, outbox } from './index.ts'
 import type { Publish } from './publishing/delivery.ts'
@@ -110,6 +110,7 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
     async function started(broker: Broker, options: Partial<OutboxOptions> = {}): Promise<Outbox> {
       const events = outbox(concordat, {
         database: words.resource,
+        name: 'app',
         create: true,
         publish: broker.publish,
         logger: silent,
@@ -220,7 +221,7 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
       })
       await committing
       // The publisher looks now.
-      await events.send({ topic: 'other', value: 1 })
+      await outside(() => events.send({ topic: 'other', value: 1 }))
       await broker.has('other', 1)
       await work
       await broker.has('slow', 1)
@@ -231,7 +232,7 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
       const broker = new Broker()
       const schema = words.resource.kind === 'postgres' ? 'public' : 'app'
       const events = await started(broker, { table: `${schema}.news` })
-      await Promise.all(['a', 'a', 'b'].map((key) => events.send({ topic: 'news', key, value: key })))
+      await Promise.all(['a', 'a', 'b'].map((key) => outside(() => events.send({ topic: 'news', key, value: key }))))
       const many = Array.from({ length: 1_100 }, (_, value) => ({ topic: 'news', key: `${value}`, value }))
       await concordat.transaction({ timeoutMs: 300_000 }, () => events.sendAll(many))
       await broker.has('news', 1_103)
@@ -241,7 +242,7 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
     test('a message outside of a transaction leaves at once', async () => {
       const broker = new Broker()
       const events = await started(broker)
-      const id = await events.send({ topic: 'alone', value: null })
+      const id = await outside(() => events.send({ topic: 'alone', value: null }))
       expect(await broker.has('alone', 1)).toEqual([null])
       expect(broker.messages[0]!.id).toBe(id)
     })
@@ -287,9 +288,9 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
         if (isDown) throw new Error('the broker is down')
       }
       const events = await started(broker)
-      const id = await events.send({ topic: 'down', key: 'ann', value: 1 })
+      const id = await outside(() => events.send({ topic: 'down', key: 'ann', value: 1 }))
       await expect.poll(() => tried.length).toBeGreaterThan(1)
-      await events.send({ topic: 'down', key: 'ann', value: 2 })
+      await outside(() => events.send({ topic: 'down', key: 'ann', value: 2 }))
       expect((await events.list()).map(({ body }) => body)).toEqual(['1', '2'])
       isDown = false
       expect(await broker.has('down', 2)).toEqual([1, 2])
@@ -313,7 +314,7 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
       })
       onTestFinished(() => end())
       await sent
-      const id = await events.send({ topic: 'open', value: 'early' })
+      const id = await outside(() => events.send({ topic: 'open', value: 'early' }))
       await broker.has('open', 1)
       await expect.poll(async () => (await events.list()).map((message) => message.id)).not.toContain(id)
       end()
@@ -327,8 +328,8 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
         if (messages.some(({ body }) => body === '"bad"')) throw new Error('not this one')
       }
       const events = await started(broker)
-      const bad = await events.send({ topic: 'bad', key: 'ann', value: 'bad' })
-      await events.send({ topic: 'bad', key: 'ann', value: 'good' })
+      const bad = await outside(() => events.send({ topic: 'bad', key: 'ann', value: 'bad' }))
+      await outside(() => events.send({ topic: 'bad', key: 'ann', value: 'good' }))
       await expect.poll(async () => (await events.list()).length).toBe(2)
       expect(await events.delete(bad)).toBe(true)
       expect(await events.delete(bad)).toBe(false)
@@ -340,13 +341,13 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
     }, async () => {
       const frozen = new Broker()
       frozen.onBatch = () => new Promise(() => {})
-      const lease = { create: true, database: words.resource, publish: frozen.publish, logger: silent }
+      const lease = { name: 'app', create: true, database: words.resource, publish: frozen.publish, logger: silent }
       // Its timers stand still as well, so it does not renew its lease.
       const stopped = { ...(await import('../../base/index.ts')).systemClock, every: () => ({}) as never }
       const { Outbox } = await import('./outbox.ts')
       const first = new Outbox(concordat, lease, { clock: stopped })
       await first.start()
-      await first.send({ topic: 'left', value: 1 })
+      await outside(() => first.send({ topic: 'left', value: 1 }))
       const broker = new Broker()
       await started(broker)
       expect(await broker.has('left', 1)).toEqual([1])
@@ -463,7 +464,7 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
       const orders = inbox(concordat, { database: words.resource, name: 'orders', create: true })
       const answer = (): Promise<unknown> => events.send({ topic: 'answers', value: 'yes' })
       for (let delivery = 0; delivery < 3; delivery++) await orders.once('order-1', answer)
-      await events.send({ topic: 'answers', value: 'end' })
+      await outside(() => events.send({ topic: 'answers', value: 'end' }))
       expect(await broker.has('answers', 2)).toEqual(['yes', 'end'])
     })
   },
@@ -471,7 +472,7 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
 
 test('bad input is refused before anything is stored, with what to do', async () => {
   const database = other.resource
-  const events = outbox(concordat, { database })
+  const events = outbox(concordat, { database, name: 'missing' })
   const refused = async (message: unknown): Promise<unknown> =>
     events.send(message as never).catch((error: Error) => error.message)
   expect(await refused({ value: 1 })).toBe(
@@ -483,7 +484,7 @@ test('bad input is refused before anything is stored, with what to do', async ()
   expect(await refused({ topic: 'a', payload: 1 })).toMatch(/no field payload/)
   expect(await refused('hello')).toMatch(/a message is an object with topic and value/)
   expect(await refused({ topic: 'a', value: 1, headers: { n: 1 } })).toMatch(/header n of a message is not a string/)
-  await expect(events.send({ topic: 'a', value: 1 })).rejects.toMatchObject({
+  await expect(outside(() => events.send({ topic: 'a', value: 1 }))).rejects.toMatchObject({
     code: 'MESSAGE_TABLES',
     message: expect.stringContaining('or set the option create to true:\nCREATE TABLE'),
   })

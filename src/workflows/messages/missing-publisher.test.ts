@@ -22,7 +22,7 @@ test('a message without a publisher causes one warning, even if it commits durin
     } as unknown as OutboxTable
     const logger = { ...silentLogger, warn: vi.fn() }
     const clock = { ...systemClock, monotonicMs: () => Date.now() }
-    const missing = new MissingPublisher({ table, name: 'outbox', clock, logger })
+    const missing = new MissingPublisher({ table, remedy: 'start one', name: 'outbox', clock, logger })
 
     missing.watch()
     await vi.advanceTimersByTimeAsync(commitMs)

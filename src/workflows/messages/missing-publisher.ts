@@ -5,6 +5,7 @@ export interface MissingPublisherParts {
   readonly table: OutboxTable
   /** The table's name, for the warning. */
   readonly name: string
+  readonly remedy: string
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -58,7 +59,7 @@ export class MissingPublisher {
 
   /** @returns the number of the oldest message, if it must be checked again */
   async #check(previous: number | undefined): Promise<number | undefined> {
-    const { table, name, clock, logger } = this.#parts
+    const { table, name, remedy, clock, logger } = this.#parts
     const send = table.sendInTime(clock)
     const [oldest] = await table.heads(send, { limit: 1 })
     if (oldest === undefined) return undefined
@@ -66,7 +67,6 @@ export class MissingPublisher {
     if (!hasPublisher && oldest.number !== previous) return oldest.number
     this.#quietUntilMs = clock.monotonicMs() + QUIET_MS
     if (hasPublisher) return oldest.number
-    const remedy = 'call start() of an outbox with the option publish, in this process or in another one'
     if (!this.#isStopped)
       logger.warn({ table: name }, `messages wait in ${name}, but no process publishes them; ${remedy}`)
     return undefined

@@ -1,6 +1,6 @@
 import { consoleLogger, type Logger, option } from '../../base/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
-import { databaseOption, tableOptions, UnsafeCallError } from '../../databases/sql/index.ts'
+import { databaseOption, refuse, tableOptions } from '../../databases/sql/index.ts'
 import type { Publish } from './publishing/delivery.ts'
 
 export interface OutboxOptions {
@@ -10,16 +10,15 @@ export interface OutboxOptions {
   /** Delivers messages to your broker. Required in processes that call `start()`. */
   readonly publish?: Publish
   /**
-   * The application that owns the outbox. Set it if applications share a database: each name has its own tables,
-   * `concordat_<name>_outbox`. Up to 30 lowercase letters, digits, `_` and `-`. Required with `strict`. The first
-   * named outbox that starts on a set of tables owns them. To name an outbox that is in use, keep its tables:
+   * The application that owns the outbox. Up to 30 lowercase letters, digits, `_` and `-`. The first outbox that
+   * starts on a set of tables owns them. If an outbox was in use without a name, keep its tables:
    * `{ name: 'shop', table: 'concordat_outbox' }`.
    */
-  readonly name?: string
+  readonly name: string
   /**
    * The other databases of your transactions. Needed only where the coordinators can't determine whether these have
-   * committed: for messages stored by 0.3.0, with coordinators of 0.3.0, and if processes with separate logs share the
-   * outbox. With `strict`, such messages are held back until this is set, if only to an empty list.
+   * committed: for messages stored by 0.3.0, and if processes with separate logs or deciding databases share the
+   * outbox. Such messages are held back until this is set, if only to an empty list.
    */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
   readonly waitFor?: readonly Resource<any>[]
@@ -27,7 +26,7 @@ export interface OutboxOptions {
   readonly create?: boolean
   /**
    * The name of the main table, optionally schema-qualified. It is the prefix of the other tables' names. Default
-   * without `name`: `concordat_outbox`.
+   * `concordat_<name>_outbox`.
    */
   readonly table?: string
   /** Receives failures that are retried. Default: warnings on stderr. */
@@ -53,20 +52,21 @@ const checks = {
 } satisfies option.ChecksOf<OutboxOptions>
 
 export type OutboxSettings = option.Checked<typeof checks> & {
+  readonly name: string
   /** Whether `table` was derived from `name`. */
   readonly isTableNamed: boolean
 }
 
 /** @throws InvalidOptionsError, UnsafeCallError */
-export function checkOutboxOptions(options: OutboxOptions, isStrict = false): OutboxSettings {
+export function checkOutboxOptions(options: OutboxOptions): OutboxSettings {
   const checked = option.object(checks)(options)
   const { name } = checked
-  if (isStrict && name === undefined) {
-    throw new UnsafeCallError(
+  if (name === undefined) {
+    throw refuse(
       "an outbox without the option name would also publish another application's messages in the same database. " +
         `Give it a name. If it is already in use, keep its tables: { name: 'shop', table: '${checked.table}' }`,
     )
   }
-  if (name === undefined || options.table !== undefined) return { ...checked, isTableNamed: false }
-  return { ...checked, table: `concordat_${name.replaceAll('-', '_')}_outbox`, isTableNamed: true }
+  if (options.table !== undefined) return { ...checked, name, isTableNamed: false }
+  return { ...checked, name, table: `concordat_${name.replaceAll('-', '_')}_outbox`, isTableNamed: true }
 }

@@ -1,13 +1,7 @@
 import { awake, type Clock, InvalidOptionsError, option, systemClock } from '../../base/index.ts'
 import { awaitEager, type Concordat } from '../../client/index.ts'
-import type { Send } from '../../databases/sql/index.ts'
-import {
-  assertOutsideTransaction,
-  callApplication,
-  checkConcordat,
-  type JoinOptions,
-  listLimit,
-} from '../sql-tables/index.ts'
+import { detached, type Send } from '../../databases/sql/index.ts'
+import { assertOutsideTransaction, checkConcordat, type JoinOptions, listLimit } from '../sql-tables/index.ts'
 import { MessageValueError } from './errors.ts'
 import { newMessageId, newPublisherId, sentAtMs } from './ids.ts'
 import { checkText, type Message, toWaiting, type WaitingMessage } from './message.ts'
@@ -75,8 +69,8 @@ export class Outbox {
 
   constructor(concordat: Concordat, options: OutboxOptions, seams: OutboxSeams = {}) {
     const { clock = systemClock, Table = OutboxTable, newId = newMessageId } = seams
-    const settings = checkOutboxOptions(options, concordat.isStrict)
-    const { database, create, name, publish, waitFor, logger, isTableNamed } = settings
+    const settings = checkOutboxOptions(options)
+    const { database, create, publish, waitFor, logger, isTableNamed } = settings
     const table = new Table(concordat, database, settings.table)
     table.allowCreate(create)
     this.#table = table
@@ -84,15 +78,17 @@ export class Outbox {
     this.#clock = clock
     this.#newId = newId
     this.#ownership = new Ownership(table, settings)
-    this.#missingPublisher = new MissingPublisher({ table, name: settings.table, clock, logger })
+    const remedy = 'call start() of an outbox with the option publish, in this process or in another one'
+    this.#missingPublisher = new MissingPublisher({ table, name: settings.table, remedy, clock, logger })
     if (isTableNamed) {
       const unnamed = new Table(concordat, database, DEFAULT_OUTBOX_TABLE)
-      this.#leftBehind = new MissingPublisher({ table: unnamed, name: DEFAULT_OUTBOX_TABLE, clock, logger })
+      const remedy = `if this outbox stored them before it had a name, set its option table to '${DEFAULT_OUTBOX_TABLE}'`
+      this.#leftBehind = new MissingPublisher({ table: unnamed, name: DEFAULT_OUTBOX_TABLE, remedy, clock, logger })
     }
     this.#writer = new OutboxWriter({
       table,
       database,
-      verify: name === undefined || isTableNamed ? undefined : (send) => this.#ownership.verify(send),
+      verify: isTableNamed ? undefined : (send) => this.#ownership.verify(send),
       onInserted: () => this.#missingPublisher.watch(),
       onCommitted: (completeTxid) => {
         this.#missingPublisher.watch()
@@ -101,11 +97,11 @@ export class Outbox {
       },
     })
     if (publish === undefined) return
-    const branches = otherBranches(concordat, waitFor, logger)
+    const branches = otherBranches(concordat, waitFor)
     this.#publisher = new Publisher({
       table,
-      publish: (messages) =>
-        callApplication(concordat, () => awaitEager('publish', publish(messages), concordat.isStrict)),
+      // The publisher runs in `outside()`, but only the application's own permits anything.
+      publish: (messages) => detached(async () => awaitEager('publish', publish(messages))),
       branches,
       clock,
       logger,
@@ -120,8 +116,8 @@ export class Outbox {
 
   /**
    * Stores a message in the current transaction, or in the ORM transaction given as `options.transaction`. The message
-   * is published only after all branches of that transaction have committed. Outside a transaction it is committed
-   * immediately, which `strict` allows only in `outside()`.
+   * is published only after all branches of that transaction have committed. In `outside()` it is committed
+   * immediately. Anywhere else the call is refused.
    *
    * @returns the message's id, which consumers can use to detect duplicates
    * @throws MessageValueError, MessageTablesError, UnsafeCallError
@@ -235,7 +231,6 @@ export class Outbox {
   async close(): Promise<void> {
     this.#missingPublisher.stop()
     this.#leftBehind?.stop()
-    this.#ownership.release()
     const publisher = this.#publisher
     if (publisher !== undefined) await awake(this.#clock, () => publisher.close())
   }

@@ -2,6 +2,7 @@ import { expect, test, vi } from 'vitest'
 import { useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
 import { type Clock, sleep, systemClock } from '../../base/index.ts'
+import { outside } from '../../databases/sql/index.ts'
 import { BEAT_MS } from '../sql-tables/index.ts'
 import { sendIn } from '../sql-tables/table-sessions.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
@@ -28,7 +29,7 @@ test('closing waits for a call that is under way, and its result is not lost', a
     )
   const begun = define(first)
   await first.start()
-  await begun.begin('1', {})
+  await outside(() => begun.begin('1', {}))
   while (calls === 0) await sleep(systemClock, 5)
   await first.close()
   const going = define(next)
@@ -47,7 +48,7 @@ test('closing does not wait for a step that is to be tried again later', async (
     }),
   )
   await trips.start()
-  await broken.begin('1', {})
+  await outside(() => broken.begin('1', {}))
   while (!isTried) await sleep(systemClock, 5)
   // Its limit is ten seconds, and this clock never gets there.
   await trips.close()
@@ -71,7 +72,7 @@ test('another runner hears of the closing with its next heartbeat, and does not 
     }),
   )
   await first.start()
-  await begun.begin('1', {})
+  await outside(() => begun.begin('1', {}))
   await tried.fired
   await next.start()
   // Two heartbeats never overlap, so the first one has ended when the row has changed twice.
@@ -123,7 +124,7 @@ test('a runner that waits for a call while it closes keeps its sagas, and a seco
     }),
   )
   await trips.start()
-  await slow.begin('1', {})
+  await outside(() => slow.begin('1', {}))
   await called.fired
   const closed = vi.fn()
   const closing = [trips.close().then(closed), trips.close().then(closed)]

@@ -16,27 +16,18 @@ import { UNREPORTED_WORK } from '../../client/index.ts'
 export class Refused extends ConcordatError {
   readonly code = 'SAGA_REFUSED'
 
-  /**
-   * A refusal that is restored from the journal is an instance of the subclass that was thrown, which is known only by
-   * its name.
-   */
+  /** A refusal that is restored from the journal is an instance of the subclass that was thrown, even without its prototype. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass on the right of `instanceof`
-    const { name, prototype } = this
-    const isInstance = Object.prototype.isPrototypeOf.call(prototype, value as object)
-    return isInstance || classNames.get(value as object)?.includes(name) === true
+    return isInstanceOf(this, value as object)
   }
 }
 
-const classNames = new WeakMap<object, readonly string[]>()
+/** Answers `instanceof` for each restored refusal. */
+export const restoredRefusals = new WeakMap<object, (asked: typeof Refused) => boolean>()
 
-export function classesNamed(error: object): readonly string[] | undefined {
-  return classNames.get(error)
-}
-
-/** Gives a restored error the names of its original class and superclasses. */
-export function nameClasses(error: Error, names: readonly string[]): void {
-  if (names.includes(Refused.name)) classNames.set(error, names)
+function isInstanceOf(asked: typeof Refused, value: object): boolean {
+  return Object.prototype.isPrototypeOf.call(asked.prototype, value) || restoredRefusals.get(value)?.(asked) === true
 }
 
 /** The saga failed permanently, and everything that it did is compensated. `cause` is the refusal. */

@@ -2,6 +2,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
 import { type TestApplication, useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../base/index.ts'
+import { outside } from '../../databases/sql/index.ts'
 import { Refused, type Saga, Sagas } from './index.ts'
 import { Signal } from './signal.ts'
 
@@ -40,7 +41,7 @@ async function run(id: string, code: (saga: Saga) => unknown, isRetried = false)
   await trips.start()
   const definition = trips.define(id, async (saga) => void (await code(saga)))
   if (isRetried) {
-    await definition.begin(id, {})
+    await outside(() => definition.begin(id, {}))
     await expect.poll(() => lines).not.toEqual([])
   }
   const end = await definition.run(id, {}, { waitMs: isRetried ? 0 : Number.POSITIVE_INFINITY }).then(

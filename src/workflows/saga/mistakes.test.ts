@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
 import { type Gid, sleep, systemClock } from '../../base/index.ts'
-import { BranchEscapedError } from '../../databases/sql/index.ts'
+import { BranchEscapedError, outside } from '../../databases/sql/index.ts'
 import { type CrashedSaga, everyCrash, Refused, type Saga, Sagas, sagas } from './index.ts'
 
 const application = useApplication(async (servers) => overPg((await servers.startPostgres()).url(), 'mistakes'))
@@ -130,7 +130,7 @@ test('the log names a step that begins within another one, before a crash makes 
   const saga = trips.define('nested', (each) => each.step('outer', () => each.step('inner', () => 1)))
   const plain = trips.define('plain', (each) => each.step('only', () => 1))
   await trips.start()
-  await application.concordat.transaction(() => plain.run('1', {}))
+  await application.concordat.transaction(() => outside(() => plain.run('1', {})))
   await saga.run('1', {})
   expect(warnings).toEqual([expect.stringContaining('step inner began within another step')])
 })

@@ -255,7 +255,7 @@ export class SagaDefinition<Input, Result> {
     const { refusal } = stepNoteIn(new Map(rows.map((row) => [row.event, row])), FUNCTION)
     // A cancellation may have come first.
     if (refusal?.message !== message) return new Refused(message)
-    const restored = restoreRefusal(refusal, options().errors ?? [])
+    const restored = restoreRefusal(refusal, options(), () => {})
     return restored.cause instanceof Refused && restored.cause.message === message ? restored.cause : restored
   }
 

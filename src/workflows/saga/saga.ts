@@ -24,8 +24,8 @@ export interface StepOptions<T> extends StepLimits {
 export interface CallContext {
   /**
    * The same for each attempt, and valid in an HTTP header. Send it as the idempotency key. It has the form
-   * `name/id/step`; if that is not printable ASCII of at most 255 characters, it is shortened and ends in a hash. Under `strict`,
-   * so does a key whose saga or step has a slash in its name, because another call could have the same one.
+   * `name/id/step`; if that is not printable ASCII of at most 255 characters, it is shortened and ends in a hash. So does
+   * a key whose saga or step has a slash in its name, because another call could have the same one.
    */
   readonly key: string
   /** Aborted when the attempt times out. */
@@ -87,7 +87,8 @@ export interface SagaOptions extends CodeChanges {
   readonly version?: number
   /**
    * Error classes to restore in the `cause` of a refusal, so that `instanceof` works. Subclasses of `Refused` need not
-   * be listed, but only listed classes keep their methods.
+   * be listed, but only listed classes keep their methods. Under a minifier, list every class that the function tests
+   * with `instanceof`, and keep their order.
    *
    * The journal stores an error's name, its message up to 4,096 characters, up to 32 fields of plain data of at most
    * 4 KiB each, and up to four causes. It omits `config`, `request`, `options` and `headers`, which may hold credentials.

@@ -29,7 +29,6 @@ import { SagaJournal } from './journal/saga-journal.ts'
 import type { SagaRow, SagaState } from './journal/saga-rows.ts'
 import { DEFAULT_SAGA_TABLE } from './journal/tables.ts'
 import { checkName } from './json-values.ts'
-import { ClassNameCheck } from './replay/class-names.ts'
 import { RUNNER_MARK } from './runner/heartbeat.ts'
 import type { SagaPoint } from './runner/runner-parts.ts'
 import { SagaRunner } from './runner/saga-runner.ts'
@@ -120,15 +119,12 @@ export class Sagas {
   readonly #journal: SagaJournal
   readonly #options: SagasOptions
   readonly #codes = new Map<string, SagaCode>()
-  readonly #classNames: ClassNameCheck
   readonly #runner: SagaRunner
   readonly #retention: Retention | undefined
 
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
     const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
     const { database, table, concurrency, keepMs, logger } = checkOptions(options)
-    this.#classNames = new ClassNameCheck(concordat.isStrict, logger)
-    this.#classNames.checkBundle()
     checkMode()?.made.push(this)
     this.#concordat = concordat
     this.#options = options
@@ -147,7 +143,6 @@ export class Sagas {
       failures: new FailureLog(clock, logger),
       runner: randomRunnerName(random),
       concurrency,
-      classNames: this.#classNames,
       codeOf: (name) => this.#codes.get(name),
       names: () => [...this.#codes.keys()].filter((name) => !this.underTest.has(name)),
       reserveSession: () => database.reserveSession?.(),
@@ -164,7 +159,7 @@ export class Sagas {
   /**
    * Registers a saga's code. Every process that runs the saga must use the same name.
    *
-   * @throws SagaValueError, InvalidOptionsError, UnsafeCallError
+   * @throws SagaValueError, InvalidOptionsError
    */
   define<Input, Result>(
     name: string,
@@ -174,7 +169,6 @@ export class Sagas {
     checkName('saga', name)
     if (typeof code !== 'function') throw new InvalidOptionsError('code', 'a function of the saga and its input', code)
     checkSagaOptions(options)
-    for (const errorClass of options.errors ?? []) this.#classNames.checkClass(errorClass)
     if (this.#codes.has(name) && options.replace !== true) throw new SagaDefinedError(name)
     this.#codes.set(name, { run: code as SagaFunction<unknown, unknown>, options })
     return this.definition(name)

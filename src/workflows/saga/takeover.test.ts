@@ -5,6 +5,7 @@ import { useApplication } from '../../../lab/support/saga/application.ts'
 import { overPg } from '../../../lab/support/saga/ledgers.ts'
 import { systemClock } from '../../base/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
+import { outside } from '../../databases/sql/index.ts'
 import { Refused } from './index.ts'
 import { SagaJournal } from './journal/saga-journal.ts'
 import type { Owned } from './journal/saga-rows.ts'
@@ -25,7 +26,7 @@ test('a saga whose last step is still being decided delays no other one, and its
   await application.start().start()
   // This one never starts, so it runs none of its sagas.
   const left = define(application.start())
-  for (const word of ['first', 'second']) await left.begin(word, word)
+  for (const word of ['first', 'second']) await outside(() => left.begin(word, word))
   const [locking, watching] = [new pg.Client(url), new pg.Client(url)]
   await Promise.all([locking.connect(), watching.connect()])
   try {
@@ -85,7 +86,7 @@ test('a saga that returns in its old runner during the takeover does not turn ba
   const next = application.start({ journal })
   const sale = next.define('late sale', () => 'sold', { deadlineMs: 0 })
   await next.open()
-  await sale.begin('1', {})
+  await outside(() => sale.begin('1', {}))
   await next.start()
   expect(await sale.run('1', {})).toBe('sold')
 })
@@ -126,7 +127,7 @@ test('a runner works through more sagas than it has room for without waiting for
   const trips = application.start({ clock: { ...systemClock, every: () => ({ timer: undefined }) } })
   const trip = trips.define('backlog', () => 'done')
   await trips.open()
-  for (let id = 1; id <= 55; id++) await trip.begin(`${id}`, {})
+  for (let id = 1; id <= 55; id++) await outside(() => trip.begin(`${id}`, {}))
   await trips.start()
   expect(await trip.run('55', {})).toBe('done')
 })

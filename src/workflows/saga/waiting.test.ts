@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { useApplication } from '../../../lab/support/saga/application.ts'
 import { eachDialect } from '../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../base/index.ts'
+import { outside } from '../../databases/sql/index.ts'
 import { sendIn } from '../sql-tables/table-sessions.ts'
 import { Refused, type Sagas } from './index.ts'
 import { EventTable } from './journal/event-table.ts'
@@ -30,19 +31,19 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
     const first = application.start()
     const begun = define(first)
     await first.start()
-    await begun.begin('1', { word: 'one' })
+    await outside(() => begun.begin('1', { word: 'one' }))
     await waits(first, '1')
     await first.close()
 
     const next = application.start()
     const approval = define(next)
-    expect(await approval.tell('1', 'approved', { by: 'Ann' })).toBe(true)
-    expect(await approval.tell('1', 'approved', { by: 'Ann' })).toBe(true)
-    expect(await approval.tell('1', 'approved', { by: 'Bob' })).toBe(false)
+    expect(await outside(() => approval.tell('1', 'approved', { by: 'Ann' }))).toBe(true)
+    expect(await outside(() => approval.tell('1', 'approved', { by: 'Ann' }))).toBe(true)
+    expect(await outside(() => approval.tell('1', 'approved', { by: 'Bob' }))).toBe(false)
     await next.start()
     expect(await approval.run('1', { word: 'one' })).toBe('Ann')
     expect(await application.found('one')).toEqual(['one', 'one ticket'])
-    expect(await approval.tell('1', 'approved', { by: 'Bob' })).toBe(false)
+    expect(await outside(() => approval.tell('1', 'approved', { by: 'Bob' }))).toBe(false)
   })
 
   test('a function that fails beside a pause runs again', async () => {
@@ -64,8 +65,8 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
       await saga.step('seat', () => add('twice').then(() => undefined), { compensate: () => remove('twice') })
       await saga.event('second')
     })
-    await twice.begin('twice', null)
-    await twice.tell('twice', 'first', null)
+    await outside(() => twice.begin('twice', null))
+    await outside(() => twice.tell('twice', 'first', null))
     await trips.start()
     await waits(trips, 'twice')
     const listen = vi.spyOn(EventTable.prototype, 'listen').mockRejectedValueOnce(new Error('the database is away'))
@@ -86,14 +87,14 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
     await trips.start()
     expect(await approval.run('2', { word: 'two' })).toBe('Ann')
 
-    await approval.begin('3', { word: 'three' })
+    await outside(() => approval.begin('3', { word: 'three' }))
     await waits(trips, '3')
     const broken = application.concordat.transaction(async () => {
       await approval.tell('3', 'approved', { by: 'Ann' })
       throw new Error('changed my mind')
     })
     await expect(broken).rejects.toThrow('changed my mind')
-    expect(await approval.tell('3', 'approved', { by: 'Bob' })).toBe(true)
+    expect(await outside(() => approval.tell('3', 'approved', { by: 'Bob' }))).toBe(true)
     expect(await approval.run('3', { word: 'three' })).toBe('Bob')
   })
 
@@ -105,7 +106,7 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
       code: 'SAGA_COMPENSATED',
       cause: { message: 'no answer to "approved" came within 300 ms' },
     })
-    expect(await approval.tell('4', 'approved', { by: 'Ann' })).toBe(false)
+    expect(await outside(() => approval.tell('4', 'approved', { by: 'Ann' }))).toBe(false)
     expect(await application.found('four')).toEqual([])
   })
 
@@ -113,7 +114,7 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
     const trips = application.start()
     const approval = define(trips)
     await trips.start()
-    await approval.begin('5', { word: 'five' })
+    await outside(() => approval.begin('5', { word: 'five' }))
     await waits(trips, '5')
     expect(await approval.cancel('5', 'the guest is ill')).toBe(true)
     await expect(approval.run('5', { word: 'five' })).rejects.toMatchObject({ cause: { message: 'the guest is ill' } })
@@ -132,7 +133,7 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
       })
     const begun = defined(first)
     await first.start()
-    await begun.begin('1', 'pause')
+    await outside(() => begun.begin('1', 'pause'))
     await waits(first, '1')
     await first.close()
     expect(await application.found('pause')).toEqual([])
@@ -160,7 +161,7 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
       { deadlineMs: 500 },
     )
     const over = { code: 'SAGA_COMPENSATED', cause: { message: 'it was not over within 500 ms' } }
-    await late.begin('begun before', { word: 'late1', waits: false })
+    await outside(() => late.begin('begun before', { word: 'late1', waits: false }))
     await sleep(systemClock, 600)
     await trips.start()
     await expect(late.run('begun before', { word: 'late1', waits: false })).rejects.toMatchObject(over)
@@ -197,9 +198,9 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
       await answer
     })
     await trips.start()
-    await trip.begin('1', 'beside')
+    await outside(() => trip.begin('1', 'beside'))
     await until(async () => (await application.found('beside')).length === 1)
-    await trip.tell('1', 'approved')
+    await outside(() => trip.tell('1', 'approved'))
     expect(await trip.run('1', 'beside')).toBeUndefined()
   })
 
@@ -233,7 +234,7 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
       return data.text.length
     })
     await trips.start()
-    await large.begin('1', {})
+    await outside(() => large.begin('1', {}))
     await waits(trips, '1')
     await expect
       .poll(() => {
@@ -241,7 +242,7 @@ eachDialect()('waiting sagas over $driver', ({ open }) => {
         return held.filter((each) => each.deref()).length
       })
       .toBe(0)
-    await large.tell('1', 'answer')
+    await outside(() => large.tell('1', 'answer'))
     expect(await large.run('1', {})).toBe(1_000)
   })
 })

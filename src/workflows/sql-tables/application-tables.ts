@@ -20,7 +20,7 @@ const ATTEMPTS = 10
 /** The timeout of a plain statement. After it, the statement is retried in a transaction, which has its own limits. */
 const ANSWER_MS_MAX = 30_000
 
-type TablesClient = Pick<Concordat, 'transaction'> & { readonly isStrict?: boolean }
+type TablesClient = Pick<Concordat, 'transaction'>
 
 /** The base class for a group of Concordat's tables in an application's database. */
 export class ApplicationTables {
@@ -50,7 +50,6 @@ export class ApplicationTables {
     this.#joiner = new TransactionJoiner({
       resource,
       sessions,
-      isStrict: concordat.isStrict === true,
       table: plan.meta,
       open: (caller) => this.open(this.#setup.mayCreate, caller),
       sendIn: (tx) => this.sendIn(tx),
@@ -73,7 +72,7 @@ export class ApplicationTables {
    *
    * 1. the ORM's or driver's own transaction whose handle is in the option `transaction`;
    * 2. the running Concordat transaction. It aborts if the call is not awaited;
-   * 3. none: `call.alone` runs. With `strict`, the call must be in `outside()`.
+   * 3. none: `call.alone` runs. The call must be in `outside()`, unless it runs the application's work itself.
    *
    * Call it before the first `await`, so that the transaction counts the call from its start.
    *

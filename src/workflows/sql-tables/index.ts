@@ -15,4 +15,4 @@ export { type FoundTable, findApplicationTables, type TableKind } from './find-t
 export { assertOutsideTransaction } from './outside-transaction.ts'
 export { answerThroughPrisma } from './prisma-mysql.ts'
 export { isDenied, RowVisibility } from './row-visibility.ts'
-export { callApplication, type JoinOptions } from './transaction-joiner.ts'
+export type { JoinOptions } from './transaction-joiner.ts'

@@ -5,10 +5,10 @@ import {
   type Lendable,
   MYSQL_SYNTAX,
   POSTGRES_SYNTAX,
+  refuse,
   type TransactionTracker,
   track,
   trackerOf,
-  UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { type MysqlConnection, mysqlSend } from './mysql-send.ts'
 import { rawSqlSend } from './postgres-send.ts'
@@ -162,7 +162,7 @@ async function ofKysely(handle: Required<Handle>, kind: SqlKind): Promise<Handle
 /** Without `protectPrisma()`, a query that is batched behind a failed one is not sent, and resolves with undefined. */
 function unlessSkipped<T>(result: T): T {
   if (result !== undefined) return result
-  throw new UnsafeCallError(
+  throw refuse(
     'Prisma skipped a statement of Concordat, because a parallel query failed. Pass the client to protectPrisma().',
   )
 }

@@ -1,8 +1,8 @@
 import { pendingCommit } from '../../client/index.ts'
-import { ambientTransaction, refuse, refuseLateWork, warnOnce } from '../../databases/sql/index.ts'
+import { ambientTransaction, refuse, refuseLateWork } from '../../databases/sql/index.ts'
 
 /**
- * P10: for a method whose write cannot join the caller's transaction. Without `strict` it only warns.
+ * P10: for a method whose write cannot join the caller's transaction.
  *
  * @param alternative a method that does join
  * @throws UnsafeCallError in a running or failed transaction
@@ -18,6 +18,5 @@ export async function assertOutsideTransaction(method: string, alternative?: str
   const message =
     `${method}() was called in a transaction, but would not roll back with it. ` +
     `Call it after the commit or in outside(() => …)${alternative === undefined ? '' : `, or use ${alternative}()`}.`
-  if (tx.isStrict === true) throw refuse(message, tx)
-  warnOnce(message)
+  throw refuse(message, tx)
 }

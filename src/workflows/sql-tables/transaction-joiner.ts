@@ -5,7 +5,6 @@ import {
   type AmbientTransaction,
   ambience,
   ambientTransaction,
-  detached,
   LENDABLE,
   type Lendable,
   type NestedTransaction,
@@ -13,7 +12,6 @@ import {
   openNested,
   type Resource,
   refuse,
-  UnsafeCallError,
 } from '../../databases/sql/index.ts'
 import { HandleTransaction } from './handle-transaction.ts'
 import { ENDED, refusedHandle } from './orm-handles.ts'
@@ -24,8 +22,8 @@ import type { TableSessions } from './table-sessions.ts'
 export interface JoinOptions {
   /**
    * The handle of an ORM's or a driver's own transaction in the same database: the call commits or rolls back with that
-   * transaction. Default: the running `concordat.transaction()` or saga step, if there is one. With `strict`, a call
-   * that has neither must be in `outside()`.
+   * transaction. Default: the running `concordat.transaction()` or saga step, if there is one. Without either,
+   * `once` runs in a transaction of its own, and the other calls must be in `outside()`.
    *
    * - The handle may come from another pool to the same database. A pool, the ORM itself, a finished transaction or
    *   another database is refused with `INVALID_OPTIONS`.
@@ -74,7 +72,6 @@ const checkOptions = option.object({ transaction: option.passedOn<unknown>() })
 export interface TransactionJoinerParts {
   readonly resource: Resource<unknown>
   readonly sessions: TableSessions
-  readonly isStrict: boolean
   /** The quoted name of one of the tables. */
   readonly table: string
   /** Checks the tables. @param caller sends in the caller's transaction, if there is one */
@@ -85,7 +82,6 @@ export interface TransactionJoinerParts {
 /** Implements `ApplicationTables.join`. */
 export class TransactionJoiner {
   readonly #parts: TransactionJoinerParts
-  readonly #warned = new Set<string>()
 
   constructor(parts: TransactionJoinerParts) {
     this.#parts = parts
@@ -104,7 +100,8 @@ export class TransactionJoiner {
     try {
       if (handle !== undefined && handle !== tx) return await this.#inHandle(call, handle, caller)
       if (caller !== undefined) return await this.#inBranch(call, caller)
-      if (ambience() !== 'outside') this.#checkAlone(call.name)
+      // A call that runs the application's work commits together with it.
+      if (ambience() !== 'outside' && !call.runsApplicationCode) throw refuseAlone(call)
       await this.#parts.open()
       return await call.alone()
     } finally {
@@ -172,31 +169,15 @@ export class TransactionJoiner {
     const message = `the work of ${name}() failed, and its rollback also undid a concurrent statement. Await ${name}() before you send other statements`
     return { queue, onLostWork: () => refuse(message, ambient) }
   }
-
-  /**
-   * An ORM's transaction leaves no trace in the async context. One that is open on the pool may be another request's,
-   * and the caller's may be on another pool. So `strict` refuses the call whether or not one is open.
-   */
-  #checkAlone(name: string): void {
-    const { resource, sessions, isStrict } = this.#parts
-    const advice = `${PASS_HANDLE} If the call is meant to commit on its own, wrap it in outside().`
-    if (isStrict) {
-      throw new UnsafeCallError(
-        `${name}() was called outside of concordat.transaction(), so it would commit even if an ORM's transaction around it rolls back. ${advice}`,
-      )
-    }
-    if (!sessions.watch?.open.size || this.#warned.has(name)) return
-    this.#warned.add(name)
-    process.emitWarning(
-      `${name}() commits on its own, but an ORM or a driver has a transaction open in database "${resource.name}". ${advice}`,
-      { type: 'ConcordatWarning' },
-    )
-  }
 }
 
-/** Calls application code from background work. With `strict`, only the application's own `outside()` permits anything. */
-export function callApplication<T>({ isStrict }: { readonly isStrict: boolean }, code: () => T): T | Promise<T> {
-  return isStrict ? detached(async () => code()) : code()
+/** An ORM's transaction leaves no trace in the async context, and may be on another pool. So one may be open around any call. */
+function refuseAlone({ name }: JoinedCall<unknown>): Error {
+  return refuse(
+    `${name}() was called without a transaction, so it would commit even if an ORM's transaction around it rolls back. ` +
+      "Call it in concordat.transaction(), or pass the handle of the ORM's transaction in the last argument: { transaction: trx }. " +
+      'If it is meant to commit by itself, call it in outside(() => …).',
+  )
 }
 
 function surroundings({ ambient, tx }: Caller): SavepointPlace['around'] {

@@ -18,6 +18,8 @@ const publishToBroker = await connectors[broker](load, url)
 
 const events = outbox(concordat, {
   database: shop,
+  name: 'shop',
+  table: 'concordat_outbox',
   create: true,
   publish: async (messages) => {
     const published = publishToBroker(messages)

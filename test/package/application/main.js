@@ -6,7 +6,6 @@ import './libraries.js'
 
 async function main() {
   const { concordat, resources } = connect()
-  // This warns if a minifier has renamed classes.
   await sagas(concordat, { database: resources[0] }).close()
   await book({ concordat, resources }, 'deciding')
   await concordat.close()

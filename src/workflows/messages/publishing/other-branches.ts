@@ -1,6 +1,6 @@
-import { type Logger, parseTxid } from '../../../base/index.ts'
+import { parseTxid } from '../../../base/index.ts'
 import type { Concordat } from '../../../client/index.ts'
-import { type Resource, UnsafeCallError } from '../../../databases/sql/index.ts'
+import { type Resource, refuse } from '../../../databases/sql/index.ts'
 
 /** Returns the names of the participants that have not committed yet. Polled until there are none. */
 export type Uncommitted = () => Promise<readonly string[]>
@@ -17,17 +17,9 @@ const NEEDS_WAIT_FOR =
   "or an older release took part. List the other databases of your transactions in the outbox's option waitFor, or set it to [] if there are none"
 
 /** @param waitFor see `OutboxOptions.waitFor` */
-export function otherBranches(
-  concordat: Concordat,
-  waitFor: readonly Resource<unknown>[] | undefined,
-  logger: Logger,
-): OtherBranches {
-  let hasWarned = false
+export function otherBranches(concordat: Concordat, waitFor: readonly Resource<unknown>[] | undefined): OtherBranches {
   const needsWaitFor = (): void => {
-    if (waitFor !== undefined || hasWarned) return
-    if (concordat.isStrict) throw new UnsafeCallError(NEEDS_WAIT_FOR)
-    hasWarned = true
-    logger.warn({}, NEEDS_WAIT_FOR)
+    if (waitFor === undefined) throw refuse(NEEDS_WAIT_FOR)
   }
   const unlisted: Uncommitted = async () => {
     needsWaitFor()

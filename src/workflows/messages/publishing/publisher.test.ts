@@ -43,7 +43,7 @@ test('a statement without an answer stops the publisher for 30 s, and takes only
   const branch = { query: vi.fn(async () => empty) }
   const concordat = { transaction: (_: object, work: (tx: object) => unknown) => work({ enlist: async () => branch }) }
   const table = new OutboxTable(concordat as never, { kind: 'postgres', pool } as never, 'outbox')
-  const branches = otherBranches(concordat as never, [], silentLogger)
+  const branches = otherBranches(concordat as never, [])
   const publisher = new Publisher({ table, publish: async () => {}, branches, clock, logger: silentLogger, id: 'one' })
   publisher.start()
   await clock.advance(29_000)

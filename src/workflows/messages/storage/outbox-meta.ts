@@ -11,8 +11,7 @@ export const OUTBOX_VERSION = 1
 const ROWS = {
   /** The `name` of the outbox that owns the tables. */
   owner: 2,
-  /** The `Program` that most recently started an unnamed publisher. */
-  program: 3,
+  // Earlier releases use row 3.
   /** The oldest message that the broker rejects, as `<number> <id> <attempts>`, with the time in `until_ms`. */
   failed: 4,
   /** The beginning of the broker's error. */
@@ -102,10 +101,6 @@ export class OutboxMeta {
       value,
     )
     return (await this.read(send, entry)) ?? value
-  }
-
-  async replace(send: Send, entry: MetaEntry, value: string): Promise<void> {
-    await send(`UPDATE ${this.#table} SET publisher = ? WHERE one = ${ROWS[entry]}`, value)
   }
 
   async recordFailure(send: Send, { number, id, attempts, error }: PublishFailure): Promise<void> {

@@ -77,6 +77,7 @@ class DryRun implements Saga {
   #guesses = 0
   /** The first step or event that is not finished. */
   #unfinished: string | undefined
+  #doubt: Error | undefined
   readonly #succeeded = new Signal()
 
   constructor(
@@ -121,6 +122,7 @@ class DryRun implements Saga {
     const end = await Promise.race([ended, this.#succeeded.fired.then(() => undefined), this.#idle()])
     // Steps that the function did not await may follow.
     if (!this.#hasReachedAll) await sleep(this.#clock, 0)
+    if (this.#doubt !== undefined) return this.#doubt.message
     const missing = this.#missing
     // A compensating saga only needs its function to declare the compensations; how the function ends is irrelevant.
     const canCompensate = missing.length === 0 && !this.#row.hasReturned && this.#refusal !== undefined
@@ -188,7 +190,9 @@ class DryRun implements Saga {
       if (row === undefined || row.state === 'begun') return (await this.#withoutResult(step, true)) as Stored<T>
       if (this.#unfinished !== undefined && this.#hasReachedAll) return await this.#succeed()
       await this.#order.inTurn(step, Promise.resolve())
-      return stepResultOf(row, stepNoteIn(this.#events, step), this.#code.options) as Stored<T>
+      return stepResultOf(row, stepNoteIn(this.#events, step), this.#code.options, (doubt) => {
+        this.#doubt = doubt
+      }) as Stored<T>
     } finally {
       // Release the name asynchronously, as a real step does, so that two concurrent steps with one name are detected.
       await undefined

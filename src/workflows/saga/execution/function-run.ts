@@ -39,7 +39,6 @@ const REFUSED_MAX = 10
 export interface FunctionRunParts {
   readonly clock: Clock
   readonly logger: Logger
-  readonly isStrict: boolean
   readonly saga: OwnedSaga
   readonly history: SagaHistory
   readonly code: SagaCode
@@ -64,6 +63,8 @@ export class FunctionRun implements Saga {
   #futile = 0
   /** Whether the function has returned or thrown. Events that it still awaits are then ignored. */
   #hasEnded = false
+  /** Set if the class of a stored error is unknown. The function may take a wrong path then, so it is cut off, and fails. */
+  #doubt: Error | undefined
 
   constructor(parts: FunctionRunParts) {
     const { clock, saga, history, code } = parts
@@ -85,11 +86,11 @@ export class FunctionRun implements Saga {
    * @throws any error other than a refusal; the function is then run again
    */
   async run(): Promise<unknown> {
-    const { code, history, rejections, isStrict } = this.#parts
+    const { code, history, rejections } = this.#parts
     const saga = this.#saga
     try {
       const running = (async () =>
-        await awaitEager(`saga ${saga.name}`, code.run(this, fromStoredJson(history.row.input)), isStrict))()
+        await awaitEager(`saga ${saga.name}`, code.run(this, fromStoredJson(history.row.input))))()
       const result = await Promise.race([running, this.#cutOff.fired]).finally(() => this.#end())
       await this.#untilStepsEnd()
       if (this.#cutOff.isFired && saga.refusal === undefined)
@@ -191,6 +192,7 @@ export class FunctionRun implements Saga {
   async #end(): Promise<void> {
     if (this.#parts.waits.isTooLate()) await never()
     this.#hasEnded = true
+    if (this.#doubt !== undefined) throw this.#doubt
   }
 
   /** Waits for steps that the function did not await. */
@@ -209,7 +211,7 @@ export class FunctionRun implements Saga {
     await this.#divergence.beforeEnd('throws a refusal')
     if (saga.refusal !== undefined) return
     saga.beginCompensation(reason)
-    await saga.annotate(FUNCTION, { refusal: storeRefusal(reason, thrown) })
+    await saga.annotate(FUNCTION, { refusal: storeRefusal(reason, thrown, this.#parts.code.options) })
   }
 
   /**
@@ -251,7 +253,10 @@ export class FunctionRun implements Saga {
         this.#failFutile(refused),
       )
       this.#futile = 0
-      return stepResultOf(saga.receipts.find(step)!, saga.noteOf(step), code.options)
+      return stepResultOf(saga.receipts.find(step)!, saga.noteOf(step), code.options, (doubt) => {
+        this.#doubt = doubt
+        this.#cutOff.fire()
+      })
     } catch (thrown) {
       throw rejections.failed(`step ${name}`, thrown)
     } finally {

@@ -17,7 +17,7 @@ export function isHeaderValue(text: string): boolean {
  * Returns `key` itself if it is a valid HTTP header value, and otherwise its printable characters plus a hash that
  * keeps it unique.
  */
-export function encodeKey(key: string): string {
+function encodeKey(key: string): string {
   return isHeaderValue(key) ? key : withHash(key, key)
 }
 

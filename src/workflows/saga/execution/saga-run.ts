@@ -102,9 +102,15 @@ export class SagaRun {
     const { clock, logger } = this.#parts
     const saga = this.#saga
     const parts: FunctionRunParts = {
-      ...{ clock, logger, saga, history: this.#history, code: this.#code, steps: new StepRunner(this.#parts, saga) },
+      ...{
+        clock,
+        logger,
+        saga,
+        history: this.#history,
+        code: this.#code,
+        steps: new StepRunner(this.#parts, saga, this.#code.options),
+      },
       ...{ compensator: this.#compensator, rejections: this.#rejections, waits: this.waits },
-      isStrict: this.#parts.concordat.isStrict,
     }
     await saga.commits.pass(this.#history.events)
     for (let failures = 1; ; failures++) {

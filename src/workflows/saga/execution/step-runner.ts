@@ -1,7 +1,6 @@
 import { toError } from '../../../base/index.ts'
 import { awaitEager, hasUnreportedCall, type Transaction } from '../../../client/index.ts'
-import { escapeIn, outside } from '../../../databases/sql/index.ts'
-import { callApplication } from '../../sql-tables/index.ts'
+import { detached, escapeIn, outside } from '../../../databases/sql/index.ts'
 import { defaultTimeoutMs } from '../default-timeout.ts'
 import { NotWritten, Refused, UnreportedCall } from '../errors.ts'
 import { KEYS_NOTE, type StepNote } from '../journal/notes.ts'
@@ -10,8 +9,8 @@ import { toReason, toStoredJson } from '../json-values.ts'
 import { confirmationOf } from '../replay/receipts.ts'
 import { storeRefusal, truncated } from '../replay/stored-error.ts'
 import type { SagaRunParts } from '../runner/runner-parts.ts'
-import type { CallContext, CompensationContext, StepLimits } from '../saga.ts'
-import { compensationKeyOf, encodeKey, isHeaderValue, plainKey, uniqueKey } from './idempotency-keys.ts'
+import type { CallContext, CompensationContext, SagaOptions, StepLimits } from '../saga.ts'
+import { compensationKeyOf, isHeaderValue, plainKey, uniqueKey } from './idempotency-keys.ts'
 import type { OwnedSaga } from './owned-saga.ts'
 import { refusalMessageOf } from './refusal.ts'
 
@@ -43,12 +42,14 @@ interface Attempts {
 export class StepRunner {
   readonly #parts: SagaRunParts
   readonly #saga: OwnedSaga
+  readonly #options: SagaOptions
   /** The last attempt of each unfinished step or follow-up, because a response may still arrive after it has failed. */
   readonly #attempts = new Map<string, Transaction>()
 
-  constructor(parts: SagaRunParts, saga: OwnedSaga) {
+  constructor(parts: SagaRunParts, saga: OwnedSaga, options: SagaOptions) {
     this.#parts = parts
     this.#saga = saga
+    this.#options = options
   }
 
   /**
@@ -72,7 +73,7 @@ export class StepRunner {
       run: async (attempts) => {
         if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
         await this.#transaction(step, limits, async (tx) => {
-          const result = await this.#eager(`step ${step}`, work(tx))
+          const result = await awaitEager(`step ${step}`, work(tx))
           const receipts = [row('done', toStoredJson(result, `the result of step ${step}`))]
           if (hasConfirmation) receipts.push(confirmation)
           await onPoint?.({ step, when: 'beforeReceipt' })
@@ -105,7 +106,7 @@ export class StepRunner {
         else if (limits.attempts !== undefined) await saga.annotate(step, { attempts })
         else await saga.refresh()
         const result = await this.#callOnce(step, limits, (signal) =>
-          this.#eager(`call ${step}`, work({ key: this.#keyOf(step), signal })),
+          awaitEager(`call ${step}`, work({ key: this.#keyOf(step), signal })),
         )
         await this.#recordCall(step, row, 'done', toStoredJson(result, `the result of call ${step}`))
       },
@@ -133,7 +134,7 @@ export class StepRunner {
   ): Promise<void> {
     const key = this.#keyOf(row.step)
     await this.#callOnce(row.step, limits, (signal) =>
-      this.#eager(`undo ${row.step}`, compensate({ key, compensationKey: compensationKeyOf(key), signal })),
+      awaitEager(`undo ${row.step}`, compensate({ key, compensationKey: compensationKeyOf(key), signal })),
     )
     // The function saw a call without a result as refused in this run, and must see the same in later runs.
     const result = row.state === 'begun' ? toReason(this.#saga.reason ?? '') : row.result
@@ -148,7 +149,7 @@ export class StepRunner {
   ): Promise<void> {
     const { journal, onPoint } = this.#parts
     await this.#transaction(point, {}, async (tx) => {
-      await this.#eager(point, work(tx))
+      await awaitEager(point, work(tx))
       await onPoint?.({ step: point, when: 'beforeReceipt' })
       const send = await journal.sendIn(tx)
       for (const { step, result } of rows) await journal.changeStep(send, this.#saga.owned, step, state, result)
@@ -172,7 +173,11 @@ export class StepRunner {
   ): Promise<void> {
     const saga = this.#saga
     const refuse = (message: string, isCertain: boolean, thrown?: unknown): Promise<void> =>
-      attempts.refuse(toReason(truncated(message)), { refusal: storeRefusal(message, thrown) }, isCertain)
+      attempts.refuse(
+        toReason(truncated(message)),
+        { refusal: storeRefusal(message, thrown, this.#options) },
+        isCertain,
+      )
     if (attempts.started >= limit)
       return refuse(`${step} failed ${attempts.started} times: its process stopped during the last attempt`, false)
     for (let attempt = attempts.started + 1; ;) {
@@ -180,12 +185,7 @@ export class StepRunner {
         return await saga.pacer.attempt(async () => {
           // The saga may have begun to compensate during the pause, or the wait for a slot.
           if (saga.reason !== undefined) throw new NotWritten()
-          try {
-            await attempts.run(attempt)
-          } catch (thrown) {
-            this.#parts.classNames.checkThrown(thrown)
-            throw thrown
-          }
+          await attempts.run(attempt)
         })
       } catch (thrown) {
         if (thrown instanceof NotWritten) await saga.refresh()
@@ -247,10 +247,7 @@ export class StepRunner {
     for (const receipt of receipts) saga.receipts.record(receipt)
   }
 
-  #eager<T>(name: string, returned: Promise<T> | T): Promise<T> {
-    return awaitEager(name, returned, this.#parts.concordat.isStrict)
-  }
-
+  /** A call that has begun keeps its key, whichever release chose it. */
   #keyOf(step: string): string {
     const saga = this.#saga
     return saga.noteOf(step).key ?? plainKey(saga.name, saga.id, step)
@@ -264,8 +261,7 @@ export class StepRunner {
   #keyNote(step: string): Partial<StepNote> | undefined {
     const { name, id, events } = this.#saga
     const plain = plainKey(name, id, step)
-    // Released programs may rely on the plain form of a key whose names contain slashes.
-    const key = this.#parts.concordat.isStrict ? uniqueKey(name, id, step) : encodeKey(plain)
+    const key = uniqueKey(name, id, step)
     const isOlder = !isHeaderValue(plainKey(name, id, '')) && !events.has(KEYS_NOTE)
     return key === plain || isOlder || this.#parts.hasOlderRunners() ? undefined : { key }
   }
@@ -276,7 +272,7 @@ export class StepRunner {
     work: (signal: AbortSignal) => Promise<T> | T,
   ): Promise<T> {
     await this.#saga.pacer.unlessHalted()
-    const { clock, concordat } = this.#parts
+    const { clock } = this.#parts
     const controller = new AbortController()
     const { signal } = controller
     const late = new Promise<never>((_, reject) => {
@@ -287,7 +283,8 @@ export class StepRunner {
       controller.abort(new DOMException(`${step} took longer than ${timeoutMs} ms`, 'TimeoutError')),
     )
     try {
-      return await Promise.race([outside(async () => callApplication(concordat, () => work(signal))), late])
+      // Only the application's own `outside()` permits anything.
+      return await Promise.race([detached(async () => work(signal)), late])
     } finally {
       clock.cancel(timer)
     }

@@ -27,10 +27,18 @@ export interface Note {
   readonly number?: number
 }
 
-/** An error, reduced to what JSON can store. */
-export interface StoredError {
+/** The class of an error: see error-classes.ts. */
+export interface StoredClass {
   /** The names of its class and superclasses. */
   readonly classes: readonly string[]
+  /** For each class in the option `errors`, whether the error is an instance. */
+  readonly listed?: readonly boolean[] | undefined
+  /** The random ids that one process has given to the saga's definition, and to the classes. */
+  readonly ids?: readonly string[] | undefined
+}
+
+/** An error, reduced to what JSON can store. */
+export interface StoredError extends StoredClass {
   readonly name: string
   readonly message: string
   readonly fields: Readonly<Record<string, unknown>>

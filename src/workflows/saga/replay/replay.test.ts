@@ -1,8 +1,8 @@
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { quiet, useApplication } from '../../../../lab/support/saga/application.ts'
 import { eachDialect } from '../../../../lab/support/saga/ledgers.ts'
 import { sleep, systemClock } from '../../../base/index.ts'
-import { Concordat } from '../../../client/index.ts'
+import { outside } from '../../../databases/sql/index.ts'
 import { sendIn } from '../../sql-tables/table-sessions.ts'
 import { Refused, type Saga, type SagaOptions, Sagas } from '../index.ts'
 
@@ -33,10 +33,10 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
   /** Runs a saga until it waits, and stops the process. */
   async function leaveWaiting(name: string, code: (saga: Saga) => unknown, options?: SagaOptions): Promise<void> {
     const old = await deploy(name, (saga) => Promise.resolve(code(saga)).then(() => saga.event('go')), options)
-    await old.begin('1', {})
+    await outside(() => old.begin('1', {}))
     await expect.poll(() => stateOf(name)).toBe('waiting')
     await old.trips.close()
-    await old.tell('1', 'go')
+    await outside(() => old.tell('1', 'go'))
   }
 
   test('a refusal has the same classes, fields and causes in every run', async () => {
@@ -56,9 +56,9 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
       },
       { errors: [NoAnswer] },
     )
-    await saga.begin('1', {})
+    await outside(() => saga.begin('1', {}))
     await expect.poll(() => stateOf('refusals')).toBe('waiting')
-    await saga.tell('1', 'go')
+    await outside(() => saga.tell('1', 'go'))
     await saga.run('1', {})
     expect(runs.length).toBeGreaterThan(1)
     for (const [seat, pay, mail] of runs as Error[][]) {
@@ -96,7 +96,7 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     )
     expect(await undeclared.trips.counts()).toMatchObject([{ name: 'renamed', state: 'stuck' }])
     expect((await undeclared.trips.check()).stopping).toHaveLength(1)
-    expect(await undeclared.tell('1', 'more')).toBe(true)
+    expect(await outside(() => undeclared.tell('1', 'more'))).toBe(true)
     await undeclared.trips.close()
 
     const refuse = (): Promise<never> => Promise.reject(new Refused('sold out'))
@@ -114,7 +114,7 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     await leaveWaiting('versions', () => {}, { version: 2 })
     const [unversioned, older] = [await deploy('versions', () => 0), await deploy('versions', () => 1, { version: 1 })]
     // Both have looked for sagas when this later one has ended.
-    for (const each of [unversioned, older]) await each.begin(`later ${each === older}`, {})
+    for (const each of [unversioned, older]) await outside(() => each.begin(`later ${each === older}`, {}))
     await expect
       .poll(async () => (await older.trips.list({ state: 'done' })).filter(({ name }) => name === 'versions'))
       .toHaveLength(2)
@@ -154,11 +154,8 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     expect(await mixed.run('Zoë 2', {})).toBe('keys/Zoë 2/pay')
   })
 
-  test('under strict, a slash in a name does not give two calls the same key', async () => {
-    const { resource } = application.ledger
-    const concordat = new Concordat({ decideIn: resource, resources: [resource], create: true, strict: true })
-    const trips = new Sagas(concordat, { database: resource, create: true, table: 'strict_saga', logger: quiet })
-    onTestFinished(() => trips.close().then(() => concordat.close()))
+  test('a slash in a name does not give two calls the same key', async () => {
+    const trips = application.start()
     const define = (name: string) =>
       trips.define(name, (saga, { step }: { step: string }) => saga.call(step, ({ key }) => key))
     const [short, long] = [define('a'), define('a/b')]
@@ -171,9 +168,50 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     expect([keys[0], new Set(keys).size]).toEqual(['a/b/c/d', 3])
   })
 
-  test('without strict, a slash in a name leaves the key as earlier releases sent it', async () => {
-    const saga = await deploy('a/b', (each) => each.call('d/e', ({ key }) => key))
-    expect(await saga.run('c', {})).toBe('a/b/c/d/e')
+  test('a call that was made with a plain key keeps it, although its name has a slash', async () => {
+    const keys: string[] = []
+    const pay = (saga: Saga) => saga.call('d/e', () => {}, { compensate: (_, { key }) => keys.push(key) })
+    await leaveWaiting('c/d', pay)
+    // Earlier releases stored no note for such a call.
+    const { count } = await send("DELETE FROM concordat_saga_event WHERE name = 'c/d' AND data LIKE ?", '%"key"%')
+    const saga = await deploy('c/d', (each) =>
+      pay(each)
+        .then(() => each.event('go'))
+        .then(() => Promise.reject(new Refused('no'))),
+    )
+    await saga.run('1', {}).catch(() => {})
+    expect([count, keys]).toEqual([1, ['c/d/1/d/e']])
+  })
+
+  /** The classes of a minified build. */
+  const build = (...names: string[]) =>
+    names.map((value) => Object.defineProperty(class extends Refused {}, 'name', { value }))
+  const classify = (classes: readonly (typeof Refused)[], runs: boolean[][]) => async (saga: Saga) => {
+    const error = await saga.step('seat', () => Promise.reject(new classes[0]!('sold out'))).catch((thrown) => thrown)
+    runs.push([Refused, ...classes].map((each) => error instanceof each))
+  }
+
+  test('a listed class is recognized by a build whose minifier has swapped the names', async () => {
+    const [first, second, runs] = [build('e', 't'), build('t', 'e'), []]
+    await leaveWaiting('minified', classify(first, runs), { errors: first })
+    const code = (saga: Saga) => classify(second, runs)(saga).then(() => saga.event('go'))
+    await (await deploy('minified', code, { errors: second })).run('1', {})
+    expect(new Set(runs.map(String))).toEqual(new Set(['true,true,false']))
+  })
+
+  test('an unlisted minified class is recognized by its own build, and another build does not guess', async () => {
+    const runs: boolean[][] = []
+    await leaveWaiting('unlisted', classify(build('e', 't'), runs))
+    const wrongPath = vi.fn()
+    const next = await deploy('unlisted', (saga) =>
+      classify(build('t', 'e'), runs)(saga).catch(() => saga.call('mail', wrongPath)),
+    )
+    await expect.poll(() => next.run('1', {}, { waitMs: 20 }).then(String, String)).toContain('a minifier has renamed')
+    expect((await next.trips.check()).stopping).toMatchObject([{ problem: expect.stringContaining('a minifier') }])
+    expect(new Set(runs.map(String))).toEqual(new Set(['true,true,false']))
+    expect(wrongPath).not.toHaveBeenCalled()
+    await next.trips.close()
+    await send("DELETE FROM concordat_saga WHERE name = 'unlisted'")
   })
 
   test('steps whose names the database would confuse run once each', async () => {
@@ -192,10 +230,13 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     const trips = application.start()
     const order = trips.define('early', (saga, _: object) => saga.event('paid'))
     await trips.open()
-    expect([await order.tell('1', 'paid', 10), await order.tell('1', 'paid', 11)]).toEqual([true, false])
-    await order.begin('2', {})
+    expect([
+      await outside(() => order.tell('1', 'paid', 10)),
+      await outside(() => order.tell('1', 'paid', 11)),
+    ]).toEqual([true, false])
+    await outside(() => order.begin('2', {}))
     await order.cancel('2', 'too late')
-    expect(await order.tell('2', 'paid', 10)).toBe(false)
+    expect(await outside(() => order.tell('2', 'paid', 10))).toBe(false)
     await trips.start()
     expect(await order.run('1', {})).toBe(10)
   })
@@ -204,9 +245,9 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     const trips = application.start()
     const order = trips.define('reordered', (saga, _: object) => saga.event('paid'))
     await trips.open()
-    expect(await order.tell('1', 'paid', { amount: 10, by: 'card' })).toBe(true)
-    expect(await order.tell('1', 'paid', { by: 'card', amount: 10 })).toBe(true)
-    expect(await order.tell('1', 'paid', { by: 'card', amount: 11 })).toBe(false)
+    expect(await outside(() => order.tell('1', 'paid', { amount: 10, by: 'card' }))).toBe(true)
+    expect(await outside(() => order.tell('1', 'paid', { by: 'card', amount: 10 }))).toBe(true)
+    expect(await outside(() => order.tell('1', 'paid', { by: 'card', amount: 11 }))).toBe(false)
   })
 
   test('a callback that outlives its transaction neither begins nor tells a saga', async () => {
@@ -229,10 +270,10 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
       each.step('a', () => {}).then(() => waits && each.event('go')),
     )
     await trips.start()
-    await saga.begin('open', true)
-    await saga.tell('open', 'other')
-    await saga.tell('never begun', 'go')
-    await saga.begin('ended', false)
+    await outside(() => saga.begin('open', true))
+    await outside(() => saga.tell('open', 'other'))
+    await outside(() => saga.tell('never begun', 'go'))
+    await outside(() => saga.begin('ended', false))
     const ids = async (table: string): Promise<unknown[]> =>
       (await send(`SELECT DISTINCT id FROM ${table}`)).rows.flat()
     await expect

@@ -1,7 +1,8 @@
-import { classesNamed, nameClasses, Refused } from '../errors.ts'
+import { Refused } from '../errors.ts'
 import type { StepNote, StoredError } from '../journal/notes.ts'
 import { wellFormed } from '../json-values.ts'
-import type { ErrorClass } from '../saga.ts'
+import type { SagaOptions } from '../saga.ts'
+import { isRefusal, type OnDoubt, restoreClass, storeClass } from './error-classes.ts'
 
 // The function always receives a refusal rebuilt from its stored form, even in the run that raised it, so that every
 // run sees the same error.
@@ -13,11 +14,10 @@ const FIELD_BYTES_MAX = 4_096
 const FIELDS_MAX = 32
 /** Not stored, because HTTP clients attach the request to their errors, including its credentials. */
 const OMITTED = new Set(['cause', 'message', 'name', 'stack', 'config', 'request', 'options', 'headers'])
-const BUILT_IN: readonly ErrorClass[] = [Refused, TypeError, RangeError, SyntaxError]
 
 /** @param thrown what caused the refusal, if anything did */
-export function storeRefusal(message: string, thrown: unknown): NonNullable<StepNote['refusal']> {
-  return { message: truncated(message), cause: thrown === undefined ? undefined : storeError(thrown) }
+export function storeRefusal(message: string, thrown: unknown, options: SagaOptions): NonNullable<StepNote['refusal']> {
+  return { message: truncated(message), cause: thrown === undefined ? undefined : storeError(thrown, options) }
 }
 
 /** Truncates a message. It may quote a whole response, which the database would reject as too large. */
@@ -25,8 +25,8 @@ export function truncated(message: string): string {
   return message.length <= MESSAGE_MAX ? message : wellFormed(`${message.slice(0, MESSAGE_MAX)}…`)
 }
 
-/** Keeps the class names, the message and the plain-data fields of an error and of each of its causes. */
-function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
+/** Keeps the class, the message and the plain-data fields of an error and of each of its causes. */
+function storeError(thrown: unknown, options: SagaOptions, causes = CAUSES_MAX): StoredError {
   if (typeof thrown !== 'object' || thrown === null)
     return { classes: [], name: 'Error', message: truncated(String(thrown)), fields: {} }
   const { name = 'Error', message = '', cause, driverError, code } = thrown as Readonly<Record<string, unknown>>
@@ -36,54 +36,35 @@ function storeError(thrown: unknown, causes = CAUSES_MAX): StoredError {
     ([, value]) => JSON.stringify(value).length <= FIELD_BYTES_MAX,
   )
   return {
-    classes: classesNamed(thrown) ?? classesOf(thrown),
+    ...storeClass(thrown, options),
     name: String(name),
     message: truncated(String(message)),
     fields: Object.fromEntries(fields.slice(0, FIELDS_MAX)),
-    cause: next === undefined || next === null || causes === 0 ? undefined : storeError(next, causes - 1),
+    cause: next === undefined || next === null || causes === 0 ? undefined : storeError(next, options, causes - 1),
   }
 }
 
 /**
  * Rebuilds the error that the function receives. Its `cause` is what the step threw. If that was a `Refused`, the error
  * also has its class and fields.
- *
- * @param classes the error classes whose prototypes are restored
  */
 export function restoreRefusal(
   { message, cause }: NonNullable<StepNote['refusal']>,
-  classes: readonly ErrorClass[],
+  options: SagaOptions,
+  onDoubt: OnDoubt,
 ): Refused {
+  const restoreOnto = <E extends Error>(error: E, stored: StoredError): E => {
+    restoreClass(error, stored, options, onDoubt)
+    for (const [key, value] of Object.entries({ ...structuredClone(stored.fields), name: stored.name }))
+      Object.defineProperty(error, key, { value, enumerable: true, writable: true, configurable: true })
+    return error
+  }
+  const restore = (stored: StoredError): Error =>
+    restoreOnto(new Error(stored.message, stored.cause && { cause: restore(stored.cause) }), stored)
   if (cause === undefined) return new Refused(message)
-  const known = [...classes, ...BUILT_IN]
-  const refused = new Refused(message, { cause: restoreError(cause, known) })
-  if (!cause.classes.includes(Refused.name)) return refused
-  return restoreOnto(refused, { ...cause, fields: { ...cause.fields, code: refused.code } }, known)
-}
-
-function restoreError(stored: StoredError, known: readonly ErrorClass[]): Error {
-  const options = stored.cause && { cause: restoreError(stored.cause, known) }
-  return restoreOnto(new Error(stored.message, options), stored, known)
-}
-
-function restoreOnto<E extends Error>(
-  error: E,
-  { classes, name, fields }: StoredError,
-  known: readonly ErrorClass[],
-): E {
-  const [nearest] = classes.flatMap((wanted) => known.find((each) => each.name === wanted) ?? [])
-  if (nearest !== undefined) Object.setPrototypeOf(error, nearest.prototype)
-  nameClasses(error, classes)
-  for (const [key, value] of Object.entries({ ...structuredClone(fields), name }))
-    Object.defineProperty(error, key, { value, enumerable: true, writable: true, configurable: true })
-  return error
-}
-
-function classesOf(error: object): readonly string[] {
-  const names: string[] = []
-  for (let at = Object.getPrototypeOf(error); at !== null && at !== Object.prototype; at = Object.getPrototypeOf(at))
-    names.push(String(at.constructor?.name))
-  return names
+  const refused = new Refused(message, { cause: restore(cause) })
+  if (!isRefusal(cause)) return refused
+  return restoreOnto(refused, { ...cause, fields: { ...cause.fields, code: refused.code } })
 }
 
 function entriesOf(object: object, depth: number): [string, unknown][] {

@@ -4,6 +4,7 @@ import type { EventRow, StepRow } from '../journal/saga-rows.ts'
 import { WAKE } from '../journal/tables.ts'
 import { fromStoredJson, isValue, wellFormed } from '../json-values.ts'
 import type { CodeChanges, SagaOptions } from '../saga.ts'
+import type { OnDoubt } from './error-classes.ts'
 import type { Receipts } from './receipts.ts'
 import { restoreRefusal } from './stored-error.ts'
 
@@ -11,10 +12,15 @@ import { restoreRefusal } from './stored-error.ts'
 // functions, so they see identical values.
 
 /** The result of a step that has a final receipt. @throws Refused */
-export function stepResultOf({ state, result }: StepRow, { refusal }: StepNote, { errors = [] }: SagaOptions): unknown {
+export function stepResultOf(
+  { state, result }: StepRow,
+  { refusal }: StepNote,
+  options: SagaOptions,
+  onDoubt: OnDoubt,
+): unknown {
   // A compensated call that had no result stores the reason instead.
   if (state === 'done' || (state === 'undone' && isValue(result))) return fromStoredJson(result)
-  throw restoreRefusal(refusal ?? { message: result }, errors)
+  throw restoreRefusal(refusal ?? { message: result }, options, onDoubt)
 }
 
 /** The data of a resolved event. @throws Refused if it timed out */

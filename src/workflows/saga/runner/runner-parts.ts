@@ -2,7 +2,6 @@ import type { Clock, Logger } from '../../../base/index.ts'
 import type { Concordat } from '../../../client/index.ts'
 import type { FailureLog } from '../../sql-tables/index.ts'
 import type { SagaJournal } from '../journal/saga-journal.ts'
-import type { ClassNameCheck } from '../replay/class-names.ts'
 import type { ConcurrencySlots } from './concurrency-slots.ts'
 
 /** A point at which `everyCrash` can crash a runner. */
@@ -17,7 +16,6 @@ export interface SagaPoint {
 
 export interface RunnerBase {
   readonly concordat: Concordat
-  readonly classNames: ClassNameCheck
   readonly journal: SagaJournal
   readonly clock: Clock
   /** A fraction from 0 to 1. */

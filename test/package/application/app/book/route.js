@@ -1,4 +1,3 @@
-import { Refused } from 'concordat/saga'
 import { book, connect, edition } from '../../databases.js'
 import '../../libraries.js'
 
@@ -13,5 +12,5 @@ export async function POST() {
 }
 
 export function GET() {
-  return Response.json({ edition, errorName: new Refused('no').name })
+  return Response.json({ edition })
 }

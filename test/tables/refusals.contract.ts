@@ -6,33 +6,31 @@ import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { inbox, type OutboxOptions, outbox } from '../../src/workflows/messages/index.ts'
-import { Refused, sagas } from '../../src/workflows/saga/index.ts'
+import { sagas } from '../../src/workflows/saga/index.ts'
 import { testFolder } from '../support/fixtures.support.ts'
 import type { TableServers } from './servers.support.ts'
 
 const UNSAFE = { code: 'UNSAFE_CALL' }
 const MESSAGE = { topic: 'orders', value: 1 }
 
-/** The refusals of `strict` that are the same for every driver. */
-export function testStrict(servers: TableServers): void {
+/** The refusals that are the same for every driver. */
+export function testRefusals(servers: TableServers): void {
   const open = async () => {
     const pool = (await servers.schema('pg')).pool()
     const { database } = pool
-    const concordat = closing(await Concordat.embedded({ data: testFolder(), resources: [database], strict: true }))
+    const concordat = closing(await Concordat.embedded({ data: testFolder(), resources: [database] }))
     const trips = closing(sagas(concordat, { database, create: true, logger: silentLogger }))
     const outboxWith = (options: Partial<OutboxOptions> = {}, client = concordat) =>
       closing(outbox(client, { database, name: 'shop', create: true, ...options }))
     return { pool, database, concordat, trips, outboxWith }
   }
 
-  describe('strict', () => {
+  describe('Concordat', () => {
     test('refuses a call without a transaction, a handle or outside(), whatever else is open', async () => {
-      const { pool, database, concordat, trips, outboxWith } = await open()
+      const { pool, trips, outboxWith } = await open()
       const [events, trip] = [outboxWith(), trips.define('trip', (_saga, _input: number) => {})]
-      const billing = inbox(concordat, { database, name: 'billing', create: true })
       const calls: readonly (() => Promise<unknown>)[] = [
         () => events.send(MESSAGE),
-        () => billing.once('1', () => {}),
         () => trip.begin('1', 1),
         () => trip.tell('1', 'paid'),
       ]
@@ -88,20 +86,18 @@ export function testStrict(servers: TableServers): void {
       expect(await trip.run('1', 1)).toEqual(UNSAFE)
     })
 
-    test('refuses a minified error class, whether it is listed or only thrown', async () => {
-      const { trips } = await open()
-      class E extends Refused {}
-      expect(() => trips.define('listed', () => {}, { errors: [E] })).toThrow('a minifier')
-      const trip = trips.define('thrown', (saga, _input: number) =>
-        saga.step('seat', () => Promise.reject(new E('no'))),
-      )
-      await trips.start()
-      await expect.poll(() => trip.run('1', 1, { waitMs: 20 }).then(String, String)).toContain('a minifier')
+    test('runs a lone once() in a transaction of its own', async () => {
+      const { concordat, database, outboxWith } = await open()
+      const [events, billing] = [outboxWith(), inbox(concordat, { database, name: 'billing', create: true })]
+      const send = () => events.send(MESSAGE)
+      await expect(billing.once('1', () => send().then(() => Promise.reject(new Error('no'))))).rejects.toThrow('no')
+      expect([await billing.once('1', send), await billing.once('1', send)]).toEqual([true, false])
+      expect(await events.list()).toHaveLength(1)
     })
 
     test('refuses an outbox without a name', async () => {
       const { concordat, database } = await open()
-      expect(() => outbox(concordat, { database })).toThrow(expect.objectContaining(UNSAFE))
+      expect(() => outbox(concordat, { database } as never)).toThrow(expect.objectContaining(UNSAFE))
     })
 
     test('holds back messages of another log and of release 0.3.0 until waitFor is set', async () => {
