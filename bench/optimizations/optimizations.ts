@@ -147,21 +147,4 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
       ),
     ],
   },
-  {
-    id: 'engine-cache',
-    title: 'Caching storage engines',
-    scenario: MARIADB,
-    edits: [
-      edit(
-        'src/databases/mysql/statements/statement-sender.ts',
-        'this.#parts.engines.isTrusted(this.#keyOf(table)) || ',
-        '',
-      ),
-      edit(
-        'src/databases/mysql/statements/statement-sender.ts',
-        "      if (found.kind === 'accepted') this.#parts.engines.trust(this.#keyOf(table))\n",
-        '',
-      ),
-    ],
-  },
 ]

@@ -40,8 +40,13 @@ const SCHEMA = `
   CREATE TABLE archive.legacy (id int);
   CREATE TABLE audited (id int);
   CREATE TRIGGER audit AFTER INSERT ON audited FOR EACH ROW INSERT INTO legacy VALUES (1, 1);
+  CREATE TABLE purged (id int);
+  CREATE TRIGGER purges AFTER DELETE ON purged FOR EACH ROW BEGIN IF OLD.id > 0 THEN CALL records(); END IF; END;
   CREATE VIEW front AS SELECT * FROM legacy;
-  CREATE PROCEDURE writes() INSERT INTO legacy VALUES (1, 1);
+  CREATE PROCEDURE records() INSERT INTO legacy VALUES (1, 1);
+  -- The catalog does not show what this one writes.
+  CREATE PROCEDURE writes() BEGIN SET @sql = CONCAT('IN', 'SERT INTO legacy VALUES (1, 1)'); PREPARE s FROM @sql; EXECUTE s; END;
+  CREATE PROCEDURE archive.moves() DELETE FROM t;
   CREATE FUNCTION counts() RETURNS int DETERMINISTIC BEGIN INSERT INTO legacy VALUES (1, 1); RETURN 1; END;
   CREATE FUNCTION forwards() RETURNS int DETERMINISTIC RETURN counts();
   CREATE FUNCTION totals() RETURNS int DETERMINISTIC RETURN (SELECT COUNT(*) FROM legacy);
@@ -94,7 +99,7 @@ eachProduct((product) => {
     admin = mysql2.createConnection({ uri, multipleStatements: true }).promise()
     await admin.query(SCHEMA)
     dataDir = mkdtempSync(join(tmpdir(), 'concordat-mysql-'))
-    concordat = await Concordat.embedded({ data: dataDir, strict: true })
+    concordat = await Concordat.embedded({ data: dataDir })
   })
   beforeEach(async () => void (await admin.query('DELETE FROM t; DELETE FROM legacy')))
   afterAll(async () => {
@@ -409,6 +414,14 @@ eachProduct((product) => {
     'USE archive; INSERT INTO t VALUES (1)',
     'use`archive`; INSERT INTO app.legacy VALUES (1, 1)',
     'USE archive; USE app; INSERT INTO legacy VALUES (1, 1)',
+    'UPDATE legacy JOIN t USING (id) SET n = old',
+    'INSERT INTO audited VALUES (1)',
+    'DELETE FROM purged',
+    'INSERT INTO front VALUES (1, 1)',
+    'CALL records()',
+    'CALL archive.moves()',
+    'SELECT forwards()',
+    'SELECT * FROM report',
   ])('P10: %s is refused', async (sql) => {
     const { hotels } = open()
     if (sql.includes('"')) await hotels.query("SET sql_mode = 'ANSI'")
@@ -418,12 +431,13 @@ eachProduct((product) => {
 
   test.each([
     'INSERT INTO t SELECT * FROM legacy',
-    'UPDATE legacy JOIN t USING (id) SET n = old',
-    'UPDATE t AS legacy, legacy AS t SET legacy.n = 1',
-    'DELETE t FROM legacy, t',
+    'UPDATE t JOIN (SELECT * FROM legacy) l USING (id) SET n = old',
+    'DELETE x FROM t AS x WHERE id IN (SELECT id FROM legacy)',
+    'INSERT INTO purged VALUES (1) | UPDATE audited SET id = 2',
+    'SELECT totals() AS counts FROM total',
     'WITH one AS (SELECT 1) SELECT * FROM legacy FOR UPDATE',
     "SELECT CONVERT_TZ(NOW(), 'UTC', 'MET'), COUNT(*) FROM mysql.db",
-    'CREATE TEMPORARY TABLE legacy (id int) ENGINE = MEMORY | INSERT INTO legacy VALUES (1)',
+    'CREATE TEMPORARY TABLE brief (id int) ENGINE = MEMORY | INSERT INTO brief VALUES (1)',
     'CREATE TEMPORARY TABLE copy ENGINE = MyISAM SELECT * FROM legacy; INSERT INTO copy VALUES (1, 1)',
     'SAVEPOINT a | CALL computes() | ROLLBACK TO a | SAVEPOINT b',
     'USE archive; INSERT INTO legacy VALUES (1)',
@@ -453,14 +467,10 @@ eachProduct((product) => {
     expect(await ids('archive.t')).toEqual([])
   })
 
-  test('P10: strict refuses such a write also if a temporary table might have the same name', async () => {
+  test('P10: such a write is refused also if a temporary table might have the same name', async () => {
     const { hotels } = open()
     await hotels.query('CREATE TEMPORARY TABLE copy (n int)')
     expect(await abort(() => hotels.query('INSERT legacy SET id = ROW_COUNT()'))).toMatchObject(UNSAFE)
-    const lenient = await hotels.begin(newIdentity())
-    await lenient.session.query('CREATE TEMPORARY TABLE legacy (id int)')
-    await lenient.session.query('INSERT legacy SET id = ROW_COUNT()')
-    await lenient.abort()
     expect(await ids('legacy')).toEqual([])
   })
 
@@ -491,6 +501,7 @@ eachProduct((product) => {
     const grantee = holder === 'a user' ? user : 'clerks'
     await admin.query(`CREATE USER ${user} WITH MAX_USER_CONNECTIONS ${connectionsMax};
         CREATE ROLE clerks; GRANT clerks TO ${user}; GRANT INSERT ON front TO ${user};
+        GRANT INSERT ON archive.t TO ${user}; GRANT INSERT ON archive.legacy TO ${user};
         GRANT SELECT (id), INSERT (id), UPDATE (n) ON t TO ${grantee};
         GRANT SELECT (id), INSERT (id), UPDATE (old) ON legacy TO ${grantee}`)
     onTestFinished(async () => void (await admin.query(`DROP USER ${user}; DROP ROLE clerks`)))
@@ -503,15 +514,11 @@ eachProduct((product) => {
     const hotels = await openWithColumnPrivileges(who)
     const refused = { ...UNSAFE, message: expect.stringContaining('MyISAM') }
     expect(await abort(() => hotels.query('INSERT legacy SET id = ROW_COUNT()'))).toMatchObject(UNSAFE)
-    // Another connection lacks the session's role.
-    expect(await abort(() => hotels.query('INSERT t SET id = ROW_COUNT()'))).toMatchObject(
-      who === 'a user' ? BREAK : UNSAFE,
-    )
+    expect(await abort(() => hotels.query('INSERT t SET id = ROW_COUNT()'))).toBe(BREAK)
     const error = await abort(async () => {
       await hotels.query(INSERT, [1])
       await admin.query(INSERT, [2])
       expect((await hotels.query('SELECT id FROM t'))[0], 'no early snapshot').toEqual([{ id: 1 }, { id: 2 }])
-      await hotels.query('UPDATE legacy, t SET n = 1')
     })
     expect(error).toBe(BREAK)
     for (const sql of ['INSERT legacy SET id = 1', 'INSERT `app`.legacy SET id = 1', 'UPDATE t, legacy SET OLD = 1'])
@@ -522,14 +529,14 @@ eachProduct((product) => {
     expect(await ids('legacy')).toEqual([])
   })
 
-  test('P10: strict refuses such a write also if the user may open no other connection', async () => {
+  test('P10: a write to a name that no other connection can look up is refused until the next transaction', async () => {
     const hotels = await openWithColumnPrivileges('a user', 1)
-    const lenient = await hotels.begin(newIdentity())
-    await lenient.session.query('UPDATE legacy SET old = 1').catch(ignore)
-    await lenient.abort()
+    await abort(() => hotels.query('DO 0'))
     // MySQL denied XA RECOVER, so that session was closed. The server may count it for a moment longer.
     await expect.poll(() => hotels.query('DO 0')).toBeDefined()
-    expect(await abort(() => hotels.query('INSERT legacy SET id = ROW_COUNT()'))).toMatchObject(UNSAFE)
+    const write = () => abort(() => hotels.query('INSERT archive.legacy SET id = 1'))
+    expect(await write()).toMatchObject({ ...UNSAFE, message: expect.stringContaining('again') })
+    expect(await write()).toBe(BREAK)
     expect(await abort(() => hotels.query('INSERT legacy SET id = 1'))).toMatchObject(UNSAFE)
     expect(await ids('legacy')).toEqual([])
   })
@@ -537,34 +544,38 @@ eachProduct((product) => {
   test('parallel transactions of such a user need only one more connection', async () => {
     const hotels = await openWithColumnPrivileges('a user', 5, 4)
     const branches = await Promise.all([1, 2, 3, 4].map(() => hotels.begin(newIdentity())))
-    const writes = branches.map(({ session }) => session.query('INSERT legacy SET id = 1').catch(String))
+    const writes = branches.map(({ session }) => session.query('INSERT archive.t SET id = 1').catch(String))
     const errors = await Promise.all(writes)
     await Promise.all(branches.map((branch) => branch.abort()))
     for (const error of errors) expect(error).toContain('MyISAM')
   })
 
   test('a write is not sent if its branch was aborted during the lookup', async () => {
-    const { core, pool } = open()
-    const [asked, sent] = [Promise.withResolvers<() => void>(), [] as unknown[]]
+    const [asked, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const stream = () =>
+      delayWrites(connect(Number(new URL(uri).port), '127.0.0.1'), Buffer.from('archive').toString('hex'), () => {
+        asked.resolve()
+        return resumed.promise
+      })
+    const { core, pool } = open({ stream })
+    const sent: unknown[] = []
     core.on('connection', (connection) => {
       const query = connection.query.bind(connection) as (...args: unknown[]) => unknown
       Reflect.set(connection, 'query', (given: { sql?: string }, ...rest: unknown[]) => {
         sent.push(given.sql ?? given)
-        return given.sql?.startsWith('SHOW CREATE TABLE audited')
-          ? asked.resolve(() => query(given, ...rest))
-          : query(given, ...rest)
+        return query(given, ...rest)
       })
     })
     const branch = await mysql(pool, { name: 'hotels', clock: PATIENT }).begin(newIdentity())
     const kills = async () => (await admin.query("SHOW GLOBAL STATUS LIKE 'Com_kill'"))[0]
     const before = await kills()
-    branch.session.query('INSERT INTO audited VALUES (1)').catch(ignore)
-    const resume = await asked.promise
+    branch.session.query('DELETE FROM archive.legacy').catch(ignore)
+    await asked.promise
     const aborting = branch.abort()
     await expect.poll(kills).not.toEqual(before)
-    resume()
+    resumed.resolve()
     await aborting
-    expect(sent).not.toContain('INSERT INTO audited VALUES (1)')
+    expect(sent).not.toContain('DELETE FROM archive.legacy')
   })
 
   test('P10: a table that is created or altered later is noticed', async () => {
@@ -580,16 +591,29 @@ eachProduct((product) => {
   })
 
   test.each([
-    'INSERT INTO audited VALUES (1)',
-    'INSERT INTO front VALUES (1, 1)',
-    'CALL writes()',
-    'CALL computes(); INSERT INTO audited VALUES (1)',
-  ])('P10: the rollback of %s is an escape', async (sql) => {
+    ['a rollback', 'CALL computes()'],
+    ['a lost connection', 'KILL CONNECTION_ID()'],
+  ])('P10: %s reveals a change that another pool has made since the survey', async (_, last) => {
+    const clock = vi.spyOn(systemClock, 'monotonicMs').mockReturnValue(systemClock.monotonicMs())
+    onTestFinished(() => clock.mockRestore())
+    onTestFinished(async () => void (await admin.query('DROP TABLE changed')))
     const { hotels } = open()
-    const expected = { ...ESCAPED, message: expect.stringContaining('non-transactional') }
-    expect(await abort(() => hotels.query(sql))).toMatchObject(expected)
-    expect(await locally((client) => client.query(sql).then(() => Promise.reject(BREAK)))).toMatchObject(expected)
+    await admin.query('CREATE TABLE changed (id int)')
+    const write = () => hotels.query('INSERT INTO changed VALUES (1)')
+    expect(await abort(write)).toBe(BREAK)
+    await admin.query('ALTER TABLE changed ENGINE = MyISAM')
+    expect(await abort(() => write().then(() => hotels.query(last)))).toMatchObject(ESCAPED)
   })
+
+  test.each(['CALL writes()', 'CALL computes(); CALL writes()'])(
+    'P10: the rollback of %s is an escape',
+    async (sql) => {
+      const { hotels } = open()
+      const expected = { ...ESCAPED, message: expect.stringContaining('non-transactional') }
+      expect(await abort(() => hotels.query(sql))).toMatchObject(expected)
+      expect(await locally((client) => client.query(sql).then(() => Promise.reject(BREAK)))).toMatchObject(expected)
+    },
+  )
 
   test("Drizzle's iterator() returns its connection, and the transaction commits", anyServer, async () => {
     const { hotels } = open()
@@ -602,7 +626,7 @@ eachProduct((product) => {
     expect(await ids()).toEqual([1, 2])
   })
 
-  test('strict refuses a statement whose connection has lost its setting to another one', anyServer, async () => {
+  test('a statement is refused whose connection has lost its setting to another one', anyServer, async () => {
     const { hotels } = open()
     const using = (...names: string[]) =>
       errorOf(async () => {
@@ -619,23 +643,12 @@ eachProduct((product) => {
     await client.query('KILL CONNECTION_ID()')
   }
 
-  test.each(['INSERT INTO audited VALUES (1)', 'INSERT INTO front VALUES (1, 1)', 'CALL writes()'])(
-    'P10: a lost connection does not hide the escape of %s',
-    async (sql) => {
-      const { hotels } = open()
-      const expected = { ...ESCAPED, message: expect.stringContaining('connection was lost') }
-      expect(await errorOf(async (tx) => losingAfter(sql)(await tx.enlist(hotels)))).toMatchObject(expected)
-      expect(await locally(losingAfter(sql))).toMatchObject(expected)
-      expect(await ids('legacy')).toEqual([1, 1])
-    },
-  )
-
-  test('P10: under strict, nor that of a function in a view', async () => {
+  test.each(['CALL writes()'])('P10: a lost connection does not hide the escape of %s', async (sql) => {
     const { hotels } = open()
-    expect(await errorOf(async (tx) => losingAfter('SELECT * FROM report')(await tx.enlist(hotels)))).toMatchObject(
-      ESCAPED,
-    )
-    expect(await ids('legacy')).toEqual([1])
+    const expected = { ...ESCAPED, message: expect.stringContaining('connection was lost') }
+    expect(await errorOf(async (tx) => losingAfter(sql)(await tx.enlist(hotels)))).toMatchObject(expected)
+    expect(await locally(losingAfter(sql))).toMatchObject(expected)
+    expect(await ids('legacy')).toEqual([1, 1])
   })
 
   test('the check for a hidden ROLLBACK leaves ROW_COUNT() alone', async () => {
@@ -647,14 +660,10 @@ eachProduct((product) => {
     })
   })
 
-  test('only strict suspects an EXECUTE after a lost connection', async () => {
+  test('an EXECUTE is suspect after a lost connection', async () => {
     const { hotels } = open()
     const losing = losingAfter("PREPARE s FROM 'DO 0'; EXECUTE s")
     expect(await errorOf(async (tx) => losing(await tx.enlist(hotels)))).toMatchObject(ESCAPED)
-    const branch = await hotels.begin(newIdentity())
-    await losing(branch.session).catch(ignore)
-    await branch.abort()
-    expect(await branch.escapesOnAbort!()).toBe(false)
   })
 
   test.each([

@@ -14,8 +14,10 @@ import { Concordat, outside, type Transaction } from '../../src/exports/concorda
 
 const LOCAL = 'INSERT INTO notes VALUES (1)'
 const AT_ONCE = 'INSERT INTO remote VALUES (1)'
+/** The catalog does not show what it writes. */
 const IN_FUNCTION = 'SELECT note()'
 const TRANSACTIONAL = 'INSERT INTO far VALUES (1)'
+const HIDDEN_TRANSACTIONAL = `DO $$ BEGIN EXECUTE 'IN' || '${TRANSACTIONAL.slice(2)}'; END $$`
 const CREATE = "CREATE FOREIGN TABLE brief (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes')"
 
 describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
@@ -44,7 +46,12 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
       CREATE FOREIGN TABLE far (n int) SERVER own OPTIONS (table_name 'notes');
       CREATE SCHEMA legacy; GRANT USAGE ON SCHEMA legacy TO app;
       CREATE FOREIGN TABLE legacy.notes (n int) SERVER mariadb OPTIONS (dbname 'app', table_name 'notes');
-      CREATE FUNCTION note() RETURNS void LANGUAGE sql AS '${AT_ONCE}';
+      CREATE FUNCTION note() RETURNS void LANGUAGE plpgsql AS $$ BEGIN EXECUTE 'IN' || '${AT_ONCE.slice(2)}'; END $$;
+      CREATE FUNCTION record() RETURNS void LANGUAGE sql AS '${AT_ONCE}';
+      CREATE FUNCTION forward() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM record(); RETURN NULL; END';
+      CREATE TABLE audited (n int); CREATE TRIGGER audit AFTER DELETE ON audited EXECUTE FUNCTION forward();
+      CREATE VIEW front AS SELECT * FROM remote; CREATE TABLE shards (n int) PARTITION BY LIST (n);
+      CREATE FOREIGN TABLE shard PARTITION OF shards DEFAULT SERVER mariadb OPTIONS (dbname 'app', table_name 'notes');
       CREATE FUNCTION mirror() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM note(); RETURN NULL; END';
       CREATE TABLE mirrored (n int); CREATE TRIGGER mirror AFTER INSERT ON mirrored FOR EACH ROW EXECUTE FUNCTION mirror();
       CREATE TABLE later (n int); CREATE TABLE once (n int UNIQUE INITIALLY DEFERRED);
@@ -80,7 +87,7 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
           const [shop, other] = [connect(driver, 'shop'), connect(driver, 'other')]
           const decideIn = (role === 'a prepared branch' ? other : shop).database
           const resources = [shop.database, other.database]
-          const concordat = new Concordat({ decideIn, resources, strict: true, create: true })
+          const concordat = new Concordat({ decideIn, resources, create: true })
           onTestFinished(() => concordat.close())
           const key = role === 'the home of a key' ? crypto.randomUUID() : undefined
           return concordat.transaction({ key, attempts: 3 }, async () => {
@@ -113,7 +120,7 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
           ['a write before a failure', [IN_FUNCTION, 'SELECT 1 / 0']],
           ['a write in a savepoint that is rolled back', ['SAVEPOINT s', IN_FUNCTION, 'ROLLBACK TO s']],
           ['a deferred write', ['INSERT INTO later VALUES (1)', 'SET CONSTRAINTS ALL IMMEDIATE', 'SELECT 1 / 0']],
-          ['a write beside one through postgres_fdw', [`${TRANSACTIONAL}; ${IN_FUNCTION}`]],
+          ['a write beside one through postgres_fdw', [`${HIDDEN_TRANSACTIONAL}; ${IN_FUNCTION}`]],
           [
             'a write to a table that is then dropped',
             [`${CREATE}; INSERT INTO brief VALUES (1); DROP FOREIGN TABLE brief`],
@@ -135,7 +142,7 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
         })
 
         test('aborts if nothing has stayed, and commits after a read', async () => {
-          for (const sql of [TRANSACTIONAL, CREATE])
+          for (const sql of [TRANSACTIONAL, HIDDEN_TRANSACTIONAL, CREATE])
             await expect(run(sql), sql).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
           await run('SELECT * FROM remote', LOCAL)
           expect(await counts()).toEqual({ local: role === 'the only branch' ? 1 : 2, remote: 0 })
@@ -143,9 +150,9 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
       },
     )
 
-    function open(strict: boolean, clock?: Clock) {
+    function open(clock?: Clock) {
       const { database, send } = connect(driver, driver === 'pg' ? 'shop' : 'store', clock)
-      const concordat = new Concordat({ decideIn: database, resources: [database], strict, create: true })
+      const concordat = new Concordat({ decideIn: database, resources: [database], create: true })
       onTestFinished(() => concordat.close())
       const copy = async (tx: Transaction, table: string, data: string) => {
         const sql = `COPY ${table} FROM STDIN`
@@ -156,7 +163,7 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
     }
 
     test.each(['ROLLBACK TO s', 'an error'])('P10: reports a write by a stream before %s', async (next) => {
-      const { concordat, send, copy } = open(true)
+      const { concordat, send, copy } = open()
       const failing = concordat.transaction(async (tx) => {
         await send('SAVEPOINT s')
         await copy(tx, 'mirrored', '1\n')
@@ -168,7 +175,7 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
     })
 
     test('P10: reports a write by a last stream although a deferred constraint fails', async () => {
-      const { concordat, send, copy } = open(true)
+      const { concordat, send, copy } = open()
       const failing = concordat.transaction(async (tx) => {
         await send('INSERT INTO once VALUES (1), (1)')
         await copy(tx, 'mirrored', '1\n')
@@ -177,7 +184,7 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
     })
 
     test('commits after streams that write to local tables', async () => {
-      const { concordat, send, copy } = open(true)
+      const { concordat, send, copy } = open()
       await concordat.transaction(async (tx) => {
         await copy(tx, 'notes', '1\n')
         await send(LOCAL)
@@ -186,8 +193,8 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
       expect(await counts()).toEqual({ local: 3, remote: 0 })
     })
 
-    test('strict permits a write in outside(), and a level that is set before the first query', async () => {
-      const { concordat, send } = open(true)
+    test('permits a write in outside(), and a level that is set before the first query', async () => {
+      const { concordat, send } = open()
       await concordat.transaction(async () => {
         await send('SET LOCAL lock_timeout = 0')
         await send('NOTIFY news')
@@ -198,8 +205,8 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
       expect(await counts()).toEqual({ local: 1, remote: 1 })
     })
 
-    test('strict takes no snapshot before a string that sets the level and writes', async () => {
-      const { concordat, send } = open(true)
+    test('takes no snapshot before a string that sets the level and writes', async () => {
+      const { concordat, send } = open()
       await concordat.transaction(async () => {
         await send('SET LOCAL lock_timeout = 0')
         await send('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; INSERT INTO public.notes VALUES (1)')
@@ -207,11 +214,11 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
       expect(await counts()).toEqual({ local: 1, remote: 0 })
     })
 
-    test('P10: strict refuses a write to a table that is newer than the transaction', async () => {
-      const { concordat, send } = open(true)
+    test('P10: refuses a write to a table that is newer than the transaction', async () => {
+      const { concordat, send } = open()
       const failing = concordat.transaction(async () => {
         await send(LOCAL)
-        await admin.query(CREATE)
+        await outside(() => admin.query(CREATE))
         onTestFinished(async () => void (await admin.query('DROP FOREIGN TABLE brief')))
         await send('INSERT INTO brief VALUES (1); SELECT 1 / 0')
       })
@@ -219,19 +226,24 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
       expect(await counts()).toEqual({ local: 0, remote: 0 })
     })
 
-    test('without strict, a write that names the table causes a warning', async () => {
-      const warn = vi.spyOn(process, 'emitWarning').mockReturnValue()
-      onTestFinished(() => warn.mockRestore())
-      const { concordat, send } = open(false)
-      await concordat.transaction(async () => await send(AT_ONCE))
-      expect(warn).toHaveBeenCalledWith(expect.stringContaining('foreign table public.remote'), 'ConcordatWarning')
-      expect(await counts()).toEqual({ local: 0, remote: 1 })
+    test('P10: refuses a function, a trigger, a view and a partition that lead to the table', async () => {
+      const { concordat, send } = open()
+      const run = (sql: string) => concordat.transaction(async () => await send(sql))
+      const writes = [
+        'SELECT record()',
+        'DELETE FROM audited',
+        'UPDATE front SET n = 1',
+        'INSERT INTO shards VALUES (1)',
+      ]
+      for (const sql of writes) await expect(run(sql), sql).rejects.toThrow(/through \w+, to the foreign table/)
+      await run('INSERT INTO audited SELECT n AS record FROM front')
+      expect(await counts()).toEqual({ local: 0, remote: 0 })
     })
 
-    test('P10: strict learns of a table that is newer than the pool', async () => {
+    test('P10: learns of a table that is newer than the pool', async () => {
       let aheadMs = 0
       const monotonicMs = () => systemClock.monotonicMs() + aheadMs
-      const { concordat, send } = open(true, Object.assign(Object.create(systemClock), { monotonicMs }))
+      const { concordat, send } = open(Object.assign(Object.create(systemClock), { monotonicMs }))
       // Only the pool's list applies after a LOCK in the same string.
       const write = () => concordat.transaction(async () => await send('LOCK notes; INSERT INTO brief VALUES (1)'))
       await expect(write()).rejects.toThrow('does not exist')

@@ -238,10 +238,11 @@ export function cancelContract(servers: Servers): void {
     test('P10: a trigger’s write to a MyISAM table is reported although the abort found a statement waiting', async () => {
       const shop = await servers.shop(driver)
       await shop.admin.query('CREATE TABLE audit (id int) ENGINE = MyISAM')
-      await shop.admin.query('CREATE TRIGGER note AFTER INSERT ON seats FOR EACH ROW INSERT INTO audit VALUES (NEW.id)')
-      await blockRow(shop)
       const { resource, send } = connect(driver, shop.url)
       const branch = await resource.begin(newIdentity())
+      // It is newer than the branch's survey.
+      await shop.admin.query('CREATE TRIGGER note AFTER INSERT ON seats FOR EACH ROW INSERT INTO audit VALUES (NEW.id)')
+      await blockRow(shop)
       await send(branch, 'INSERT INTO seats VALUES ($1, 0)', 1)
       const waiting = failure(send(branch, UPDATE, 0))
       const queued = failure(send(branch, 'INSERT INTO seats VALUES ($1, 0)', 2))

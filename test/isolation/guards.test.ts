@@ -156,8 +156,10 @@ describeEach(SETUPS, ({ product }, index) => tagsOf(product, index === 0))(
 
       test('a hidden write to a MyISAM table does not prevent the commit', async () => {
         await guests.direct('CREATE TABLE legacy (n int) ENGINE = MyISAM')
-        await guests.direct('CREATE FUNCTION logged() RETURNS int BEGIN INSERT INTO legacy VALUES (1); RETURN 1; END')
-        await expectGuard(['SELECT logged()', TAKE_ROW])
+        await guests.direct(
+          "CREATE PROCEDURE logs() BEGIN SET @sql = CONCAT('IN', 'SERT INTO legacy VALUES (1)'); PREPARE s FROM @sql; EXECUTE s; END",
+        )
+        await expectGuard(['CALL logs()', TAKE_ROW])
         expect([await count(guests, 'legacy'), logged]).toEqual([1, []])
       })
 

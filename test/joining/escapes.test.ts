@@ -15,6 +15,7 @@ import { type Clock, silentLogger } from '../../src/base/index.ts'
 import { RemoteCoordinators } from '../../src/client/connection/remote-coordinators.ts'
 import { Concordat, currentTransaction, type Transaction } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
+import { outside } from '../../src/databases/sql/index.ts'
 import type { Joining, JoiningOptions } from '../../src/participant/joining/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { until } from '../support/waiting.support.ts'
@@ -68,6 +69,9 @@ const TRANSPORTS: Record<string, (joins: Joining, handler: Handler) => Call | Pr
   fetch: (joins, handler) => overFetch(joins.fetch(async () => new Response(String(await handler())))),
 }
 
+const FUNCTION =
+  'create function audit_now() returns int deterministic begin insert into audit values (1); return 1; end'
+
 const transient = (): Error => Object.assign(new Error('try again'), { retryable: true })
 
 function suite(product: Product): void {
@@ -91,8 +95,8 @@ function suite(product: Product): void {
       own,
     )
 
-  /** Its trigger writes to the non-transactional table `audit`. */
-  const escaping = () => mail.query('insert into audited values (1)')
+  /** It writes to the non-transactional table `audit`, which the catalog does not show. */
+  const escaping = () => mail.query("call audits('audit')")
   const failingLate = () => places.stock.query('insert into late_failures values (1)')
   const clean = () => mail.query('insert into entries values (?)', [`attempt ${attempts}`])
   const failing =
@@ -140,7 +144,7 @@ function suite(product: Product): void {
   }
 
   beforeAll(async () => {
-    // MySQL refuses such a trigger's write if it has GTIDs.
+    // MySQL refuses such a write if it has GTIDs.
     const settings = product.name === 'MySQL' ? { gtid_mode: 'OFF', enforce_gtid_consistency: 'OFF' } : {}
     places = await Places.start((servers) => product.start(servers, { settings }))
     fleet = await LoneCoordinator.start(places)
@@ -148,8 +152,9 @@ function suite(product: Product): void {
     for (const sql of [
       'create table audit (id int) engine=myisam',
       'create table audited (id int) engine=innodb',
-      'create trigger audits after insert on audited for each row insert into audit values (1)',
-      'create function audits() returns int deterministic begin insert into audit values (1); return 1; end',
+      `create procedure audits(name text) begin
+        insert into audited values (1); set @sql = concat('insert into ', name, ' values (1)'); prepare s from @sql; execute s;
+      end`,
     ])
       await places.mailPool!.query(sql)
     await places.stockPool.query(`
@@ -272,7 +277,13 @@ function suite(product: Product): void {
     const run = (handler: Handler, at = joins) => TRANSPORTS.run!(at, handler) as Call
 
     test('by a function in a SELECT', async () => {
-      await expectEscape(failingOnceAfter(run(() => mail.query('select audits()'))))
+      const handler = async (): Promise<void> => {
+        await mail.query('select 1')
+        // It is newer than the branch's survey.
+        await outside(() => places.mailPool!.query(FUNCTION))
+        await mail.query('select audit_now()')
+      }
+      await expectEscape(failingOnceAfter(run(handler)))
     })
 
     test('if the call was optional and failed', async () => {
@@ -354,7 +365,7 @@ function suite(product: Product): void {
       const post = mysql(places.mailPool!, { name: 'post' })
       const other = await service({ resources: [post] })
       const work = transaction(async (tx) => {
-        await run(() => post.query('insert into audited values (1)'), other)(tx)
+        await run(() => post.query("call audits('audit')"), other)(tx)
         await tx.call(async ({ ticket, report }) => report((await joins.run(ticket, escaping)).report?.split(' ')[0]))
         await expireCall()
       })
@@ -396,13 +407,9 @@ function suite(product: Product): void {
     if (product.name === 'MariaDB')
       test('in an Aria table, which rules out savepoints even if it is only read', async () => {
         await places.mailPool!.query('create table aria (id int) engine=aria')
-        await places.mailPool!.query('create table to_aria (id int) engine=innodb')
-        await places.mailPool!.query(
-          'create trigger aria after insert on to_aria for each row insert into aria values (1)',
-        )
         await expectRetry(failingOnceAfter(run(() => mail.query('select * from aria').then(clean))))
         attempts = 0
-        await expectEscape(failingOnceAfter(run(() => mail.query('insert into to_aria values (1)'))), 'aria')
+        await expectEscape(failingOnceAfter(run(() => mail.query("call audits('aria')"))), 'aria')
       })
   })
 }

@@ -57,6 +57,7 @@ class MysqlLocalSession<Client> implements LocalSession<Client> {
   }
 
   async begin(_gid: Gid, limitMs: number): Promise<void> {
+    await this.held.refreshSurvey()
     const seconds = Math.max(1, Math.ceil(limitMs / 1_000))
     const limit = (name: string): string => `@concordat_${name} = @@SESSION.${name}, SESSION ${name} = ${seconds}`
     await this.held.run(`SET ${this.#limits.map(limit).join(', ')}`)

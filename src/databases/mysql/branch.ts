@@ -71,7 +71,7 @@ export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     const { whyNotPrepare, queue, identity, isMariadb, hasServerSessionId } = this.#parts
     if (whyNotPrepare !== undefined)
       return { kind: 'abort', cause: new ResourceMisconfiguredError(queue.resource, whyNotPrepare) }
-    const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find())
+    const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find(this.#parts.queue))
     if (hidden !== undefined) return { kind: 'abort', cause: hidden }
     const prepare = `XA PREPARE ${this.#xid}`
     // A proxy may take MariaDB's compound statement for the beginning of a transaction.
@@ -114,7 +114,7 @@ export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   }
 
   async commitOnePhase(held: MysqlPooledSession<unknown>): Promise<undefined> {
-    const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find())
+    const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find(this.#parts.queue))
     if (hidden !== undefined) throw new BranchAbortedError(this.#parts.queue.gid, { cause: hidden })
     const cause =
       this.#parts.queue.work.mayHaveWritten && !this.#isDeciding ? await this.writeWitness('alone') : undefined

@@ -2,7 +2,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { EventEmitter } from 'node:events'
 import { inspect } from 'node:util'
 import type { Call, StatementGate } from '../sql/index.ts'
-import { BranchEndedError, callbackOf, type Method, withCallback } from '../sql/index.ts'
+import { BranchEndedError, callbackOf, isQuery, type Method, withCallback } from '../sql/index.ts'
 import { isQueryObject, swapCallback } from './internals.ts'
 import { PendingCommand } from './pending-command.ts'
 import type { CoreConnectionShape } from './shapes.ts'
@@ -10,7 +10,6 @@ import { isOkPacket, type OkPacket, okPacketsIn } from './statements/session-sta
 import { copyArguments, withNames } from './statements/statement-arguments.ts'
 import { SENDER, type StatementSender } from './statements/statement-sender.ts'
 import { sqlOf } from './statements/statement-text.ts'
-import { writtenTables } from './statements/written-tables.ts'
 
 export type MysqlGate = StatementGate<CoreConnectionShape>
 
@@ -44,7 +43,8 @@ function mysqlQuery(
   start?: (callback: Method) => void,
 ): Promise<MysqlResult> {
   const sender = senderOf(connection)
-  const statements = method === 'prepare' ? [] : sender.split(withNames(connection, args))
+  const facts = sender.classify(method === 'prepare' ? '' : withNames(connection, args))
+  const { statements } = facts
   const send = (): Promise<MysqlResult> =>
     new Promise((resolve, reject) => {
       const answer = (error: unknown, result: unknown, fields: unknown): void => {
@@ -55,7 +55,7 @@ function mysqlQuery(
       if (start === undefined) sender.pass(method, [...args, answer])
       else start(answer)
     })
-  return sender.admit(statements)?.then(send) ?? send()
+  return sender.admit(facts)?.then(send) ?? send()
 }
 
 /** The arguments with which a connection's `execute` does the same as that of a prepared statement. */
@@ -74,10 +74,6 @@ export function sendInTurn(
   args: readonly unknown[],
 ): EventEmitter {
   return new CallbackCall(method, args).run(gate)
-}
-
-function isQuery(statement: string): boolean {
-  return /^(?:\(|select\b|with\b)/i.test(statement) && writtenTables(statement).length === 0
 }
 
 function senderOf(connection: CoreConnectionShape): StatementSender {
@@ -151,8 +147,9 @@ class CallbackCall {
    */
   async #stream(core: CoreConnectionShape): Promise<void> {
     const sender = senderOf(core)
-    const statements = sender.split(withNames(core, this.#args))
-    await sender.admit(statements)
+    const facts = sender.classify(withNames(core, this.#args))
+    const { statements } = facts
+    await sender.admit(facts)
     this.#isSent = true
     let finish: (() => void) | undefined = sender.queue.streaming()
     const stopCounting = (): void => {

@@ -50,6 +50,8 @@ export interface MysqlPooledSession<Client> extends ApplicationSession<Client> {
   readonly hiddenRollbacks: HiddenRollbacks | undefined
   /** See `StatementSender`. */
   readonly interruption: Promise<void> | undefined
+  /** See `MysqlCatalog.refresh`. */
+  refreshSurvey(): Promise<void>
   /** See `StatementSender`. */
   escapesOnAbort(): Promise<boolean>
   /** See `StatementSender`. False unless the session is lost, and also if the server is unreachable. Never rejects. */
@@ -197,16 +199,20 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
     this.#sender ??= new StatementSender({
       queue,
       status: watched.status,
-      engines: watched.pool.engines,
+      catalog: watched.pool.catalog,
       run: (sql) => this.#send(sql).then(rowsOf),
       runForPackets: (sql) => this.#send(sql).then(okPacketsIn),
-      runAside: (statements) => watched.pool.engines.sideQueries.run(this.#core, statements, this.#clock),
+      runAside: (sql) => watched.pool.catalog.sideQueries.run(this.#core, sql, this.#clock),
       pass: (method, args) => watched.pass('application', method, args),
       interrupt: () => this.interrupt(),
     })
     Reflect.set(this.#core, SENDER, this.#sender)
     watched.watch.branch = { client: this.#core, queue, send: sendText }
     return watched.watch.branch
+  }
+
+  refreshSurvey(): Promise<void> {
+    return this.#watched.pool.catalog.refresh(this.run, this.#watched.status.database)
   }
 
   async escapesOnAbort(): Promise<boolean> {
@@ -257,7 +263,11 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
   /** P10: rolls back what an earlier user has abandoned. That comes first, because UNLOCK TABLES and SET autocommit would commit it. */
   async clean(): Promise<void> {
     const { status, watch } = this.#watched
-    this.#watched.identity ??= this.#killer.identify(this.#core, (await this.run(IDENTIFY_SESSION))[0])
+    if (this.#watched.identity === undefined) {
+      const [row] = await this.run(IDENTIFY_SESSION)
+      this.#watched.identity = this.#killer.identify(this.#core, row)
+      status.database = (row?.db ?? undefined) as string | undefined
+    }
     if (status.isInTransaction === undefined) await this.run(READ_STATUS)
     if (status.isInTransaction !== false || watch.tracker.isOpen === true) {
       warnOfAbandonedWork()

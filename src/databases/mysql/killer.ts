@@ -16,7 +16,7 @@ export interface SessionIdentity {
   readonly server: string
 }
 
-export const IDENTIFY_SESSION = `SELECT CONNECTION_ID() AS id, ${SERVER} AS server LIMIT 1`
+export const IDENTIFY_SESSION = `SELECT CONNECTION_ID() AS id, ${SERVER} AS server, DATABASE() AS db LIMIT 1`
 
 /**
  * P10: a rollback waits for KILL QUERY, and only that rollback reports an escape. Connecting to a busy server takes time, and MariaDB may

@@ -211,6 +211,7 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
     const witness = await this.#witness?.rowFor(held.run)
     if (ordering !== undefined) await this.ordering.pass(held, witness, hasServerSessionId)
     if (this.slots !== undefined) await this.slots.admit(() => countSlots(held), signal)
+    await held.refreshSurvey()
     // For the next transaction only: the session returns to its pool unchanged.
     if (isolation !== undefined) await held.run(`SET TRANSACTION ISOLATION LEVEL ${isolation.toUpperCase()}`)
     await held.run(`XA START ${xidLiteral(identity)}`)

@@ -14,6 +14,7 @@ import {
   watchPoolClass,
   watchStall,
 } from '../sql/index.ts'
+import { MysqlCatalog } from './catalog.ts'
 import { type Command, sampleConnection, watchCommands } from './internals.ts'
 import { Killer, type SessionIdentity } from './killer.ts'
 import type { ConnectionConfig, CoreConnectionShape } from './shapes.ts'
@@ -21,7 +22,6 @@ import { isOkPacket, SessionStatus } from './statements/session-status.ts'
 import { withNames } from './statements/statement-arguments.ts'
 import { SENDER, type StatementSender } from './statements/statement-sender.ts'
 import { sqlOf } from './statements/statement-text.ts'
-import { TableEngines } from './statements/table-engines.ts'
 
 /** Two copies of this package share it. The number is the version of its interface. */
 const SESSION = Symbol.for('concordat.mysqlSession.1')
@@ -31,7 +31,7 @@ const USE_PLACEHOLDER = /\buse\s*\?\?/i
 /** What the sessions of a pool share. */
 export interface WatchedPool {
   readonly core: object
-  readonly engines: TableEngines
+  readonly catalog: MysqlCatalog
   readonly killer: Killer
 }
 
@@ -41,7 +41,7 @@ const pools = new WeakMap<object, WatchedPool>()
 export function watchPool(core: Partial<EventEmitter>): WatchedPool {
   const known = pools.get(core)
   if (known !== undefined) return known
-  const pool: WatchedPool = { core, engines: new TableEngines(), killer: new Killer() }
+  const pool: WatchedPool = { core, catalog: new MysqlCatalog(), killer: new Killer() }
   pools.set(core, pool)
   // First, because the application's listeners may keep a connection's `query`.
   core.prependListener?.('connection', (connection) => {
@@ -120,7 +120,7 @@ export class WatchedSession {
   private constructor(connection: CoreConnectionShape, pool: WatchedPool) {
     this.#connection = connection as CoreConnectionShape & Record<string, Method>
     this.pool = pool
-    const status = new SessionStatus(() => pool.engines.forget())
+    const status = new SessionStatus(() => pool.catalog.expire())
     this.status = status
     watchPauses(connection)
     this.watch = ConnectionWatch.start(connection, pool.core, () => addressOf(connection.config), status.syntax)
@@ -183,7 +183,7 @@ export class WatchedSession {
     if (branch !== undefined && method !== 'destroy')
       return refuseCall({ lendable: branch }, 'connection', method, args)
     const { database } = (args[0] ?? {}) as { readonly database?: string }
-    if (database !== undefined) this.status.useStatement = `USE \`${String(database).replaceAll('`', '``')}\``
+    if (database !== undefined) this.status.database = database
     this.#sent += 1
     tracker.end()
     if (method === 'reset') this.status.reset()

@@ -18,7 +18,6 @@ import {
   withSession,
 } from '../sql/index.ts'
 import { PostgresSteps } from './branch/branch.ts'
-import { BranchRules } from './branch/branch-rules.ts'
 import { BranchStatements, countSlots } from './branch/branch-statements.ts'
 import { EagerWatch } from './branch/eager-watch.ts'
 import { explainInvisibleWrites, seesForeignWrites } from './branch/foreign-writes.ts'
@@ -36,7 +35,7 @@ import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
 import { observePgPool, observeSql } from './observe-pool.ts'
 import { examineHelpers } from './ordering/helper-setup.ts'
 import { Helpers } from './ordering/helpers.ts'
-import { closeGate, PostgresOrderedBranch } from './ordering/ordered-branch.ts'
+import { closeGate, orderedRules, PostgresOrderedBranch } from './ordering/ordered-branch.ts'
 import { ambientPgPool } from './pg/ambient-pool.ts'
 import { addPgParticipant, watchPgClass } from './pg/class-watch.ts'
 import { pgDriver } from './pg/driver.ts'
@@ -47,6 +46,7 @@ import { addSqlParticipant } from './postgres-js/raw-pool.ts'
 import { identifyServer, targetOf } from './server.ts'
 import { readServerProfile, surveyPostgres } from './setup-check.ts'
 import { commitDurably } from './standby-wait.ts'
+import { postgresRules } from './statement-rules.ts'
 import { PostgresWitness } from './witness.ts'
 
 /** Options of `postgres()`. */
@@ -194,7 +194,6 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
   readonly settlePool: PostgresPool | undefined
   readonly #witness: PostgresWitness | undefined
   #statements: BranchStatements | undefined
-  #rules: BranchRules | undefined
   /** The first branch examines the server in its own session; a second one could exhaust the pool. */
   readonly #setUp = once(async (session: DriverSession<Client>) => {
     const problems = await surveyPostgres(session.run)
@@ -202,7 +201,6 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     assertUsable(this.name, ofOnePhase)
     await this.#witness?.ensure(session.run)
     const profile = await readServerProfile(this.name, session)
-    this.#rules = new BranchRules(profile.hasBackslashEscapes, this.access.clock)
     const statements = new BranchStatements(profile, this.#witness, this.access.clock)
     statements.canPrepare = ofOnePhase.length === problems.length
     return statements
@@ -248,15 +246,16 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     // The first branch may stay the only one, and then commits without PREPARE.
     const mustPrepare = identity.branch > 0 && options.mayStayUnprepared !== true
     const admit = (): Promise<void> | undefined => this.slots?.admit(() => countSlots(held.run), options.signal)
-    const { seesForeignWrites, canPrepare } = this.#statements ?? {}
-    const isChecked = seesForeignWrites && (canPrepare || !mustPrepare) && !this.#rules!.isStale
-    const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare).then(admit)
+    const { seesForeignWrites, canPrepare, catalog } = this.#statements ?? {}
+    const isStale = catalog?.survey.claimRefresh() !== false
+    const isChecked = seesForeignWrites && (canPrepare || !mustPrepare) && !isStale
+    const ready = isChecked ? admit() : this.#checkServer(held, mustPrepare, isStale).then(admit)
     const begin = () => this.#begin(held, identity, options)
     return ready === undefined ? begin() : ready.then(begin)
   }
 
   /** Asks again as long as something is missing, because an operator may have changed a setting or granted a privilege. */
-  async #checkServer(held: DriverSession<Client>, mustPrepare: boolean): Promise<void> {
+  async #checkServer(held: DriverSession<Client>, mustPrepare: boolean, isStale: boolean): Promise<void> {
     const statements = await this.#setUp(held)
     this.#statements = statements
     if (mustPrepare && !statements.canPrepare) assertUsable(this.name, await surveyPostgres(held.run))
@@ -264,7 +263,7 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     statements.seesForeignWrites ||= await seesForeignWrites(held.run)
     const problem = statements.seesForeignWrites ? undefined : await explainInvisibleWrites(held.run)
     if (problem !== undefined) throw new ResourceMisconfiguredError(this.name, problem)
-    if (statements.seesForeignWrites && this.#rules!.isStale) await this.#rules!.refresh(held.run)
+    if (isStale) await statements.catalog.refresh(held.run)
   }
 
   #begin(
@@ -280,9 +279,9 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     const defers = mayDeferBegin === true && gateMs === undefined && hasServerSessionId && held.pipeline !== undefined
     const opening = defers ? new Opening(resource, held, isolation) : undefined
     const hasServerEnded = (): boolean => opening?.hasEnded ?? held.isInTransaction === false
-    const { plain, ordered: orderedRules, syntax, hasEagerServer } = this.#rules!
-    const rules = ordering === undefined ? plain : orderedRules
-    const eager = hasEagerServer ? new EagerWatch(statements, syntax, held.run) : undefined
+    const { syntax, hasEagerServer } = statements.catalog
+    const rules = ordering === undefined ? postgresRules(syntax) : orderedRules(postgresRules(syntax))
+    const eager = hasEagerServer ? new EagerWatch(statements, held.run) : undefined
     const checks = defers ? eager : new MarkerKeeper(markerSql(gid), syntax, held.run, eager)
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, isStrict: true })
     const ordered = ordering && new PostgresOrderedBranch(this.ordering, held, queue)

@@ -1,16 +1,11 @@
 import { classify, POSTGRES_SYNTAX, type StatementRules, type Syntax } from '../sql/index.ts'
-import { type EagerTables, eagerTableIn } from './eager-tables.ts'
 
 /** `pg` reports only the first word of a command tag. */
 const MAY_END: ReadonlySet<string> = new Set(['COMMIT', 'ROLLBACK', 'PREPARE', 'PREPARE TRANSACTION'])
 
-export function postgresRules(syntax: Syntax, eager: EagerTables = new Map()): StatementRules {
+export function postgresRules(syntax: Syntax): StatementRules {
   return {
     syntax,
-    remoteCallIn(text) {
-      const table = eagerTableIn(text, syntax, eager)
-      return table && `may use the foreign table ${table}`
-    },
     showsEnd(commands, text = '') {
       const ends = commands.filter((tag) => MAY_END.has(tag))
       if (ends.length === 0) return false

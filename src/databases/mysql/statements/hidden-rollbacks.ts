@@ -1,5 +1,5 @@
 import { toError } from '../../../base/index.ts'
-import { UnsafeCallError } from '../../sql/index.ts'
+import { refuse, type SqlStatement, type StatementQueue } from '../../sql/index.ts'
 import type { Run } from '../shapes.ts'
 import { isPlain, READS_LAST_RESULT } from './statement-text.ts'
 
@@ -23,19 +23,20 @@ export class HiddenRollbacks {
   }
 
   /** Call it just before the driver gets the statements. It keeps the order, so the counter is read first. */
-  static before(statements: readonly string[], run: Run): HiddenRollbacks | undefined {
+  static before(statements: readonly SqlStatement[], run: Run): HiddenRollbacks | undefined {
     return statements.some(mayCall) ? new HiddenRollbacks(run) : undefined
   }
 
   /** @returns why the branch must not commit. Never rejects */
-  async find(): Promise<Error | undefined> {
+  async find({ work }: StatementQueue): Promise<Error | undefined> {
     try {
       if ((await this.#before) === (await this.#count())) return undefined
     } catch (error) {
       return toError(error)
     }
-    return new UnsafeCallError(
+    return refuse(
       'a procedure tried to ROLLBACK or TRUNCATE, which an XA transaction does not allow; use SIGNAL, a savepoint or DELETE in the procedure',
+      { abortWith: (refusal) => work.poison(refusal) },
     )
   }
 
@@ -46,7 +47,6 @@ export class HiddenRollbacks {
 }
 
 /** Reading the counter would replace the ROW_COUNT() that an EXECUTE passes on. */
-function mayCall(statement: string): boolean {
-  if (isPlain(statement) || !MAY_CALL.test(statement)) return false
-  return /^call\b/i.test(statement) || !READS_LAST_RESULT.test(statement)
+function mayCall({ verb, code }: SqlStatement): boolean {
+  return verb === 'call' || (!isPlain(code) && MAY_CALL.test(code) && !READS_LAST_RESULT.test(code))
 }

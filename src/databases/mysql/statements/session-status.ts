@@ -6,7 +6,7 @@ const Flag = { inTransaction: 1, autocommit: 2, moreResults: 8, noBackslashEscap
 
 const MAY_LOCK_TABLES = /^(?:lock|flush|execute)\b/i
 const USE = /^use\b/i
-const CHANGES_TABLES = /^(?:alter|rename|create)\b/i
+const CHANGES_TABLES = /^(?:alter|rename|create|drop(?! temporary| prepare))\b/i
 /** Their affected rows are changed rows. An upsert also counts the rows that it has only found. */
 const COUNTS_CHANGES = /^(?:delete|replace|insert(?!.*\bduplicate\b))\b/is
 
@@ -46,8 +46,8 @@ export class SessionStatus {
   /** No flag shows LOCK TABLES. */
   mayHoldTableLocks = true
   mayHaveTemporaryTables = false
-  /** A USE statement for the session's default database, or empty if that is still the pool's. */
-  useStatement = ''
+  /** The session's default database, once Concordat has used the session. */
+  database: string | undefined
   /** The number of answers that reported a changed row. No answer reports those of triggers and functions. */
   reportedChanges = 0
   readonly #onTableChange: () => void
@@ -75,7 +75,7 @@ export class SessionStatus {
       if (isPlain(statement)) continue
       this.forget()
       if (MAY_LOCK_TABLES.test(statement)) this.mayHoldTableLocks = true
-      else if (USE.test(statement)) this.useStatement = each.sql
+      else if (USE.test(statement)) this.database = each.partsOf(statement).at(-1)
       else if (CREATES_TEMPORARY.test(statement)) this.mayHaveTemporaryTables = true
       else if (CHANGES_TABLES.test(statement)) this.#onTableChange()
     }

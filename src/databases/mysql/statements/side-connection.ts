@@ -1,39 +1,24 @@
-import { type Clock, toError, withinTime } from '../../../base/index.ts'
+import { type Clock, withinTime } from '../../../base/index.ts'
 import { CALL_MS_MAX, CANCEL_MS_MAX, detached } from '../../sql/index.ts'
 import { connectLike, destroySocket } from '../internals.ts'
 import { ownQuery } from '../own-statements.ts'
-import type { CoreConnectionShape, Row, Run } from '../shapes.ts'
+import type { CoreConnectionShape, Row } from '../shapes.ts'
 
-/** Runs statements in a new connection, since the pool may be full. @returns the rows of the last one, or the failure */
-export type RunAside = (statements: readonly string[]) => Promise<Answer>
-type Answer = readonly Row[] | Error
-
-/** @param setUp precedes each statement in its connection */
-export function asRun(runAside: RunAside, setUp: readonly string[] = []): Run {
-  return async (sql) => {
-    const rows = await runAside([...setUp, sql])
-    if (rows instanceof Error) throw rows
-    return rows
-  }
-}
-
-/** For this long after an answer, the same statements get it again. That limits the rate of new connections. */
+/** For this long after an answer, the same query gets it again. That limits the rate of new connections. */
 const SHARED_MS = 1_000
 
-/** Serves `RunAside` for the sessions of a pool, with one connection at a time. */
+/** Sends queries in new connections, since the pool may be full. One is open at a time. */
 export class SideQueries {
-  readonly #answers = new Map<string, Promise<Answer>>()
+  readonly #answers = new Map<string, Promise<readonly Row[]>>()
   #last: Promise<unknown> = Promise.resolve()
 
   /** @param model a connection whose settings lead to the server */
-  run(model: CoreConnectionShape, statements: readonly string[], clock: Clock): Promise<Answer> {
-    const key = statements.join(';')
-    const shared = this.#answers.get(key)
-    if (shared !== undefined) return shared
-    const answer = this.#last.then(() => ask(model, statements, clock)).catch(toError)
-    this.#answers.set(key, answer)
-    this.#last = answer.then(() => clock.after(SHARED_MS, () => this.#answers.delete(key)))
-    return answer
+  run(model: CoreConnectionShape, sql: string, clock: Clock): Promise<readonly Row[]> {
+    return this.#answers.getOrInsertComputed(sql, () => {
+      const answer = this.#last.then(() => ask(model, sql, clock))
+      this.#last = Promise.allSettled([answer]).then(() => clock.after(SHARED_MS, () => this.#answers.delete(sql)))
+      return answer
+    })
   }
 
   forget(): void {
@@ -41,20 +26,17 @@ export class SideQueries {
   }
 }
 
-async function ask(model: CoreConnectionShape, statements: readonly string[], clock: Clock): Promise<Answer> {
+async function ask(model: CoreConnectionShape, sql: string, clock: Clock): Promise<readonly Row[]> {
   const connection = detached(() => connectLike(model))
-  if (connection === undefined) return new Error('the settings of the pool allow no other connection')
-  // Each statement gets the error too.
+  if (connection === undefined) throw new Error('the settings of the pool allow no other connection')
+  // The query gets the error too.
   connection.on('error', () => {})
-  const send = (sql: string): Promise<unknown> =>
-    new Promise((resolve, reject) =>
-      connection.query(ownQuery(sql), [], (error, result) => (error ? reject(error) : resolve(result))),
-    )
-  const asking = Promise.all(statements.map(send)).then((results) => results.at(-1) as readonly Row[])
-  const answer = await withinTime(clock, CALL_MS_MAX, asking, () => new Error('the server did not answer')).catch(
-    toError,
+  const asking = new Promise<readonly Row[]>((resolve, reject) =>
+    connection.query(ownQuery(sql), [], (error, rows) => (error ? reject(error) : resolve(rows as readonly Row[]))),
   )
-  closeAside(connection, !(answer instanceof Error), clock)
+  const answer = withinTime(clock, CALL_MS_MAX, asking, () => new Error('the server did not answer'))
+  const [{ status }] = await Promise.allSettled([answer])
+  closeAside(connection, status === 'fulfilled', clock)
   return answer
 }
 

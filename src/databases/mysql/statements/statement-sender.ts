@@ -1,53 +1,29 @@
 import { toError } from '../../../base/index.ts'
-import {
-  ambientTransaction,
-  BranchEndedError,
-  BranchEscapedError,
-  classify,
-  INCOMPLETE_ROLLBACK,
-  isRetryable,
-  type StatementQueue,
-  UnsafeCallError,
-  warnOnce,
-} from '../../sql/index.ts'
+import type { SqlFacts, SqlStatement, StatementQueue } from '../../sql/index.ts'
+import { ambientTransaction, BranchEscapedError, classify, INCOMPLETE_ROLLBACK, isRetryable } from '../../sql/index.ts'
+import { type MysqlCatalog, UsedNames } from '../catalog.ts'
 import { Errno, errnoOf, failsOnlyStatement, isRefusal, isStillRunning } from '../errors.ts'
 import { parseInCallerContext } from '../internals.ts'
 import { PLAIN_ROLLBACK, READ_STATUS } from '../own-statements.ts'
 import type { Run } from '../shapes.ts'
 import { HiddenRollbacks } from './hidden-rollbacks.ts'
-import { type History, mayHaveWrittenPermanent, mayWritePermanent, wroteOnlyTemporary } from './indirect-writes.ts'
 import { type OkPacket, type SessionStatus, showsTransaction } from './session-status.ts'
-import type { RunAside } from './side-connection.ts'
 import { watchInfile } from './statement-arguments.ts'
-import { isPlain, READS_LAST_RESULT } from './statement-text.ts'
-import { hiddenKindOf, kindAside, kindOf, type TableEngines, type TableKind } from './table-engines.ts'
-import { type Target, writtenTablesOfString } from './written-tables.ts'
+import { isPlain } from './statement-text.ts'
 
 /** The key under which a lent connection has its sender. Two copies of this package share it. */
 export const SENDER = Symbol.for('concordat.mysqlSender.1')
 
-const ROLLBACK = /^rollback\b/i
-
-/** How much SQL a transaction keeps for `wroteOnlyTemporary`. */
-const HISTORY_CHARACTERS_MAX = 4_000_000
-
-/** Where the engine of a table is looked up. */
-type LookupPlace = 'session' | 'aside'
-
-const ADVICE_FOR_HIDDEN: Readonly<Record<LookupPlace, string>> = {
-  session: 'Allow the user to run SHOW CREATE TABLE on it, or to open a connection outside of its pool.',
-  aside: 'Select ROW_COUNT() or the like in a query of its own, and pass its value to the write.',
-}
-
 interface Parts {
   readonly queue: StatementQueue
   readonly status: SessionStatus
-  readonly engines: TableEngines
+  readonly catalog: MysqlCatalog
   /** Sends one of Concordat's statements. */
   readonly run: Run
   /** The same for a statement without rows. */
   readonly runForPackets: (sql: string) => Promise<readonly OkPacket[]>
-  readonly runAside: RunAside
+  /** The same in another connection. */
+  readonly runAside: Run
   /** Calls the driver for the application. */
   readonly pass: (method: string, args: readonly unknown[]) => unknown
   /** Stops the running statement. @returns whether the server has accepted that */
@@ -57,7 +33,7 @@ interface Parts {
 /**
  * Checks each statement of the application in its turn, before it is sent and after its answer. P10:
  *
- * 1. A write that names a non-transactional table is refused. One that a rollback reports is an escape.
+ * 1. A statement that leads to a write to a non-transactional table is refused. A write that a rollback reports is an escape.
  * 2. After the server has left the transaction, nothing is sent. That is an escape, unless there is evidence of a rollback.
  * 3. A lost session's rollback reports nothing, so the catalog must show whether its statements can have escaped.
  *
@@ -72,9 +48,7 @@ export class StatementSender {
   /** Undefined until the first CALL. */
   hiddenRollbacks: HiddenRollbacks | undefined
   readonly #parts: Parts
-  readonly #history: string[] = []
-  #characters = 0
-  #temporary: Set<string> | undefined
+  readonly #names: UsedNames
   /** Set when the server has rolled the transaction back by itself. */
   #rollback: { readonly cause: Error; isIncomplete: boolean } | undefined
   #hasRolledBack = false
@@ -82,6 +56,7 @@ export class StatementSender {
   constructor(parts: Parts) {
     this.#parts = parts
     this.queue = parts.queue
+    this.#names = new UsedNames(parts.catalog, parts.status, parts.runAside)
   }
 
   pass(method: string, args: readonly unknown[]): unknown {
@@ -90,35 +65,37 @@ export class StatementSender {
     return command
   }
 
-  split(sql: string | undefined): readonly string[] {
-    return classify(sql ?? '', this.#parts.status.syntax).statements.map((each) => each.sql)
+  classify(sql = ''): SqlFacts {
+    return classify(sql, this.#parts.status.syntax)
   }
 
-  /** @throws why the statements must not be sent */
-  admit(statements: readonly string[]): Promise<void> | undefined {
-    if (this.stream !== undefined) return this.stream.then(() => this.admit(statements))
+  /** Rejects if the SQL must not be sent. */
+  admit(facts: SqlFacts): Promise<void> | undefined {
+    if (this.stream !== undefined) return this.stream.then(() => this.admit(facts))
     const obstacle = this.queue.work.escapedBy ?? this.#rollback?.cause
     if (obstacle !== undefined) return Promise.reject(obstacle)
-    const targets = writtenTablesOfString(statements)
-    if (targets.every((target) => this.#isKnown(target))) return void this.#record(statements)
-    const place = READS_LAST_RESULT.test(statements[0]!) ? 'aside' : 'session'
-    return this.#assertTransactional(targets, place).then(() => this.#record(statements))
+    const waiting = this.#names.admit(facts, this.queue)
+    if (waiting !== undefined) return waiting.then(() => this.admit(facts))
+    this.hiddenRollbacks ??= HiddenRollbacks.before(facts.statements, this.#parts.run)
+    return undefined
   }
 
-  succeeded(statements: readonly string[], packets: readonly OkPacket[]): Promise<void> | undefined {
+  succeeded(statements: readonly SqlStatement[], packets: readonly OkPacket[]): Promise<void> | undefined {
     for (const packet of packets) this.#parts.status.answered(packet)
     if (!packets.every(showsTransaction)) return this.#leftSilently()
-    if (!packets.some(hasWarnings) || !statements.some((statement) => ROLLBACK.test(statement))) return undefined
+    if (!packets.some(hasWarnings) || !statements.some(({ verb }) => verb === 'rollback')) return undefined
     return this.#checkSavepointRollback(statements.length > 1)
   }
 
   /** An error has no status flags, so the server is asked for them. @throws `error` */
-  async failed(statements: readonly string[], error: unknown): Promise<never> {
+  async failed(statements: readonly SqlStatement[], error: unknown): Promise<never> {
     if (isStillRunning(error)) {
       this.stop(error)
       this.interruption = this.#interrupt()
     }
-    const cannotCommit = statements.every(isPlain)
+    // It may be created next.
+    if (errnoOf(error) === Errno.noSuchTable) this.#parts.catalog.expire()
+    const cannotCommit = statements.every(({ code }) => isPlain(code))
     if (errnoOf(error) === undefined || (cannotCommit && failsOnlyStatement(error))) throw error
     const { run, status } = this.#parts
     try {
@@ -156,18 +133,14 @@ export class StatementSender {
     } catch (error) {
       if (!isRefusal(error)) throw error
       // MariaDB refuses savepoints after any use of an Aria table, even a read.
-      const history = this.#wholeHistory
-      return history === undefined || mayWritePermanent(this.#parts.run, history).catch(() => true)
+      return this.#names.mayHaveEscaped(this.#parts.run).catch(() => true)
     }
     return !(await this.#wroteOnlyTemporary())
   }
 
   /** Whether the loss of the session may hide an escape. It asks in another connection. @throws if that fails too */
   async mayHideEscape(): Promise<boolean> {
-    if (this.#hasRolledBack) return false
-    const { runAside, status } = this.#parts
-    const facts = { isStrict: this.queue.isStrict, hasPoolDatabase: status.useStatement === '' }
-    return mayHaveWrittenPermanent(runAside, this.#wholeHistory, facts)
+    return !this.#hasRolledBack && this.#names.mayHaveEscaped(this.#parts.runAside)
   }
 
   /** Call it when the session is closed, and can explain nothing any more. */
@@ -179,67 +152,6 @@ export class StatementSender {
     // If the statement can't be stopped, the rollback may find it still running.
     if (!(await this.#parts.interrupt())) this.queue.work.hasStreamed = true
     this.interruption = undefined
-  }
-
-  get #hasLostHistory(): boolean {
-    return this.#characters > HISTORY_CHARACTERS_MAX
-  }
-
-  get #wholeHistory(): History | undefined {
-    return this.#hasLostHistory ? undefined : { statements: this.#history, harmless: this.#temporary ?? new Set() }
-  }
-
-  #isKnown({ table }: Target): boolean {
-    return this.#parts.engines.isTrusted(this.#keyOf(table)) || this.#temporary?.has(table) === true
-  }
-
-  #keyOf(table: string): string {
-    return `${this.#parts.status.useStatement};${table}`
-  }
-
-  async #assertTransactional(targets: readonly Target[], place: LookupPlace): Promise<void> {
-    for (const target of targets) {
-      if (this.#isKnown(target)) continue
-      const { table } = target
-      const found = await this.#kindOf(target, place)
-      if (found.kind === 'accepted') this.#parts.engines.trust(this.#keyOf(table))
-      if (found.kind === 'temporary') this.#temporary = new Set(this.#temporary).add(table)
-      if (found.kind !== 'nonTransactional') continue
-      throw new UnsafeCallError(
-        `the table ${table} in "${this.queue.resource}" uses the engine ${found.engine}, which cannot roll back a write. ` +
-          `Run "ALTER TABLE ${table} ENGINE = InnoDB", or write to it in outside(() => …).`,
-      )
-    }
-  }
-
-  #lookUp(target: Target, place: LookupPlace): Promise<TableKind> {
-    const { run, runAside, status } = this.#parts
-    if (place === 'aside') return kindAside(runAside, status, target)
-    return kindOf(run, target)
-      .then((shown) => (shown.kind === 'hidden' ? hiddenKindOf(run, runAside, target) : shown))
-      .catch((error: unknown) => this.failed([], error))
-  }
-
-  async #kindOf(target: Target, place: LookupPlace): Promise<TableKind> {
-    const found = await this.#lookUp(target, place)
-    if (this.queue.isStopped) throw new BranchEndedError(this.queue.gid)
-    if (found.kind !== 'hidden') return found
-    const message =
-      `the engine of ${target.table} in "${this.queue.resource}" is unknown, so a rollback might not undo a write. ` +
-      ADVICE_FOR_HIDDEN[place]
-    if (ambientTransaction()?.isStrict === true) throw new UnsafeCallError(message, { cause: found.cause })
-    warnOnce(message)
-    return found
-  }
-
-  #record(statements: readonly string[]): void {
-    this.hiddenRollbacks ??= HiddenRollbacks.before(statements, this.#parts.run)
-    for (const statement of statements) {
-      this.#characters += statement.length
-      if (!this.#hasLostHistory) this.#history.push(statement)
-      // The name may now be that of a permanent table.
-      if (this.#temporary !== undefined && /^drop\b/i.test(statement)) this.#temporary = undefined
-    }
   }
 
   /** A routine has ended the transaction, or its handler has hidden a deadlock. */
@@ -288,16 +200,13 @@ export class StatementSender {
     if (this.queue.work.escapedBy === undefined && !(await this.#wroteOnlyTemporary())) this.#reportIncomplete()
   }
 
-  async #wroteOnlyTemporary(): Promise<boolean> {
-    const { run, status } = this.#parts
-    const history = this.#wholeHistory
-    const hasTemporary = status.mayHaveTemporaryTables || this.#temporary !== undefined
-    return history !== undefined && wroteOnlyTemporary(run, history, hasTemporary).catch(() => false)
+  #wroteOnlyTemporary(): Promise<boolean> {
+    return this.#names.wroteOnlyTemporary(this.#parts.run).catch(() => false)
   }
 
   #reportIncomplete(): void {
     const { gid, resource, work } = this.queue
-    this.#parts.engines.forget()
+    this.#parts.catalog.expire()
     work.escape(new BranchEscapedError(gid, { resource, advice: INCOMPLETE_ROLLBACK, cause: work.poisonedBy }))
   }
 }

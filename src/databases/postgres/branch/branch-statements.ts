@@ -1,8 +1,9 @@
 import type { Clock, Gid } from '../../../base/index.ts'
 import { admissionLimit, type CommitRow, formatNames, type PreparedSlots } from '../../sql/index.ts'
+import { FOREIGN_TABLES, PostgresCatalog } from '../catalog.ts'
 import { BEFORE_COMMIT_ROW, type CommitRowInsertions, commitRowInsertions, IS_OURS } from '../decisions.ts'
 import { literal, type OwnStatement, type Row, type Run } from '../driver.ts'
-import { sqlStateOf } from '../errors.ts'
+import { isRefusal, sqlStateOf } from '../errors.ts'
 import { CHECK_CONNECTION, SET_CHECK_CONNECTION, type ServerProfile, surveyPostgres } from '../setup-check.ts'
 import { PROBE, ProbeSchedule } from '../standby-wait.ts'
 import { WITH_LSN, WITH_POSITION } from '../wal-position.ts'
@@ -29,6 +30,7 @@ export const IDENTIFY_READER: OwnStatement = {
 const SLOTS = `current_setting('max_prepared_transactions')::int AS max,
   (SELECT count(*) FROM pg_prepared_xact())::int AS used`
 
+/** Runs the deferred checks and triggers before the role is reset, and before the check for foreign writes. See `withTriggersDeferred`. */
 const FIRE_TRIGGERS: OwnStatement = { text: 'SET CONSTRAINTS ALL IMMEDIATE' }
 /** The triggers of a plain COMMIT have no timeout either. */
 const NO_TIMEOUT: OwnStatement = { text: 'SET LOCAL statement_timeout = 0' }
@@ -47,6 +49,7 @@ interface PrepareOptions {
 export class BranchStatements {
   readonly profile: ServerProfile
   readonly witness: PostgresWitness | undefined
+  readonly catalog: PostgresCatalog
   /** False behind a proxy, where each transaction may run in a different backend or on a different server. */
   readonly cachesPosition: boolean
   /** If a method gets `probes`, its SELECT also has a probe; see standby-wait.ts. */
@@ -73,6 +76,7 @@ export class BranchStatements {
     this.maySetConfig = profile.maySetConfig
     this.seesForeignWrites = profile.seesForeignWrites
     this.witness = witness
+    this.catalog = new PostgresCatalog(profile.hasBackslashEscapes, clock)
     this.cachesPosition = profile.hasServerSessionId && profile.withPosition === WITH_POSITION
     this.#beforePrepare = this.cachesPosition ? WITH_LSN : profile.withPosition
     this.#identify = { text: `SELECT ${XID}${this.#beforePrepare}` }
@@ -107,6 +111,8 @@ export class BranchStatements {
   noteRefusal(refusal: unknown): void {
     if (sqlStateOf(refusal) === '42501' && String(refusal).includes('set_config')) this.maySetConfig = false
     if (deniesForeignCheck(refusal)) this.seesForeignWrites = false
+    // A new trigger may be the cause, but not of a conflict.
+    if (isRefusal(refusal) && !sqlStateOf(refusal)!.startsWith('40')) this.catalog.survey.expire()
   }
 
   /** A one-phase commit. @param identifies whether to select what `IDENTIFY` does */
@@ -144,6 +150,20 @@ export class BranchStatements {
   withForeignCheck(ending: readonly OwnStatement[]): readonly OwnStatement[] {
     const triggers = ending.includes(FIRE_TRIGGERS) ? [] : [NO_TIMEOUT, FIRE_TRIGGERS]
     return ending.toSpliced(-1, 0, ...triggers, REFUSE_FOREIGN_WRITE)
+  }
+
+  /**
+   * `FIRE_TRIGGERS` also makes every constraint immediate for the statements of those triggers, which may rely on a later check. So a
+   * database with deferred triggers leaves them to the COMMIT or PREPARE, unless the role or the foreign tables have changed.
+   */
+  withTriggersDeferred(ending: readonly OwnStatement[]): readonly OwnStatement[] {
+    const tables = this.catalog.localTriggersWith
+    if (tables === undefined) return ending
+    const block = `BEGIN
+      IF current_setting('role') <> ${literal(this.profile.role)} AND current_setting('server_version_num')::int < 180000
+        OR NOT has_table_privilege('pg_catalog.pg_foreign_table', 'select') THEN ${FIRE_TRIGGERS.text};
+      ELSIF ${FOREIGN_TABLES} <> '${tables}' THEN ${FIRE_TRIGGERS.text}; END IF; END`
+    return ending.map((each) => (each === FIRE_TRIGGERS ? { text: `DO ${literal(block)}`, isUnnamed: true } : each))
   }
 
   /**

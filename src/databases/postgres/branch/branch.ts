@@ -309,7 +309,7 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     const ordering = ordered?.statements(this.#marker) ?? []
     const writes = this.#result === undefined ? ordering : [this.#result, ...ordering]
     const ending = this.#hasOwnWrites ? statements.withWrites(own, writes) : own
-    return this.#seesForeignWrites ? statements.withForeignCheck(ending) : ending
+    return statements.withTriggersDeferred(this.#seesForeignWrites ? statements.withForeignCheck(ending) : ending)
   }
 
   /** Call it when an ending has failed. @returns undefined unless it has found a foreign write */

@@ -1,7 +1,7 @@
-// `postgres_fdw` commits on the foreign server just before the local COMMIT, which may still fail. P10: so under `strict`, no branch commits
+// `postgres_fdw` commits on the foreign server just before the local COMMIT, which may still fail. P10: so no branch commits
 // a write to a foreign table. Other wrappers may not even refuse to prepare one, or commit it at once, which is an escape. Such a write
 // assigns no xid, and only its lock shows it.
-import { BranchEscapedError, type StatementQueue, UnsafeCallError } from '../../sql/index.ts'
+import { BranchEscapedError, refuse, type StatementQueue } from '../../sql/index.ts'
 import { literal, type OwnStatement, type Run } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
 
@@ -91,9 +91,10 @@ export function explainForeignCheck({ gid, resource, work }: StatementQueue, err
     ? 'a table that is now dropped, and may have been foreign,'
     : `the foreign table ${tables}`
   if (mayHaveStayed === 'f')
-    return new UnsafeCallError(
+    return refuse(
       `the transaction has locked ${what} in "${resource}" for a write, which its server would commit separately. ` +
         'Wrap a pool to that server with postgres(), or write to the table in outside(() => …).',
+      { abortWith: (refusal) => work.poison(refusal) },
     )
   const advice =
     `It has locked ${what} for a write, and at least one wrapper may commit each write at once. Check the data on the foreign server. ` +

@@ -7,8 +7,6 @@ export interface StatementRules {
   readonly syntax?: Syntax
   /** Matches the `code` of further statements that count as an `ending`, and captures their keyword. */
   readonly refused?: RegExp
-  /** A further `remoteCall`. */
-  readonly remoteCallIn?: (text: string) => string | undefined
   /** Whether the command tags show that a statement has ended the transaction, although its SQL was not refused. */
   readonly showsEnd?: (commands: readonly string[], text: string | undefined) => boolean
   /** Whether rolling back to a savepoint undoes all effects of this error. Default: true. */
@@ -21,8 +19,7 @@ export const LEVEL_OPTION = "ask for the level in transaction({ isolation: 'seri
 export function factsOf(text: string, rules: StatementRules, syntax = rules.syntax ?? POSTGRES_SYNTAX): SqlFacts {
   const facts = classify(text, syntax)
   const ending = facts.ending ?? (rules.refused && keywordIn(facts.readings, rules.refused))
-  const remoteCall = facts.remoteCall ?? rules.remoteCallIn?.(text)
-  return ending === facts.ending && remoteCall === facts.remoteCall ? facts : { ...facts, ending, remoteCall }
+  return ending === facts.ending ? facts : { ...facts, ending }
 }
 
 /** Whether SQL that was admitted ends the transaction with the other meaning of backslashes, which `standard_conforming_strings` may have changed. */
