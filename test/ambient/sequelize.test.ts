@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import * as fc from 'fast-check'
 import { DataTypes, Sequelize, type Transaction } from 'sequelize'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import type { Untyped } from '../../lab/programs/stacks/client.ts'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { packagesFolder } from '../../scripts/lib/packages.ts'
@@ -14,6 +14,7 @@ import { afterCommit, Concordat, runNested } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
+import { keptOfImport } from '../integrations/orm-world.support.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
 let world: AmbientWorld
@@ -307,15 +308,15 @@ describe('Sequelize', () => {
     expect(await Owner.count()).toBe(1)
   })
 
-  test('under strict, code that outlives a failed attempt cannot change an instance that the retry changes too', async () => {
+  test('code that outlives a failed attempt cannot change an instance that the retry changes too', async () => {
     const { sequelize, Account } = await open('postgres')
-    const strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })
-    onTestFinished(() => strict.close())
+    const concordat = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }) })
+    onTestFinished(() => concordat.close())
     const account = await Account.create({ cents: 100 })
     const debit = () => account.set('cents', account.cents - 10).save()
     const retrying = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
-    await strict.transaction({ attempts: 2 }, async () => {
+    await concordat.transaction({ attempts: 2 }, async () => {
       if (late === undefined) {
         late = retrying.promise.then(debit)
         throw CONFLICT
@@ -327,57 +328,59 @@ describe('Sequelize', () => {
     expect((await account.reload()).cents).toBe(90)
   })
 
-  test('an unmarked change that a failed attempt left in a JSON value causes a warning, and is refused under strict', async () => {
+  test('an unmarked change in a JSON value is undone', async () => {
     const { sequelize, Account } = await open('postgres')
-    await using strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })
+    await using concordat = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }) })
     const account = await Account.create({ data: { n: 0 } })
     const count = (load: () => Untyped, attempts = 0) =>
-      strict.transaction({ attempts: 2 }, async () => {
+      concordat.transaction({ attempts: 2 }, async () => {
         const loaded = await load()
         loaded.data.n += 1
         if (++attempts === 1) throw CONFLICT
         await loaded.changed('data', true).save()
       })
-    await expect(count(() => account)).rejects.toThrow('changed in place')
-
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    await world.concordat.transaction(() => account.data)
-    expect(warn).toHaveBeenCalledWith(expect.stringContaining('changed in place'), 'ConcordatWarning')
-
+    await count(() => account)
     await count(() => account.reload())
     await count(() => Account.findByPk(account.id))
-    expect((await account.reload()).data).toEqual({ n: 2 })
+    expect((await account.reload()).data).toEqual({ n: 3 })
 
     const undone = () => runNested(() => Promise.reject(new Error(`${++account.data.n}`)))
-    await expect(strict.transaction(() => undone().catch(() => account.data))).rejects.toThrow('changed in place')
+    expect(await concordat.transaction(() => undone().catch(() => account.data))).toEqual({ n: 3 })
   })
 
-  test('code that outlives a failed attempt may read a JSON value, but its change there is refused later', async () => {
+  test('code that outlives a failed attempt cannot get a JSON value, which it could change', async () => {
     const { sequelize, Account } = await open('postgres')
-    await using strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })
+    await using concordat = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }) })
     const account = await Account.create({ data: { n: 0 } })
     let late!: ReturnType<typeof AsyncLocalStorage.snapshot>
     const fail = () => {
       late = AsyncLocalStorage.snapshot()
       throw CONFLICT
     }
-    await expect(strict.transaction({ attempts: 1 }, fail)).rejects.toBe(CONFLICT)
-    await late(() => account.data.n)
-    expect(await strict.transaction(() => account.data.n)).toBe(0)
-    await late(() => ++account.data.n)
-    await expect(strict.transaction(() => account.data.n)).rejects.toThrow('changed in place')
+    await expect(concordat.transaction({ attempts: 1 }, fail)).rejects.toBe(CONFLICT)
+    expect(() => late(() => ++account.data.n)).toThrow('already failed')
+    expect(await concordat.transaction(() => account.data.n)).toBe(0)
   })
 
   test("a retry may read a JSON value with another request's marked change", async () => {
     const { sequelize, Account } = await open('postgres')
-    await using strict = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }), strict: true })
+    await using concordat = new Concordat({ decideIn: postgres(sequelize, { name: 'bank' }) })
     const account = await Account.create({ data: { list: [] } })
     const otherRequest = AsyncLocalStorage.bind(() => IDIOMS['change JSON in place']!(account, undefined))
-    await strict.transaction({ attempts: 2 }, async () => {
+    await concordat.transaction({ attempts: 2 }, async () => {
       if (account.data.list.length === 0) await otherRequest().then(() => Promise.reject(CONFLICT))
     })
     expect(account.data).toEqual({ list: [1] })
+  })
+
+  test('a transaction does not keep the instances that the application has dropped', async () => {
+    const { Owner } = await open('postgres')
+    const importing = () =>
+      keptOfImport<Untyped>(
+        () => Owner.build(),
+        (chunk) => Promise.all(chunk.map((each) => each.save())),
+      )
+    expect(await world.concordat.transaction(() => runNested(importing))).toBe(0)
   })
 
   test('version 7 is refused at startup', { tags: ['sequelize-7'] }, () => {

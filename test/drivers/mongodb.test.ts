@@ -97,21 +97,21 @@ test('a cursor that outlives its transaction reads no more, but it and the clien
   await client.close()
 })
 
-test('an operation without the session gets one warning for its line, and none in outside()', async () => {
+test('a read without the session gets one warning for its line, and none in outside()', async () => {
   const { book, collection } = await shops.open()
   const warnings = collectWarnings()
   await book(1, async () => {
-    for (const _id of [7, 8]) await collection.insertOne({ _id })
+    for (const _id of [7, 8]) await collection.findOne({ _id })
     await outside(() => collection.findOne({ _id: 7 }))
   })
   await collection.deleteOne({ _id: 7 })
   await setTimeout(0)
-  expect(warnings).toEqual([expect.stringMatching(/^insert on shop_\d+\.bookings in "orders" .* without its session/)])
+  expect(warnings).toEqual([expect.stringMatching(/^find on shop_\d+\.bookings in "orders" .* without its session/)])
   expect(warnings[0]).toMatch(/session \(.*mongodb\.test\.ts:\d+/)
 })
 
-test('strict refuses a write without the session before it is sent, and aborts even if the error is caught', async () => {
-  const { book, state, collection, client } = await shops.open({ strict: true })
+test('a write without the session is refused before it is sent, and aborts even if the error is caught', async () => {
+  const { book, state, collection, client } = await shops.open()
   await book(1, () => collection.findOne())
   const writes: readonly (() => Promise<unknown>)[] = [
     () => collection.insertOne({ _id: 7 }, { writeConcern: { w: 0 } }),

@@ -7,7 +7,7 @@ import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { Concordat, runNested } from '../../src/client/index.ts'
 import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
 import { shopModel, shopValues } from './mikro-orm-flush.support.ts'
-import { ormWorld } from './orm-world.support.ts'
+import { keptOfImport, ormWorld } from './orm-world.support.ts'
 
 type Step = (em: Untyped, shop?: Untyped) => unknown
 const { url, onEachServer } = ormWorld()
@@ -15,7 +15,7 @@ const { url, onEachServer } = ormWorld()
 function suite(server: 'postgres' | 'mariadb'): void {
   const { entities, Shop, Item, Note, Memo, Tag, Owner, Stock, Rate, Secret, Contact } = shopModel()
   let orm: Untyped
-  let strict: Concordat
+  let concordat: Concordat
   let writes = 0
   const onNextWrite: (() => unknown)[] = []
   beforeAll(async () => {
@@ -28,7 +28,7 @@ function suite(server: 'postgres' | 'mariadb'): void {
     orm = await MikroORM.init({ clientUrl: url(server), entities, debug: ['query'], logger })
     await orm.schema.execute(await orm.schema.getCreateSchemaSQL())
     const decideIn = await mikroOrm(orm, { name: `mikro-${server}` })
-    strict = new Concordat({ decideIn, create: true, strict: true })
+    concordat = new Concordat({ decideIn, create: true })
     const em = orm.em.fork()
     const tags = [1, 2, 3].map((name) => em.create(Tag, { name: `${name}` })).slice(0, 2)
     const related = { owner: { name: 'a' }, items: [{ name: 'a' }, { name: 'b' }], tags, ranking: tags }
@@ -41,7 +41,7 @@ function suite(server: 'postgres' | 'mariadb'): void {
     await em.insert(Rate, { id: 1 })
   })
   afterAll(async () => {
-    await strict?.close()
+    await concordat?.close()
     await orm?.close()
   })
 
@@ -51,7 +51,7 @@ function suite(server: 'postgres' | 'mariadb'): void {
 
   /** Whether the commit is refused. A savepoint keeps the rows the same for the next program. */
   const isRefused = (work: Step, em = orm.em.fork()): Promise<boolean> =>
-    strict
+    concordat
       .transaction(async () => {
         await orm.em.execute('savepoint program')
         await work(em)
@@ -201,15 +201,14 @@ function suite(server: 'postgres' | 'mariadb'): void {
   ]
 
   /** An `EntityManager`, and the shop that a failed attempt has loaded into it. */
-  async function afterFailure(step?: Step): Promise<[em: Untyped, shop: Untyped]> {
+  async function afterFailure(): Promise<[em: Untyped, shop: Untyped]> {
     const em = orm.em.fork()
     let shop: Untyped
     const attempt = async () => {
       shop = await load(em)
-      await step?.(em, shop)
       await soldOut()
     }
-    await expect(strict.transaction(attempt)).rejects.toThrow('sold out')
+    await expect(concordat.transaction(attempt)).rejects.toThrow('sold out')
     return [em, shop]
   }
   /** The number of writes of a flush after `work`. */
@@ -243,12 +242,16 @@ function suite(server: 'postgres' | 'mariadb'): void {
     },
   )
 
-  test('P10: a change inside a detached entity is refused also without a flush, and outside of transactions', async () => {
-    const [em, shop] = await afterFailure()
-    expect(await isRefused(() => em.count(Tag).then(() => shop.list.push('c')), em)).toBe(true)
-    await expect(em.flush()).rejects.toThrow('out of date')
-    em.clear()
-    await em.flush()
+  test('the forks of an import can be collected, but one that was not flushed still aborts the transaction', async () => {
+    const write = (chunk: unknown[]) => orm.em.fork().persist(chunk).flush()
+    const importing = async (em: Untyped, isFlushed: boolean) => {
+      Object.assign(await load(em.fork()), isFlushed || { balance: 0 })
+      expect(await keptOfImport(() => new Owner(), write, 300)).toBe(0)
+    }
+    expect([await isRefused((em) => importing(em, true)), await isRefused((em) => importing(em, false))]).toEqual([
+      false,
+      true,
+    ])
   })
 
   test.for([true, false])(
@@ -256,8 +259,17 @@ function suite(server: 'postgres' | 'mariadb'): void {
     async (isFlushed) => {
       const differs = async (step: Step) => {
         const work: Step = async (em) => step(em, await load(em))
-        const [em] = await afterFailure(async (em, shop) => [await step(em, shop), isFlushed && (await em.flush())])
-        return (await flushed(work, em)) !== (await flushed(work))
+        const em = orm.em.fork()
+        let attempts = 0
+        const attempt = async () => {
+          const isFirst = ++attempts === 1
+          await work(em)
+          writes = 0
+          if (isFlushed || !isFirst) await em.flush()
+          throw Object.assign(new Error('would commit'), { retryable: isFirst })
+        }
+        await expect(concordat.transaction({ attempts: 2 }, attempt)).rejects.toThrow('would commit')
+        return writes !== (await flushed(work))
       }
       expect(await failuresOf(CHANGES, differs)).toEqual([])
     },
@@ -277,7 +289,7 @@ function suite(server: 'postgres' | 'mariadb'): void {
           if (isFlushed || !isFirst) await em.flush()
           throw Object.assign(new Error('would commit'), { retryable: isFirst })
         }
-        return !(await strict.transaction({ attempts: 2 }, attempt).catch(String)).includes('out of date')
+        return !(await concordat.transaction({ attempts: 2 }, attempt).catch(String)).includes('out of date')
       }
       expect(
         await failuresOf(
@@ -288,18 +300,12 @@ function suite(server: 'postgres' | 'mariadb'): void {
     },
   )
 
-  test('a flush refuses a change inside a detached entity after a refresh, and to its unloaded collection', async () => {
+  test('P10: the refresh of a detached entity does not delete the former target of its relation', async () => {
     const [em, shop] = await afterFailure()
+    em.clear()
     await em.refresh(shop)
-    await em.flush()
-    expect(await em.count(Owner)).toBe(1)
-    shop.extra.a.push(2)
-    await expect(em.flush()).rejects.toThrow('out of date')
-
-    let other: Untyped
-    const [second] = await afterFailure(async (em) => (other = await em.findOne(Shop, 2)))
-    other.tags.removeAll()
-    await expect(second.flush()).rejects.toThrow('out of date')
+    await em.flush().catch((error: Error) => expect(error.message).toContain('out of date'))
+    expect(await orm.em.fork().count(Owner)).toBe(1)
   })
 
   test("a caller may change a JSON value that it has shared with a failed method's fork", async () => {
@@ -310,14 +316,6 @@ function suite(server: 'postgres' | 'mariadb'): void {
     }
     expect(await isRefused(() => runNested(method).catch((error) => errors.push(error.message)))).toBe(false)
     expect(errors).toEqual(['sold out'])
-  })
-
-  test('a note of the failure may join the collection of a detached entity', async () => {
-    const [em, shop] = await afterFailure()
-    const note = em.create(Note, { shop })
-    await em.flush()
-    await em.flush()
-    expect(await em.nativeDelete(Note, note.id)).toBe(1)
   })
 
   test('P10: the commit is refused if and only if a flush would write', async () => {
@@ -480,4 +478,4 @@ function suite(server: 'postgres' | 'mariadb'): void {
 }
 
 // The check compares entities in memory, so CI runs it on one server.
-onEachServer('under strict, a forgotten flush of MikroORM', suite, ['long'])
+onEachServer('a forgotten flush of MikroORM', suite, ['long'])

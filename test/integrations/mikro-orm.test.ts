@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { Concordat, runNested } from '../../src/client/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { mikroOrm } from '../../src/integrations/mikro-orm/index.ts'
-import { ormWorld, refusal } from './orm-world.support.ts'
+import { keptOfImport, ormWorld, refusal } from './orm-world.support.ts'
 
 const { EntitySchema, RequestContext, TransactionPropagation } = onPostgres
 const { transact, abort, url, onEachServer } = ormWorld()
@@ -161,7 +161,7 @@ onEachServer('MikroORM', (server) => {
     const em = orm.em.fork()
     const older = await em.findOneOrFail(Account, 1001)
     await abort(() => (how === 'removed' ? em.remove(older) : em.assign(older, { balance: 0 })))
-    await expect(em.persist(new Account()).flush()).rejects.toMatchObject(refusal('out of date'))
+    await expect(em.flush()).rejects.toMatchObject(refusal('out of date'))
     expect(await balances()).toEqual([100, 100])
   })
 
@@ -181,7 +181,6 @@ onEachServer('MikroORM', (server) => {
         account = await em.findOneOrFail(Account, 1001)
         account.balance = 0
       })
-      await em.flush()
       account.opened = '2024-02-29'
       await expect(LATER_FLUSHES[how]!(em, account)).rejects.toMatchObject(refusal('out of date'))
       em.clear()
@@ -197,6 +196,7 @@ onEachServer('MikroORM', (server) => {
       account = await em.findOneOrFail(Account, 1001)
       account.balance = 0
     })
+    em.clear()
     const note = () => em.persist(em.create(Note, { account })).flush()
     const error = await (where === 'inside' ? transact(note) : note()).catch((thrown) => thrown)
     expect(await balances()).toEqual([100, 100])
@@ -212,11 +212,8 @@ onEachServer('MikroORM', (server) => {
     })
     account.balance = 90
     await expect(em.flush()).rejects.toMatchObject(refusal('out of date'))
-    await em.persist(account).flush()
-    expect(await balances()).toEqual([90, 100])
-    await em.flush()
-    await em.fork().refresh(account)
-    await em.flush()
+    em.clear()
+    await expect(em.persist(account).flush()).rejects.toMatchObject(refusal('out of date'))
   })
 
   test('a flush refuses to update an entity whose insertion was rolled back', async () => {
@@ -237,18 +234,18 @@ onEachServer('MikroORM', (server) => {
     expect(await balances()).toEqual([100, 100])
   })
 
-  test('P10: an entity whose values cannot be read does not keep the others attached', async () => {
+  test('P10: an entity whose values cannot be read does not hide the others', async () => {
     const em = orm.em.fork()
     await abort(async () => {
       const [broken, other] = await em.findAll(Account, { orderBy: { id: 'asc' } })
       Object.defineProperty(broken, 'balance', { get: () => JSON.parse('') })
       other!.balance = 0
     })
-    await em.flush()
+    await expect(em.flush()).rejects.toMatchObject(refusal('out of date'))
     expect(await balances()).toEqual([100, 100])
   })
 
-  test('a note of the failure may refer to an entity without unflushed changes', async () => {
+  test('a note of the failure needs clear(), and may then refer to the row', async () => {
     const em = orm.em.fork()
     let account!: Account
     await abort(async () => {
@@ -256,7 +253,9 @@ onEachServer('MikroORM', (server) => {
       await debit(em)
     })
     const before = await em.count(Note)
-    await em.persist(em.create(Note, { account })).flush()
+    await expect(em.flush()).rejects.toMatchObject(refusal('em.clear()'))
+    em.clear()
+    await em.persist(em.create(Note, { account: account.id })).flush()
     expect([await em.count(Note), await balances()]).toEqual([before + 1, [100, 100]])
   })
 
@@ -267,6 +266,7 @@ onEachServer('MikroORM', (server) => {
       account = await em.findOneOrFail(Account, 1001)
       await debit(em)
     })
+    em.clear()
     await em.refresh(account)
     await em.flush()
     account.balance += 1
@@ -274,43 +274,53 @@ onEachServer('MikroORM', (server) => {
     expect(await balances()).toEqual([101, 100])
   })
 
-  test('a retry saves an unsaved entity from before the transaction, unless the failed attempt has changed it', async () => {
-    const retry = (amount: number): Promise<unknown> => {
-      const [em, account] = [orm.em.fork(), Object.assign(new Account(), { balance: 50 })]
-      em.persist(account)
-      return transact(async (attempt) => {
-        em.assign(account, { balance: account.balance - amount })
-        if (attempt > 1) await em.flush()
-      }, 1)
+  test('a retry is refused if an entity was queued before the transaction, because the failed attempt may have changed it', async () => {
+    const [em, account] = [orm.em.fork(), new Account()]
+    em.persist(account)
+    const work = async (attempt: number) => {
+      account.balance -= 10
+      if (attempt > 1) await em.flush()
     }
-    await expect(retry(10)).rejects.toMatchObject(refusal('out of date'))
-    await retry(0)
-    expect((await balances()).sort()).toEqual([100, 100, 50])
+    await expect(transact(work, 1)).rejects.toMatchObject(refusal('out of date'))
   })
 
-  test("a transaction of MikroORM neither hides nor suspects the attempt's change of an unsaved entity", async () => {
-    const retry = (id: number, firstToChange: number): Promise<unknown> => {
-      const [em, account] = [orm.em.fork(), Object.assign(new Account(), { id, balance: 50 })]
-      em.persist(account)
-      return transact(async (attempt) => {
-        if (attempt < firstToChange) return
-        em.assign(account, { balance: account.balance - 10 })
-        await em.transactional(() => (attempt === 1 ? Promise.reject(new Error('undo')) : 0)).catch(() => {})
-      }, 1)
-    }
-    await expect(retry(7, 1)).rejects.toMatchObject(refusal('out of date'))
-    await retry(8, 2)
-    expect((await balances()).sort()).toEqual([100, 100, 40])
-  })
-
-  test('an entity that is refreshed after an abort can be flushed again', async () => {
+  test("a transaction of MikroORM does not suspect a retry's own changes", async () => {
     const em = orm.em.fork()
-    const older = await em.findOneOrFail(Account, 1001)
-    await abort(() => em.assign(older, { balance: 0 }))
-    await em.refresh(older)
-    older.balance -= 10
-    await em.flush()
+    await transact(async () => {
+      Object.assign(await em.findOneOrFail(Account, 1001), { balance: 0 })
+      await em.persist(new Account()).transactional(() => {})
+    }, 1)
+    expect((await balances()).sort()).toEqual([0, 100, 100])
+  })
+
+  test('P10: a retry cannot skip the insertion of an entity that the failed attempt has flushed and cleared', async () => {
+    const [em, account] = [orm.em.fork(), new Account()]
+    const work = () =>
+      em
+        .persist(account)
+        .flush()
+        .then(() => em.clear())
+    await expect(transact(work, 1)).rejects.toMatchObject(refusal('out of date'))
+  })
+
+  test('after an abort, an EntityManager whose older entity was changed cannot even read until it is cleared', async () => {
+    const em = orm.em.fork()
+    await em.findOneOrFail(Account, 1001)
+    await abort(() => debit(em))
+    await expect(em.findOne(Account, 1001)).rejects.toMatchObject(refusal('em.clear()'))
+    em.clear()
+    await debit(em)
     expect(await balances()).toEqual([90, 100])
+  })
+
+  test('a transaction does not keep the entities that were flushed and cleared', async () => {
+    const em = orm.em.fork()
+    const write = (chunk: Account[]) =>
+      em
+        .persist(chunk)
+        .flush()
+        .then(() => em.clear())
+    await transact(async () => expect(await keptOfImport(() => new Account(), write)).toBe(0))
   })
 
   test('the rest of a nested method that was rolled back does not reach the outer flush', async () => {
@@ -474,6 +484,7 @@ onEachServer('MikroORM', (server) => {
     for (const upsert of [() => em.upsert(Account, { ...row }), () => em.upsertMany(Account, [{ ...row }])]) {
       await abort(upsert)
       expect(await em.findOne(Account, 2000)).toBeNull()
+      em.clear()
     }
     await em.findOneOrFail(Account, 1001)
     await abort(() => em.upsert(Account, { ...row, id: 1001, balance: 0 }))
@@ -502,25 +513,27 @@ onEachServer('MikroORM', (server) => {
     expect(await balances()).toEqual([90, 100, 100])
   })
 
-  const openStrict = async () =>
-    new Concordat({ decideIn: await mikroOrm(orm, { name: `mikro-${server}` }), create: true, strict: true })
+  const openDeciding = async () =>
+    new Concordat({ decideIn: await mikroOrm(orm, { name: `mikro-${server}` }), create: true })
 
-  test('P10: under strict, a forgotten flush aborts the transaction', async () => {
-    await using strict = await openStrict()
+  test('P10: a forgotten flush aborts the transaction', async () => {
+    await using concordat = await openDeciding()
     const forgotten = { reason: 'notAwaited', message: expect.stringContaining('flush()') }
     const em = orm.em.fork()
-    await expect(strict.transaction(async () => em.persist(new Account()))).rejects.toMatchObject(forgotten)
-    await expect(strict.transaction(async () => em.remove(em.getReference(Account, 1001)))).rejects.toMatchObject(
+    await expect(concordat.transaction(async () => em.persist(new Account()))).rejects.toMatchObject(forgotten)
+    em.clear()
+    await expect(concordat.transaction(async () => em.remove(em.getReference(Account, 1001)))).rejects.toMatchObject(
       forgotten,
     )
+    em.clear()
     const change = async () => Object.assign(await em.findOneOrFail(Account, 1001), { balance: 0 })
-    await expect(strict.transaction(change)).rejects.toMatchObject(forgotten)
-    await em.flush()
+    await expect(concordat.transaction(change)).rejects.toMatchObject(forgotten)
+    await expect(em.flush()).rejects.toMatchObject(refusal('out of date'))
     expect(await balances()).toEqual([100, 100])
   })
 
-  test('strict needs no flush for work that was written, discarded, or queued earlier', async () => {
-    await using strict = await openStrict()
+  test('no flush is needed for work that was written, discarded, or queued earlier', async () => {
+    await using concordat = await openDeciding()
     const failing = async (em: Manager) => {
       em.persist(new Account())
       throw new Error('sold out')
@@ -545,12 +558,12 @@ onEachServer('MikroORM', (server) => {
     ]
     const refused: string[] = []
     for (const program of programs)
-      await strict
+      await concordat
         .transaction(async () => program(orm.em.fork()))
         .catch((error) => refused.push(`${program}: ${error}`))
     expect(refused).toEqual([])
     const em = orm.em.fork().persist(new Account())
-    await strict.transaction(async () => em.getReference(Account, 1001))
+    await concordat.transaction(async () => em.getReference(Account, 1001))
   })
 
   test('mikroOrm() says what is wrong with its argument', async () => {

@@ -2,6 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect } from 'vitest'
 import { Concordat, type TransactionOptions } from '../../src/client/index.ts'
@@ -94,4 +97,29 @@ export function fakePackage(name: string, version: string, code: string, type = 
 /** Matches an `UnsafeCallError` with these words. */
 export function refusal(words: string): { code: string; message: unknown } {
   return { code: 'UNSAFE_CALL', message: expect.stringContaining(words) }
+}
+
+/** The number of these objects that a full garbage collection keeps. */
+async function survivorsOf(objects: readonly WeakRef<object>[]): Promise<number> {
+  setFlagsFromString('--expose-gc')
+  // A WeakRef keeps its target until the end of the turn in which it was used.
+  await setImmediate()
+  runInNewContext('gc')()
+  return objects.filter((each) => each.deref() !== undefined).length
+}
+
+/** Writes new objects in chunks, and drops them. @returns how many of the middle chunk's objects survive */
+export async function keptOfImport<T extends object>(
+  make: () => T,
+  write: (chunk: T[]) => unknown,
+  size = 5,
+): Promise<number> {
+  const chunk = async (): Promise<WeakRef<T>[]> => {
+    const objects = Array.from({ length: size }, make)
+    await setImmediate()
+    await write(objects)
+    return objects.map((each) => new WeakRef(each))
+  }
+  const [, middle] = [await chunk(), await chunk(), await chunk()]
+  return survivorsOf(middle)
 }

@@ -1,13 +1,17 @@
 import { AsyncResource } from 'node:async_hooks'
 import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { buildSync } from 'esbuild'
 import type * as TypeOrm from 'typeorm'
 import type * as Library from 'typeorm-transactional'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Concordat, runNested } from '../../src/client/index.ts'
+import { postgres } from '../../src/databases/postgres/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { joinTransactional, typeorm } from '../../src/integrations/typeorm/index.ts'
 import { outbox } from '../../src/workflows/messages/index.ts'
-import { ormWorld, refusal } from './orm-world.support.ts'
+import { testFolder, testPool } from '../support/fixtures.support.ts'
+import { keptOfImport, ormWorld, refusal } from './orm-world.support.ts'
 
 // As in an application, the library must patch the same copy of TypeORM.
 const require = createRequire(import.meta.url)
@@ -120,6 +124,17 @@ onEachServer('TypeORM', (server) => {
     await expect(saveAll(fail)).rejects.toMatchObject(refusal('also undid'))
     await saveAll(() => {})
     expect(await names()).toEqual(['a', 'b', 'c'])
+  })
+
+  test('a transaction does not keep the entities that the application has dropped', async () => {
+    for (const method of ['save', 'insert'] as const) {
+      const importing = () =>
+        keptOfImport(
+          () => ({ name: 'a' }),
+          (chunk) => orders[method as 'save'](chunk),
+        )
+      await transact(async () => expect(await runNested(importing)).toBe(0), 0, { attempts: 2 })
+    }
   })
 
   test('many parallel saves do not look like a listener leak', async () => {
@@ -242,7 +257,7 @@ onEachServer('TypeORM', (server) => {
     'P10: a rollback subscriber can write, but not the code that outlives the failed transaction (%s)',
     async (kind) => {
       const decideIn = typeorm(source, { name: `typeorm-${server}` })
-      await using client = new Concordat({ decideIn, create: true, strict: kind === 'inner' })
+      await using client = new Concordat({ decideIn, create: true })
       let rest: () => Promise<unknown>
       const outcomes: string[] = []
       subscribe({
@@ -303,6 +318,22 @@ describe('typeorm()', { tags: ['slow'] }, () => {
     await source.initialize()
     await expect(transact(() => source.query('select 1'))).rejects.toMatchObject(refusal('initialized again'))
     await source.destroy()
+  })
+
+  test('is named in the refusal of the hooks and retries of a DataSource that only has a wrapped pool', async () => {
+    const { pool } = postgres(testPool({ connectionString: url('postgres') }), { name: 'unjoined' })
+    const source = await open('postgres', { driver: { Pool: new Proxy(Object, { construct: () => pool }) } })
+    library.initializeTransactionalContext({ storageDriver: library.StorageDriver.AUTO })
+    library.addTransactionalDataSource({ name: 'unjoined', dataSource: source })
+    const hook = vi.fn()
+    const method = () =>
+      library.runInTransaction(() => library.runOnTransactionCommit(hook), { connectionName: 'unjoined' })
+    const save = () => source.manager.save(Order, { name: 'unjoined' })
+    await expect(transact(method)).rejects.toMatchObject(refusal('typeorm()'))
+    await expect(transact(save, 1)).rejects.toMatchObject(refusal('typeorm()'))
+    source.subscribers.push({ afterTransactionCommit: hook })
+    await expect(transact(save)).rejects.toMatchObject(refusal('typeorm()'))
+    expect([await source.manager.countBy(Order, { name: 'unjoined' }), hook.mock.calls]).toEqual([0, []])
   })
 
   test('reads from the primary in a transaction', async () => {
@@ -447,9 +478,9 @@ describe('typeorm-transactional', { tags: ['slow'] }, () => {
     await expect(transact(work)).rejects.toMatchObject({ cause: refusal('also undid') })
   })
 
-  test('P10: under strict, code that outlives a failed savepoint cannot write the rest of its work', async () => {
-    const strict = new Concordat({ decideIn: participant, strict: true })
-    onTestFinished(() => strict.close())
+  test('P10: code that outlives a failed savepoint cannot write the rest of its work', async () => {
+    const client = new Concordat({ decideIn: participant })
+    onTestFinished(() => client.close())
     const work = () =>
       source.transaction(async (outer) => {
         let rest = async (): Promise<unknown> => undefined
@@ -459,18 +490,18 @@ describe('typeorm-transactional', { tags: ['slow'] }, () => {
         })
         await failing.catch(() => rest())
       })
-    await expect(strict.transaction(work)).rejects.toMatchObject(refusal('outlived'))
+    await expect(client.transaction(work)).rejects.toMatchObject(refusal('outlived'))
     expect(await has('rest')).toBe(false)
   })
 
-  test("P10: under strict, a method's savepoint in SQL must not undo the method's own parallel write", async () => {
-    const strict = new Concordat({ decideIn: participant, strict: true })
-    onTestFinished(() => strict.close())
+  test("P10: a method's savepoint in SQL must not undo the method's own parallel write", async () => {
+    const client = new Concordat({ decideIn: participant })
+    onTestFinished(() => client.close())
     const work = async () => {
       await Promise.all([source.query('SAVEPOINT s'), source.manager.insert(Order, { name: 'beside' })])
       await source.query('ROLLBACK TO s')
     }
-    const calling = strict.transaction(() => runInTransaction(work))
+    const calling = client.transaction(() => runInTransaction(work))
     await expect(calling).rejects.toMatchObject({ cause: refusal('parallel code') })
   })
 
@@ -522,19 +553,6 @@ describe('typeorm-transactional', { tags: ['slow'] }, () => {
     expect([calls, await has('level 5'), await has('level 6')]).toEqual([6, false, false])
   })
 
-  test('under strict, a method is refused if the library is minified, because its level is unknown', async () => {
-    const strict = new Concordat({ decideIn: participant, strict: true })
-    onTestFinished(() => strict.close())
-    const sourceOf = Function.prototype.toString
-    const minified = vi.spyOn(Function.prototype, 'toString').mockImplementation(function (this: unknown) {
-      return sourceOf.call(this).replaceAll('runWithNewTransaction', 'n')
-    })
-    onTestFinished(() => minified.mockRestore())
-    const calling = strict.transaction(() => runInTransaction(() => add('minified')))
-    await expect(calling).rejects.toMatchObject(refusal('Do not minify'))
-    expect(await has('minified')).toBe(false)
-  })
-
   test('a method that is not awaited aborts the transaction', async () => {
     const calls: Promise<unknown>[] = []
     const method = () => runInTransaction(() => add('forgotten')).catch(() => {})
@@ -553,5 +571,34 @@ describe('typeorm-transactional', { tags: ['slow'] }, () => {
     library.addTransactionalDataSource({ name: 'other', dataSource: new DataSource({ type: 'postgres' }) })
     const method = () => runInTransaction(() => {}, { connectionName: 'other' })
     await expect(transact(method)).rejects.toMatchObject(refusal('"other"'))
+  })
+})
+
+describe('a minified typeorm-transactional', { tags: ['slow'] }, () => {
+  test.for([false, true])('joins, and shows its isolation levels (keepNames: %s)', async (keepNames) => {
+    const outfile = join(testFolder(), 'library.cjs')
+    const typeormPath = require.resolve('typeorm')
+    const shared = { alias: { typeorm: typeormPath }, external: [typeormPath], platform: 'node' as const }
+    buildSync({
+      ...shared,
+      entryPoints: [require.resolve('typeorm-transactional')],
+      bundle: true,
+      minify: true,
+      keepNames,
+      outfile,
+    })
+    const minified: typeof Library = require(outfile)
+    joinTransactional(minified.initializeTransactionalContext({ storageDriver: minified.StorageDriver.AUTO }))
+    const source = minified.addTransactionalDataSource(await open('postgres'))
+    onTestFinished(() => source.destroy())
+    typeorm(source, { name: 'minified' })
+    const add = vi.fn(() => source.manager.insert(Order, { name: `minified ${keepNames}` }))
+    const call = (options: object) => transact(() => minified.runInTransaction(add, options))
+    await call({})
+    await call({ propagation: 'SUPPORTS', isolationLevel: 'SERIALIZABLE' })
+    await expect(call({ isolationLevel: 'SERIALIZABLE' })).rejects.toMatchObject(refusal('level serializable'))
+    expect([add.mock.calls.length, await source.manager.countBy(Order, { name: `minified ${keepNames}` })]).toEqual([
+      3, 2,
+    ])
   })
 })

@@ -14,7 +14,7 @@ export const CONFLICT = Object.assign(new Error('a conflict'), { retryable: true
 /** The released recipe is `mongodb`, with which the application passes the session. */
 type Recipe = 'mongooseDatabase' | 'mongodb'
 
-export async function open(shops: Shops, recipe: Recipe = 'mongooseDatabase', strict = true) {
+export async function open(shops: Shops, recipe: Recipe = 'mongooseDatabase') {
   const { ordersUrl, hotels, stay } = await shops.open({ resources: [] })
   const connection = await mongoose.createConnection(ordersUrl, { monitorCommands: true, w: 1 }).asPromise()
   onTestFinished(() => connection.close())
@@ -39,7 +39,7 @@ export async function open(shops: Shops, recipe: Recipe = 'mongooseDatabase', st
       ? mongodb(connection.getClient(), { name: 'orders' })
       : mongooseDatabase(connection, { name: 'orders' })
   const options = async () => (recipe === 'mongodb' ? orders.sessionOptions() : {})
-  const concordat = new Concordat({ decideIn: orders, resources: [hotels.resource], create: true, strict })
+  const concordat = new Concordat({ decideIn: orders, resources: [hotels.resource], create: true })
   onTestFinished(() => concordat.close())
   return { ordersUrl, connection, Guest, Order, orders, options, concordat, hotels, stay }
 }

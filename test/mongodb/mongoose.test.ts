@@ -9,6 +9,7 @@ import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { afterCommit, type Concordat, runNested } from '../../src/client/index.ts'
 import { outside, Snapshot } from '../../src/databases/sql/index.ts'
 import { mongooseDatabase } from '../../src/integrations/mongoose/index.ts'
+import { keptOfImport } from '../integrations/orm-world.support.ts'
 import { CHANGES, CONFLICT, checkPrograms, initial, open, program } from './mongoose.support.ts'
 import { Shops } from './shop.support.ts'
 
@@ -56,7 +57,7 @@ describe('Mongoose', { tags: ['mongodb'] }, () => {
     expect((await Guest.findById(guest._id)).visits).toBe(1)
   })
 
-  test('under strict, a retry is refused if the failed attempt left an unmarked change in a mixed path', async () => {
+  test('an unmarked change in a mixed path is undone before the retry', async () => {
     const { Order, concordat } = await open(shops)
     const order = await Order.create(initial())
     const count = (load: () => Untyped, attempts = 0) =>
@@ -67,9 +68,9 @@ describe('Mongoose', { tags: ['mongodb'] }, () => {
         loaded.markModified('extra')
         await loaded.save()
       })
-    await expect(count(() => order)).rejects.toThrow('changed in place')
+    await count(() => order)
     await count(() => Order.findById(order._id))
-    expect(await Order.distinct('extra.n')).toEqual([1])
+    expect(await Order.distinct('extra.n')).toEqual([2])
   })
 
   test("a retry may read a document with another request's changes", async () => {
@@ -180,13 +181,14 @@ describe('Mongoose', { tags: ['mongodb'] }, () => {
     })
   }
 
-  test('with mongodb(), a document that was saved without the session is not restored', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    const { Order, concordat } = await open(shops, 'mongodb', false)
-    const audit = new Order()
-    await retried(concordat, () => audit.save())
-    expect(await Order.countDocuments()).toBe(1)
+  test('a transaction does not keep the documents that the application has dropped', async () => {
+    const { Guest, options, concordat } = await open(shops, 'mongodb')
+    const importing = () =>
+      keptOfImport<Untyped>(
+        () => new Guest(),
+        (chunk) => Promise.all(chunk.map(async (each) => each.save(await options()))),
+      )
+    expect(await concordat.transaction(importing)).toBe(0)
   })
 
   test('with mongodb(), a retry that saves a document again is refused if Mongoose is out of reach, as in a bundle', async () => {

@@ -140,33 +140,41 @@ describe('MongoDB', { tags: ['mongodb'] }, () => {
     expect(await state()).toEqual(both())
   })
 
-  test('P10: a write in a transaction that is open around transaction() is refused, also without strict', async () => {
+  test('P10: a write in a transaction that is open around transaction() is refused', async () => {
     const { book, state, collection, client } = await shops.open()
-    collectWarnings()
     const inOwn = (work: (session: ClientSession) => Promise<unknown>) =>
       client.withSession((session) => session.withTransaction(() => work(session)))
-    await book(1, () => inOwn((session) => collection.insertOne({ _id: 7 }, { session })))
+    await book(1, () => outside(() => inOwn((session) => collection.insertOne({ _id: 7 }, { session }))))
     await inOwn((session) => book(2, () => outside(() => collection.insertOne({ _id: 8 }, { session }))))
     const around = inOwn((session) => book(3, () => collection.insertOne({ _id: 9 }, { session })))
     await expect(around).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
     expect(await state()).toEqual({ ...both(1, 2), orders: [1, 2, 7, 8] })
   })
 
-  test.each([true, false])(
-    'P10: a write with the session of another transaction is refused under strict, or causes a warning (strict: %s)',
-    async (strict) => {
-      const { book, state, collection, orders } = await shops.open({ strict })
-      const warnings = collectWarnings()
-      await book(1, async (tx) => {
-        const session = await tx.enlist(orders)
-        await outside(() => book(2, () => collection.findOne({}, { session })))
-        const inner = outside(() => book(3, () => collection.insertOne({ _id: 4 }, { session }).catch(() => {})))
-        await (strict ? expect(inner).rejects.toMatchObject({ code: 'UNSAFE_CALL' }) : inner)
-      })
-      expect(await state()).toEqual(strict ? both(1, 2) : { ...both(1, 2, 3), orders: [1, 2, 3, 4] })
-      expect(warnings).toEqual(strict ? [] : [expect.stringContaining('another transaction')])
-    },
-  )
+  test('P10: a write with the session of another transaction is refused', async () => {
+    const { book, state, collection, orders } = await shops.open()
+    await book(1, async (tx) => {
+      const session = await tx.enlist(orders)
+      await outside(() => book(2, () => collection.findOne({}, { session })))
+      const inner = outside(() => book(3, () => collection.insertOne({ _id: 4 }, { session }).catch(() => {})))
+      await expect(inner).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+    })
+    expect(await state()).toEqual(both(1, 2))
+  })
+
+  test("P10: another client may read a participant's database, but write only elsewhere or in outside()", async () => {
+    const { concordat, book, state, ordersUrl } = await shops.open()
+    const other = connectMongodb(ordersUrl, { monitorCommands: false })
+    const bookings = other.db().collection<{ _id: number }>('bookings')
+    for (const write of [() => bookings.insertOne({ _id: 7 }), () => bookings.insertMany([{ _id: 7 }])])
+      await expect(concordat.transaction<unknown>(() => write().catch(() => {}))).rejects.toThrow('another MongoClient')
+    await book(1, async () => {
+      await bookings.findOne()
+      await other.db('elsewhere').collection('log').insertOne({})
+      await outside(() => bookings.insertOne({ _id: 8 }))
+    })
+    expect((await state()).orders).toEqual([1, 8])
+  })
 
   test('a second copy of the package may wrap the same client', async () => {
     const { book, state, client } = await shops.open()
@@ -176,14 +184,13 @@ describe('MongoDB', { tags: ['mongodb'] }, () => {
     expect(await state()).toEqual(both(1))
   })
 
-  test('strict refuses a write of Mongoose without the session, also before the database is enlisted', async () => {
+  test('a write of Mongoose without the session is refused, also before the database is enlisted', async () => {
     const { ordersUrl } = await shops.open({ resources: [] })
     const connection = await mongoose.createConnection(ordersUrl, { monitorCommands: true }).asPromise()
     onTestFinished(() => connection.close())
     const Order = connection.model('Order', new mongoose.Schema({ guest: String }))
     await using concordat = new Concordat({
       decideIn: mongodb(connection.getClient(), { name: 'orders' }),
-      strict: true,
     })
     for (const write of [() => Order.create({}), () => Order.insertMany([{}]), () => Order.bulkSave([new Order()])])
       await expect(concordat.transaction<unknown>(write)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })

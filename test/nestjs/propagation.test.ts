@@ -7,7 +7,7 @@ import { ClsModule, ClsService } from 'nestjs-cls'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { defer, lastValueFrom, type Observable } from 'rxjs'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { amount, SEED } from '../../lab/support/base/extent.ts'
 import { afterCommit, afterRollback, Concordat, currentTransaction, service } from '../../src/client/index.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
@@ -35,7 +35,7 @@ async function start(world: AmbientWorld) {
   const flights = postgres(new pg.Pool({ connectionString: world.firstUrl, max: 30 }), { name: 'flights' })
   const payments = postgres(postgresJs(world.secondUrl, { max: 30, onnotice: () => {} }), { name: 'payments' })
   const hotels = mysql(mysql2.createPool({ uri: world.eastUrl!, connectionLimit: 30 }), { name: 'hotels' })
-  const options = { decideIn: flights, resources: [payments, hotels], create: true, strict: true, closePools: true }
+  const options = { decideIn: flights, resources: [payments, hotels], create: true, closePools: true }
   const plugin = new ClsPluginConcordat({ clientToken: Concordat })
   const application = await startApplication({
     imports: [
@@ -408,21 +408,17 @@ describe('propagation', { tags: ['slow', 'mariadb'] }, () => {
     expect(await app.stored(prefix)).toEqual([])
   })
 
-  test('without strict, the caught failure of a required method commits as it did, with a warning', async () => {
-    const concordat = new Concordat({ decideIn: app.flights })
-    const lenient = await startApplication({ imports: [ConcordatModule.forRoot({ concordat })] })
-    onTestFinished(() => lenient.close())
-    const methods = lenient.get(GlobalMethods)
-    const warnings: string[] = []
-    const listen = ({ message }: Error): void => void warnings.push(message)
-    process.on('warning', listen)
-    onTestFinished(() => void process.off('warning', listen))
-    await methods.required(() => failure(methods.required(() => app.write.pg('lenient:1').then(fail))))
-    await expect.poll(() => warnings.join()).toContain("Service.required() failed inside its caller's transaction")
-    const error = await failure(methods.required(() => failure(methods.mandatory(fail))))
-    expect(error).toMatchObject({ code: 'TXN_ABORTED', cause: FAILURE })
-    expect(await app.stored('lenient:')).toEqual(['1'])
-  })
+  test.for(['required', 'mandatory'] as const)(
+    'the caught failure of a %s method aborts the transaction',
+    async (name) => {
+      const method = () => app.global[name](() => app.write.pg(`caught ${name}:1`).then(fail))
+      expect(await failure(app.global.required(() => failure(method())))).toMatchObject({
+        code: 'TXN_ABORTED',
+        cause: FAILURE,
+      })
+      expect(await app.stored(`caught ${name}:`)).toEqual([])
+    },
+  )
 
   test.for([
     ['a participant', () => currentTransaction()!.enlist(service('payments'))],

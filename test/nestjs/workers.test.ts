@@ -31,7 +31,6 @@ test('sagas and the outbox use providers, start with the application, and stop b
   const module = ConcordatModule.forRoot({
     decideIn: flights,
     create: true,
-    strict: true,
     closePools: true,
     sagas: {},
     outbox: {

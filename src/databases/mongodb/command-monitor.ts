@@ -1,5 +1,5 @@
 import type { Gid } from '../../base/index.ts'
-import { ambientTransaction, atPlace, callSite, refuse, refuseForeignWrite } from '../sql/index.ts'
+import { ambientTransaction, atPlace, callSite, refuse, refuseForeignWrite, warnOnce } from '../sql/index.ts'
 import {
   type Document,
   forDriver,
@@ -8,7 +8,6 @@ import {
   type MongoSessionShape,
   writeErrorOf,
 } from './driver.ts'
-import { OwnTransactions } from './own-transactions.ts'
 
 /** The fields of the driver's three command events that this file uses. */
 interface CommandEvent {
@@ -24,35 +23,25 @@ interface CommandEvent {
 export type CommandListener = () => (failure: Error | undefined) => void
 
 /** The commands that change or read documents. Mongoose sends others, such as `createIndexes`, at a model's first use. */
-const WRITES = /^(?:insert|update|delete|findAndModify|bulkWrite|drop|dropDatabase|renameCollection|applyOps)$/i
+export const WRITES = /^(?:insert|update|delete|findAndModify|bulkWrite|drop|dropDatabase|renameCollection|applyOps)$/i
 const READS = /^(?:find|aggregate|count|distinct|mapReduce)$/i
 
 const ADVICE =
   'Pass the session that tx.enlist() or sessionOptions() returns, or, if this is intended, run the operation in outside(() => …).'
 
-const BEGAN_OUTSIDE =
-  'uses a session whose own transaction began outside of concordat.transaction(), so the two would not commit together. ' +
-  'Call concordat.transaction() first and pass the session that tx.enlist() returns, or run the operation in outside(() => …).'
-
 /** Two copies of this package share a client's monitor, or each would take the other's sessions for the application's. */
-const MONITOR = Symbol.for('concordat.commandMonitor.1')
-
-/** Maximum number of code lines to warn about. */
-const WARNED_MAX = 1_000
+export const MONITOR = Symbol.for('concordat.commandMonitor.1')
 
 /** Tells each branch about the commands of its session, and detects operations in a transaction that lack the session. */
 export class CommandMonitor {
   readonly #resource: string
-  readonly #ownTransactions: OwnTransactions
   /** By session id. */
-  readonly #listeners = new Map<string, { readonly listener: CommandListener; readonly gid: Gid | undefined }>()
+  readonly #listeners = new Map<string, { readonly listener: CommandListener; readonly gid: Gid }>()
   /** By request id. */
   readonly #running = new Map<number, ReturnType<CommandListener>>()
-  readonly #warned = new Set<string>()
 
   private constructor(client: MongoClientShape, resource: string) {
     this.#resource = resource
-    this.#ownTransactions = new OwnTransactions(client)
     client.on('commandStarted', (event: CommandEvent) => this.#started(event))
     client.on('commandSucceeded', ({ requestId, reply }: CommandEvent) => this.#take(requestId)?.(writeErrorOf(reply)))
     client.on('commandFailed', ({ requestId, failure }: CommandEvent) => this.#take(requestId)?.(failure))
@@ -64,11 +53,8 @@ export class CommandMonitor {
     return Reflect.get(client, MONITOR)
   }
 
-  /**
-   * @param gid the session's branch. An older copy of this package passes none
-   * @returns a function that stops reporting new commands
-   */
-  watch(session: MongoSessionShape, listener: CommandListener, gid?: Gid): () => void {
+  /** @returns a function that stops reporting new commands */
+  watch(session: MongoSessionShape, listener: CommandListener, gid: Gid): () => void {
     const id = idOf(session.id)
     this.#listeners.set(id, { listener, gid })
     return () => void (this.#listeners.get(id)?.listener === listener && this.#listeners.delete(id))
@@ -77,7 +63,7 @@ export class CommandMonitor {
   #started(event: CommandEvent): void {
     const branch = this.#listeners.size === 0 ? undefined : this.#listeners.get(idOf(event.command.lsid))
     if (branch === undefined) return this.#checkWithoutSession(event)
-    const refusal = branch.gid && isWrite(event) && refuseForeignWrite(this.#resource, branch.gid)
+    const refusal = isWrite(event) && refuseForeignWrite(this.#resource, branch.gid)
     if (refusal) throw forDriver(refusal)
     this.#running.set(event.requestId, branch.listener())
   }
@@ -99,20 +85,12 @@ export class CommandMonitor {
     const collection = command[commandName]
     const target = typeof collection === 'string' ? `${databaseName}.${collection}` : databaseName
     const what = `${commandName} on ${target} in "${this.#resource}"`
-    if (tx.transaction !== undefined && isWrite(event) && this.#ownTransactions.beganOutside(command, tx.txid))
-      throw forDriver(refuse(`${what} ${BEGAN_OUTSIDE}`, tx))
-    if (tx.isStrict && isWrite(event))
+    if (isWrite(event))
       throw forDriver(
         refuse(`${what} lacks the session of transaction ${tx.txid}, so it would commit on its own. ${ADVICE}`, tx),
       )
-    if (this.#warned.size >= WARNED_MAX) return
-    const place = atPlace(callSite())
-    if (this.#warned.has(`${target}${place}`)) return
-    this.#warned.add(`${target}${place}`)
-    process.emitWarning(
-      `${what} ran in transaction ${tx.txid} without its session${place}: that work is not part of the transaction, ` +
-        `stays when it is rolled back, and may wait for its locks. ${ADVICE}`,
-      { type: 'ConcordatWarning' },
+    warnOnce(
+      `${what} ran in a transaction without its session${atPlace(callSite())}, so it does not see the transaction's writes. ${ADVICE}`,
     )
   }
 }

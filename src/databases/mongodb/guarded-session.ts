@@ -1,6 +1,6 @@
 import { BranchStatementRefusedError } from '../sql/index.ts'
 import type { MongoSessionShape } from './driver.ts'
-import { IS_BRANCH_SESSION, isDocumentsKey, SavedDocuments } from './mongoose-internals.ts'
+import { isDocumentsKey, SavedDocuments } from './mongoose-internals.ts'
 
 export interface SessionGuard {
   /** Called before each operation, and again just before its command is sent. @throws if the branch accepts no more */
@@ -48,7 +48,6 @@ export function guardedSession<Session extends MongoSessionShape>(session: Sessi
       if (key === 'inTransaction') return inTransaction
       if (key === 'startTransaction') return startTransaction
       if (key === 'owner') isClosingCursor = target.hasEnded === true
-      if (key === IS_BRANCH_SESSION) return true
       if (isDocumentsKey(key)) {
         documents ??= new SavedDocuments()
         return documents

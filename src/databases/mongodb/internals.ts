@@ -1,6 +1,21 @@
 // The private members of the mongodb driver that Concordat uses, except for the `owner` of a guarded session.
-import { DriverMissingError, type Method, mayUseInternals } from '../sql/index.ts'
-import type { MongoClientShape } from './driver.ts'
+import { ambientTransaction, DriverMissingError, type Method, mayUseInternals, refuse } from '../sql/index.ts'
+import { MONITOR, WRITES } from './command-monitor.ts'
+import { forDriver, type MongoClientShape } from './driver.ts'
+
+interface Server {
+  readonly description: { readonly address: string }
+}
+
+interface Operation {
+  readonly session?: { readonly client: object }
+  readonly commandName: string
+  readonly ns: { readonly db: string }
+  readonly hasWriteStage?: boolean
+}
+
+/** The connected clients of participants, with their names. */
+const participants = new Map<MongoClientShape, string>()
 
 /** By the session as the driver sees it. */
 const gates = new WeakMap<object, FirstCommandGate>()
@@ -59,22 +74,45 @@ export class FirstCommandGate {
 
 /**
  * Sends the commands of a connected client through their gates. The driver has no public hook that can delay a command, so this replaces
- * its private `Server.prototype.command`. Without that, parallel first operations abort their transaction.
+ * its private `Server.prototype.command`. Without that, parallel first operations abort their transaction, and the writes of other clients
+ * go unnoticed.
  */
-export async function installGates(client: MongoClientShape): Promise<void> {
+export async function watchServers(client: MongoClientShape, name: string): Promise<void> {
   const version = versionIn(await Object(client.options).metadata)
   if (!mayUseInternals(version, [6, 19, 99], [7, 0, 99], [8, 0, 99])) return
-  const { topology } = client as { readonly topology?: { readonly s?: { readonly servers?: unknown } } }
-  const [server] = Object(topology?.s?.servers).values?.() ?? []
+  for (const each of participants.keys()) if (serversOf(each) === undefined) participants.delete(each)
+  participants.set(client, name)
+  const [server] = serversOf(client)?.values() ?? []
   const prototype = Object.getPrototypeOf(server ?? {}) as { command?: Method }
   const { command } = prototype
   if (typeof command !== 'function' || gatedServers.has(prototype)) return
   gatedServers.add(prototype)
-  prototype.command = function (this: unknown, ...args: unknown[]) {
-    const gate = gates.get((args[0] as { readonly session: object }).session)
-    const send = (): Promise<unknown> => command.apply(this, args) as Promise<unknown>
+  prototype.command = function (this: Server, operation: Operation, ...rest: unknown[]) {
+    const refusal = refuseOtherClient(this, operation)
+    if (refusal !== undefined) return Promise.reject(forDriver(refusal))
+    const gate = gates.get(operation.session!)
+    const send = (): Promise<unknown> => command.call(this, operation, ...rest) as Promise<unknown>
     return gate === undefined ? send() : gate.pass(send)
   }
+}
+
+/** By address. Undefined unless the client is connected. */
+function serversOf(client: object): ReadonlyMap<string, Server> | undefined {
+  const servers: unknown = Object(client).topology?.s?.servers
+  return Object(servers).has ? (servers as Map<string, Server>) : undefined
+}
+
+/** P10: only a branch writes to the database that a participant's URL names. */
+function refuseOtherClient(server: Server, { session, commandName, ns, hasWriteStage }: Operation): Error | undefined {
+  const tx = ambientTransaction()
+  if (tx === undefined || !session || MONITOR in session.client || !(WRITES.test(commandName) || hasWriteStage))
+    return undefined
+  for (const [client, name] of participants) {
+    if (!serversOf(client)?.has(server.description.address) || client.db().databaseName !== ns.db) continue
+    const advice = 'Use the client that mongodb() got, or, if this is intended, run the operation in outside(() => …).'
+    return refuse(`${commandName} in "${name}" uses another MongoClient, so it would commit on its own. ${advice}`, tx)
+  }
+  return undefined
 }
 
 /**

@@ -19,7 +19,7 @@ import { MongodbBranch } from './branch.ts'
 import { CommandMonitor } from './command-monitor.ts'
 import { MongodbDecisionStore } from './decision-store.ts'
 import { commandIn, type Document, type MongoClientShape, type MongoSessionShape } from './driver.ts'
-import { assertSupportedDriver, installGates } from './internals.ts'
+import { assertSupportedDriver, watchServers } from './internals.ts'
 import { MongodbKeyStore } from './keys.ts'
 import { trackLoadedMongoose } from './mongoose-internals.ts'
 import { assertReplicaSet, explainAccess, hello, problemOf } from './server.ts'
@@ -60,7 +60,7 @@ const checkOptions = option.object({ name: option.participantName } satisfies op
  *
  * const client = new MongoClient(process.env.ORDERS_URL!, { monitorCommands: true })
  * const orders = mongodb(client, { name: 'orders' })
- * const concordat = new Concordat({ decideIn: orders, resources: [flights], create: true, strict: true })
+ * const concordat = new Concordat({ decideIn: orders, resources: [flights], create: true })
  * await concordat.transaction(async (tx) => {
  *   await client.db().collection('orders').insertOne({ guest: 'Ann' }, { session: await tx.enlist(orders) })
  *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
@@ -107,6 +107,8 @@ export class MongodbResource<Session extends MongoSessionShape> implements Mongo
     this.name = name
     this.#client = client
     this.#monitor = CommandMonitor.of(client, name)
+    // `begin` repeats this for a client that is not connected yet, and reports an error.
+    watchServers(client, name).catch(() => {})
   }
 
   async sessionOptions(): Promise<{ session?: Session }> {
@@ -122,7 +124,7 @@ export class MongodbResource<Session extends MongoSessionShape> implements Mongo
     if (!this.#isReplicaSet) {
       const server = await withSignal(() => this.#hello(), options.signal)
       assertReplicaSet(this.name, server)
-      await installGates(this.#client)
+      await watchServers(this.#client, this.name)
       this.#isReplicaSet = true
     }
     return new MongodbBranch(makeGid(cluster, txid, branch), this.#client, this.#monitor)

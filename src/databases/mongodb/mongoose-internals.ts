@@ -11,6 +11,7 @@ import {
   Restorer,
   refuse,
   Snapshot,
+  undoOnFailure,
 } from '../sql/index.ts'
 
 type Class = new (...args: unknown[]) => object
@@ -31,7 +32,6 @@ interface MongooseDocument {
   readonly $isSubdocument?: boolean
   /** The connection. A subdocument has none. */
   readonly db?: { readonly base?: { readonly Document: object }; getClient(): object }
-  $session(): unknown
   $isDeleted(value: boolean): void
   $parent(): MongooseDocument | undefined
 }
@@ -79,8 +79,8 @@ const MAIN_FILE = /[\\/]mongoose[\\/]index\.js$/
 
 /** The classes whose methods are intercepted already. Instances of `Mongoose` share them. */
 const adapted = new WeakSet<object>()
-/** The clients whose documents are restored, and how their operations get the branch's session. */
-const clients = new WeakMap<object, 'explicit' | 'implicit'>()
+/** The clients whose documents are restored. */
+const clients = new WeakSet<object>()
 /** Documents that a failed attempt has saved, and that could not be restored. */
 const stale = new WeakSet<MongooseDocument>()
 /** Takes top-level documents, and restores them with their subdocuments, arrays and maps. */
@@ -125,8 +125,8 @@ export function interceptCollections<Self>(
 }
 
 /** From now on, the documents of `client` are restored when an attempt fails. */
-export function trackDocuments(library: MongooseLibrary, client: object, sessions: 'explicit' | 'implicit'): void {
-  if (clients.get(client) !== 'implicit') clients.set(client, sessions)
+export function trackDocuments(library: MongooseLibrary, client: object): void {
+  clients.add(client)
   if (adapted.has(library.Document)) return
   adapted.add(library.Document)
   interceptChanges(library)
@@ -138,7 +138,7 @@ export function trackLoadedMongoose(client: object): void {
   for (const [path, loaded] of Object.entries(Module.createRequire(process.execPath).cache ?? {})) {
     const library = MAIN_FILE.test(path) ? (loaded?.exports as MongooseLibrary) : undefined
     if (library === undefined || !mayUseInternals(library.version, [8, 19, 99], [9, 0, 99])) continue
-    if (missingIn(library) === undefined) trackDocuments(library, client, 'explicit')
+    if (missingIn(library) === undefined) trackDocuments(library, client)
   }
 }
 
@@ -149,7 +149,7 @@ export function trackLoadedMongoose(client: object): void {
  * An untracked document, as in a bundle, is first seen here. Whether the callback or earlier code changed it is unknown by then, so a
  * retry could skip the change or apply it twice.
  */
-export class SavedDocuments extends Map<MongooseDocument, unknown> {
+export class SavedDocuments extends WeakMap<MongooseDocument, unknown> {
   override has(saved: MongooseDocument): boolean {
     const [tx, document] = [ambientTransaction(), topLevelOf(saved)]
     if (isTracked(document)) mongooseDocuments.willSave([document])
@@ -159,13 +159,10 @@ export class SavedDocuments extends Map<MongooseDocument, unknown> {
           'Load it inside the callback, or use mongooseDatabase() of concordat/mongoose',
         tx,
       )
-    else if (tx?.attempt?.mayRepeat === true) tx.hooks?.restoreOnFailure(() => stale.add(document))
+    else if (tx?.attempt?.mayRepeat === true) undoOnFailure(tx, document, () => stale.add(document))
     return super.has(saved)
   }
 }
-
-/** The key that only the session of a branch has. */
-export const IS_BRANCH_SESSION = Symbol('concordat.isBranchSession')
 
 function isTracked(document: unknown): document is MongooseDocument {
   const { db } = Object(document) as Partial<MongooseDocument>
@@ -206,18 +203,10 @@ function interceptChanges(library: MongooseLibrary): void {
 }
 
 function interceptSaves({ Model }: MongooseLibrary): void {
-  const saves = (given: unknown, session: unknown, call: () => unknown): unknown => {
-    const documents = [given].flat().filter(isTracked)
-    const isExplicit = documents.some(({ db }) => clients.get(db!.getClient()) === 'explicit')
-    // Without the session, the save commits on its own.
-    return mongooseDocuments.saves(documents, async () => call(), isExplicit && !Object(session)[IS_BRANCH_SESSION])
-  }
-  interceptMethods<MongooseDocument>(Model.prototype, ['save', '$save'], (document, call, [options]) =>
-    saves(document, Object.hasOwn(Object(options), 'session') ? Object(options).session : document.$session(), call),
-  )
-  interceptMethods(Model, ['insertMany', 'bulkSave'], (_, call, [documents, options]) =>
-    saves(documents, Object(options).session, call),
-  )
+  const saves = (given: unknown, call: () => unknown): unknown =>
+    mongooseDocuments.saves([given].flat().filter(isTracked), async () => call())
+  interceptMethods(Model.prototype, ['save', '$save'], saves)
+  interceptMethods(Model, ['insertMany', 'bulkSave'], (_, call, [documents]) => saves(documents, call))
 }
 
 function topLevelOf(document: MongooseDocument): MongooseDocument {

@@ -114,10 +114,11 @@ export { LOCK_QUERY_MS_MAX, sessionNumbers } from './lock-waits.ts'
 export { once } from './once.ts'
 export type { CommitOrdering, OrderedBranch, OrderingRequest } from './ordering/commit-ordering.ts'
 export { FENCE, FENCED, GLOBALLY_SERIALIZABLE } from './ordering/commit-ordering.ts'
-export { flatten, isSameContent } from './orm-objects/content.ts'
 export { interceptMethods, missingMember, observeMethod, skipCacheWrites } from './orm-objects/intercept.ts'
 export { Restorer } from './orm-objects/restorer.ts'
 export { isMutable, Snapshot } from './orm-objects/snapshot.ts'
+export { undoOnFailure } from './orm-objects/undos.ts'
+export { awaitsOutcome, PARTICIPANT, type TypeOrmSource } from './orm-objects/unjoined-typeorm.ts'
 export {
   type Access,
   type ApplicationSession,

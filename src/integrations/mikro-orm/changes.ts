@@ -30,15 +30,10 @@ function keyOf(change: Change): unknown {
 /** The entities that a flush would compare, and the new ones that it would reach from them. */
 export function reachableIn(em: Manager): Set<Entity> {
   const work = em.getUnitOfWork(false)
-  return withCascaded([...work.getIdentityMap(), ...work.getPersistStack(), ...work.getOrphanRemoveStack()], isNew)
-}
-
-/** Adds the entities that a flush would reach from `roots` through those that `follows` accepts. */
-export function withCascaded(roots: readonly Entity[], follows: (target: Entity) => boolean): Set<Entity> {
-  const entities = new Set(roots)
+  const entities = new Set([...work.getIdentityMap(), ...work.getPersistStack(), ...work.getOrphanRemoveStack()])
   for (const entity of entities) {
     for (const relation of relationsOf(entity))
-      for (const target of cascadedFrom(entity, relation)) if (follows(target)) entities.add(target)
+      for (const target of cascadedFrom(entity, relation)) if (isNew(target)) entities.add(target)
   }
   return entities
 }
@@ -87,7 +82,8 @@ export function collectionsOf(em: Manager): readonly ReturnType<UnitOfWork['getI
   return [work.getIdentityMap(), work.getPersistStack(), work.getRemoveStack(), work.getOrphanRemoveStack()]
 }
 
-export function isRemoved(em: Manager, entity: Entity): boolean {
+/** What `persist()` and `remove()` have queued. An entity stays in these stacks if a fork or `insert()` has written it. */
+export function queuedIn(em: Manager): readonly Entity[] {
   const work = em.getUnitOfWork(false)
-  return work.getRemoveStack().has(entity) || work.getOrphanRemoveStack().has(entity)
+  return [...[...work.getPersistStack()].filter(isNew), ...[...work.getRemoveStack()].filter((each) => !isNew(each))]
 }

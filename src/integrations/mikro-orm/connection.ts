@@ -3,13 +3,14 @@ import { type PostgresOptions, postgres } from '../../databases/postgres/index.t
 import {
   type AmbientTransaction,
   ambientTransaction,
+  awaitsOutcome,
   DriverMissingError,
   type Method,
   type Resource,
   refuse,
   type SqlKind,
 } from '../../databases/sql/index.ts'
-import { assertShape, unsupportedVersion } from './internals.ts'
+import { assertShape, type Manager, unsupportedVersion } from './internals.ts'
 
 export interface Driver {
   readonly config: { get(key: string): unknown }
@@ -22,6 +23,7 @@ type Connection = Record<
 >
 
 interface Broadcaster {
+  readonly em?: Manager
   dispatchEvent(event: string, transaction: unknown): Promise<void>
 }
 
@@ -130,7 +132,8 @@ function deferEvents(connection: Connection): void {
       open.delete(context)
       if (method === 'rollback') rolledBack.add(context)
       const tx = owners.get(context)
-      if (tx === undefined || broadcaster === undefined) return end(context, broadcaster, ...rest)
+      if (tx === undefined || broadcaster === undefined || !isHeard(broadcaster))
+        return end(context, broadcaster, ...rest)
       const later = (event: string) => () => broadcaster.dispatchEvent(event, context)
       const dispatchEvent = async (event: string): Promise<void> => {
         if (!event.startsWith('after')) return broadcaster.dispatchEvent(event, context)
@@ -142,4 +145,9 @@ function deferEvents(connection: Connection): void {
       return end(context, Object.assign(Object.create(broadcaster), { dispatchEvent }), ...rest)
     }
   }
+}
+
+/** An event that is held back keeps its `EntityManager` and all of its entities alive. */
+function isHeard({ em }: Broadcaster): boolean {
+  return em === undefined || awaitsOutcome(em.getEventManager().getSubscribers())
 }

@@ -1,4 +1,4 @@
-import { type Change, changesOf, reachableIn, without } from './changes.ts'
+import { type Change, changesOf, queuedIn, reachableIn, without } from './changes.ts'
 import { type Entity, type EntityEvent, interceptMerges, isInitialized, isNew, type Manager } from './internals.ts'
 
 /** The changes that need no flush. They are kept for the whole attempt, because forks can share entities. */
@@ -14,26 +14,23 @@ const watched = new WeakSet<object>()
  */
 export class FlushRequirement {
   readonly #em: Manager
-  readonly #queued: () => readonly Entity[]
-  readonly #older: ReadonlyMap<Entity, readonly Change[]>
+  readonly #older: WeakMap<Entity, readonly Change[]>
   readonly #exempt: WeakMap<Entity, readonly Change[]>
-  readonly #exemptQueued: Set<Entity>
-  readonly #olderPersisted: ReadonlySet<Entity>
+  readonly #exemptQueued: WeakSet<Entity>
+  readonly #olderPersisted: WeakSet<Entity>
 
-  /** @param queued returns the entities that `persist()` and `remove()` have queued */
-  constructor(em: Manager, attempt: object, queued: () => readonly Entity[]) {
+  constructor(em: Manager, attempt: object) {
     this.#em = em
-    this.#queued = queued
-    this.#older = new Map([...reachableIn(em)].map((entity) => [entity, changesOf(em, entity)]))
+    this.#older = new WeakMap([...reachableIn(em)].map((entity) => [entity, changesOf(em, entity)]))
     this.#exempt = exemptions.getOrInsertComputed(attempt, () => new WeakMap())
-    this.#exemptQueued = new Set(queued())
-    this.#olderPersisted = new Set(em.getUnitOfWork(false).getPersistStack())
+    this.#exemptQueued = new WeakSet(queuedIn(em))
+    this.#olderPersisted = new WeakSet(em.getUnitOfWork(false).getPersistStack())
   }
 
   /** The entities that need a flush. */
   forgotten(): readonly Entity[] {
     const orphans = this.#em.getUnitOfWork(false).getOrphanRemoveStack()
-    const queued = this.#queued().filter((entity) => !this.#exemptQueued.has(entity) && !orphans.has(entity))
+    const queued = queuedIn(this.#em).filter((entity) => !this.#exemptQueued.has(entity) && !orphans.has(entity))
     return [...queued, ...[...reachableIn(this.#em)].filter((entity) => this.isChanged(entity))]
   }
 
@@ -49,7 +46,7 @@ export class FlushRequirement {
   }
 
   exemptAll(except: ReadonlySet<Entity> = new Set()): void {
-    for (const entity of this.#queued()) if (!except.has(entity)) this.#exemptQueued.add(entity)
+    for (const entity of queuedIn(this.#em)) if (!except.has(entity)) this.#exemptQueued.add(entity)
     for (const entity of reachableIn(this.#em)) if (!except.has(entity)) this.exemptChanges(entity)
   }
 

@@ -1,11 +1,11 @@
 // Every private member of MikroORM that Concordat uses. Tested with 7.2.
 import { Module } from 'node:module'
-import { DriverMissingError, flatten, missingMember } from '../../databases/sql/index.ts'
+import { isDeepStrictEqual } from 'node:util'
+import { DriverMissingError, missingMember } from '../../databases/sql/index.ts'
 
 export interface Entity {
   /** A reference and an embeddable have this too. */
   readonly __meta: {
-    readonly embeddable?: boolean
     readonly readonly?: boolean
     readonly class: object
     readonly primaryKeys: readonly string[]
@@ -14,7 +14,6 @@ export interface Entity {
     readonly props: readonly Property[]
   }
   readonly __helper: {
-    readonly __em: Manager
     readonly entity: Entity
     readonly __initialized: boolean
     readonly __originalEntityData?: Record<string, unknown>
@@ -30,9 +29,7 @@ export interface Property {
   readonly name: string
   readonly getter?: boolean
   readonly setter?: boolean
-  readonly mappedBy?: string
-  /** For a column of an embeddable: the property that holds it, and its name there. */
-  readonly embedded?: readonly [string, string]
+  readonly primary?: boolean
 }
 
 export interface Relation {
@@ -53,7 +50,7 @@ export interface Collection {
 }
 
 export interface UnitOfWork {
-  getIdentityMap(): Iterable<Entity> & { delete(entity: Entity): void }
+  getIdentityMap(): Iterable<Entity> & { delete(entity: Entity): unknown }
   getPersistStack(): Set<Entity>
   getRemoveStack(): Set<Entity>
   getOrphanRemoveStack(): Set<Entity>
@@ -61,10 +58,12 @@ export interface UnitOfWork {
   getCollectionUpdates(): readonly { readonly owner: Entity }[]
 }
 
+export type ForkOptions = Partial<Record<'clear' | 'keepTransactionContext' | 'disableContextResolution', boolean>>
+
 export interface Manager {
   readonly global: boolean
   readonly config: { get(key: string): unknown; getResultCacheAdapter(): object }
-  fork(options?: object): Manager
+  fork(options?: ForkOptions): Manager
   getContext(validate?: boolean): Manager
   getUnitOfWork(useContext: false): UnitOfWork
   getEntityFactory(): { mergeData(meta: unknown, entity: Entity, ...rest: unknown[]): void }
@@ -74,6 +73,7 @@ export interface Manager {
     diffEntities(type: unknown, before: object, after: object): Record<string, unknown>
   }
   getEventManager(): {
+    getSubscribers(): Iterable<object>
     registerSubscriber(subscriber: object): void
     dispatchEvent(event: string, args: EntityEvent, meta?: unknown): Promise<unknown>
   }
@@ -96,7 +96,7 @@ const MANAGER_SHAPE = {
   'unitOfWork.getChangeSets': 'function',
   'unitOfWork.getCollectionUpdates': 'function',
 }
-/** Only a stored entity has `__em` and `__originalEntityData`, so they rely on the version. */
+/** Only a stored entity has `__originalEntityData`, so that relies on the version. */
 const ENTITY_SHAPE = { '__meta.props': 'object', '__meta.relations': 'object', '__helper.__initialized': 'boolean' }
 
 export function assertSupported(orm: object, em: Manager): void {
@@ -149,22 +149,12 @@ export function observingUses(root: Manager, onUse: (em: Manager) => void): new 
 
 /** The `EntityManager` that does the work of `em` in this async context. */
 export const contextOf = (em: Manager, isUse: boolean): Manager => em.getContext(isUse)
-export const managerOf = (entity: Entity): Manager => entity.__helper.__em
 export const propertiesOf = (entity: Entity): readonly Property[] => entity.__meta.props
 export const relationsOf = (entity: Entity): readonly Relation[] => entity.__meta.relations
 export const isReadonly = (entity: Entity): boolean => entity.__meta.readonly === true
-export const isEmbeddable = (value: Partial<Entity>): boolean => value.__meta?.embeddable === true
 /** The entity in the value of a relation, which may also be a `Reference` or a key. */
 export const entityIn = (value?: Partial<Entity>): Entity | undefined => value?.__helper?.entity
-export const storedValuesOf = (entity: Entity): Record<string, unknown> | undefined =>
-  entity.__helper.__originalEntityData
-
-/** Makes any value of the property count as a change. */
-export function forgetStoredValue(entity: Entity, name: string): void {
-  if (!entity.__meta.primaryKeys.includes(name)) delete storedValuesOf(entity)?.[name]
-  for (const each of propertiesOf(entity))
-    if (each.embedded?.[0] === name && each.name !== name) forgetStoredValue(entity, each.name)
-}
+const storedValuesOf = (entity: Entity): Record<string, unknown> | undefined => entity.__helper.__originalEntityData
 
 /** An instance may have had no entities to check at startup. */
 export function isInitialized({ __helper }: Entity): boolean {
@@ -192,21 +182,24 @@ export function changedValuesOf(em: Manager, entity: Entity): readonly [string, 
   return changed.filter(([name]) => !ignored.includes(name))
 }
 
+/** Whether a stored entity may differ from its row. Unlike `changedValuesOf`, it suspects values that cannot be compared. */
+export function isDirty(em: Manager, entity: Entity): boolean {
+  try {
+    if (!isInitialized(entity)) return changedValuesOf(em, entity).length > 0
+    const stored = storedValuesOf(entity)!
+    const hasChangedCollection = Object.values(entity).some((value) => value?.isDirty?.() === true)
+    const values = Object.entries(em.getComparator().prepareEntity(entity))
+    return hasChangedCollection || values.some(([key, value]) => !isDeepStrictEqual(value ?? null, stored[key] ?? null))
+  } catch {
+    // A getter or a custom type has thrown, as it would in a flush.
+    return true
+  }
+}
+
 /** Loading an entity that is already initialized causes no event. */
 export function interceptMerges(em: Manager, interceptor: (entity: Entity, merge: () => void) => void): void {
   const factory = em.getEntityFactory()
   assertShape({ factory }, { 'factory.mergeData': 'function' })
   const { mergeData } = Object.getPrototypeOf(factory)
   factory.mergeData = (...args) => interceptor(args[1], () => mergeData.apply(factory, args))
-}
-
-/** Other entities count by identity. MikroORM's own snapshot needs their keys, and calls the application's getters. */
-export function contentOf(entity: Entity): readonly unknown[] {
-  const stored = entity.__meta.props.filter(({ getter, setter }) => !getter || setter)
-  return stored.flatMap(({ name }) => flatten(Reflect.get(entity, name), membersOf))
-}
-
-function membersOf(value: Partial<Entity & Collection>): unknown[] | undefined {
-  if ('__helper' in value && !isEmbeddable(value)) return []
-  return value.getItems && [value.getSnapshot?.() === undefined, ...value.getItems(false)]
 }

@@ -1,63 +1,51 @@
+import { isDeepStrictEqual } from 'node:util'
 import {
   type AmbientTransaction,
   ambientTransaction,
-  isSameContent,
   owningSavepoints,
   refuse,
   skipCacheWrites,
-  UnsafeCallError,
+  undoOnFailure,
 } from '../../databases/sql/index.ts'
-import { entitiesOf } from './changes.ts'
+import { changesOf, entitiesOf, queuedIn } from './changes.ts'
 import { isRolledBack, isSeparate } from './connection.ts'
-import { drafts, isDirty } from './dirty-check.ts'
 import { exemptLoads, FlushRequirement } from './flush-requirement.ts'
 import {
-  contentOf,
   contextOf,
   type Entity,
+  type ForkOptions,
   isInitialized,
   isNew,
   type Manager,
-  managerOf,
   observingUses,
 } from './internals.ts'
-import { hasLostChanges, unwatchAll } from './lost-changes.ts'
-import {
-  detachAdded,
-  freshEntitiesOf,
-  hasStaleChanges,
-  isStale,
-  markStale,
-  refreshStale,
-  STALE,
-} from './stale-entities.ts'
+import { detachAdded, hasStaleEntity, isRetryOf, pendingIn, STALE, stale, staleOnFailure } from './stale-entities.ts'
 
 /**
  * An attempt's use of an `EntityManager`. A unit of work believes that what it has flushed is stored, and flushes the changes of all of
  * its users. Therefore:
  *
  * 1. An `EntityManager` serves one transaction at a time, and only that one may flush it.
- * 2. After a failed attempt, the entities that it added are detached, so that the next attempt loads them again.
- * 3. Those, and older entities that it changed, are stale. No transaction may use a stale entity, and no flush may
- *    write what the attempt has left in one, or ignore a later change to a detached one.
+ * 2. After a failed attempt it is unusable until it is cleared. Only the retry may go on with it, without the entities that the attempt
+ *    added, and only if the others equal their rows.
+ * 3. No flush may reach an entity that a failed attempt has loaded, changed or written.
  * 4. Code that outlives a failed attempt can't use it.
  * 5. A transaction can't use one that would flush in a separate transaction of MikroORM.
- * 6. Under `strict`, a transaction does not commit while a change that it has made awaits a flush.
+ * 6. A transaction does not commit while a change that it has made awaits a flush.
  */
 interface Use {
   readonly tx: AmbientTransaction
   /** The nested transaction over all databases in which it began, if any. */
   readonly scope: object | undefined
-  /** The entities that it had before, and whether each was initialized. */
-  readonly older: ReadonlyMap<Entity, boolean>
-  /** The entities that it has written, and whether each was new. */
-  readonly flushed: Map<Entity, boolean>
   /** The nested transactions that have used it, other than `scope`. */
   readonly guests: WeakSet<object>
-  /** Only under `strict`. */
-  requirement?: FlushRequirement
+  readonly requirement: FlushRequirement
+  /** Keeps the `EntityManager` alive for rule 6, because the application may drop one that it has forgotten to flush. */
+  readonly pin: { em: Manager | undefined }
   /** Why the rollback of a nested transaction has made it unusable. */
   refusal?: Error
+  /** See rule 2. */
+  needsClear?: boolean
 }
 
 const uses = new WeakMap<Manager, Use>()
@@ -67,6 +55,11 @@ const names = new WeakMap<object, string>()
 const flushesOutside = new WeakMap<Manager, number>()
 /** The forks that share a transaction of MikroORM, which does not flush them. */
 const sharingForks = new WeakSet<Manager>()
+/** The number of entities that each attempt has written. */
+const writes = new WeakMap<AmbientTransaction, number>()
+
+/** Beyond this number, a flush removes the pin until the next use, so that the forks of an import can be collected. */
+const PINNED_WRITES_MAX = 500
 
 const LEAVING = ['requires_new', 'not_supported', 'never']
 
@@ -90,9 +83,9 @@ export function protectManagers(root: Manager, name: string): void {
   class EntityManager extends observingUses(root, claim) {
     override async flush(): Promise<void> {
       const em = contextOf(this, true)
-      if (ambientTransaction() !== undefined) return requirementOf(em)?.flushing(() => super.flush()) ?? super.flush()
-      if (uses.get(em)?.tx.transaction !== undefined) throw new UnsafeCallError(SHARED)
-      if (hasStaleChanges(em)) throw new UnsafeCallError(STALE)
+      if (ambientTransaction() !== undefined) return flushing(em, () => super.flush())
+      if (uses.get(em)?.tx.transaction !== undefined) throw refuse(SHARED)
+      assertCleared(em)
       flushesOutside.set(em, (flushesOutside.get(em) ?? 0) + 1)
       try {
         await super.flush()
@@ -102,13 +95,20 @@ export function protectManagers(root: Manager, name: string): void {
     }
 
     override clear(): void {
-      unwatchAll(contextOf(this, false))
+      const use = uses.get(contextOf(this, false))
+      if (use !== undefined && ambientTransaction()?.hasFailed !== true) use.needsClear = false
       super.clear()
     }
 
-    override fork(options?: { readonly keepTransactionContext?: boolean }): Manager {
+    override fork(options?: ForkOptions): Manager {
+      const parent = options?.disableContextResolution ? this : contextOf(this, false)
+      const inherits = options?.clear === false && usesOwnEntities(parent)
+      const use = inherits ? claim(parent) : undefined
+      if (inherits) assertCleared(parent)
       const fork = super.fork(options)
       if (options?.keepTransactionContext) sharingForks.add(fork)
+      // Its entities have been checked, and may have changes of this attempt.
+      if (use !== undefined) beginUse(fork, use.tx)
       return fork
     }
 
@@ -127,9 +127,9 @@ export function protectManagers(root: Manager, name: string): void {
 
     override async refresh(entity: Entity, options?: unknown): Promise<unknown> {
       const refresh = (): Promise<unknown> => super.refresh(entity, options)
-      const em = contextOf(this, false)
-      const tracked = (): Promise<unknown> => requirementOf(em)?.refreshing(entity, refresh) ?? refresh()
-      return isStale(entity) ? refreshStale(em, entity, tracked) : tracked()
+      const result = await (requirementOf(contextOf(this, false))?.refreshing(entity, refresh) ?? refresh())
+      stale.delete(entity)
+      return result
     }
 
     override async transactional(work: unknown, options?: { readonly propagation?: string }): Promise<unknown> {
@@ -137,12 +137,11 @@ export function protectManagers(root: Manager, name: string): void {
       const propagation = options?.propagation ?? ''
       if (tx !== undefined && LEAVING.includes(propagation))
         throw refuse(`the propagation ${propagation} of MikroORM would leave the transaction; use outside()`, tx)
-      if (tx === undefined && hasLostChanges(contextOf(this, false))) throw new UnsafeCallError(STALE)
       const call = (): Promise<unknown> => super.transactional(work, options)
       const isInner = tx !== undefined && contextOf(this, false).getTransactionContext() !== undefined
       const transact = isInner ? () => owningSavepoints(call) : call
       // The fork starts with this one's entities, and hands its own back.
-      return claimContext(this)?.requirement?.exempting(transact) ?? transact()
+      return claimContext(this)?.requirement.exempting(transact) ?? transact()
     }
   }
   Object.setPrototypeOf(root, EntityManager.prototype)
@@ -153,10 +152,14 @@ export function protectManagers(root: Manager, name: string): void {
   subscribers.push(subscriber)
 }
 
+function usesOwnEntities(em: Manager): boolean {
+  return !em.global || em.config.get('allowGlobalContext') === true
+}
+
 /** For the methods that MikroORM allows on the global `EntityManager`, which `observingUses` does not report. */
 function claimContext(self: Manager): Use | undefined {
   const em = contextOf(self, false)
-  return !em.global || em.config.get('allowGlobalContext') ? claim(em) : undefined
+  return usesOwnEntities(em) ? claim(em) : undefined
 }
 
 /** An upsert writes at once, and puts its entities into the identity map. */
@@ -168,37 +171,55 @@ async function upserting<T extends Entity | Entity[]>(
   if (Object(options).disableIdentityMap ?? self.config.get('disableIdentityMap')) return upsert()
   const use = claimContext(self)
   const result = await upsert()
-  if (use !== undefined) noteWritten(use, [result].flat() as Entity[])
+  if (use !== undefined) noteWritten(contextOf(self, false), use, [result].flat() as Entity[])
   return result
 }
 
+function assertCleared(em: Manager): void {
+  if (uses.get(em)?.needsClear) throw refuse(STALE)
+}
+
 function claim(em: Manager): Use | undefined {
-  const tx = ambientTransaction()
-  if (tx?.hasFailed === true) throw new UnsafeCallError(LATE)
-  if (tx?.hooks === undefined) return undefined
+  const [tx, last] = [ambientTransaction(), uses.get(em)]
+  if (tx?.hasFailed === true) throw refuse(LATE)
+  if (tx?.hooks === undefined) {
+    // An error handler may still read, unless the identity map could answer with the work that was rolled back.
+    if (last?.needsClear && hasStaleEntity(em)) throw refuse(STALE)
+    return undefined
+  }
   tx.checkScope()
-  const last = uses.get(em)
   if (last?.tx === tx) {
     if (last.refusal !== undefined) throw last.refusal
+    last.pin.em = em
     watchGuest(em, last)
     return last
   }
   if (last?.tx.transaction !== undefined || flushesOutside.get(em)) throw refuse(SHARED, tx)
-  const entities = freshEntitiesOf(em, tx)
+  if (last !== undefined && !isRetryOf(last.tx, tx)) assertCleared(em)
   // An attempt that failed before it called the EntityManager may have changed an entity too.
-  const isFirstUse = (entity: Entity): boolean =>
-    uses.get(managerOf(entity))?.tx !== tx && drafts.get(entity)?.txid !== tx.txid
-  const isSuspect = (entity: Entity): boolean => isFirstUse(entity) && isDirty(em, entity)
-  if (tx.attempt?.isRepeat === true && entities.some(isSuspect)) throw refuse(STALE, tx)
-  for (const entity of entities.filter(isNew).filter(isFirstUse))
-    drafts.set(entity, { txid: tx.txid, content: contentOf(entity) })
-  const older = new Map(entities.map((entity) => [entity, isInitialized(entity)]))
-  const use: Use = { tx, scope: tx.scope, older, flushed: new Map(), guests: new WeakSet() }
+  if (hasStaleEntity(em) || (tx.attempt?.isRepeat === true && pendingIn(em).length > 0)) throw refuse(STALE, tx)
+  return beginUse(em, tx)
+}
+
+function beginUse(em: Manager, tx: AmbientTransaction): Use {
+  const [older, requirement] = [entitiesBefore(em), new FlushRequirement(em, tx)]
+  const use: Use = { tx, scope: tx.scope, guests: new WeakSet(), requirement, pin: { em } }
   uses.set(em, use)
-  tx.hooks.restoreOnFailure(() => invalidate(em, use))
+  undoOnFailure(tx, em, () => {
+    // A later transaction may have begun to use it while this one tried to commit.
+    if (uses.get(em) !== use) refuse(SHARED, uses.get(em)!.tx)
+    use.needsClear ||= tx.transaction === undefined && entitiesOf(em).length > 0
+    for (const entity of pendingIn(em)) if (!isNew(entity)) stale.add(entity)
+    detachAdded(em, older, tx)
+  })
   if (isSeparate(em.getTransactionContext(), tx)) throw refuse(AROUND, tx)
-  if (tx.isStrict === true) requireFlush(em, use)
+  exemptLoads(em, requirementOf)
+  requireFlush(tx, names.get(em.config)!, new WeakRef(em), use.pin)
   return use
+}
+
+function entitiesBefore(em: Manager): WeakMap<Entity, boolean> {
+  return new WeakMap(entitiesOf(em).map((entity) => [entity, isInitialized(entity)]))
 }
 
 /** The caller of a nested method would flush what the method leaves behind after its rollback. */
@@ -206,11 +227,13 @@ function watchGuest(em: Manager, use: Use): void {
   const { tx, scope, guests } = use
   if (tx.scope === undefined || tx.scope === scope || guests.has(tx.scope)) return
   guests.add(tx.scope)
-  const [older, queued] = [new Set(entitiesOf(em)), new Set(queuedIn(em))]
-  const before = new Map(changedIn(em).map((entity) => [entity, contentOf(entity)]))
-  const isUntouched = (entity: Entity): boolean => isSameContent(before.get(entity) ?? [], contentOf(entity))
-  tx.hooks?.restoreOnFailure(() => {
-    if (!queuedIn(em).every((entity) => queued.has(entity)) || !changedIn(em).every(isUntouched)) refuseUndone(use)
+  const [older, before] = [entitiesBefore(em), new Map(pendingIn(em).map((each) => [each, changesOf(em, each)]))]
+  // Only the changes of a stored entity can be compared.
+  const isUntouched = (entity: Entity): boolean =>
+    !isNew(entity) && before.has(entity) && isDeepStrictEqual(before.get(entity), changesOf(em, entity))
+  undoOnFailure(tx, em, () => {
+    if (tx.transaction === undefined) return
+    if (!pendingIn(em).every(isUntouched)) refuseUndone(use)
     // It may have loaded rows that its rollback has undone.
     detachAdded(em, older, tx)
   })
@@ -220,24 +243,20 @@ function refuseUndone(use: Use): void {
   use.refusal = refuse(UNDONE, use.tx)
 }
 
-function changedIn(em: Manager): readonly Entity[] {
-  return entitiesOf(em).filter((entity) => isNew(entity) || isDirty(em, entity))
+function requireFlush(tx: AmbientTransaction, name: string, weak: WeakRef<Manager>, pin: Use['pin']): void {
+  tx.unsent(name, () => isFlushed(pin.em ?? weak.deref()), 'unflushed')
 }
 
-function requireFlush(em: Manager, use: Use): void {
-  const requirement = new FlushRequirement(em, use.tx, () => queuedIn(em))
-  use.requirement = requirement
-  exemptLoads(em, requirementOf)
-  const isFlushed = (): boolean => {
-    const context = em.getTransactionContext()
-    // A transaction of MikroORM flushes its own EntityManager, unless it rolls back.
-    if (sharingForks.has(em) ? isRolledBack(context) : context !== undefined) return true
-    const queued = new Set(queuedIn(em))
-    // A nested method may have abandoned its fork.
-    if (use.scope === undefined && hasLostChanges(em)) return false
-    return requirement.forgotten().every((entity) => isStale(entity) && !queued.has(entity))
-  }
-  use.tx.unsent(names.get(em.config)!, isFlushed, 'unflushed')
+function isFlushed(em: Manager | undefined): boolean {
+  if (em === undefined) return true
+  const context = em.getTransactionContext()
+  // A transaction of MikroORM flushes its own EntityManager, unless it rolls back.
+  if (sharingForks.has(em) ? isRolledBack(context) : context !== undefined) return true
+  // A nested method may have abandoned its fork.
+  return uses
+    .get(em)!
+    .requirement.forgotten()
+    .every((entity) => stale.has(entity))
 }
 
 function requirementOf(em: Manager): FlushRequirement | undefined {
@@ -245,34 +264,27 @@ function requirementOf(em: Manager): FlushRequirement | undefined {
   return use?.tx.transaction === undefined ? undefined : use.requirement
 }
 
-/** An entity stays in these stacks if a fork or `insert()` has written it. */
-function queuedIn(em: Manager): readonly Entity[] {
-  const work = em.getUnitOfWork(false)
-  const removed = [...work.getRemoveStack()].filter((entity) => !isNew(entity) && !isStale(entity))
-  return [...[...work.getPersistStack()].filter(isNew), ...removed]
+async function flushing(em: Manager, flush: () => Promise<void>): Promise<void> {
+  const use = uses.get(em)
+  if (use?.tx.transaction === undefined) return flush()
+  await use.requirement.flushing(flush)
+  if ((writes.get(use.tx) ?? 0) > PINNED_WRITES_MAX && queuedIn(em).length === 0) use.pin.em = undefined
 }
 
 /** By now, the stacks also hold the entities that are reached by cascades. */
 function noteFlush(em: Manager): void {
   const use = claim(em)
+  if (hasStaleEntity(em)) throw refuse(STALE)
   if (use === undefined) return
-  freshEntitiesOf(em, use.tx)
   const work = em.getUnitOfWork(false)
   const owners = work.getCollectionUpdates().map(({ owner }) => owner)
-  noteWritten(use, [...work.getChangeSets().map(({ entity }) => entity), ...owners])
+  noteWritten(em, use, [...work.getChangeSets().map(({ entity }) => entity), ...owners])
 }
 
-function noteWritten(use: Use, entities: readonly Entity[]): void {
-  const { tx, scope, flushed } = use
+function noteWritten(em: Manager, use: Use, entities: readonly Entity[]): void {
+  const { tx, scope } = use
   // The write may include changes that the caller of the nested transaction made, and would not be repeated after a rollback.
-  if (tx.scope !== undefined && tx.scope !== scope) tx.hooks?.restoreOnFailure(() => refuseUndone(use))
-  for (const entity of entities) flushed.getOrInsertComputed(entity, isNew)
-}
-
-function invalidate(em: Manager, use: Use): void {
-  const { older, flushed } = use
-  // A later transaction may have begun to use it while this one tried to commit.
-  if (uses.get(em) !== use) uses.get(em)!.tx.abortWith(new UnsafeCallError(SHARED))
-  markStale(em, older, flushed)
-  detachAdded(em, older, use.tx)
+  if (tx.scope !== undefined && tx.scope !== scope) undoOnFailure(tx, em, () => refuseUndone(use))
+  writes.set(tx, (writes.get(tx) ?? 0) + entities.length)
+  for (const entity of entities) staleOnFailure(tx, entity)
 }

@@ -45,7 +45,7 @@ const adapted = new WeakSet<object>()
  * await mongoose.connect(process.env.ORDERS_URL!, { monitorCommands: true })
  * const Order = mongoose.model('Order', new mongoose.Schema({ guest: String }))
  * const orders = mongooseDatabase(mongoose, { name: 'orders' })
- * const concordat = new Concordat({ decideIn: orders, resources: [flights], create: true, strict: true })
+ * const concordat = new Concordat({ decideIn: orders, resources: [flights], create: true })
  * await concordat.transaction({ attempts: 3 }, async () => {
  *   await Order.create({ guest: 'Ann' })
  *   await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
@@ -69,7 +69,7 @@ export function mongooseDatabase<Session extends MongoSessionShape>(
   const database = mongodb(client, options)
   participants.set(client, database)
   connections.add(own)
-  trackDocuments(library, client, 'implicit')
+  trackDocuments(library, client)
   if (!adapted.has(library.Document)) {
     adapted.add(library.Document)
     joinOperations(library)

@@ -42,7 +42,7 @@ const OPTIONS = Symbol('concordat.options')
  * import { Module } from '@nestjs/common'
  * import { ConcordatModule } from 'concordat/nestjs'
  *
- * const options = { decideIn: flights, resources: [flights, hotels], strict: true, closePools: true }
+ * const options = { decideIn: flights, resources: [flights, hotels], closePools: true }
  *
  * \@Module({ imports: [ConcordatModule.forRoot(options)] })
  * export class AppModule {}
@@ -139,8 +139,7 @@ function concordatOf({
       'given to forRootAsync() beside useFactory, because classes are wired before that runs',
       'in its result',
     )
-  if (!('concordat' in options)) return new Concordat(options)
-  return options.concordat
+  return 'concordat' in options ? options.concordat : new Concordat(options)
 }
 
 function participantsOf(options: ConcordatModuleOptions): Participants {

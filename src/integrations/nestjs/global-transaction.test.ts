@@ -2,7 +2,7 @@ import { Test } from '@nestjs/testing'
 import { Transactional } from '@nestjs-cls/transactional'
 import { ClsModule } from 'nestjs-cls'
 import { defer, of } from 'rxjs'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { ScriptedCoordinators } from '../../../lab/support/client/scripted-coordinators.ts'
 import { Concordat } from '../../client/index.ts'
 import { ClsPluginConcordat } from '../nestjs-cls/index.ts'
@@ -56,25 +56,16 @@ for (const name of METHODS) {
   Object.defineProperty(Lazy.prototype, name, descriptor)
 }
 
-test.each(METHODS)(
-  'P10: %s() returns an Observable, which strict refuses, and otherwise causes a warning',
-  async (name) => {
-    const book = async (strict: boolean): Promise<unknown> => {
-      const imports = [
-        ConcordatModule.forRoot({ concordat: Concordat.over(new ScriptedCoordinators(), { strict }) }),
-        ClsModule.forRoot({ plugins: [new ClsPluginConcordat()] }),
-      ]
-      const module = await Test.createTestingModule({ imports, providers: [Lazy] }).compile()
-      onTestFinished(() => module.close())
-      return module.get(Lazy)[name]()
-    }
-    await expect(book(true)).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    await book(false)
-    expect(warn.mock.calls.join()).toContain(`${name.includes('Cls') ? '' : 'Lazy.'}${name}() returns an Observable`)
-  },
-)
+test.each(METHODS)('P10: %s() returns an Observable, which is refused', async (name) => {
+  const imports = [
+    ConcordatModule.forRoot({ concordat: Concordat.over(new ScriptedCoordinators()) }),
+    ClsModule.forRoot({ plugins: [new ClsPluginConcordat()] }),
+  ]
+  const module = await Test.createTestingModule({ imports, providers: [Lazy] }).compile()
+  onTestFinished(() => module.close())
+  const message = expect.stringContaining(`${name.includes('Cls') ? '' : 'Lazy.'}${name}() returns an Observable`)
+  await expect(module.get(Lazy)[name]()).rejects.toMatchObject({ code: 'UNSAFE_CALL', message })
+})
 
 test('an object that NestJS did not create says why it cannot begin a transaction', async () => {
   await expect(new Lazy().book()).rejects.toThrow('NestJS has not injected')

@@ -1,7 +1,7 @@
 import { Inject } from '@nestjs/common'
 import { InvalidOptionsError, option } from '../../base/index.ts'
 import { Concordat, runEager, type TransactionOptions } from '../../client/index.ts'
-import { UnsafeCallError } from '../../databases/sql/index.ts'
+import { refuse } from '../../databases/sql/index.ts'
 import { checkPropagation, type Propagation, propagate } from './propagation.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: the parameters are those of the application's method
@@ -79,7 +79,7 @@ export function GlobalTransaction({
           : { ...fixed, key: key.apply(this, args), fingerprint: fingerprint?.apply(this, args) }
       const begin = (): Promise<unknown> =>
         this[CONCORDAT]?.transaction(options, () => runEager(name, work)) ??
-        Promise.reject(new UnsafeCallError(`${name} cannot begin a transaction, ${NOT_INJECTED}`))
+        Promise.reject(refuse(`${name} cannot begin a transaction, ${NOT_INJECTED}`))
       return propagate(propagation, { name, work, begin, hasKey: (options.key ?? undefined) !== undefined })
     }
     keepMetadata(method, inTransaction)

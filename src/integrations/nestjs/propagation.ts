@@ -35,7 +35,7 @@ export function propagate(propagation: Propagation, { name, work, begin, hasKey 
   const tx = currentTransaction()
   switch (propagation) {
     case 'required':
-      return tx === undefined || hasKey ? begin() : runJoined(name, work, true)
+      return tx === undefined || hasKey ? begin() : runJoined(name, work)
     case 'requiresNew':
       return outside(begin)
     case 'nested':

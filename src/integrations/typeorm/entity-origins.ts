@@ -2,7 +2,7 @@
 // no snapshot can undo them: a retry would repeat `balance -= 10`, or skip the save behind `if (!order.isPaid)`.
 import { inspect } from 'node:util'
 import type { Txid } from '../../base/index.ts'
-import { type AmbientTransaction, ambientTransaction, refuse } from '../../databases/sql/index.ts'
+import { type AmbientTransaction, ambientTransaction, refuse, undoOnFailure } from '../../databases/sql/index.ts'
 import { type Entities, type EntityMetadata, withChildren } from './entity-snapshots.ts'
 
 /** The attempt that loaded an entity, or saved it first. */
@@ -43,7 +43,7 @@ export function noteSave(tx: AmbientTransaction | undefined, entities: Entities)
     if (origins.has(entity)) continue
     origins.set(entity, tx?.txid ?? 'outside')
     if (tx === undefined) continue
-    tx.hooks?.restoreOnFailure(() => origins.delete(entity))
+    undoOnFailure(tx, entity, () => origins.delete(entity))
     const { txid, attempt } = tx
     const first = firstSaves.get(entity)
     if (first?.txid === txid || !(attempt?.isRepeat || attempt?.mayRepeat)) continue

@@ -1,4 +1,4 @@
-import { type OrmHooks, Snapshot } from '../../databases/sql/index.ts'
+import { type AmbientTransaction, Snapshot, undoOnFailure } from '../../databases/sql/index.ts'
 
 /** The parts of TypeORM's `EntityMetadata`. */
 export interface EntityMetadata extends Embedding {
@@ -33,18 +33,18 @@ export interface Relation {
 
 export type Entities = ReadonlyMap<object, EntityMetadata>
 
-/** The entities of each attempt that have a snapshot. */
-const saved = new WeakMap<OrmHooks, WeakSet<object>>()
+/** The entities of each attempt or nested method that have a snapshot. */
+const saved = new WeakMap<object, WeakSet<object>>()
 
 /**
  * If the attempt fails, resets `entities` to their state before the attempt first passed them to TypeORM.
  * Otherwise a repeated `remove` would skip an entity whose id is cleared, a listener would hash a password twice, and `save` would keep
  * the id and the version of a row that does not exist.
  */
-export function restoreOnFailure(hooks: OrmHooks, entities: Entities): void {
-  const known = saved.getOrInsertComputed(hooks, () => new WeakSet())
+export function restoreOnFailure(tx: AmbientTransaction, entities: Entities): void {
+  const known = saved.getOrInsertComputed(tx.scope ?? tx, () => new WeakSet())
   for (const [entity, declared] of entities) {
-    if (!known.has(entity)) for (const metadata of withChildren(declared)) snapshot(hooks, entity, metadata)
+    if (!known.has(entity)) for (const metadata of withChildren(declared)) snapshot(tx, entity, metadata)
     known.add(entity)
   }
 }
@@ -71,22 +71,22 @@ function cascades(relation: Relation): boolean {
   return isCascadeInsert || isCascadeUpdate || isCascadeRemove || isCascadeSoftRemove || isCascadeRecover
 }
 
-function snapshot(hooks: OrmHooks, entity: object, metadata: EntityMetadata): void {
+function snapshot(tx: AmbientTransaction, entity: object, metadata: EntityMetadata): void {
   // An id may be an accessor of a private field, which is not among the properties.
   for (const column of metadata.primaryColumns.filter(({ relationMetadata }) => relationMetadata === undefined)) {
     const id = column.getEntityValue(entity)
-    hooks.restoreOnFailure(() => column.getEntityValue(entity) === id || column.setEntityValue(entity, id))
+    undoOnFailure(tx, entity, () => column.getEntityValue(entity) === id || column.setEntityValue(entity, id))
   }
-  snapshotProperties(hooks, entity, metadata)
+  snapshotProperties(tx, entity, metadata)
 }
 
-function snapshotProperties(hooks: OrmHooks, object: object, { embeddeds }: Embedding): void {
+function snapshotProperties(tx: AmbientTransaction, object: object, { embeddeds }: Embedding): void {
   const shallow = new Snapshot(() => true)
   shallow.properties(object)
-  hooks.restoreOnFailure(() => shallow.restore())
+  undoOnFailure(tx, object, () => shallow.restore())
   for (const embedded of embeddeds) {
     const value: unknown = Reflect.get(object, embedded.propertyName)
-    if (isObject(value)) snapshotProperties(hooks, value, embedded)
+    if (isObject(value)) snapshotProperties(tx, value, embedded)
   }
 }
 

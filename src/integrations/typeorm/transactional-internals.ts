@@ -1,5 +1,5 @@
 // Every private member of typeorm-transactional that Concordat uses. Tested with 0.6.
-// The library keeps the options of a method in a closure, so dry runs learn them from the calls that it makes.
+// The library keeps the options of a method in a closure, so dry runs learn them from the calls that it makes. No dry run calls the method.
 import { getCallSites } from 'node:util'
 import { DriverMissingError, versionOf } from '../../databases/sql/index.ts'
 
@@ -14,8 +14,9 @@ export const HOOKS = '@transactional/hook'
 const TESTED_VERSIONS = /^0\.[56]\./
 const STOP = new Error('end of a dry run')
 const NEVER = new Promise<never>(() => {})
-/** The function of the library that opens a transaction. */
-const OPENER = 'runWithNewTransaction'
+/** The library's functions for a method without a current transaction. Only SUPPORTS and NEVER use the second. */
+const [OPENER, NO_OPENER] = ['runWithNewTransaction', 'runWithNewHook']
+const FRAMES_MAX = 200
 
 /** Nothing leads from the context to the keys above, so they rely on the version. */
 export function assertSupported(context: object): void {
@@ -49,39 +50,42 @@ export function keyOf(context: object, wrapper: Wrapper<unknown>): string | unde
   return asked
 }
 
-/** False if the library is minified. */
-export function showsLevel(wrapper: Wrapper<unknown>): boolean {
-  return String(wrapper).includes(OPENER)
-}
-
 /**
  * The isolation level of the transaction that the wrapper would open if there were none.
  * The propagation must not be NOT_SUPPORTED, which would call the method at once.
+ *
+ * Both REQUIRED and SUPPORTS first pass a function to `run`, which then opens a transaction or calls the method. Only the stack tells
+ * them apart: the wrapper calls the deciding function at the same depth as the one that asks for the current transaction.
  */
 export function levelOf(
   context: object,
   wrapper: Wrapper<unknown>,
   source: { readonly options: { readonly type: string; readonly isolationLevel?: string } },
-): string | undefined {
+): string | 'unknown' | undefined {
   let level: string | undefined
+  let depth = 0
   const transaction = (first: unknown): Promise<never> => {
     level = typeof first === 'string' ? first : source.options.isolationLevel
     return NEVER
   }
-  // SUPPORTS and NEVER get here too, and their next step would call the method.
-  const run = (next: Wrapper<unknown>): unknown => (isCalledBy(OPENER) ? next() : NEVER)
-  const empty = { get() {}, set() {}, run }
-  replacing(context, empty, () => replacing(source, { transaction }, () => dryRun(wrapper)))
+  const get = (): void => {
+    depth = getCallSites(FRAMES_MAX, { sourceMap: false }).length - 1
+  }
+  const run = (next: Wrapper<unknown>): unknown => {
+    const sites = getCallSites(FRAMES_MAX, { sourceMap: false })
+    const opens = sites.length < FRAMES_MAX ? isOpener(sites.at(-depth)?.functionName, wrapper) : undefined
+    if (opens === undefined) level = 'unknown'
+    return opens ? next() : NEVER
+  }
+  replacing(context, { get, set() {}, run }, () => replacing(source, { transaction }, () => dryRun(wrapper)))
   return level
 }
 
-/**
- * Searches the frames that the dry run has added. Nothing else tells REQUIRED from SUPPORTS: both make the same calls, until one opens
- * a transaction and the other calls the method.
- */
-function isCalledBy(name: string): boolean {
-  const callers = getCallSites(30, { sourceMap: false }).map((site) => site.functionName)
-  return callers.slice(0, Math.max(0, callers.indexOf(dryRun.name))).includes(name)
+/** A minifier renames the functions. The last call in the wrapper's source is that of SUPPORTS. @returns undefined for any other name */
+function isOpener(name: string | undefined, wrapper: Wrapper<unknown>): boolean | undefined {
+  if (name === OPENER || name === NO_OPENER) return name === OPENER
+  const called = [...String(wrapper).matchAll(/(?<![\w$.])(?!function)([\w$]+)\(\)/g)].map(([, each]) => each)
+  return called.includes(name) ? name !== called.at(-1) : undefined
 }
 
 function dryRun(wrapper: Wrapper<unknown>): void {

@@ -1,26 +1,17 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { toError } from '../../base/index.ts'
 import { afterCommit, afterRollback, runJoined } from '../../client/index.ts'
 import {
   type AmbientTransaction,
   ambientTransaction,
+  framesOf,
   ISOLATION_LEVELS,
+  inFrame,
   LEVEL_OPTION,
   owningSavepoints,
   refuse,
-  warnOnce,
 } from '../../databases/sql/index.ts'
 import { asTransaction, type Runner } from './internals.ts'
-import {
-  assertSupported,
-  HOOKS,
-  keyOf,
-  levelOf,
-  nameIn,
-  nameOf,
-  showsLevel,
-  type Wrapper,
-} from './transactional-internals.ts'
+import { assertSupported, HOOKS, keyOf, levelOf, nameIn, nameOf, type Wrapper } from './transactional-internals.ts'
 
 /** What `initializeTransactionalContext()` returns. */
 export interface TransactionalContext {
@@ -38,12 +29,18 @@ interface Source {
   createQueryRunner(): Runner
 }
 
-/** The outermost method for a DataSource, within a transaction or a nested one. All repositories use its query runner. */
-interface Outermost {
+/** The frame of the outermost method for a DataSource, within a transaction or a nested one. All repositories use its query runner. */
+class Outermost {
   readonly key: string
-  readonly tx: AmbientTransaction
-  readonly scope: object | undefined
+  /** The nested transaction, or else the attempt. */
+  readonly level: object
   readonly runner: Runner
+
+  constructor(key: string, level: object, runner: Runner) {
+    this.key = key
+    this.level = level
+    this.runner = runner
+  }
 }
 
 /** The participants, with their names. */
@@ -52,7 +49,6 @@ const joined = new WeakSet<TransactionalContext>()
 let isJoined = false
 /** Counts the refused propagations. */
 let refusals = 0
-const methods = new AsyncLocalStorage<readonly Outermost[]>()
 
 /** Records a DataSource that is a participant. */
 export function noteDataSource(source: Source, name: string): void {
@@ -88,7 +84,7 @@ export function joinTransactional(context: TransactionalContext): void {
   const own = { get: context.get.bind(context), set: context.set.bind(context), run: context.run.bind(context) }
   const prototype = Object.getPrototypeOf(context)
   // Repositories ask for the current transaction only if this is true.
-  const isActive = (): boolean => methods.getStore() !== undefined || Reflect.get(prototype, 'active', context)
+  const isActive = (): boolean => framesOf(Outermost).length > 0 || Reflect.get(prototype, 'active', context)
   Object.defineProperty(context, 'active', { configurable: true, get: isActive })
 
   context.run = (wrapper) => {
@@ -110,8 +106,8 @@ export function joinTransactional(context: TransactionalContext): void {
 }
 
 function outermostOf(tx: AmbientTransaction, key: string): Outermost | undefined {
-  const isOpen = (each: Outermost): boolean => each.scope === tx.scope && each.runner.isTransactionActive
-  return methods.getStore()?.find((each) => each.key === key && each.tx === tx && isOpen(each))
+  const level = tx.scope ?? tx
+  return framesOf(Outermost).find((each) => each.key === key && each.level === level && each.runner.isTransactionActive)
 }
 
 async function join<T>(tx: AmbientTransaction, context: TransactionalContext, wrapper: Wrapper<T>): Promise<T> {
@@ -127,8 +123,8 @@ async function join<T>(tx: AmbientTransaction, context: TransactionalContext, wr
   if (outermostOf(tx, key) !== undefined) return call()
 
   const runner = source.createQueryRunner()
-  const around = [{ key, tx, scope: tx.scope, runner }, ...(methods.getStore() ?? [])]
-  const work = (): Promise<T> => methods.run(around, () => owningSavepoints(() => asTransaction(runner, call)))
+  const frame = new Outermost(key, tx.scope ?? tx, runner)
+  const work = (): Promise<T> => inFrame(frame, () => owningSavepoints(() => asTransaction(runner, call)))
   // Only the rollback of what surrounds the method undoes its writes. Spring marks the transaction rollback-only likewise.
   if (tx.scope !== undefined) return runJoined('a method of typeorm-transactional', work)
   return work().catch((thrown) => {
@@ -143,12 +139,6 @@ function callJoined<T>(
   context: TransactionalContext,
   wrapper: Wrapper<T>,
 ): Promise<T> {
-  if (!showsLevel(wrapper)) {
-    const message = 'The isolationLevel of a joined method cannot be checked. Do not minify typeorm-transactional.'
-    if (tx.isStrict === true) return Promise.reject(refuse(message, tx))
-    warnOnce(message)
-    return wrapper()
-  }
   const before = refusals
   const result = wrapper()
   if (refusals !== before) return result
@@ -156,9 +146,12 @@ function callJoined<T>(
   // No database defaults to a weaker level.
   const level = tx.isolationOf(sources.get(source)!) ?? 'read committed'
   const levels: readonly unknown[] = ISOLATION_LEVELS
-  if (levels.indexOf(asked) <= levels.indexOf(level)) return result
-  const what = `a method of typeorm-transactional needs the isolation level ${asked}, which its transaction did not ask for`
-  const refusal = refuse(`${what}; ${LEVEL_OPTION}`, tx)
+  if (levels.indexOf(asked === 'unknown' ? 'serializable' : asked) <= levels.indexOf(level)) return result
+  const reason =
+    asked === 'unknown'
+      ? 'the isolationLevel of a method of typeorm-transactional cannot be read in this build; exclude that library from the bundle'
+      : `a method of typeorm-transactional needs the isolation level ${asked}, which its transaction did not ask for; ${LEVEL_OPTION}`
+  const refusal = refuse(reason, tx)
   return result.finally(() => Promise.reject(refusal))
 }
 

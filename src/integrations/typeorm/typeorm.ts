@@ -4,14 +4,17 @@ import { type MysqlOptions, mysql } from '../../databases/mysql/index.ts'
 import { type PostgresOptions, postgres } from '../../databases/postgres/index.ts'
 import {
   ambientTransaction,
+  awaitsOutcome,
   callbackOf,
   DriverMissingError,
   type Method,
   once,
   owningSavepoints,
+  PARTICIPANT,
   type Resource,
   refuse,
   skipCacheWrites,
+  type TypeOrmSource,
   withCallback,
 } from '../../databases/sql/index.ts'
 import { noteLoads, noteSave, refuseOlder } from './entity-origins.ts'
@@ -40,12 +43,10 @@ export interface TypeOrmDataSource {
 export type TypeOrmOptions = PostgresOptions | MysqlOptions
 
 /** These members are in TypeORM's public typings. */
-interface Source extends TypeOrmDataSource {
-  /** The pool is `master` for PostgreSQL, and `pool` for MySQL. */
-  readonly driver: { master?: object; pool?: object; readonly poolCluster?: object }
+interface Source extends TypeOrmDataSource, TypeOrmSource {
+  readonly driver: TypeOrmSource['driver'] & { readonly poolCluster?: object }
   readonly manager: object
   readonly queryResultCache?: object
-  readonly subscribers: readonly { afterTransactionCommit?: unknown; afterTransactionRollback?: unknown }[]
   readonly entityMetadatas: readonly EntityMetadata[]
   createQueryBuilder(): object
   createQueryRunner(mode?: string): Runner
@@ -89,6 +90,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
   const { pool } = resource as unknown as { readonly pool: object }
   permitRepeatedEnd(driver[key] as { end: Method })
   driver[key] = pool
+  Object.defineProperty(source, PARTICIPANT, { value: true })
 
   const createQueryRunner = source.createQueryRunner.bind(source)
   source.createQueryRunner = (mode) => {
@@ -101,10 +103,7 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
     beforeListeners(runner, restoreValues)
     watchImplicitTransactions(runner)
     refuseFailedCallbacks(runner)
-    const hasSubscriber = source.subscribers.some(
-      (each) => each.afterTransactionCommit ?? each.afterTransactionRollback,
-    )
-    return hasSubscriber ? withDeferredEvents(runner) : runner
+    return awaitsOutcome(source.subscribers) ? withDeferredEvents(runner) : runner
   }
   protectManagers(source)
   noteLoads(source.entityMetadatas)
@@ -151,7 +150,7 @@ function protectManagers(source: Source): void {
         const refusal = refuseOlder(tx, updated.keys()) ?? noteSave(tx, reached)
         if (refusal !== undefined) return Promise.reject(refusal)
       }
-      if (tx?.hooks !== undefined) restoreOnFailure(tx.hooks, reached)
+      if (tx?.hooks !== undefined) restoreOnFailure(tx, reached)
       const call = (): unknown => base[method]!.apply(this, args)
       if (tx === undefined || !this.queryRunner || !TRANSACTING.includes(method)) return call()
       return owningImplicitTransaction(tx, this.queryRunner, call)
@@ -174,8 +173,8 @@ function protectManagers(source: Source): void {
 }
 
 function restoreValues(values: unknown, metadata: unknown): void {
-  const hooks = ambientTransaction()?.hooks
-  if (hooks !== undefined && isObject(values)) restoreOnFailure(hooks, new Map([[values, metadata as EntityMetadata]]))
+  const tx = ambientTransaction()
+  if (tx?.hooks !== undefined && isObject(values)) restoreOnFailure(tx, new Map([[values, metadata as EntityMetadata]]))
 }
 
 function entitiesIn(source: Source, args: readonly unknown[]): Entities {

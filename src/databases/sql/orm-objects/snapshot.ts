@@ -9,6 +9,11 @@ export class Snapshot {
     this.#special = special
   }
 
+  /** An empty one for the same ORM. */
+  another(): Snapshot {
+    return new Snapshot(this.#special)
+  }
+
   /** Records these members of `owner`, and the plain data that they lead to. */
   members(owner: object, keys: readonly PropertyKey[]): this {
     for (const key of keys) {

@@ -2,6 +2,7 @@ import { promisify } from 'node:util'
 import { systemClock, waitAtMost } from '../../../base/index.ts'
 import { callbackOf } from '../context/callbacks.ts'
 import { ambience, detached } from '../context/context.ts'
+import { guardTypeOrm } from '../orm-objects/unjoined-typeorm.ts'
 import { type Access, type ApplicationSession, autocommit, CALL_MS_MAX, withSession } from '../pooled-session.ts'
 import { limitWait } from '../session-request.ts'
 import { intercept, type Method } from './proxies.ts'
@@ -61,6 +62,7 @@ export class PoolWatch {
     const watch = watches.get(pool) ?? new PoolWatch(driver as unknown as WatchedDriver<ApplicationSession>)
     if (method !== undefined && !watches.has(pool))
       intercept(pool, method, (args, take) => watch.#requested(args, take))
+    guardTypeOrm(pool)
     watches.set(pool, watch).set(resource, watch)
     return watch
   }

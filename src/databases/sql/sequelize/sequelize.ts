@@ -1,6 +1,7 @@
 import { callbackify, promisify } from 'node:util'
 import { LENDABLE } from '../branch/statement-gate.ts'
 import { ambience, ambientTransaction } from '../context/context.ts'
+import { refuse } from '../context/refuse.ts'
 import { BranchStatementRefusedError } from '../errors.ts'
 import { type Connection, poolOver } from '../orm-objects/pool-over.ts'
 import { PoolWatch } from '../pools/pool-watch.ts'
@@ -73,6 +74,5 @@ function assertSameSide(_options: unknown, { connection }: { readonly connection
       ? 'a query of outside() in a nested Sequelize transaction (give it the option transaction: null)'
       : 'a query in a Sequelize transaction that began outside of transaction() (begin that inside, or make the query in outside())',
   )
-  ambientTransaction()?.abortWith(error)
-  throw error
+  throw refuse(error)
 }
