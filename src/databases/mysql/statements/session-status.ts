@@ -1,4 +1,4 @@
-import { CREATES_TEMPORARY, classify, isOrdinary } from '../../sql/index.ts'
+import { CREATES_TEMPORARY, isOrdinary, statementsOf } from '../../sql/index.ts'
 import { isPlain } from './statement-text.ts'
 
 /** The status flags of the client/server protocol. */
@@ -69,7 +69,7 @@ export class SessionStatus {
     if (this.hasAutocommit !== true) this.isInTransaction ||= undefined
     this.#countsChanges = isHeld
     if (!isHeld && isOrdinary(sql)) return
-    for (const each of classify(sql, this.syntax).statements) {
+    for (const each of statementsOf(sql, this.syntax)) {
       const statement = each.code
       this.#countsChanges &&= COUNTS_CHANGES.test(statement)
       if (isPlain(statement)) continue

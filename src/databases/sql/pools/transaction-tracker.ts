@@ -1,4 +1,4 @@
-import { classify, isOrdinary } from '../text/classify.ts'
+import { isOrdinary, statementsOf } from '../text/classify.ts'
 import { POSTGRES_SYNTAX, type Syntax } from '../text/lexer.ts'
 import { intercept } from './proxies.ts'
 
@@ -26,7 +26,7 @@ export class TransactionTracker {
 
   note(text = ''): void {
     if (isOrdinary(text)) return
-    for (const [index, { code }] of classify(text, this.#syntax).statements.entries()) {
+    for (const [index, { code }] of statementsOf(text, this.#syntax).entries()) {
       if (BEGINS.test(code)) this.begin()
       if (!this.#ends(code)) continue
       this.end()

@@ -24,6 +24,17 @@ test('P10: a COMMIT is found after a long string, also if another string has the
   expect(inPostgres(`${long}; commit`).ending).toBe('COMMIT')
 })
 
+test('P10: the rows of a bulk insert hide nothing', () => {
+  const rows = String.raw`insert into t values (1, 'a\', NULL), (-2.5, $1, '); commit; -- '),`
+  expect(inPostgres(`${rows} (3)`)).toMatchObject({
+    ending: undefined,
+    statements: [{ code: 'insert into t values (3)' }],
+  })
+  expect(inMysql(`${rows} (3)`).ending).toBe('COMMIT')
+  expect(inPostgres(`${rows} (pg_advisory_lock(1)), (3)`).affectsOthers).toBe(true)
+  expect(inPostgres("values (1 -- '\n); commit; -- '),").ending).toBe('COMMIT')
+})
+
 test('a comment before a statement ends at its own end, not at that of a later one', () => {
   expect(inPostgres('/* tag */ update t set n = case when n > 0 then n /* else null */ end').ending).toBeUndefined()
   expect(inPostgres('/* a */ /** b **/ -- c\n end').ending).toBe('END')

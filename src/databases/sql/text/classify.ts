@@ -48,6 +48,8 @@ export interface SqlFacts {
   readonly remoteCall: string | undefined
 }
 
+const ORDINARY = /^\s*(?:select|insert|update|delete|with)(?:\s|$)/i
+
 const SHORT_CHARACTERS_MAX = 4_000
 const short = new RecentMap<string, SqlFacts>(500)
 /** By their length. An entry only has to last while its statement passes the layers. */
@@ -57,8 +59,8 @@ const long = new RecentMap<number, WeakRef<SqlFacts>>(64)
 export function classify(text: string, { kind, hasBackslashEscapes }: Syntax): SqlFacts {
   const isShort = text.length <= SHORT_CHARACTERS_MAX
   const known = isShort ? short.get(text) : long.get(text.length)?.deref()
-  if (known?.text === text && known.syntax.kind === kind && known.syntax.hasBackslashEscapes === hasBackslashEscapes)
-    return known
+  const isKnown = known?.text === text && known.syntax.kind === kind
+  if (isKnown && (known.syntax.hasBackslashEscapes === hasBackslashEscapes || !text.includes('\\'))) return known
   // A copy, because a driver updates the syntax of its session.
   const facts = read(text, { kind, hasBackslashEscapes })
   if (isShort) short.set(text, facts)
@@ -66,10 +68,15 @@ export function classify(text: string, { kind, hasBackslashEscapes }: Syntax): S
   return facts
 }
 
+/** Only the statements, for strings that do not recur, such as those with the name of a branch. */
+export function statementsOf(text: string, syntax: Syntax): readonly SqlStatement[] {
+  return (text.length <= SHORT_CHARACTERS_MAX ? split : classify)(text, syntax).statements
+}
+
 /** Whether a string evidently is one query or write. Outside of transactions that is all there is to know, and it takes no scan. */
 export function isOrdinary(text: string): boolean {
   const end = text.indexOf(';')
-  return /^\s*(?:select|insert|update|delete|with)\s/i.test(text) && (end === -1 || end === text.trimEnd().length - 1)
+  return ORDINARY.test(text) && (end === -1 || end === text.trimEnd().length - 1)
 }
 
 const ENDING = {
@@ -85,10 +92,12 @@ const DEFINITION =
 function read(text: string, syntax: Syntax): SqlFacts {
   const { statements, variants, isClosed } = split(text, syntax)
   const readings = [...statements, ...variants]
+  const isFlat = readings.every(({ verb }) => ORDINARY.test(verb))
+  const executed = isFlat ? readings : unfold(readings, ({ code }) => DEFINITION.test(code))
+  const sessionUses = executed.map(sessionUseOf)
   // The body of a new routine may run in the same transaction.
-  const all = unfold(readings)
-  const executed = unfold(readings, ({ code }) => DEFINITION.test(code))
-  const uses = new Map(all.map((each) => [each, sessionUseOf(each)]))
+  const all = isFlat ? readings : unfold(readings)
+  const uses = isFlat ? sessionUses : all.map(sessionUseOf)
   const isCertain = isClosed && variants.length === 0 && statements.length > 0
   return {
     text,
@@ -96,16 +105,15 @@ function read(text: string, syntax: Syntax): SqlFacts {
     statements,
     readings,
     executed,
-    sessionUses: executed.map((each) => uses.get(each) ?? sessionUseOf(each)),
+    sessionUses,
     isPlainRead: isCertain && statements.every(isPlainRead),
     control: isCertain && statements.length === 1 ? controlOf(statements[0]!) : undefined,
-    savepoints: statements.flatMap((each) => savepointOf(each) ?? []),
+    savepoints: statements.map(savepointOf).filter((event) => event !== undefined),
     ending: keywordIn(readings, ENDING[syntax.kind]),
     affectsOthers: all.some(affectsOthers),
-    changesSession: all.some((each) => changesSession(each, uses.get(each)!)),
+    changesSession: all.some((each, index) => changesSession(each, uses[index]!)),
     changesSyntax:
-      syntax.kind === 'postgres' &&
-      uses.values().some(({ settings }) => settings.some(({ name }) => SYNTAX_SETTINGS.has(name))),
+      syntax.kind === 'postgres' && uses.some(({ settings }) => settings.some(({ name }) => SYNTAX_SETTINGS.has(name))),
     remoteCall: syntax.kind === 'postgres' ? dblinkCallIn(executed, statements) : undefined,
   }
 }

@@ -14,7 +14,7 @@ export const MYSQL_SYNTAX: Syntax = { kind: 'mysql', hasBackslashEscapes: true }
 export const EXECUTABLE = '`'
 
 export interface Lexed {
-  /** The SQL without comments. A literal is `'7'` and a quoted name `"7"`, where the number is an index in `quoted`. */
+  /** The SQL without comments and leading rows of constants. A literal is `'7'` and a quoted name `"7"`, where the number is an index in `quoted`. */
   readonly code: string
   /** The literals and the quoted names, with their quotes. */
   readonly quoted: readonly string[]
@@ -22,13 +22,18 @@ export interface Lexed {
   readonly isClosed: boolean
 }
 
-/** The beginning of a literal, a quoted name or a comment, or the end of an executable comment. */
+/** The beginning of a literal, a quoted name or a comment, or the end of an executable comment; or VALUES. */
 const TOKENS = {
-  postgres: /['"]|--|\/\*|(?<![\w$\x80-\uffff])(?:e'|\$(?:[a-z_\x80-\uffff][\w\x80-\uffff]*)?\$)/gi,
-  mysql: /['"`#]|--(?![!-\uffff])|\/\*(?:M?!\d*)?|\*\/(?!\*)/g,
+  postgres: /['"]|--|\/\*|(?<![\w$\x80-\uffff])(?:e'|values\b|\$(?:[a-z_\x80-\uffff][\w\x80-\uffff]*)?\$)/gi,
+  mysql: /['"`#]|--(?![!-\uffff])|\/\*(?:M?!\d*)?|\*\/(?!\*)|\b(?:values|VALUES)\b/g,
 }
 const LINE_END = { postgres: /[\n\r]|$/g, mysql: /\n|$/g }
 const COMMENT_DELIMITER = { postgres: /\/\*|\*\//g, mysql: /\*\//g }
+
+/** A row of constants before another row. It shows nothing, and a bulk insert has thousands. The bounds limit the stack of the search. */
+const rowOf = (literal: string): RegExp =>
+  new RegExp(String.raw`\s*\((?:'${literal}'|[\d\s,.?]|-(?!-)|\$\d|null|default|true|false){0,9999}\)\s*,`, 'iy')
+const ROW = { standard: rowOf("[^']*"), escaping: rowOf(String.raw`[^'\\]*(?:\\[^][^'\\]*){0,999}`) }
 
 /** In PostgreSQL, a string continues after white space that has a line break. */
 const CONTINUATION = /[ \t\f]*(?:--[^\n\r]*)?[\n\r](?:\s|--[^\n\r]*[\n\r])*'/y
@@ -56,6 +61,7 @@ function scan(text: string, syntax: Syntax): Lexed {
     code += text.slice(at, index)
     if (token === '"' || token === '`') code += ` "${quoted.push(text.slice(index, end)) - 1}" `
     else if (token.endsWith("'") || token.endsWith('$')) code += `'${quoted.push(text.slice(index, end)) - 1}'`
+    else if (/^v/i.test(token)) code += token
     else code += token === '*/' || token.includes('!') ? EXECUTABLE : ' '
     at = end
   }
@@ -80,8 +86,15 @@ function endOf(token: string, text: string, from: number, { kind, hasBackslashEs
     case "E'":
       return escapeStringEnd(text, from)
     default:
+      if (/^v/i.test(token)) return rowsEnd(text, from, hasBackslashEscapes ? ROW.escaping : ROW.standard)
       return token.startsWith('$') ? after(token, text, from) : from
   }
+}
+
+function rowsEnd(text: string, from: number, row: RegExp): number {
+  let at = from
+  for (row.lastIndex = at; row.test(text);) at = row.lastIndex
+  return at
 }
 
 function commentEnd(text: string, from: number, delimiter: RegExp): number | undefined {

@@ -56,8 +56,8 @@ export class SqlStatement {
 
   /** The routines that it calls, and the keywords before a parenthesis. In lower case, with any schema but `pg_catalog`. */
   get calls(): readonly string[] {
-    this.#calls ??= [...new Set(Array.from(this.code.matchAll(CALLS), ([, name, called]) => name ?? called!))].map(
-      (name) => this.nameOf(name).replace(/^pg_catalog\./, ''),
+    this.#calls ??= [...new Set(captured(CALLS, this.code))].map((name) =>
+      this.nameOf(name).replace(/^pg_catalog\./, ''),
     )
     return this.#calls
   }
@@ -67,8 +67,8 @@ export class SqlStatement {
     if (this.#targets !== undefined) return this.#targets
     const mayList = ['update', 'delete', 'with', 'truncate'].includes(this.verb)
     const list = mayList ? TARGET_LIST[this.syntax.kind].exec(withoutSubqueries(this.code))?.[1] : undefined
-    const found = list === undefined ? this.code.matchAll(ONE_TARGET) : list.matchAll(LISTED)
-    this.#targets = Array.from(found, ([, name]) => this.partsOf(name!)).filter((parts) => parts.length > 0)
+    const found = list === undefined ? captured(ONE_TARGET, this.code) : captured(LISTED, list)
+    this.#targets = found.map((name) => this.partsOf(name)).filter((parts) => parts.length > 0)
     return this.#targets
   }
 
@@ -116,6 +116,13 @@ export class SqlStatement {
   with(code: string): SqlStatement {
     return new SqlStatement(code, this.#quoted, this.syntax)
   }
+}
+
+/** The name in each match. For a short statement, `matchAll` would take several times as long. */
+function captured(pattern: RegExp, code: string): readonly string[] {
+  const names: string[] = []
+  for (let found = pattern.exec(code); found !== null; found = pattern.exec(code)) names.push(found[1] ?? found[2]!)
+  return names
 }
 
 function withoutSubqueries(code: string): string {
