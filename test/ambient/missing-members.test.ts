@@ -2,17 +2,12 @@ import { EventEmitter } from 'node:events'
 import mysql2 from 'mysql2'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { parseInCallerContext } from '../../src/databases/mysql/internals.ts'
-import { wrapRowParsing } from '../../src/databases/postgres/pg/internals.ts'
+import { parseInCallerContext as parseRows } from '../../src/databases/postgres/pg/internals.ts'
 
 const ignore = (): void => {}
 
 test.each<[string, (member: object) => unknown, () => object, object]>([
-  [
-    'pg.*type parser',
-    (client) => wrapRowParsing(client, ignore),
-    () => ({ connection: new EventEmitter().on('dataRow', ignore) }),
-    {},
-  ],
+  ['pg.*type parser', parseRows, () => ({ connection: new EventEmitter().on('dataRow', ignore) }), {}],
   [
     'mysql2.*type parser',
     parseInCallerContext,

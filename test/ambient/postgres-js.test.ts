@@ -350,7 +350,7 @@ describe('the wrapped function', () => {
     }
     Object.assign(pool, { unsafe: awaiting })
     await expect(transaction(() => sql.unsafe("INSERT INTO notes VALUES ('a')"))).rejects.toMatchObject(UNSAFE)
-    expect(await world.notes('')).toEqual(['changed'])
+    expect(await world.notes('a')).toEqual([])
   })
 
   test.each(['', '; SELECT 1 / 0'])('P10: work that a reserved session abandoned is rolled back%s', async (rest) => {

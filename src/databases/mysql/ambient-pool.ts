@@ -1,7 +1,7 @@
+import { promisify } from 'node:util'
 import type { Resource } from '../sql/index.ts'
 import {
-  ambientTransaction,
-  bindCallback,
+  ambientMethods,
   borrow,
   callbackOf,
   facade,
@@ -49,23 +49,16 @@ export function ambientMysqlPool<Pool extends object>(pool: Pool, resource: Reso
 
 /** @param core the wrapped callback pool */
 function promisePool(pool: PromisePoolShape, core: CorePool, lender: MysqlLender): object {
-  const plain = pool as unknown as Record<QueryMethod, Method>
-  const statement =
-    (method: QueryMethod) =>
-    (...args: unknown[]): unknown => {
-      const tx = ambientTransaction()
-      if (tx === undefined) assertMysql2Call(args[0])
-      return tx === undefined ? plain[method](...args) : runBorrowed(tx, lender, mysqlCall(method, args))
-    }
-  const getConnection = (): Promise<unknown> => {
-    if (ambientTransaction() === undefined) return pool.getConnection()
-    return new Promise((resolve, reject) =>
-      core.getConnection((error: unknown, lent: CoreConnectionShape) =>
-        error ? reject(error) : resolve(lent.promise()),
-      ),
-    )
-  }
-  return facade(pool, { query: statement('query'), execute: statement('execute'), getConnection, pool: core })
+  const methods = ambientMethods(
+    pool,
+    {
+      query: (tx, args) => runBorrowed(tx, lender, mysqlCall('query', args)),
+      execute: (tx, args) => runBorrowed(tx, lender, mysqlCall('execute', args)),
+      getConnection: async () => ((await promisify(core.getConnection)()) as CoreConnectionShape).promise(),
+    },
+    assertMysql2Call,
+  )
+  return facade(pool, { ...methods, pool: core })
 }
 
 const guardedPools = new WeakSet<CorePool>()
@@ -86,28 +79,26 @@ function corePool(pool: CorePool, lender: MysqlLender): CorePool {
   guardRelease(pool)
   const lend = lending(lentConnection)
   const own = {
-    query: (...args: unknown[]): unknown => {
-      const tx = ambientTransaction()
-      if (tx === undefined) return pool.query(...bindCallback(args))
-      // The caller may await a promise, and would take the command for the result.
-      if (Object.hasOwn(pool, 'query') && callbackOf(args) === undefined)
-        throw refuse(
-          `query() of the original pool of "${lender.resource.name}" was replaced, which a transaction would bypass. Use pool.promise(), or replace query() of the wrapped pool.`,
-        )
-      return sendInTurn({ run: (call) => runBorrowed(tx, lender, call) }, 'query', args)
-    },
-    execute: (...args: unknown[]): unknown => {
-      assertMysql2Call(args[0])
-      const tx = ambientTransaction()
-      if (tx === undefined) return pool.execute(...bindCallback(args))
-      const run = (): Promise<unknown> => runBorrowed(tx, lender, mysqlCall('execute', args))
-      return withCallback(callbackOf(args), run, (result) => result as MysqlResult)
-    },
-    getConnection: (...args: unknown[]): unknown => {
-      const tx = ambientTransaction()
-      if (tx === undefined) return pool.getConnection(...bindCallback(args))
-      return withCallback(callbackOf(args), async () => lend(await borrow(tx, lender)))
-    },
+    ...ambientMethods(
+      pool,
+      {
+        query(tx, args) {
+          // The caller may await a promise, and would take the command for the result.
+          if (Object.hasOwn(pool, 'query') && callbackOf(args) === undefined)
+            throw refuse(
+              `query() of the original pool of "${lender.resource.name}" was replaced, which a transaction would bypass. ` +
+                'Use pool.promise(), or replace query() of the wrapped pool.',
+            )
+          return sendInTurn({ run: (call) => runBorrowed(tx, lender, call) }, 'query', args)
+        },
+        execute(tx, args) {
+          const run = (): Promise<unknown> => runBorrowed(tx, lender, mysqlCall('execute', args))
+          return withCallback(callbackOf(args), run, (result) => result as MysqlResult)
+        },
+        getConnection: (tx, args) => withCallback(callbackOf(args), async () => lend(await borrow(tx, lender))),
+      },
+      assertMysql2Call,
+    ),
     releaseConnection: (connection: CoreConnectionShape): unknown => pool.releaseConnection(connection),
     promise: (...args: unknown[]): unknown => promisePool(pool.promise(...args), self, lender),
     get config(): unknown {

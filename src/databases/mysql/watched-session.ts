@@ -48,15 +48,6 @@ export function watchPool(core: Partial<EventEmitter>): WatchedPool {
     WatchedSession.of(connection, pool).status.mayHoldTableLocks = false
   })
   core.prependListener?.('acquire', (connection) => WatchedSession.of(connection, pool))
-  // There is no event if the pool passes a connection directly to a waiting caller.
-  intercept(core, 'getConnection', ([callback], take) =>
-    take([
-      (error: unknown, connection: CoreConnectionShape) => {
-        if (!error) WatchedSession.of(connection, pool)
-        ;(callback as Method)(error, connection)
-      },
-    ]),
-  )
   return pool
 }
 
@@ -84,7 +75,7 @@ function addressOf({ host, port, socketPath, database }: ConnectionConfig = {}):
 function commandAdded(connection: CoreConnectionShape, command: Command, add: () => unknown): unknown {
   const sql = command.sql ?? command.statement?.query
   const session = Reflect.get(connection, SESSION) as WatchedSession | undefined
-  const address = (): Address => addressOf(connection.config)
+  const address = addressOf(connection.config)
   const isOther = needsAdmission(connection, address)
   if (isOther && command.onResult) command.onResult = inCallersTransaction(command.onResult)
   if (sql === undefined) return add()
@@ -123,7 +114,7 @@ export class WatchedSession {
     const status = new SessionStatus(() => pool.catalog.expire())
     this.status = status
     watchPauses(connection)
-    this.watch = ConnectionWatch.start(connection, pool.core, () => addressOf(connection.config), status.syntax)
+    this.watch = new ConnectionWatch(connection, pool.core, addressOf(connection.config), status.syntax)
     watchCommands(connection, commandAdded)
     intercept(connection, 'query', (args, send) => {
       this.#unformatted = this.#withDatabaseName(args)
@@ -165,8 +156,7 @@ export class WatchedSession {
     const [number, sql] = [++this.#sent, this.#unformatted ?? formatted]
     if (sql === this.#own && sql.startsWith('BEGIN NOT ATOMIC ')) status.sentOwnCompound()
     else status.sent(sql, this.isHeld)
-    if (isOther) watch.tracker.note(sql)
-    const end = isOther ? watch.pool?.statements.begin() : undefined
+    const end = isOther ? watch.sent(sql) : undefined
     if (end !== undefined) command.once('end', end)
     if (this.isHeld || status.isInTransaction !== undefined) return
     command.on('result', (result: unknown) => {

@@ -32,7 +32,6 @@ import { inspectPostgres, postgresBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
 import { postgresLockView } from './lock-view.ts'
 import { cancelPostgresWait, postgresLockWaits } from './lock-waits.ts'
-import { observePgPool, observeSql } from './observe-pool.ts'
 import { examineHelpers } from './ordering/helper-setup.ts'
 import { Helpers } from './ordering/helpers.ts'
 import { closeGate, orderedRules, PostgresOrderedBranch } from './ordering/ordered-branch.ts'
@@ -156,7 +155,6 @@ function overPool<Pool extends PostgresPool>(pool: Pool, options: PostgresOption
     access: { resource: options.name, driver, errors: POSTGRES_ERRORS, clock, pool: shared },
     runIn: (session) => async (sql) => (await session.run(sql)).rows,
     keepsSession,
-    observe: (each) => (isPg(pool) ? observePgPool : observeSql)(pool, each),
   })
   if (isPg(pool)) {
     addPgParticipant(pool as PgPoolShape, options.name)

@@ -137,21 +137,19 @@ export {
   withSession,
   withSessionTimeout,
 } from './pooled-session.ts'
-export { Loan, lending } from './pools/connection-loans.ts'
-export { admitCall, ConnectionWatch, needsAdmission } from './pools/connection-watch.ts'
+export { ambientMethods, Loan, lending } from './pools/connection-loans.ts'
+export { admitCall, ConnectionWatch, needsAdmission, watchPoolClass } from './pools/connection-watch.ts'
 export {
   type Address,
   addParticipant,
-  answeringCaller,
   inCallersTransaction,
   participantAt,
   refuseWrite,
   watchCopies,
-  watchPoolClass,
 } from './pools/other-connections.ts'
 export { PoolWatch, type RunStatement } from './pools/pool-watch.ts'
 export { facade, intercept, interceptClass, type Method, type Own } from './pools/proxies.ts'
-export { inTrackedScope, setTracker, TransactionTracker, track, trackerOf } from './pools/transaction-tracker.ts'
+export { addTracker, inTrackedScope, type TransactionTracker, track, trackerOf } from './pools/transaction-tracker.ts'
 export type {
   BranchIdentity,
   BranchPlace,

@@ -78,7 +78,7 @@ export class HandleTransaction {
   async #leadsToDatabase(send: Send, sessions: TableSessions): Promise<boolean> {
     const { identity, tracker, branchOf } = this.connection
     if (branchOf !== undefined) return branchOf === this.#resource.name
-    if (tracker?.pool !== undefined && tracker.pool === sessions.watch?.open) return true
+    if (tracker?.pool !== undefined && tracker.pool === sessions.watch) return true
     const known = verified.getOrInsertComputed(this.#resource, () => new WeakSet())
     if (known.has(identity)) return true
     const isSame = await sessions

@@ -51,7 +51,6 @@ export class TableSessions {
     this.#meta = meta
     this.#pool = (resource as { readonly pool?: AnyPool }).pool
     this.watch = PoolWatch.of(resource)
-    this.watch?.start()
     this.#quirks = {
       mayRecode: () => this.watch?.sawOtherEncoding === true || (this.facts?.encoding ?? 'UTF8') !== 'UTF8',
       transformsRows: this.#pool?.options?.transform?.row?.from !== undefined,

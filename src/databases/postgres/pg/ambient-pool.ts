@@ -1,7 +1,6 @@
 import type { Resource } from '../../sql/index.ts'
 import {
-  ambientTransaction,
-  bindCallback,
+  ambientMethods,
   borrow,
   callbackOf,
   facade,
@@ -34,30 +33,25 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
     Object.defineProperty(own, LENDABLE, { get: () => loan.lease.lendable })
     return facade(loan.lease.lendable.client, own)
   })
-  const plain = pool as Record<'query' | 'connect' | 'addListener', Method>
   const prisma = new PrismaWatch(resource.name)
-  const query = (...args: unknown[]): unknown => {
-    const tx = ambientTransaction()
-    if (tx === undefined) return plain.query(...bindCallback(args))
-    return withCallback(callbackOf(args), () => runBorrowed(tx, lender, pgCall(args[0], args[1])))
-  }
-  const connect = (...args: unknown[]): unknown => {
-    const tx = ambientTransaction()
-    if (tx === undefined) return plain.connect(...bindCallback(args))
-    let done: Method | undefined
-    const take = async (): Promise<PgClientShape> => {
-      const lease = await borrow(tx, lender)
-      const client = lend(lease)
-      // Unlike the client, this function belongs to one borrower.
-      done = (error) => lease.isReleased || client.release(error)
-      return client
-    }
-    return withCallback(callbackOf(args), take, (client) => [client, done])
-  }
+  const methods = ambientMethods(pool, {
+    query: (tx, args) => withCallback(callbackOf(args), () => runBorrowed(tx, lender, pgCall(args[0], args[1]))),
+    connect(tx, args) {
+      let done: Method | undefined
+      const take = async (): Promise<PgClientShape> => {
+        const lease = await borrow(tx, lender)
+        const client = lend(lease)
+        // Unlike the client, this function belongs to one borrower.
+        done = (error) => lease.isReleased || client.release(error)
+        return client
+      }
+      return withCallback(callbackOf(args), take, (client) => [client, done])
+    },
+  })
   const on = (event: unknown, listener: unknown): unknown => {
     prisma.checkListener(event, listener)
-    return (self as typeof plain).addListener(event, listener)
+    return (self as Record<'addListener', Method>).addListener(event, listener)
   }
-  const self = facade(pool, { query, connect, ...('addListener' in pool && { on }), [PRISMA_WATCH]: prisma })
+  const self = facade(pool, { ...methods, ...('addListener' in pool && { on }), [PRISMA_WATCH]: prisma })
   return self
 }

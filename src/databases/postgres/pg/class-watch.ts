@@ -1,9 +1,10 @@
+import { EventEmitter } from 'node:events'
 import {
-  type Address,
   addParticipant,
   admitCall,
-  answeringCaller,
   ConnectionWatch,
+  callbackOf,
+  inCallersTransaction,
   interceptClass,
   needsAdmission,
   POSTGRES_SYNTAX,
@@ -29,11 +30,14 @@ export function addPgParticipant(pool: PgPoolShape, name: string): void {
 
 /** Call it whenever the pool hands the client out. */
 export function watchClient(client: PgClientShape, pool: object): ConnectionWatch {
-  const isNew = ConnectionWatch.of(client) === undefined
-  const watch = ConnectionWatch.start(client, pool, () => client, POSTGRES_SYNTAX)
-  if (!isNew) return watch
+  const known = ConnectionWatch.of(client)
+  if (known !== undefined) return Object.assign(known, { isReturned: false })
+  const watch = new ConnectionWatch(client, pool, client, POSTGRES_SYNTAX)
   watchClientClass(client)
   client.on('end', () => watch.tracker.end())
+  client.connection?.on?.('parameterStatus', ({ parameterName, parameterValue }) => {
+    if (parameterName === 'client_encoding') watch.pool?.noteEncoding(parameterValue)
+  })
   return watch
 }
 
@@ -45,15 +49,20 @@ export function watchPgClass(prototype: object): void {
 
 function watchClientClass(model: object): void {
   interceptClass<PgClientShape>(model, 'query', (args, send, client) => {
-    const address = (): Address => client
-    if (!needsAdmission(client, address)) return send()
+    if (!needsAdmission(client, client)) return send()
     const text = textOf(args[0])
-    const refusal = admitCall(client, address, text, POSTGRES_SYNTAX)
+    const refusal = admitCall(client, client, text, POSTGRES_SYNTAX)
     if (refusal !== undefined) return failQuery(client, args, refusal)
-    const watch = ConnectionWatch.of(client)
-    watch?.tracker.note(text)
-    return watch?.pool === undefined
-      ? send(answeringCaller(args))
-      : watch.pool.statements.follow(answeringCaller(args), send)
+    const callback = callbackOf(args)
+    function answer(this: unknown, ...results: unknown[]): unknown {
+      end?.()
+      return callback!.apply(this, results)
+    }
+    let end: (() => void) | undefined
+    const result = send(args.map((arg) => (callback && arg === callback ? inCallersTransaction(answer) : arg)))
+    end = ConnectionWatch.of(client)?.sent(text)
+    if (end !== undefined && result instanceof EventEmitter) result.once('end', end)
+    // A new promise, so that a rejection which the application does not handle stays unhandled.
+    return end !== undefined && result instanceof Promise ? result.finally(end) : result
   })
 }

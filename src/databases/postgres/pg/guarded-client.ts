@@ -1,6 +1,7 @@
 import { Readable, Writable } from 'node:stream'
 import {
   type Awaited,
+  ambientTransaction,
   bindCallback,
   type Call,
   ConnectionWatch,
@@ -20,7 +21,7 @@ import {
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { withParameters } from '../local-settings.ts'
-import { type ParserContext, parseInCallerContext } from './parser-context.ts'
+import { type ParserContext, parseInCallerContext } from './internals.ts'
 import { setsIsoDates } from './prisma-watch.ts'
 import type { PgClientShape, PgResultShape, PgSubmittableShape } from './shapes.ts'
 
@@ -134,7 +135,7 @@ export function pgQuery(client: PgClientShape, config: unknown, values?: unknown
     const given = (config as Config | undefined)?.callback
     passQuery(client, ...(values === undefined ? [config, answer] : [config, values, answer]))
     // Not earlier, because a call that throws gets no answer.
-    parsing = parseInCallerContext(client)
+    if (ambientTransaction() !== undefined) parsing = parseInCallerContext(client)
     // Older versions leave the callback in the configuration, where it would count as the application's at the next
     // use.
     if (!isSubmittable(config) && (config as Config).callback !== given) (config as Config).callback = given

@@ -1,5 +1,6 @@
 // The private members of `pg` that have no public alternative. pipeline.ts has the optional ones, and guarded-client.ts
 // follows the interface between a client and its cursors and streams.
+import { AsyncResource } from 'node:async_hooks'
 import type { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
@@ -21,8 +22,25 @@ interface ClientInternals {
   readonly readyForQuery?: unknown
 }
 
+/** The async context in which a client calls type parsers. Undefined for the connection's own. */
+export interface ParserContext {
+  caller: AsyncResource | undefined
+}
+
+const parserContexts = new WeakMap<object, ParserContext>()
+
+/** P10: the plain calls of a type parser join the caller's transaction. Reset `caller` when the query has ended. */
+export function parseInCallerContext(client: object): ParserContext {
+  return Object.assign(parserContexts.getOrInsertComputed(client, wrapRowParsing), {
+    caller: new AsyncResource('concordat.parser'),
+  })
+}
+
 /** Wraps the function that calls the type parsers. The option `types` can't do that: pg-native ignores it. */
-export function wrapRowParsing(client: object, wrapper: (parse: Method, self: object, rows: unknown) => unknown): void {
+function wrapRowParsing(client: object): ParserContext {
+  const context: ParserContext = { caller: undefined }
+  const wrapper = (parse: Method, self: object, rows: unknown): unknown =>
+    context.caller === undefined ? parse.call(self, rows) : context.caller.runInAsyncScope(parse, self, rows)
   const { connection, native } = client as { connection?: EventEmitter; native?: { _consumeQueryResults?: Method } }
   // The client's own listener is the first.
   const onRow = connection?.listeners?.('dataRow')[0] as Method | undefined
@@ -31,6 +49,7 @@ export function wrapRowParsing(client: object, wrapper: (parse: Method, self: ob
   const onResult = native?._consumeQueryResults
   if (native && onResult) native._consumeQueryResults = (result) => wrapper(onResult, native, result)
   if (!onRow && !onResult) warnOfMissingMember('pg', 'the queries of a type parser')
+  return context
 }
 
 export function canCancel(client: object): boolean {

@@ -19,7 +19,12 @@ export interface PgClientShape extends Address {
   on(event: 'notice', listener: (notice: { readonly routine?: string }) => void): unknown
   removeListener(event: 'error', listener: (error: Error) => void): unknown
   /** Passed to a submittable's `handleError`. */
-  readonly connection?: { readonly stream?: unknown }
+  readonly connection?: {
+    on?(
+      event: 'parameterStatus',
+      listener: (status: Record<'parameterName' | 'parameterValue', string>) => void,
+    ): unknown
+  }
   /** `I`, `T` or `E`. Older versions lack it. */
   getTransactionStatus?(): string | null
   getTypeParser?(type: number): (text: string) => unknown

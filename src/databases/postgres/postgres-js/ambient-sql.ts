@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { AmbientTransaction, Method, Own, Resource } from '../../sql/index.ts'
 import {
   ambience,
-  ambientTransaction,
+  ambientMethods,
   type BorrowedConnection,
   BranchStatementRefusedError,
   borrow,
@@ -55,7 +55,6 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
       Object.defineProperties([], { command: { value: command }, count: { value: null }, columns: { value: [] } }),
   }
   const pool = sql as unknown as JsSqlShape & JsFunction
-  const plain = sql as unknown as Record<'begin' | 'reserve' | 'notify' | 'largeObject', Method>
   const { hasKnownShape } = internalsOf(sql)
   const checked = (tx: AmbientTransaction): AmbientTransaction => {
     if (hasKnownShape) return tx
@@ -78,19 +77,13 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
     const ends = { release, [Symbol.dispose]: release, [Symbol.asyncDispose]: release }
     return wrapped.over(routeOver(wrapped, lease), { ...ends, begin, notify })
   }
-  const ambient =
-    (method: keyof typeof plain, inside: (tx: AmbientTransaction, args: readonly unknown[]) => unknown) =>
-    (...args: unknown[]): unknown => {
-      const tx = ambientTransaction()
-      return tx === undefined ? plain[method](...args) : inside(tx, args)
-    }
-  const own: Own = {
-    begin: ambient('begin', (tx, args) => uncancellable(lend(tx).then((lease) => nested(wrapped, lease, args)))),
-    reserve: ambient('reserve', (tx) => uncancellable(reserve(tx))),
+  const own = ambientMethods(sql, {
+    begin: (tx, args) => uncancellable(lend(tx).then((lease) => nested(wrapped, lease, args))),
+    reserve: (tx) => uncancellable(reserve(tx)),
     // A savepoint would hold up all other statements until `close`, so the branch itself is the object's transaction.
-    largeObject: ambient('largeObject', (tx, args) => openLargeObject(sql, wrapped.over(routeIn(tx)), args)),
-    notify: ambient('notify', notify),
-  }
+    largeObject: (tx, args) => openLargeObject(sql, wrapped.over(routeIn(tx)), args),
+    notify,
+  })
   const wrapped: Wrapped = {
     resource: resource.name,
     over: (route, more) =>

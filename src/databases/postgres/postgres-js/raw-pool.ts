@@ -1,5 +1,6 @@
 import {
   addParticipant,
+  addTracker,
   ambience,
   ambientTransaction,
   inTrackedScope,
@@ -8,8 +9,6 @@ import {
   type PoolWatch,
   participantAt,
   refuseWrite,
-  setTracker,
-  TransactionTracker,
   trackerOf,
 } from '../../sql/index.ts'
 import { addressesOf, failQuery, isWaiting, onAnswer, onQuery, watchQueryClass } from './internals.ts'
@@ -29,9 +28,9 @@ export function addSqlParticipant(pool: object, watch: PoolWatch): void {
   if (typeof sql !== 'function' || watchedPools.has(sql.options)) return
   watchedPools.add(sql.options)
   watchQueryClass(sql, refuseOtherWrite)
+  watchEncoding(sql.parameters ?? {}, watch)
   // With one connection, the driver permits a BEGIN on the pool itself.
-  const tracker = new TransactionTracker()
-  setTracker(sql.options, tracker)
+  const tracker = addTracker(sql.options)
   onQuery(sql, (query) => {
     follow(query, watch)
     // Also because its fragments may have been made in a transaction.
@@ -54,6 +53,16 @@ export function addSqlParticipant(pool: object, watch: PoolWatch): void {
       (session) => reserved(session, watch),
     ),
   )
+}
+
+/** The driver stores each setting that a server reports in one object for the whole pool. */
+function watchEncoding(parameters: { client_encoding?: string }, watch: PoolWatch): void {
+  let encoding = parameters.client_encoding
+  const set = (value: string): void => {
+    encoding = value
+    watch.noteEncoding(value)
+  }
+  Object.defineProperty(parameters, 'client_encoding', { get: () => encoding, set, enumerable: true })
 }
 
 function refuseOtherWrite(query: object, options: JsSqlShape['options']): Error | undefined {
@@ -89,15 +98,13 @@ function inScopes(args: readonly unknown[], watch: PoolWatch, served?: () => voi
   }
   return args.map((arg) =>
     typeof arg === 'function'
-      ? (scope: JsFunction) => inTrackedScope(scope, () => watched(arg as Method, scope), served && watch.open)
+      ? (scope: JsFunction) => inTrackedScope(scope, () => watched(arg as Method, scope), served && watch)
       : arg,
   )
 }
 
 function reserved(session: JsFunction, watch: PoolWatch): JsFunction {
-  const tracker = new TransactionTracker()
-  tracker.pool = watch.open
-  setTracker(session, tracker)
+  const tracker = addTracker(session, POSTGRES_SYNTAX, watch)
   watchSession(session, watch)
   for (const key of ['release', Symbol.dispose]) {
     replace(session, key, (release) => {

@@ -16,6 +16,7 @@ export interface JsSqlShape {
     readonly parsers?: Readonly<Record<number, ((text: string) => unknown) | undefined>>
     readonly transform?: JsTransform | undefined
   }
+  readonly parameters?: object
   /** The callback of a cursor returns it to stop. */
   readonly CLOSE?: unknown
   reserve(): Promise<JsReservedShape>

@@ -2,13 +2,35 @@ import { EventEmitter } from 'node:events'
 import type { BorrowedConnection } from '../branch/borrowed-connection.ts'
 import type { BranchWork } from '../branch/branch-work.ts'
 import type { AmbientTransaction } from '../context/ambient-transaction.ts'
+import { bindCallback } from '../context/callbacks.ts'
 import { ambientTransaction } from '../context/context.ts'
+import type { Method, Own } from './proxies.ts'
 
 /** How many connection objects a session keeps. Further borrowers get one that is used once. */
 const LOANS_MAX = 32
 
 /** Creates the object that the application gets as a connection. */
 type MakeView<Client, View> = (loan: Loan<Client, View>) => View
+
+/**
+ * The methods of a wrapped pool. In a transaction they do what `inside` says, and elsewhere they are the pool's own.
+ *
+ * @param check gets the first argument of each call
+ */
+export function ambientMethods(
+  pool: object,
+  inside: Record<string, (tx: AmbientTransaction, args: unknown[]) => unknown>,
+  check?: (first: unknown) => void,
+): Own {
+  const methodOf =
+    (name: string, work: Method): Method =>
+    (...args) => {
+      check?.(args[0])
+      const tx = ambientTransaction()
+      return tx === undefined ? (pool as Record<string, Method>)[name]!(...bindCallback(args)) : work(tx, args)
+    }
+  return Object.fromEntries(Object.entries(inside).map(([name, work]) => [name, methodOf(name, work)]))
+}
 
 /**
  * One connection object of a wrapped pool, reused by successive borrowers. ORMs recognize a connection by its identity:

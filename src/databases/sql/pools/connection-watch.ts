@@ -1,11 +1,20 @@
 import { LENDABLE, type Lendable } from '../branch/statement-gate.ts'
 import { atPlace, callSite } from '../call-sites.ts'
-import { ambience, ambientTransaction, framesOf, inFrame } from '../context/context.ts'
+import { callbackOf } from '../context/callbacks.ts'
+import { ambience, ambientTransaction, detached, framesOf, inFrame } from '../context/context.ts'
 import { refuse } from '../context/refuse.ts'
 import type { Syntax } from '../text/lexer.ts'
-import { type Address, addParticipant, participantAt, refuseWrite, writesNothing } from './other-connections.ts'
+import {
+  type Address,
+  addParticipant,
+  inCallersTransaction,
+  participantAt,
+  refuseWrite,
+  writesNothing,
+} from './other-connections.ts'
 import { PoolWatch } from './pool-watch.ts'
-import { setTracker, TransactionTracker } from './transaction-tracker.ts'
+import { intercept, interceptClass } from './proxies.ts'
+import { addTracker, type TransactionTracker } from './transaction-tracker.ts'
 
 /** Two copies of this package share a connection's watch. The number is the version of its interface. */
 const WATCH = Symbol.for('concordat.connectionWatch.2')
@@ -26,22 +35,13 @@ export class ConnectionWatch {
   /** True from the end of a branch until the pool hands the connection out again. */
   isReturned = false
 
-  private constructor(connection: object, pool: object, address: Address, syntax: Syntax) {
+  /** Watches the connection from now on. */
+  constructor(connection: object, pool: object, address: Address, syntax: Syntax) {
+    Object.defineProperty(connection, WATCH, { value: this })
     this.pool = PoolWatch.of(pool)
-    this.tracker = new TransactionTracker(syntax)
-    this.tracker.pool = this.pool?.open
-    setTracker(connection, this.tracker)
+    this.tracker = addTracker(connection, syntax, this.pool)
     // A hook or a subclass may have chosen another address than the pool's.
     if (this.pool !== undefined) addParticipant(address, this.pool.resource)
-  }
-
-  /** Call it whenever the pool hands the connection out. */
-  static start(connection: object, pool: object, address: () => Address, syntax: Syntax): ConnectionWatch {
-    if (!(WATCH in connection))
-      Object.defineProperty(connection, WATCH, { value: new ConnectionWatch(connection, pool, address(), syntax) })
-    const watch = ConnectionWatch.of(connection)!
-    watch.isReturned = false
-    return watch
   }
 
   static of(connection: object): ConnectionWatch | undefined {
@@ -54,7 +54,13 @@ export class ConnectionWatch {
   }
 
   get isPassing(): boolean {
-    return framesOf(ConnectionWatch as unknown as new () => ConnectionWatch).includes(this)
+    return framesOf(ConnectionWatch).includes(this)
+  }
+
+  /** Call it when a statement that no queue has sent reaches the driver. @returns see `RunningStatements.begin` */
+  sent(text: string | undefined): (() => void) | undefined {
+    this.tracker.note(text)
+    return this.pool?.statements.begin()
   }
 
   /** Call it before the connection returns to its pool. */
@@ -65,15 +71,15 @@ export class ConnectionWatch {
 }
 
 /** Whether the calls of a connection, of whichever pool, need `admitCall`. */
-export function needsAdmission(connection: object, address: () => Address): boolean {
+export function needsAdmission(connection: object, address: Address): boolean {
   const watch = ConnectionWatch.of(connection)
-  return watch === undefined ? participantAt(address()) !== undefined : !watch.isPassing
+  return watch === undefined ? participantAt(address) !== undefined : !watch.isPassing
 }
 
 /** @returns why a statement that no queue has sent must not reach the server */
 export function admitCall(
   connection: object,
-  address: () => Address,
+  address: Address,
   text: string | undefined,
   syntax: Syntax,
 ): Error | undefined {
@@ -88,6 +94,27 @@ export function admitCall(
         'super call, or code that has released the connection. Call query() on the connection that the wrapped pool or tx.enlist() returned.',
     )
   }
-  const participant = ambientTransaction() && participantAt(address())
+  const participant = ambientTransaction() && participantAt(address)
   return participant === undefined ? undefined : refuseWrite(participant, text, syntax)
+}
+
+/**
+ * Keeps the transactions of a pool's users apart, in all pools of its class. New connections and listeners serve all users, so they
+ * belong to no transaction.
+ *
+ * @param method the one through which all others take a connection
+ */
+export function watchPoolClass(pool: object, method: string): void {
+  const base = interceptClass(pool, method, (args, take) => {
+    const callback = callbackOf(args)
+    if (callback === undefined) return detached(take)
+    const answer = inCallersTransaction((error, connection, ...rest) => {
+      // mysql2 has no event if it passes a connection directly to a waiting caller.
+      const watch = connection && ConnectionWatch.of(connection)
+      if (watch) watch.isReturned = false
+      callback(error, connection, ...rest)
+    })
+    return detached(() => take(args.with(-1, answer)))
+  })
+  if (base !== undefined && 'emit' in base) intercept(base, 'emit', (_args, emit) => detached(emit))
 }

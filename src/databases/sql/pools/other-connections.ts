@@ -2,7 +2,6 @@
 // drivers, and recognizes a participant by its address.
 import { AsyncResource } from 'node:async_hooks'
 import { atPlace, callSite } from '../call-sites.ts'
-import { callbackOf } from '../context/callbacks.ts'
 import { ambience, ambientTransaction, detached } from '../context/context.ts'
 import { refuseLateWork } from '../context/late-work.ts'
 import { watchModules } from '../context/module-watch.ts'
@@ -10,7 +9,7 @@ import { refuse } from '../context/refuse.ts'
 import { classify } from '../text/classify.ts'
 import type { Syntax } from '../text/lexer.ts'
 import { isPlainRead } from '../text/plain-reads.ts'
-import { intercept, interceptClass, type Method } from './proxies.ts'
+import type { Method } from './proxies.ts'
 
 /** Where a pool or a connection leads, as it is configured. */
 export interface Address {
@@ -78,25 +77,6 @@ export function inCallersTransaction(callback: Method): Method {
   return function (this: unknown, ...args: unknown[]): unknown {
     return detached(() => callback.apply(this, args))
   }
-}
-
-/** The arguments, with `inCallersTransaction` applied to the callback among them. */
-export function answeringCaller(args: readonly unknown[], callback = callbackOf(args)): readonly unknown[] {
-  return callback === undefined ? args : args.with(args.lastIndexOf(callback), inCallersTransaction(callback))
-}
-
-/**
- * Keeps the transactions of a pool's users apart, in all pools of its class. New connections and listeners serve all users, so they
- * belong to no transaction.
- *
- * @param method the one through which all others take a connection
- */
-export function watchPoolClass(pool: object, method: string): void {
-  const base = interceptClass(pool, method, (args, take) => {
-    const answering = answeringCaller(args)
-    return detached(() => take(answering))
-  })
-  if (base !== undefined && 'emit' in base) intercept(base, 'emit', (_args, emit) => detached(emit))
 }
 
 /** A library may bring its own copy of a driver. Calls `watch` with the prototype of each class that a CommonJS module exports. */

@@ -7,7 +7,6 @@ import { type Access, type ApplicationSession, autocommit, CALL_MS_MAX, withSess
 import { limitWait } from '../session-request.ts'
 import { intercept, type Method } from './proxies.ts'
 import { RunningStatements } from './running-statements.ts'
-import type { TransactionTracker } from './transaction-tracker.ts'
 
 /** Limits how long tasks delay the pool's other users: a task may wait for a lock whose holder needs the pool. */
 const HOLD_MS_MAX = 2_000
@@ -24,23 +23,18 @@ interface WatchedDriver<Session extends ApplicationSession> {
   readonly runIn: (session: Session) => RunStatement
   /** Whether a session is usable after this error. */
   readonly keepsSession: (error: unknown) => boolean
-  /** Starts to report changes of the encoding to `watch`. */
-  readonly observe?: (watch: PoolWatch) => void
 }
 
 const watches = new WeakMap<object, PoolWatch>()
 
 /** The application's own use of a wrapped pool, outside of branches. */
 export class PoolWatch {
-  /** The transactions that ORMs and the application have begun themselves, and not ended. */
-  readonly open = new Set<TransactionTracker>()
   /** For recovery with a deciding database. */
   readonly statements = new RunningStatements()
-  /** Whether a PostgreSQL session has reported a `client_encoding` other than UTF-8, since `start`. */
+  /** Whether a PostgreSQL session has reported a `client_encoding` other than UTF-8. */
   sawOtherEncoding = false
   readonly #driver: WatchedDriver<ApplicationSession>
   readonly #tasks: PoolTask[] = []
-  #isStarted = false
   #isStartingTasks = false
   #hold: Promise<unknown> | undefined
 
@@ -77,9 +71,8 @@ export class PoolWatch {
     return this.#driver.access.resource
   }
 
-  start(): void {
-    if (!this.#isStarted) this.#driver.observe?.(this)
-    this.#isStarted = true
+  noteEncoding(encoding: string): void {
+    this.sawOtherEncoding ||= !/^(?:utf-?8|unicode)$/i.test(encoding)
   }
 
   /** Runs `work` in a session that is in no transaction. Does not involve a coordinator. */

@@ -1,7 +1,5 @@
-import { EventEmitter } from 'node:events'
 import { systemClock, type Timer } from '../../../base/index.ts'
 import { detached } from '../context/context.ts'
-import type { Method } from './proxies.ts'
 
 const LOOK_MS = 50
 /** A driver may never report the end of a statement whose connection was lost. */
@@ -29,25 +27,6 @@ export class RunningStatements {
     return () => void this.#running.delete(statement)
   }
 
-  /** Makes a call of `pg` or `mysql2`, which answers through a callback, a promise or an emitter. */
-  follow(args: readonly unknown[], send: (args: readonly unknown[]) => unknown): unknown {
-    const end = this.begin()
-    if (end === undefined) return send(args)
-    try {
-      const callback = args.at(-1)
-      if (typeof callback === 'function') return send([...args.slice(0, -1), endingFirst(end, callback as Method)])
-      const result = send(args)
-      if (result instanceof EventEmitter) return result.once('end', end)
-      // A new promise, so that a rejection which the application does not handle stays unhandled.
-      if (result instanceof Promise) return result.finally(end)
-      end()
-      return result
-    } catch (error) {
-      end()
-      throw error
-    }
-  }
-
   #look(): void {
     const nowMs = systemClock.monotonicMs()
     for (const statement of this.#running) {
@@ -57,12 +36,5 @@ export class RunningStatements {
     }
     if (this.#timer !== undefined) systemClock.cancel(this.#timer)
     this.#timer = undefined
-  }
-}
-
-function endingFirst(end: () => void, callback: Method): Method {
-  return function (this: unknown, ...answer: unknown[]): unknown {
-    end()
-    return callback.apply(this, answer)
   }
 }

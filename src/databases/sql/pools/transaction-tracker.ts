@@ -14,36 +14,31 @@ export class TransactionTracker {
   isOpen: boolean | undefined
   /** How many transactions have ended. A transaction counts as soon as its COMMIT or ROLLBACK is sent. */
   ended = 0
-  /** The open transactions of the connection's pool, if that is watched. */
-  pool: Set<TransactionTracker> | undefined
+  /** The watch of the connection's pool, if that is wrapped. */
+  readonly pool: object | undefined
   /** Whether the last COMMIT or ROLLBACK followed other statements in its string. If one of them failed, it was skipped. */
   mayBeInterrupted = false
   readonly #syntax: Syntax
 
-  constructor(syntax: Syntax = POSTGRES_SYNTAX) {
+  constructor(syntax: Syntax = POSTGRES_SYNTAX, pool?: object) {
+    this.pool = pool
     this.#syntax = syntax
   }
 
   note(text = ''): void {
     if (isOrdinary(text)) return
     for (const [index, { code }] of statementsOf(text, this.#syntax).entries()) {
-      if (BEGINS.test(code)) this.begin()
+      if (BEGINS.test(code)) this.isOpen = true
       if (!this.#ends(code)) continue
       this.end()
       this.mayBeInterrupted = index > 0
-      if (CHAIN.test(code)) this.begin()
+      if (CHAIN.test(code)) this.isOpen = true
     }
-  }
-
-  begin(): void {
-    this.isOpen = true
-    this.pool?.add(this)
   }
 
   end(): void {
     this.isOpen = this.mayBeInterrupted = false
     this.ended += 1
-    this.pool?.delete(this)
   }
 
   #ends(statement: string): boolean {
@@ -62,16 +57,18 @@ export function trackerOf(connection: object): TransactionTracker | undefined {
   return trackers.get(connection)
 }
 
-export function setTracker(connection: object, tracker: TransactionTracker): void {
+/** Gives the connection a new tracker. The caller must report its statements. */
+export function addTracker(connection: object, syntax?: Syntax, pool?: object): TransactionTracker {
+  const tracker = new TransactionTracker(syntax, pool)
   trackers.set(connection, tracker)
+  return tracker
 }
 
 /** Tracks a connection from now on. @param method the one through which all its statements pass */
 export function track(connection: object, syntax: Syntax, method = 'query'): TransactionTracker {
   const known = trackers.get(connection)
   if (known !== undefined) return known
-  const tracker = new TransactionTracker(syntax)
-  trackers.set(connection, tracker)
+  const tracker = addTracker(connection, syntax)
   intercept(connection, method, (args, send) => {
     tracker.note(textOf(args[0]))
     return send()
@@ -80,15 +77,9 @@ export function track(connection: object, syntax: Syntax, method = 'query'): Tra
 }
 
 /** Runs the callback of postgres.js's `sql.begin` or `sql.savepoint`, and tracks the function that it gets. */
-export async function inTrackedScope(
-  scope: object,
-  work: () => unknown,
-  pool?: Set<TransactionTracker>,
-): Promise<unknown> {
-  const tracker = new TransactionTracker()
-  trackers.set(scope, tracker)
-  tracker.pool = pool
-  tracker.begin()
+export async function inTrackedScope(scope: object, work: () => unknown, pool?: object): Promise<unknown> {
+  const tracker = addTracker(scope, POSTGRES_SYNTAX, pool)
+  tracker.isOpen = true
   try {
     const result = work()
     return await (Array.isArray(result) ? Promise.all(result) : result)
@@ -97,6 +88,7 @@ export async function inTrackedScope(
   }
 }
 
+/** The SQL in the first argument of a driver's `query`. */
 export function textOf(statement: unknown): string | undefined {
   if (typeof statement === 'string') return statement
   const { text, sql } = (statement ?? {}) as { readonly text?: unknown; readonly sql?: unknown }
