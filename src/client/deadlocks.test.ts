@@ -11,6 +11,7 @@ import { parseBranchId, parseClusterId, parseTxid } from '../base/index.ts'
 import { mysql, mysqlFromUrl } from '../databases/mysql/index.ts'
 import { postgres, postgresFromUrl } from '../databases/postgres/index.ts'
 import type { Resource } from '../databases/sql/index.ts'
+import { outside } from '../databases/sql/index.ts'
 import { LocalServers } from '../demo/local-databases/index.ts'
 import { Concordat, type Transaction, TransactionAbortedError, type TransactionOptions } from './index.ts'
 
@@ -213,7 +214,7 @@ describe('a cycle', () => {
     await new Promise((resolve) => setTimeout(resolve, 5))
     const second = outcomeOf(async (tx) => {
       await north.take(tx, 6)
-      waits = outsider.query(SQL(6))
+      waits = outside(() => outsider.query(SQL(6)))
       await meeting()
       await south.take(tx, 6)
     })

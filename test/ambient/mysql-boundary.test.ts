@@ -23,7 +23,7 @@ import { LocalDatabase } from '../../src/databases/local/local-database.ts'
 import { mysqlLocalDriver } from '../../src/databases/local/mysql-local.ts'
 import { mysql } from '../../src/databases/mysql/index.ts'
 import { Killer } from '../../src/databases/mysql/killer.ts'
-import { outside, PoolWatch } from '../../src/databases/sql/index.ts'
+import { intercept, outside, PoolWatch } from '../../src/databases/sql/index.ts'
 import { LocalServers } from '../../src/demo/local-databases/index.ts'
 import { outbox } from '../../src/exports/messages.ts'
 import { mysqlSend } from '../../src/workflows/sql-tables/mysql-send.ts'
@@ -97,6 +97,8 @@ eachProduct((product) => {
   beforeAll(async () => {
     uri = (await product.start(servers, { settings: product.name === 'MySQL' ? PERMISSIVE : {} })).url()
     admin = mysql2.createConnection({ uri, multipleStatements: true }).promise()
+    // It stands for other clients, also in a transaction's callback.
+    intercept(admin, 'query', (_args, send) => outside(send))
     await admin.query(SCHEMA)
     dataDir = mkdtempSync(join(tmpdir(), 'concordat-mysql-'))
     concordat = await Concordat.embedded({ data: dataDir })

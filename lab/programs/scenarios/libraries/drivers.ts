@@ -6,18 +6,6 @@ import type { Untyped } from '../../stacks/client.ts'
 import { SIDE } from '../operations.ts'
 import { transact } from './calls.ts'
 
-/** The queue of `pg` is no longer an array. */
-async function queue(interpreter: Interpreter): Promise<void> {
-  await writeWithClient(
-    interpreter,
-    (Base) =>
-      class extends Base {
-        _queryQueue = Object.assign(Object.create(Array.prototype), { length: 0 })
-      },
-  )
-  await expectWarning(interpreter, /version of pg.*super\.query/)
-}
-
 /** The connection of `pg` reports rows with another event. */
 async function pgParser(interpreter: Interpreter): Promise<void> {
   await writeWithClient(
@@ -84,5 +72,5 @@ async function writeOnNewConnections(
   }
 }
 
-export const UNTESTED_PG = { queue, parser: pgParser }
+export const UNTESTED_PG = { parser: pgParser }
 export const UNTESTED_MYSQL2 = { parser: mysql2Parser }

@@ -10,7 +10,7 @@ const isMongodb = ({ server, orm }: Stack): boolean => server === 'mongodb' && o
 
 export const LIBRARY_SCENARIOS = {
   /** A driver lacks the private member that a protection needs. */
-  'untested-pg': { isRequest: true, isPossible: isPg, forms: ['queue', 'parser'] },
+  'untested-pg': { isRequest: true, isPossible: isPg, forms: ['parser'] },
   'untested-mysql2': {
     isRequest: true,
     isPossible: ({ driver, orm }, isStrict) => isStrict && driver.startsWith('mysql2') && orm === 'no-orm',
