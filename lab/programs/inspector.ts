@@ -226,7 +226,9 @@ function schemaOf(server: SqlServer): string[] {
     ...engines.flatMap(([name, engine]) => [
       `create table ${name}_rows ${COLUMNS} engine = ${engine}`,
       `create table ${name}_source ${COLUMNS}`,
-      `create trigger ${name}_copy after insert on ${name}_source for each row insert into ${name}_rows values (new.id, new.who)`,
+      // The application's user may not read the procedure, so only a rollback reveals the write.
+      `create procedure ${name}_copy(id int, who text) insert into ${name}_rows values (id, who)`,
+      `create trigger ${name}_copy after insert on ${name}_source for each row call ${name}_copy(new.id, new.who)`,
     ]),
   ]
 }

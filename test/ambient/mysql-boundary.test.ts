@@ -177,12 +177,14 @@ eachProduct((product) => {
       .then(ignore, (error: unknown) => error)
   }
 
+  const rival = (sql: string, values?: number[]) => outside(() => admin.query(sql, values))
+
   /** The server chooses the smaller transaction as the victim. */
   async function loseDeadlock(client: Connection, last = 'UPDATE rivals SET n = n + 1 WHERE id = 2'): Promise<void> {
     await client.query('UPDATE rivals SET n = n + 1 WHERE id = 1')
-    await admin.query(`BEGIN; CALL writes(); INSERT INTO ballast VALUES (0)${', (0)'.repeat(50)}`)
-    await admin.query('UPDATE rivals SET n = n + 1 WHERE id = 2')
-    await Promise.allSettled([admin.query('UPDATE rivals SET n = n + 1 WHERE id = 1; ROLLBACK'), client.query(last)])
+    await rival(`BEGIN; CALL writes(); INSERT INTO ballast VALUES (0)${', (0)'.repeat(50)}`)
+    await rival('UPDATE rivals SET n = n + 1 WHERE id = 2')
+    await Promise.allSettled([rival('UPDATE rivals SET n = n + 1 WHERE id = 1; ROLLBACK'), client.query(last)])
   }
 
   type Insert = (id: number) => Promise<unknown>
@@ -456,7 +458,7 @@ eachProduct((product) => {
     await concordat.transaction(async () => {
       await hotels.query('UPDATE rivals SET n = n + 1')
       await hotels.query('INSERT INTO t (id) VALUES (ROW_COUNT())')
-      await admin.query(INSERT, [3])
+      await rival(INSERT, [3])
       expect((await hotels.query('SELECT id FROM t'))[0]).toEqual([{ id: 2 }, { id: 3 }])
     })
   })
@@ -519,7 +521,7 @@ eachProduct((product) => {
     expect(await abort(() => hotels.query('INSERT t SET id = ROW_COUNT()'))).toBe(BREAK)
     const error = await abort(async () => {
       await hotels.query(INSERT, [1])
-      await admin.query(INSERT, [2])
+      await rival(INSERT, [2])
       expect((await hotels.query('SELECT id FROM t'))[0], 'no early snapshot').toEqual([{ id: 1 }, { id: 2 }])
     })
     expect(error).toBe(BREAK)
@@ -645,11 +647,12 @@ eachProduct((product) => {
     await client.query('KILL CONNECTION_ID()')
   }
 
-  test.each(['CALL writes()'])('P10: a lost connection does not hide the escape of %s', async (sql) => {
+  test('P10: a lost connection does not hide the escape of a procedure', async () => {
     const { hotels } = open()
     const expected = { ...ESCAPED, message: expect.stringContaining('connection was lost') }
-    expect(await errorOf(async (tx) => losingAfter(sql)(await tx.enlist(hotels)))).toMatchObject(expected)
-    expect(await locally(losingAfter(sql))).toMatchObject(expected)
+    const losing = losingAfter('CALL writes()')
+    expect(await errorOf(async (tx) => losing(await tx.enlist(hotels)))).toMatchObject(expected)
+    expect(await locally(losing)).toMatchObject(expected)
     expect(await ids('legacy')).toEqual([1, 1])
   })
 

@@ -32,8 +32,8 @@ export async function lostAfterView(interpreter: Interpreter): Promise<void> {
     await lose(pool)
   }
   const error = await concordat.transaction({ attempts: 1 }, read).catch((thrown: unknown) => thrown)
-  const isReported = causesOf(error).some(({ code }) => code === 'BRANCH_ESCAPED')
-  interpreter.expect(isReported, 'wrong-answer', "the write of a view's function was not reported")
+  const isRefused = causesOf(error).some(({ code }) => code === 'UNSAFE_CALL')
+  interpreter.expect(isRefused, 'wrong-answer', "the write of a view's function was not refused")
 }
 
 /** Whatever the KILL itself answers, the next statement finds the connection lost. */

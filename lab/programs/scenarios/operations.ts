@@ -40,7 +40,7 @@ export const SCENARIOS = {
     isPossible: (stack, isStrict) => !isStrict && isMysql2(stack),
     forms: ['execute', 'routine', 'long'],
   },
-  /** A plain read has escaped before the connection is lost. */
+  /** A plain read would escape before the connection is lost. */
   'lost-reader': { isRequest: true, isPossible: (stack, isStrict) => isStrict && isMysql2(stack), forms: ['view'] },
   /** A branch seems to have only read, but its function has sent a notification. */
   notification: { isRequest: true, isPossible: isStrictPg, forms: ['direct', 'joined', 'deadline', 'close'] },

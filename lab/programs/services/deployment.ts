@@ -10,6 +10,7 @@ import type { Outbox } from '../../../src/exports/messages.ts'
 import type { Environment } from '../application.ts'
 import { logger, startCoordinator } from '../coordinator.ts'
 import { delayWrites } from '../delay-writes.ts'
+import { MYSQL_USER } from '../inspector.ts'
 import type { Framework } from '../matrix.ts'
 import { SIDES, type Side } from '../program.ts'
 import type { Untyped } from '../stacks/client.ts'
@@ -48,7 +49,8 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
   const kindOf = (side: Side): string => (setup.stacks[side].server === 'postgres' ? 'postgres' : 'mysql')
   const open = async (name: Side): Promise<Database> => {
     const wrap = (await load(kindOf(name)))[kindOf(name)]
-    return openDatabase(setup.stacks[name], urls[name], POOL_SIZE, (pool) => wrap(pool, { name }), load, name)
+    const url = kindOf(name) === 'mysql' ? urls[name].replace(/\/\/[^@]*@/, `//${MYSQL_USER}@`) : urls[name]
+    return openDatabase(setup.stacks[name], url, POOL_SIZE, (pool) => wrap(pool, { name }), load, name)
   }
   const databases = { a: await open('a'), b: await open('b') }
   if (programs.some(({ hazards }) => hazards.includes('expired-escape'))) slowDownRollbacks(databases.a)

@@ -65,11 +65,7 @@ export class Survey {
 
   /** Only then can a read lead anywhere. Collecting every name of every statement would be costly. */
   get hasViewWithCall(): boolean {
-    const callsRoutine = ({ calls }: SqlStatement): boolean =>
-      calls.some((name) => this.find(name.split('.').at(-1)!).some(({ kind }) => kind === 'routine'))
-    this.#hasViewWithCall ??= this.#entries
-      .values()
-      .some((named) => named.some((each) => each.kind === 'view' && this.bodyOf(each).some(callsRoutine)))
+    this.#hasViewWithCall ??= this.#findsViewWithCall()
     return this.#hasViewWithCall
   }
 
@@ -90,6 +86,7 @@ export class Survey {
 
   add(rows: readonly object[]): void {
     for (const entry of rows as CatalogEntry[]) this.#entries.getOrInsert(entry.name.toLowerCase(), []).push(entry)
+    this.#hasViewWithCall = undefined
   }
 
   /** Case is ignored, so two names that differ only in that count as one. */
@@ -99,6 +96,13 @@ export class Survey {
 
   bodyOf(entry: CatalogEntry): readonly SqlStatement[] {
     return this.#bodies.getOrInsertComputed(entry, () => statementsInBody(entry.detail ?? '', this.#syntax))
+  }
+
+  #findsViewWithCall(): boolean {
+    const { routine = [], view = [] } = Object.groupBy([...this.#entries.values()].flat(), ({ kind }) => kind)
+    const routines = new Set(routine.map(({ name }) => name.toLowerCase()))
+    const callsRoutine = ({ calls }: SqlStatement) => calls.some((name) => routines.has(name.split('.').at(-1)!))
+    return routines.size > 0 && view.some((each) => this.bodyOf(each).some(callsRoutine))
   }
 }
 
