@@ -16,6 +16,8 @@ export interface Clock {
   cancel(timer: Timer): void
   /** Keeps the process alive until the returned function is called. The simulator omits it. */
   hold?(): () => void
+  /** Calls `task` after this turn of the event loop, when Node.js has reported its unhandled rejections. The simulator omits it. */
+  afterTurn?(task: () => void): void
 }
 
 /** The longest delay of a Node.js timer, about 24 days. A longer one would fire after 1 ms. */
@@ -41,6 +43,8 @@ const RARE_MS = 60_000
 
 export const systemClock: Clock = {
   hold,
+  // Bound now, because an application's tests may replace the timers later.
+  afterTurn: setImmediate.bind(undefined),
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   after: (delayMs, task) => ({ timer: setTimeout(task, Math.min(delayMs, DELAY_MS_MAX)).unref() }),

@@ -1,8 +1,9 @@
-import { BRANCHES_MAX, type BranchId, ConcordatError, toError } from '../base/index.ts'
+import { BRANCHES_MAX, type BranchId, ConcordatError, InvalidOptionsError, toError } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import {
   type AnyResource,
   type BranchSession,
+  databaseNames,
   detached,
   type Hook,
   type OrmHooks,
@@ -118,7 +119,8 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
 
   /** Why the transaction must not commit, although its callback has returned. */
   get objection(): Error | undefined {
-    return this.scopes?.objection ?? (this.#hooks === 'taken' ? undefined : this.#hooks?.objection)
+    const ofHooks = this.#hooks === 'taken' ? undefined : this.#hooks?.objection
+    return this.scopes?.objection ?? ofHooks ?? this.#misspeltIsolation()
   }
 
   get hasHooks(): boolean {
@@ -255,6 +257,17 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     // A statement that has not been answered yet may be a write.
     const mayWrite = (branch: DatabaseBranch): boolean => branch.mayHaveWritten || branch.isOpening || branch.isBusy
     return databasesIn(this.branches).flatMap((each) => (mayWrite(each) === haveWritten ? each.resource : []))
+  }
+
+  /** Only now, because the callback may have opened a tenant. The database that was meant has run at its default level. */
+  #misspeltIsolation(): Error | undefined {
+    const { isolation } = this.parts
+    if (typeof isolation !== 'object') return undefined
+    const used = this.branches.map(({ record }) => record.participant)
+    const unknown = Object.keys(isolation).find((name) => !used.includes(name) && !databaseNames.has(name))
+    if (unknown === undefined) return undefined
+    const expected = `keyed by the names of databases that this process has wrapped (the transaction used ${used.join(', ') || 'none'})`
+    return new InvalidOptionsError('isolation', expected, unknown, `keyed by ${JSON.stringify(unknown)}`)
   }
 
   #savepoints(): readonly Savepoint[] {

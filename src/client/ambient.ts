@@ -297,14 +297,14 @@ export function refuseAfterFailure(): void {
   if (ambient?.hasFailed === true) throw new TransactionEndedError(ambient.txid)
 }
 
-/** Under `strict`, late code waits while its transaction commits, because it may begin another one only if that succeeds. */
+/** Late code waits while its transaction commits, because it may begin another one only if that succeeds. */
 export function pendingCommit(): Promise<void> | undefined {
   const ambient = ambientTransaction()
-  if (ambient?.isStrict !== true || ambient.transaction !== undefined || ambient.hooks === undefined) return undefined
+  if (ambient === undefined || ambient.transaction !== undefined || ambient.hooks === undefined) return undefined
   return new Promise((resolve) => ambient.onRelease!(resolve))
 }
 
-/** @throws NestedTransactionError inside the callback of a running transaction; under `strict`, UnsafeCallError in that of a failed one */
+/** @throws NestedTransactionError inside the callback of a running transaction; UnsafeCallError in that of a failed one */
 export function refuseNested(): void {
   const ambient = ambientTransaction()
   if (ambient?.transaction !== undefined) throw new NestedTransactionError(ambient.txid)

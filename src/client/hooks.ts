@@ -1,11 +1,12 @@
 import { type Logger, option, type Txid, toError, warn } from '../base/index.ts'
 import {
   ambientTransaction,
+  bindToApplication,
   detached,
   type Hook,
   type OrmHooks,
+  refuse,
   type Savepoint,
-  UnsafeCallError,
   withOuter,
 } from '../databases/sql/index.ts'
 import { checkEager } from './lazy-work.ts'
@@ -31,6 +32,7 @@ const aFunction = option.rule('a function', (value) => typeof value === 'functio
  *    rolled back although the transaction commits. If the hook may have come from parallel code instead, the transaction aborts.
  * 2. No hook runs after an unknown outcome, which is logged, and none can change the outcome.
  * 3. A callback may outlive its failed attempt, for example after a timeout. Its `afterRollback` hooks then run at once.
+ * 4. A hook runs outside the transaction, but otherwise in the async context of its registration, as a timer does.
  */
 export class Hooks implements OrmHooks {
   readonly #registered: Registered[] = []
@@ -53,10 +55,11 @@ export class Hooks implements OrmHooks {
   /** An error if a hook would be dropped or run because of a savepoint to which it may not belong. */
   get objection(): Error | undefined {
     if (!this.#registered.some(isAmbiguous)) return undefined
-    return new UnsafeCallError(
+    return refuse(
       'a nested transaction was rolled back, and it is unclear whether a hook of afterCommit() or afterRollback() belongs to it. ' +
         'Register the hook while no nested transaction is open, or directly after awaiting one of its statements, with no other work ' +
         'in parallel. Write the name of a savepoint in plain ASCII, not as a placeholder',
+      'nothing',
     )
   }
 
@@ -77,15 +80,15 @@ export class Hooks implements OrmHooks {
 
   #register(after: Registered['after'], hook: Hook, savepoints: readonly Savepoint[]): void {
     aFunction(hook, 'hook')
-    this.#registered.push({ after, hook, savepoints, own: savepoints.filter((each) => each.isCallerInside) })
+    const own = savepoints.filter((each) => each.isCallerInside)
+    this.#registered.push({ after, hook: bindToApplication(hook), savepoints, own })
   }
 }
 
 async function runHook(hook: Hook, txid: Txid, logger: Logger): Promise<void> {
-  const run = async (): Promise<unknown> => checkEager('a hook', await hook())
   try {
     // The context may belong to a transaction that has ended, and would refuse the hook's queries.
-    await (ambientTransaction() === undefined ? run() : detached(run))
+    checkEager('a hook', await (ambientTransaction() === undefined ? hook() : detached(hook)))
   } catch (thrown) {
     const err = toError(thrown)
     warn(

@@ -1,5 +1,16 @@
-// An Observable or a generator does its work when it is consumed. Awaiting one does nothing, so its work must not count as done.
+// An Observable, a generator or a lazy query in an array does its work when it is consumed. Awaiting the result does nothing,
+// so its work must not count as done.
+import { isPromise } from 'node:util/types'
 import { refuse } from '../databases/sql/index.ts'
+
+/** Reaches the queries in `{ key: [[query]] }`. */
+const DEPTH_MAX = 4
+
+const ADVICE = {
+  'a generator': 'Use an async function instead',
+  'an Observable': 'Return lastValueFrom() of it',
+  'a collection of queries': 'Await each of them, for example with Promise.all()',
+}
 
 /**
  * Checks a result that is passed on to the application, which would start its work later.
@@ -21,10 +32,19 @@ export async function awaitEager<T>(name: string, returned: T | PromiseLike<T>):
 }
 
 function refuseLazy<T>(name: string, result: T): T {
-  const kind = lazyKindOf(result)
+  const kind = lazyKindOf(result) ?? (holdsLazyQuery(result, DEPTH_MAX) ? 'a collection of queries' : undefined)
   if (kind === undefined) return result
-  const advice = kind === 'a generator' ? 'Use an async function instead' : 'Return lastValueFrom() of it'
-  throw refuse(`${name} returns ${kind}, whose work is not awaited. ${advice}.`)
+  throw refuse(`${name} returns ${kind}, whose work is not awaited. ${ADVICE[kind]}.`, 'nothing')
+}
+
+/** A promise is at work already, but any other thenable may start only when it is awaited, as the queries of Drizzle and Knex do. */
+function holdsLazyQuery(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object' || value === null || depth === 0) return false
+  if (has(value, 'then')) return !isPromise(value)
+  if (Array.isArray(value)) return value.some((each) => holdsLazyQuery(each, depth - 1))
+  // Only the result itself: the members of rows would take long.
+  if (depth < DEPTH_MAX || Object.getPrototypeOf(value) !== Object.prototype) return false
+  return Object.values(Object.getOwnPropertyDescriptors(value)).some((each) => holdsLazyQuery(each.value, depth - 1))
 }
 
 /** A Redis client, a store, a Subject and a stream can be subscribed to as well, and a cursor has `next`. None of them counts. */

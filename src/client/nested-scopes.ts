@@ -1,12 +1,14 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { assert, toError } from '../base/index.ts'
 import {
   detached,
+  framesOf,
+  inFrame,
   type Lendable,
   type OrmHooks,
+  refuse,
   type Savepoint,
   type StatementQueue,
-  UnsafeCallError,
+  savepointStatements,
 } from '../databases/sql/index.ts'
 import type { ActiveTransaction, Scopes } from './active-transaction.ts'
 import { type Branch, databasesIn } from './branches/branch.ts'
@@ -34,12 +36,10 @@ interface Start {
 /** Statements that set or end a savepoint. */
 interface Control {
   readonly statements: readonly string[]
-  readonly sender: object | 'guest'
+  /** Whether it may be sent inside of an ORM's own transaction. */
+  readonly isGuest: boolean
   readonly onSent: () => unknown
 }
-
-/** The scopes around the calling code, innermost first. They may belong to several transactions. */
-const context = new AsyncLocalStorage<readonly Scope[]>()
 
 const AWAIT_IT = 'Await a nested transaction before you start other work, and await all work inside it'
 
@@ -93,7 +93,7 @@ export class NestedScopes implements Scopes {
     const level = this.#callers().find(({ state }) => state !== 'released') ?? this.#root
     level.objection ??= objection
     // The part of a service in its caller's transaction ends without asking for objections.
-    if (level === this.#root && this.#tx.isJoined) this.#refuse(objection)
+    if (level === this.#root && this.#tx.isJoined) this.abortWith(objection)
   }
 
   /** Runs `work` in a new scope, and undoes it if it fails. */
@@ -102,8 +102,7 @@ export class NestedScopes implements Scopes {
     if (outer?.isRolledBack) return Promise.reject(this.#refuseLateWork())
     const level = outer ?? this.#root
     const scope = new Scope(this, outer, `concordat_scope_${++this.#count}`)
-    const scopes = [scope, ...(context.getStore() ?? [])]
-    const result = level.turn.then(() => context.run(scopes, () => this.#run(scope, work)))
+    const result = level.turn.then(() => inFrame(scope, () => this.#run(scope, work)))
     level.turn = result.catch(() => {})
     return result
   }
@@ -142,7 +141,7 @@ export class NestedScopes implements Scopes {
       this.#abort(`a nested transaction failed, and ${name} has no savepoints`, cause)
     } else if (scope.sharedDatabase !== undefined) {
       const what = `the rollback of a nested transaction also undid a parallel statement in "${scope.sharedDatabase}"`
-      this.#refuse(new UnsafeCallError(`${what}. ${AWAIT_IT}`))
+      refuse(`${what}. ${AWAIT_IT}`, this)
     }
     const failed = (error: unknown): void => this.#abort("an ORM's object could not be restored", error)
     await detached(() => scope.restoreObjects()).catch(failed)
@@ -153,12 +152,12 @@ export class NestedScopes implements Scopes {
     scope.state = state
     return this.#inAll((database) => {
       // It waits for an ORM's transaction that began later, because it would remove that one's savepoint too.
-      const sender = database.scopes.get(scope)?.isOwned === true ? 'guest' : scope
+      const isGuest = database.scopes.get(scope)?.isOwned === true
       const onSent = (): void => {
         database.queue.work.savepoint = database.scopes.get(scope)?.savepoint
         database.scopes.delete(scope)
       }
-      return this.#send(database, scope, { statements, sender, onSent })
+      return this.#send(database, scope, { statements, isGuest, onSent })
     })
   }
 
@@ -166,23 +165,22 @@ export class NestedScopes implements Scopes {
   #set(database: Database, scope: Scope): Promise<void> {
     const { queue, scopes } = database
     const onSent = (): unknown => scopes.set(scope, { isOwned: queue.isOwned, savepoint: queue.work.savepoint })
-    return this.#send(database, scope, { statements: [`SAVEPOINT ${scope.name}`], sender: 'guest', onSent })
+    return this.#send(database, scope, { statements: [`SAVEPOINT ${scope.name}`], isGuest: true, onSent })
   }
 
   /** Never rejects: without its savepoint a scope is not atomic, so a failure aborts the transaction. */
-  async #send({ queue, send }: Database, scope: Scope, { statements, sender, onSent }: Control): Promise<void> {
+  async #send({ queue, send }: Database, scope: Scope, { statements, isGuest, onSent }: Control): Promise<void> {
     const sendAll = async (): Promise<void> => {
       onSent()
       for (const text of statements) await send(text)
     }
-    const commandsOf = (): readonly string[] => statements.map((text) => text.slice(0, text.indexOf(' ')))
     try {
-      await queue.run({ text: statements.join('; '), send: sendAll, commandsOf, isOfScope: true }, sender)
+      await queue.run({ ...savepointStatements(statements, sendAll), isInternal: true, isGuest }, scope)
     } catch (error) {
       const what = `a nested transaction lost its savepoint in "${queue.resource}"`
       const cause = queue.work.poisonedBy ?? error
       if (scope.sharedDatabase === undefined || mayRunAgain(cause)) this.#abort(what, cause)
-      else this.#refuse(new UnsafeCallError(`${what}, while other statements ran in parallel. ${AWAIT_IT}`))
+      else refuse(`${what}, while other statements ran in parallel. ${AWAIT_IT}`, this)
     }
   }
 
@@ -198,7 +196,7 @@ export class NestedScopes implements Scopes {
     if (queue === undefined || send === undefined) return
     const database: Database = { queue, send: (sql) => send(client, sql), scopes: new Map() }
     this.#databases.set(branch, database)
-    queue.observe((_text, isOfScope) => isOfScope || this.#check(database))
+    queue.observe((_facts, isInternal) => isInternal || this.#check(database))
     for (const scope of this.#open) void this.#set(database, scope)
   }
 
@@ -220,22 +218,20 @@ export class NestedScopes implements Scopes {
   }
 
   #callers(): readonly Scope[] {
-    return context.getStore()?.filter(({ owner }) => owner === this) ?? []
+    return framesOf(Scope).filter(({ owner }) => owner === this)
   }
 
   #refuseLateWork(): Error {
-    const error = new UnsafeCallError(`the work of a nested transaction continued after its rollback. ${AWAIT_IT}`)
-    this.#refuse(error)
-    return error
+    return refuse(`the work of a nested transaction continued after its rollback. ${AWAIT_IT}`, this)
   }
 
-  #refuse(error: Error): void {
+  abortWith(error: Error): void {
     if (this.#tx.isOpen) this.refusal = error
     this.#tx.abortWith(error)
   }
 
   #abort(what: string, cause: unknown): void {
     const details = { txid: this.#tx.txid, reason: 'requested', retryable: mayRunAgain(cause), cause } as const
-    this.#refuse(new TransactionAbortedError(`${what} (${toError(cause).message})`, details))
+    this.abortWith(new TransactionAbortedError(`${what} (${toError(cause).message})`, details))
   }
 }

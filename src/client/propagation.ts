@@ -1,5 +1,5 @@
 import { toError } from '../base/index.ts'
-import { ambientTransaction, warnOnce, within } from '../databases/sql/index.ts'
+import { ambientTransaction, within } from '../databases/sql/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { requiredTransaction } from './ambient.ts'
 import { TransactionAbortedError, UnsupportedTransactionError } from './errors.ts'
@@ -13,7 +13,7 @@ import type { Transaction } from './transaction.ts'
  * P10: NestJS subscribes to an Observable after the commit, and each of its statements would then commit by itself.
  *
  * @param name of the method, for messages
- * @throws UnsafeCallError under `strict` if the result is an Observable or a generator, and what `work` throws
+ * @throws UnsafeCallError if the result is an Observable or a generator, and what `work` throws
  */
 export function runEager<T>(name: string, work: () => T | PromiseLike<T>): Promise<T> {
   const tx = ambientTransaction()!
@@ -44,28 +44,21 @@ export async function runNested<T>(work: () => T | PromiseLike<T>, name = 'a nes
  * the whole one, is rolled back even if the caller catches the error. Spring calls this rollback-only.
  *
  * @param name of the method, for messages
- * @param mayCommit whether released programs rely on the commit. Without `strict` they get it, with a warning
  */
-export async function runJoined<T>(name: string, work: () => T | PromiseLike<T>, mayCommit = false): Promise<T> {
+export async function runJoined<T>(name: string, work: () => T | PromiseLike<T>): Promise<T> {
   const tx = requiredTransaction(name)
   const ambient = ambientTransaction()!
-  const mustBeWhole = !mayCommit || ambient.isStrict === true || ambient.scope !== undefined
   // P10: between two of its statements, nothing else shows that a method was not awaited.
-  const done = mustBeWhole ? ambient.started(name) : undefined
+  const done = ambient.started(name)
   try {
     // A lazy result would fail later, where nothing marks the transaction.
     return checkEager(name, await within(ambient, work))
   } catch (error) {
-    if (ambient.transaction === undefined) throw error
     const what = `${name} failed inside its caller's transaction, and the error was caught`
-    if (mustBeWhole) markRollbackOnly(tx, what, error)
-    else
-      ambient.hooks?.afterCommit(() =>
-        warnOnce(`${what}, so a part of its work may be committed. ${ADVICE}, or set strict: true.`),
-      )
+    if (ambient.transaction !== undefined) markRollbackOnly(tx, what, error)
     throw error
   } finally {
-    done?.()
+    done()
   }
 }
 

@@ -1,5 +1,5 @@
 import { ChurnMap, type Clock, type ClusterId, type Logger, type Txid, waitAtMost } from '../base/index.ts'
-import { type CommitOrdering, GLOBALLY_SERIALIZABLE, UnsafeCallError, within } from '../databases/sql/index.ts'
+import { type CommitOrdering, GLOBALLY_SERIALIZABLE, refuse, within } from '../databases/sql/index.ts'
 import type { OutcomeSource } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
@@ -106,8 +106,7 @@ export class TransactionRunner {
         failure = tx.calls?.withoutUnsafeRetry(failure) ?? failure
         const pauseMs = backoffMs(attempt, random())
         if (attempt >= attempts || clock.monotonicMs() + pauseMs >= dueMs || !mayRunAgain(failure)) throw failure
-        if (ambient.repeatObjection !== undefined)
-          throw new UnsafeCallError(ambient.repeatObjection, { cause: failure })
+        if (ambient.repeatObjection !== undefined) throw refuse(ambient.repeatObjection, 'nothing', { cause: failure })
         if (serializable !== undefined) {
           const isOver = () => signal?.aborted === true || this.#isClosing || clock.monotonicMs() + pauseMs >= dueMs
           await serializable.afterFailure(attempt, databasesIn(tx.branches), isOver)
@@ -197,7 +196,10 @@ export class TransactionRunner {
       tx.end()
       ambient.end()
       if (running !== undefined) throw notAwaited(tx.txid, running)
-      if (tx.objection !== undefined) throw tx.objection
+      // Node.js reports a forgotten promise's rejection only at the end of this turn, and a commit in one database is sent at once.
+      if (clock.afterTurn !== undefined) await new Promise<void>(clock.afterTurn)
+      const { objection } = tx
+      if (objection !== undefined) throw objection
       await committer.commit(tx)
       tx.hasCommitted()
       return value

@@ -233,7 +233,7 @@ describe('what a library makes of a pool within a transaction', () => {
     expect(await world.notes('turns')).toEqual(['turns b', 'turns c', 'turns e'])
   })
 
-  test('a nested transaction that is released open is rolled back; one that is left open aborts everything', async () => {
+  test('a nested transaction that has written and is released or left open aborts everything', async () => {
     const { database: flights } = world.pg()
     const open = async (name: string) => {
       const client = await flights.pool.connect()
@@ -241,14 +241,15 @@ describe('what a library makes of a pool within a transaction', () => {
       await client.query(INSERT, [name])
       return client
     }
-    await world.concordat.transaction(async () => {
+    const released = world.concordat.transaction(async () => {
       const client = await open('open released')
       client.release()
       await flights.query(INSERT, ['open kept'])
     })
+    await expect(released).rejects.toThrow('released after BEGIN')
     const left = world.concordat.transaction(async () => void (await open('open left')))
     await expect(left).rejects.toMatchObject({ reason: 'notAwaited' })
-    expect(await world.notes('open')).toEqual(['open kept'])
+    expect(await world.notes('open')).toEqual([])
   })
 
   test('COMMIT without BEGIN is refused and aborts everything, and so is an isolation level that the transaction has not', async () => {

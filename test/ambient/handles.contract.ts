@@ -1,5 +1,5 @@
-import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { Concordat } from '../../src/client/index.ts'
+import { beforeAll, describe, expect, test } from 'vitest'
+import type { Concordat } from '../../src/client/index.ts'
 import type { Resource } from '../../src/databases/sql/index.ts'
 import { outside } from '../../src/databases/sql/index.ts'
 import { type Inbox, inbox, type Outbox, outbox } from '../../src/workflows/messages/index.ts'
@@ -127,16 +127,6 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
       expect(await Promise.all(ids.map(stored))).toEqual([EVERYTHING, EVERYTHING, NOTHING, NOTHING])
     })
 
-    test('take part in a nested transaction under strict, with its handle', async () => {
-      const [kept, undone] = [newId(), newId()]
-      await using strict = new Concordat({ decideIn: setting().database, strict: true })
-      await strict.transaction(async () => {
-        await transaction((trx) => callAll(kept, { transaction: trx }))
-        await rolledBack((trx) => callAll(undone, { transaction: trx }))
-      })
-      expect([await stored(kept), await stored(undone)]).toEqual([EVERYTHING, NOTHING])
-    })
-
     test('refuse the handle of a transaction that has ended', async () => {
       const id = newId()
       let handle = {}
@@ -182,21 +172,12 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
       expect(await stored(kept)).toMatchObject({ messages: [VALUE], isProcessed: true })
     })
 
-    test('warn once when they commit on their own beside an open transaction, unless they run in outside()', async () => {
-      const warnings: string[] = []
-      const listener = ({ name, message }: Error): void => void warnings.push(`${name} ${message.split(' ')[0]}`)
-      process.on('warning', listener)
-      onTestFinished(() => void process.off('warning', listener))
-      const send = (): Promise<unknown> => events.send({ topic: newId(), value: 1 })
-      await send()
-      await transaction(() => outside(send))
-      await concordat.transaction(async (tx) => {
-        await tx.enlist(setting().database)
-        await outside(send)
-      })
-      expect(warnings).toEqual([])
-      await transaction(() => send().then(send))
-      expect(warnings).toEqual(['ConcordatWarning send()'])
+    test("are refused without a handle in a transaction that is not Concordat's, unless they run in outside()", async () => {
+      const [refused, kept] = [newId(), newId()]
+      const send = (topic: string): Promise<unknown> => events.send({ topic, value: 1 })
+      await expect(transaction(() => send(refused))).rejects.toThrow('outside(')
+      await rolledBack(() => outside(() => send(kept)))
+      expect([await sent(refused), await sent(kept)]).toEqual([[], [1]])
     })
   })
 }

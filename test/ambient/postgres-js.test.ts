@@ -147,12 +147,12 @@ describe('the wrapped function', () => {
           divisors.map((by) => outer.savepoint((own) => own`INSERT INTO notes VALUES (2 / ${by}::int)`)),
         ),
       )
-    await expect(transaction(() => inParallel([1, 0]))).rejects.toThrow('in parallel')
+    await expect(transaction(() => inParallel([1, 0]))).rejects.toThrow('also undid')
     const besideWrite = () =>
       sql.begin((outer) =>
         Promise.allSettled([outer.savepoint(() => Promise.reject()), outer`INSERT INTO notes VALUES ('a')`]),
       )
-    await expect(transaction(besideWrite)).rejects.toThrow('in parallel')
+    await expect(transaction(besideWrite)).rejects.toThrow('also undid')
     const withOuterHandle = () =>
       sql.begin((outer) => outer.savepoint(() => outer.savepoint((own) => own`SELECT 1 / 0`).catch(() => {})))
     expect((await notesOf(() => inParallel([1, 2]).then(withOuterHandle))).toSorted()).toEqual(['1', '2'])

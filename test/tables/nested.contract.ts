@@ -13,11 +13,11 @@ const ignore = (): void => {}
 
 /** `send`, `once`, `begin` and `tell` at the same time as a savepoint. */
 export function testNested(servers: TableServers, driver: Driver): void {
-  describe.each([true, false])('beside a savepoint, with strict %s', (strict) => {
+  describe('beside a savepoint', () => {
     const open = async () => {
       const pool = (await servers.schema(driver)).pool()
       const { database } = pool
-      const concordat = new Concordat({ decideIn: database, strict })
+      const concordat = new Concordat({ decideIn: database })
       const events = outbox(concordat, { database, name: 'shop', create: true })
       const billing = inbox(concordat, { database, name: 'billing', create: true })
       onTestFinished(() => events.close().then(() => concordat.close()))
@@ -66,7 +66,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
             () => false,
           )
           expect([table, overlap, (await count(table)) - before]).toEqual([table, overlap, Number(isCommitted)])
-          if (strict || overlap < 0) expect(isCommitted).toBe(true)
+          expect(isCommitted).toBe(true)
         }
       }
     })
@@ -95,7 +95,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
           ),
         ),
       )
-      await expect(nested).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+      await expect(nested).rejects.toThrow('also undid')
       const enlisted = concordat.transaction(async (tx) =>
         failOnce(
           (await tx.enlist(pool.database)) as object,
@@ -103,7 +103,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
           () => pool.query('SELECT 1'),
         ),
       )
-      await expect(enlisted).rejects.toMatchObject({ code: 'UNSAFE_CALL' })
+      await expect(enlisted).rejects.toThrow('also undid')
     })
 
     test('a joined service records its txid through the handle', async () => {
@@ -114,7 +114,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
       const joined = new JoinedTransaction({
         ticket: {
           cluster: parseClusterId('shop'),
-          txid: TXIDS[Number(strict)]!,
+          txid: TXIDS[1]!,
           call: 1,
           numbers: [parseBranchId(63)],
           timeoutMs: 30_000,

@@ -3,7 +3,7 @@ import { type Branch, databasesIn } from './branch.ts'
 import { DatabaseBranch } from './database-branch.ts'
 
 /** Runs in the async context of the code that writes. `participant` is undefined for the call of a service. */
-export type WriteListener = (watch: WriteWatch, participant: string | undefined, text?: string) => void
+export type WriteListener = (watch: WriteWatch, participant: string | undefined) => void
 
 interface WatchedTransaction {
   readonly branches: readonly Branch[]
@@ -40,12 +40,10 @@ export class WriteWatch {
     if (lendable === undefined) return this.#report(name)
     if (this.#observed.has(lendable)) return
     this.#observed.add(lendable)
-    lendable.queue.observe(
-      (text, isOfScope) => isOfScope || lendable.queue.work.factsOf(text ?? '').isPlainRead || this.#report(name, text),
-    )
+    lendable.queue.observe((facts, isInternal) => isInternal || facts?.isPlainRead || this.#report(name))
   }
 
-  #report(participant: string | undefined, text?: string): void {
-    for (const listener of this.listeners) listener(this, participant, text)
+  #report(participant: string | undefined): void {
+    for (const listener of this.listeners) listener(this, participant)
   }
 }

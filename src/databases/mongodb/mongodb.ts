@@ -7,6 +7,7 @@ import {
   type DecisionStore,
   type DecisionStoreOptions,
   DriverMissingError,
+  databaseNames,
   inBranch,
   type KeyStore,
   type KeyStoreOptions,
@@ -81,6 +82,7 @@ export function mongodb<Session extends MongoSessionShape>(
     )
   }
   const { name } = checkOptions(options)
+  databaseNames.add(name)
   trackLoadedMongoose(client)
   return new MongodbResource(client, name)
 }

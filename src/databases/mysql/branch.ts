@@ -152,7 +152,7 @@ export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     const send = async (): Promise<void> => {
       escapes = await held.escapesOnAbort()
     }
-    await queue.run({ text: 'DO', send, commandsOf: () => ['SELECT'], isOfScope: true }, 'guest').catch(() => {})
+    await queue.run({ text: 'DO', send, commandsOf: () => ['SELECT'], isInternal: true, isGuest: true }).catch(() => {})
     return escapes ?? held.mayHideEscape()
   }
 

@@ -28,7 +28,7 @@ import { inspectMysql, mysqlBlockers } from './in-doubt-report.ts'
 import { keySchema } from './keys.ts'
 import { mysqlLockView } from './lock-view.ts'
 import { LOCKING_BRANCH, RestartFence } from './ordering/restart-fence.ts'
-import { identifyServer, targetOf } from './server.ts'
+import { identifyServer, readModes, targetOf } from './server.ts'
 import { isMariadb, surveyMysql } from './setup-check.ts'
 import type { Run } from './shapes.ts'
 import { cancelMysqlWait, mysqlLockWaits } from './waits/lock-waits.ts'
@@ -225,9 +225,9 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
       rules: MYSQL_STATEMENTS,
       syntax: held.syntax,
       clock,
-      isStrict: true,
+      readModes: () => readModes(held.run),
     })
-    queue.observe((text) => locks.observe(text))
+    queue.observe((facts) => locks.observe(facts?.text))
     const facts = { isMariadb, hasServerSessionId, whyNotPrepare, onNoWitness: () => this.#witness?.invalidate() }
     const steps = new MysqlSteps({ held, queue, identity, clock, witness, locks, ...facts })
     const branch = this.branchOf(held, queue, steps, hasServerSessionId)

@@ -42,7 +42,7 @@ import type { PgPoolShape } from './pg/shapes.ts'
 import { ambientSql } from './postgres-js/ambient-sql.ts'
 import { assertReservable, postgresJsDriver } from './postgres-js/driver.ts'
 import { addSqlParticipant } from './postgres-js/raw-pool.ts'
-import { identifyServer, targetOf } from './server.ts'
+import { identifyServer, modesOf, targetOf } from './server.ts'
 import { readServerProfile, surveyPostgres } from './setup-check.ts'
 import { commitDurably } from './standby-wait.ts'
 import { postgresRules } from './statement-rules.ts'
@@ -281,7 +281,8 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     const rules = ordering === undefined ? postgresRules(syntax) : orderedRules(postgresRules(syntax))
     const eager = hasEagerServer ? new EagerWatch(statements, held.run) : undefined
     const checks = defers ? eager : new MarkerKeeper(markerSql(gid), syntax, held.run, eager)
-    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, isStrict: true })
+    const readModes = () => modesOf(held)
+    const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, readModes })
     const ordered = ordering && new PostgresOrderedBranch(this.ordering, held, queue)
     const steps = new PostgresSteps({ held, queue, statements, checks, opening, ordered, slots: this.slots })
     const branch = this.branchOf(held, queue, steps, hasServerSessionId)

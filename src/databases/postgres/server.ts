@@ -1,4 +1,4 @@
-import { hasServerSessionId, type PoolTarget, type ServerIdentity } from '../sql/index.ts'
+import { hasServerSessionId, type Modes, type PoolTarget, type ServerIdentity } from '../sql/index.ts'
 import type { DriverSession } from './driver.ts'
 
 const IDENTIFY = `SELECT pg_backend_pid() AS id, current_database()::text AS database,
@@ -10,6 +10,13 @@ const NAME_BYTES_MAX = 63
 export async function identifyServer(session: DriverSession<unknown>): Promise<ServerIdentity> {
   const { id, database, run } = (await session.run(IDENTIFY)).rows[0] ?? {}
   return { run: String(run), database: String(database), isDirect: hasServerSessionId(session, id) }
+}
+
+/** Those of the running transaction. Unlike a SELECT, SHOW takes no snapshot. */
+export async function modesOf({ run }: DriverSession<unknown>): Promise<Modes> {
+  const show = async (name: string): Promise<string> => String((await run(`SHOW ${name}`)).rows[0]?.[name])
+  const level = await show('transaction_isolation')
+  return { level, access: (await show('transaction_read_only')) === 'on' ? 'read only' : 'read write' }
 }
 
 type Settings = Readonly<Record<string, unknown>>

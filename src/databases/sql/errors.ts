@@ -48,7 +48,9 @@ export class BranchEndedError extends ConcordatError {
   readonly gid: Gid
 
   constructor(gid: Gid) {
-    super(`branch ${gid} has ended; its session can't be used any more. Enlist the database in a new transaction.`)
+    super(
+      `branch ${gid} has ended; its session can't be used any more. Use a new transaction, or the pool in outside(() => …).`,
+    )
     this.gid = gid
   }
 }

@@ -2,18 +2,31 @@
 
 export type { Blocker } from './blockers.ts'
 export type { Lender } from './branch/borrowed-connection.ts'
-export { type BorrowedConnection, borrow, runBorrowed, withBorrowed } from './branch/borrowed-connection.ts'
+export {
+  type BorrowedConnection,
+  borrow,
+  type NestedTransaction,
+  openNested,
+  runBorrowed,
+  withBorrowed,
+} from './branch/borrowed-connection.ts'
 export { BranchLifecycle } from './branch/branch-lifecycle.ts'
 export { type BranchEvent, type BranchState, nextBranchState } from './branch/branch-state.ts'
 export type { BranchSteps, PhaseTwoVerb } from './branch/branch-steps.ts'
-export { type NestedTransaction, openNested } from './branch/nested-transaction.ts'
 export { owningSavepoints } from './branch/savepoint-owners.ts'
 export { type Savepoint, withOuter } from './branch/savepoints.ts'
 export { OWN_INSERT } from './branch/shared-session.ts'
 export type { BranchSettings, Call, LocalSettings, StatementGate } from './branch/statement-gate.ts'
-export { LENDABLE, type Lendable, refuseCall, refuseForeignWrite, sessionGate } from './branch/statement-gate.ts'
+export {
+  LENDABLE,
+  type Lendable,
+  refuseCall,
+  refuseForeignWrite,
+  savepointStatements,
+  sessionGate,
+} from './branch/statement-gate.ts'
 export type { DeferredOpening, StatementChecks } from './branch/statement-queue.ts'
-export { NESTED_WAIT_MS, StatementQueue } from './branch/statement-queue.ts'
+export { asGuest, type Modes, NESTED_WAIT_MS, StatementQueue } from './branch/statement-queue.ts'
 export { type Awaited, watchStall } from './branch/stream-watch.ts'
 export { atPlace, attachCallSite, callSite, neededSite, usualSite } from './call-sites.ts'
 export type { Hook, OrmHooks } from './context/ambient-transaction.ts'
@@ -26,6 +39,7 @@ export { bindCallback, callbackOf, keepContext, snapshot, withCallback } from '.
 export {
   ambience,
   ambientTransaction,
+  bindToApplication,
   calledWithin,
   detached,
   framesOf,
@@ -177,7 +191,7 @@ export type {
   SetupProblem,
   UnpreparedLocks,
 } from './resource.ts'
-export { ISOLATION_LEVELS } from './resource.ts'
+export { databaseNames, ISOLATION_LEVELS } from './resource.ts'
 export { databaseCodesOf, isFromDatabase, isRetryable, sayRetryable } from './retryable.ts'
 export type { SequelizeShape } from './sequelize/internals.ts'
 export { isSequelize, overSequelize } from './sequelize/sequelize.ts'

@@ -82,6 +82,13 @@ export interface BeginOptions {
   readonly mayDeferBegin?: boolean
 }
 
+const NAMES = Symbol.for('concordat.databaseNames')
+const shared = globalThis as { [NAMES]?: Set<string> }
+shared[NAMES] ??= new Set()
+
+/** The names of all databases that this process has wrapped, with any copy of this package. */
+export const databaseNames: Set<string> = shared[NAMES]
+
 /** The levels of the SQL standard, weakest first. */
 export const ISOLATION_LEVELS = ['read uncommitted', 'read committed', 'repeatable read', 'serializable'] as const
 

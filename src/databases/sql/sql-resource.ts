@@ -16,6 +16,7 @@ import { type Access, type ApplicationSession, CALL_MS_MAX, checkInSession, with
 import type { BranchIdentity } from './prepared-branches.ts'
 import { PreparedSlotGate } from './prepared-slot-gate.ts'
 import type { BeginOptions, BranchSession, SetupProblem } from './resource.ts'
+import { databaseNames } from './resource.ts'
 import { sessionAllocator } from './session-allocator.ts'
 import { beginInSession } from './session-request.ts'
 
@@ -66,6 +67,7 @@ export abstract class SqlResource<Client, Session extends ApplicationSession<Cli
       throw new ResourceMisconfiguredError(name, what)
     }
     this.name = name
+    databaseNames.add(name)
     this.access = access
     this.direct = { ...access, driver: phaseTwo ?? driver }
     this.slots = admission ? new PreparedSlotGate(name, clock, preparedMax) : undefined

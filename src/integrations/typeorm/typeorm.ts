@@ -19,8 +19,6 @@ import {
 } from '../../databases/sql/index.ts'
 import { noteLoads, noteSave, refuseOlder } from './entity-origins.ts'
 import { type Entities, type EntityMetadata, isObject, reachedFrom, restoreOnFailure } from './entity-snapshots.ts'
-import { notingFailure, refuseFailedCallbacks } from './failed-callbacks.ts'
-import { owningImplicitTransaction, watchImplicitTransactions } from './implicit-transactions.ts'
 import {
   assertSupported,
   beforeListeners,
@@ -101,8 +99,6 @@ export function typeorm(dataSource: TypeOrmDataSource, options: TypeOrmOptions):
     // A replica has neither the transaction's writes nor its locks.
     const runner = createQueryRunner(tx === undefined ? mode : 'master')
     beforeListeners(runner, restoreValues)
-    watchImplicitTransactions(runner)
-    refuseFailedCallbacks(runner)
     return awaitsOutcome(source.subscribers) ? withDeferredEvents(runner) : runner
   }
   protectManagers(source)
@@ -152,8 +148,9 @@ function protectManagers(source: Source): void {
       }
       if (tx?.hooks !== undefined) restoreOnFailure(tx, reached)
       const call = (): unknown => base[method]!.apply(this, args)
-      if (tx === undefined || !this.queryRunner || !TRANSACTING.includes(method)) return call()
-      return owningImplicitTransaction(tx, this.queryRunner, call)
+      // It begins a transaction if its runner has none. Parallel code would join that, and not be notified of its rollback.
+      const begins = tx !== undefined && this.queryRunner?.isTransactionActive === false && TRANSACTING.includes(method)
+      return begins ? owningSavepoints(call) : call()
     }
   }
   protecting.update = function (this: unknown, ...args: unknown[]) {
@@ -161,11 +158,9 @@ function protectManagers(source: Source): void {
     return refusal === undefined ? base.update!.apply(this, args) : Promise.reject(refusal)
   }
   protecting.transaction = function (this: { readonly queryRunner?: Runner }, ...args: unknown[]) {
-    const runner = this.queryRunner
-    if (!runner || ambientTransaction() === undefined) return base.transaction!.apply(this, args)
-    const noting = args.map((arg) => (typeof arg === 'function' ? notingFailure(runner, arg as Method) : arg))
-    const call = (): unknown => base.transaction!.apply(this, noting)
-    return runner.isTransactionActive ? owningSavepoints(call) : call()
+    const call = (): unknown => base.transaction!.apply(this, args)
+    // TypeORM releases only a runner that it has created. Any other stays usable for parallel code, and for that of a failed callback.
+    return this.queryRunner && ambientTransaction() !== undefined ? owningSavepoints(call) : call()
   }
   const createEntityManager = source.createEntityManager.bind(source)
   source.createEntityManager = (runner) => Object.setPrototypeOf(createEntityManager(runner), protecting)

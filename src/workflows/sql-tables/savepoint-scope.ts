@@ -1,8 +1,14 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { systemClock, withinTime } from '../../base/index.ts'
 import type { WriteWatch } from '../../client/index.ts'
-import type { Send, StatementQueue } from '../../databases/sql/index.ts'
-import { ambience, NESTED_WAIT_MS, NestedTransactionOpenError } from '../../databases/sql/index.ts'
+import type { Send } from '../../databases/sql/index.ts'
+import {
+  ambience,
+  framesOf,
+  inFrame,
+  NESTED_WAIT_MS,
+  NestedTransactionOpenError,
+  owningSavepoints,
+} from '../../databases/sql/index.ts'
 import { ENDED, refusedHandle } from './orm-handles.ts'
 
 /** A transaction that was passed as a handle. */
@@ -10,8 +16,8 @@ export interface SavepointPlace {
   readonly handle: unknown
   readonly resource: { readonly name: string }
   readonly connection: object
-  /** Set inside a branch. `onLostWork` is called if a rollback undoes the statement of a concurrent caller. */
-  readonly branch?: { readonly queue: StatementQueue; readonly onLostWork: () => void } | undefined
+  /** Whether it is a nested transaction in a branch, which then guards the savepoint itself. */
+  readonly isInBranch?: boolean
   readonly around?: SurroundingTransaction | undefined
 }
 
@@ -24,19 +30,20 @@ interface SurroundingTransaction {
   readonly onLateWork: () => void
 }
 
-/** The context of application code, such as the `work` of `once`, that runs in a savepoint. */
-interface Scope extends SavepointPlace {
-  readonly outer: Scope | undefined
+/** The frame of application code, such as the `work` of `once`, that runs in a savepoint. */
+class Scope {
+  readonly place: SavepointPlace
   /** `outside()` and `transaction()` change this value, and thereby leave the scope. */
-  readonly ambience: unknown
-  readonly ended: PromiseWithResolvers<void>
-  readonly name: string
-  /** `undone` follows `failed` when a branch sends the rollback, which still undoes the statements that were queued before it. */
-  state: 'open' | 'released' | 'failed' | 'undone'
-  hasWrittenElsewhere?: boolean
+  readonly ambience = ambience()
+  readonly ended = Promise.withResolvers<void>()
+  state: 'open' | 'released' | 'failed' = 'open'
+  hasWrittenElsewhere = false
+
+  constructor(place: SavepointPlace) {
+    this.place = place
+  }
 }
 
-const scopes = new AsyncLocalStorage<Scope>()
 /** The open scope of a connection, or the one that is open directly inside another scope. */
 const occupants = new WeakMap<object, Scope>()
 /** The completion of the most recently queued scope, with the same keys. */
@@ -44,7 +51,8 @@ const turns = new WeakMap<object, Promise<unknown>>()
 
 /** The handle that an enclosing call received for this database. Nested calls need not pass it again. */
 export function inheritedHandle(resource: object): unknown {
-  return enclosing().find((scope) => scope.resource === resource && scope.ambience === ambience())?.handle
+  return framesOf(Scope).find((scope) => scope.place.resource === resource && scope.ambience === ambience())?.place
+    .handle
 }
 
 /**
@@ -77,34 +85,26 @@ export function inSavepoint<T>(
 ): Promise<T> {
   const level = levelOn(place)
   const { around } = place
-  const name = `concordat_work_${enclosing().length + 1}`
-  const outer = scopes.getStore()
-  const scope: Scope = {
-    ...place,
-    name,
-    outer,
-    ambience: ambience(),
-    ended: Promise.withResolvers<void>(),
-    state: 'open',
-  }
+  const name = `concordat_work_${framesOf(Scope).length + 1}`
+  const scope = new Scope(place)
   around?.writes.listeners.add(noteWrite)
   const run = async (): Promise<T> => {
     occupants.set(level, scope)
-    // The application's concurrent statements on the handle do not wait for the savepoint.
-    const unwatch = place.branch?.queue.watchSavepoint(name, () => enclosing().includes(scope), place.branch.onLostWork)
     try {
       await check()
-      await send(`SAVEPOINT ${name}`)
-      scope.hasWrittenElsewhere = false
-      const result = await work().catch((error: unknown) => rollBack(error).then(() => Promise.reject(error)))
-      await send(`RELEASE SAVEPOINT ${name}`)
-      scope.state = 'released'
-      return result
+      return await owningSavepoints(attempt)
     } finally {
-      unwatch?.()
       occupants.delete(level)
       scope.ended.resolve()
     }
+  }
+  const attempt = async (): Promise<T> => {
+    await send(`SAVEPOINT ${name}`)
+    scope.hasWrittenElsewhere = false
+    const result = await work().catch((error: unknown) => rollBack(error).then(() => Promise.reject(error)))
+    await send(`RELEASE SAVEPOINT ${name}`)
+    scope.state = 'released'
+    return result
   }
   const rollBack = async (error: unknown): Promise<void> => {
     scope.state = 'failed'
@@ -114,33 +114,24 @@ export function inSavepoint<T>(
       .then(() => send(`RELEASE SAVEPOINT ${name}`))
       .catch(() => {})
   }
-  const enter = (): Promise<T> => scopes.run(scope, run)
+  const enter = (): Promise<T> => inFrame(scope, run)
   const running = (turns.get(level) ?? Promise.resolve()).then(enter, enter)
   turns.set(level, running)
   return running
 }
 
-function noteWrite(writes: WriteWatch, participant: string | undefined, text?: string): void {
-  for (const scope of enclosing()) {
-    const { around, name, state } = scope
-    if (around?.writes !== writes || state === 'released') continue
-    const isElsewhere = scope.branch === undefined || participant !== scope.resource.name
-    if (state === 'open') scope.hasWrittenElsewhere ||= isElsewhere
-    else if (isElsewhere || (state === 'undone' && text !== `RELEASE SAVEPOINT ${name}`)) around.onLateWork()
-    else if (text === `ROLLBACK TO SAVEPOINT ${name}`) scope.state = 'undone'
+function noteWrite(writes: WriteWatch, participant: string | undefined): void {
+  for (const scope of framesOf(Scope)) {
+    const { around, isInBranch, resource } = scope.place
+    if (around?.writes !== writes || (isInBranch && participant === resource.name)) continue
+    if (scope.state === 'open') scope.hasWrittenElsewhere = true
+    else if (scope.state === 'failed') around.onLateWork()
   }
 }
 
 /** The caller's innermost open scope on this connection, or else the connection. @throws InvalidOptionsError */
 function levelOn({ connection, handle }: SavepointPlace): object {
-  const own = enclosing().filter((scope) => scope.connection === connection)
-  const hasFailed = ({ state }: Scope): boolean => state === 'failed' || state === 'undone'
-  if (own.some((scope) => hasFailed(scope) && scope.handle === handle)) throw refusedHandle(ENDED)
+  const own = framesOf(Scope).filter(({ place }) => place.connection === connection)
+  if (own.some(({ state, place }) => state === 'failed' && place.handle === handle)) throw refusedHandle(ENDED)
   return own.find(({ state }) => state === 'open') ?? connection
-}
-
-/** The caller's scopes, innermost first. */
-function enclosing(scope = scopes.getStore()): readonly Scope[] {
-  if (scope === undefined) return []
-  return scope.outer === undefined ? [scope] : [scope, ...enclosing(scope.outer)]
 }

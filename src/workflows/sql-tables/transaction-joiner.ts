@@ -5,8 +5,7 @@ import {
   type AmbientTransaction,
   ambience,
   ambientTransaction,
-  LENDABLE,
-  type Lendable,
+  asGuest,
   type NestedTransaction,
   NestedTransactionOpenError,
   openNested,
@@ -31,8 +30,8 @@ export interface JoinOptions {
    * - Calls inside the work of `once` inherit its handle. If that work throws, the rollback to its savepoint also undoes
    *   your own concurrent statements on the handle, and a surrounding `concordat.transaction()` then aborts. So it does if
    *   the work may have written to another participant.
-   * - Without a handle, a call runs in an ORM's transaction that is open inside `concordat.transaction()`. With `strict`
-   *   it waits for that to end instead, and is refused after five seconds.
+   * - Without a handle, a call runs in an ORM's transaction that is open inside `concordat.transaction()`. If that one rolls back, the
+   *   whole transaction aborts, because the call may have come from parallel code.
    */
   readonly transaction?: object | undefined
 }
@@ -63,9 +62,6 @@ interface Caller {
   /** The nested transaction that was open at the start. A later one can't be the caller's. */
   readonly nested: NestedTransaction | undefined
 }
-
-const PASS_HANDLE =
-  'To make the call a part of that transaction, pass its handle in the last argument: { transaction: trx }.'
 
 const checkOptions = option.object({ transaction: option.passedOn<unknown>() })
 
@@ -109,25 +105,17 @@ export class TransactionJoiner {
     }
   }
 
-  /**
-   * Statements go through the pool, and so wait for nested transactions. Without `strict`, the caller may be inside the
-   * one that was open at the start, so they use the branch's session until that ends: see `StatementQueue`.
-   */
-  async #inBranch<T>(call: JoinedCall<T>, { ambient, tx, nested }: Caller): Promise<T> {
+  /** Its statements are guests, because the caller may be inside of a nested transaction that waits for them. */
+  async #inBranch<T>(call: JoinedCall<T>, { tx }: Caller): Promise<T> {
     const { sessions, open, sendIn } = this.#parts
-    const around = ambient.isStrict ? undefined : nested
-    const send: Send = (...statement) => {
-      if (around?.state === 'rolledBack') return Promise.reject(refuseInNested(call, ambient))
-      return (around?.state === 'open' ? sessions.over(around.session) : sessions.overPool)(...statement)
-    }
+    const send: Send = (...statement) => asGuest(() => sessions.overPool(...statement))
     let hasBegun = false
     try {
       await open(sessions.hasPool ? send : undefined)
       hasBegun = true
       return await call.joined(sessions.hasPool ? sessions.qualified(send, isNotFresh) : await sendIn(tx), tx)
     } catch (error) {
-      // Both abort the transaction. Otherwise the caller could catch the error, and commit a part of the call.
-      if (error instanceof NestedTransactionOpenError) throw refuseInNested(call, ambient)
+      // Otherwise the caller could catch the error, and commit a part of the call.
       if (hasBegun && call.runsApplicationCode) abort(tx, error)
       throw error
     }
@@ -138,7 +126,7 @@ export class TransactionJoiner {
     const own = await HandleTransaction.of(handle, resource, sessions)
     const { identity, tracker, branchOf } = own.connection
     // A connection that the pool's watch tracks was taken outside of any branch.
-    const isNested = tracker?.pool === undefined && handle !== caller?.nested?.session
+    const isNested = tracker?.pool === undefined && handle !== caller?.nested?.branch.session
     const around = isNested ? caller?.nested : undefined
     const inBranch = branchOf === resource.name || around !== undefined ? caller : undefined
     const place = { handle, resource, connection: identity }
@@ -154,20 +142,14 @@ export class TransactionJoiner {
     const work = (): Promise<T> => call.joined(send, inBranch?.tx)
     try {
       if (!call.runsApplicationCode) return await check().then(work)
-      const branch = inBranch && (await this.#branchOf(call, inBranch))
-      return await inSavepoint(direct, { ...place, branch, around: caller && surroundings(caller) }, check, work)
+      const isInBranch = inBranch !== undefined
+      return await inSavepoint(direct, { ...place, isInBranch, around: caller && surroundings(caller) }, check, work)
     } catch (error) {
       // The call's earlier statements have not been rolled back.
       const isPartial = around?.state === 'committed' || error instanceof NestedTransactionOpenError
       if (inBranch !== undefined && isPartial) abort(inBranch.tx, error)
       throw error
     }
-  }
-
-  async #branchOf({ name }: JoinedCall<unknown>, { ambient, tx }: Caller): Promise<SavepointPlace['branch']> {
-    const { queue } = ((await tx.enlist(this.#parts.resource)) as { readonly [LENDABLE]: Lendable })[LENDABLE]
-    const message = `the work of ${name}() failed, and its rollback also undid a concurrent statement. Await ${name}() before you send other statements`
-    return { queue, onLostWork: () => refuse(message, ambient) }
   }
 }
 
@@ -182,17 +164,12 @@ function refuseAlone({ name }: JoinedCall<unknown>): Error {
 
 function surroundings({ ambient, tx }: Caller): SavepointPlace['around'] {
   const message = 'work continued after the rollback of its savepoint; await all of it before it throws'
-  // A transaction of an earlier release has none.
-  const { writes } = tx as Transaction & { readonly writes?: WriteWatch }
-  return writes && { writes, onPartialWork: (error) => abort(tx, error), onLateWork: () => refuse(message, ambient) }
+  const { writes } = tx as Transaction & { readonly writes: WriteWatch }
+  return { writes, onPartialWork: (error) => abort(tx, error), onLateWork: () => refuse(message, ambient) }
 }
 
 function isNotFresh(): boolean {
   return false
-}
-
-function refuseInNested({ name }: JoinedCall<unknown>, ambient: AmbientTransaction): Error {
-  return refuse(`${name}() ran while an ORM's or a driver's transaction was open. ${PASS_HANDLE}`, ambient)
 }
 
 function abort(tx: Transaction, cause: unknown): void {

@@ -1,4 +1,3 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import type { AmbientTransaction, Method, Own, Resource } from '../../sql/index.ts'
 import {
   ambience,
@@ -7,11 +6,10 @@ import {
   BranchStatementRefusedError,
   borrow,
   inTrackedScope,
-  LEVEL_OPTION,
   type Lender,
+  owningSavepoints,
   refuse,
   runBorrowed,
-  UnsafeCallError,
 } from '../../sql/index.ts'
 import { sqlStateOf } from '../errors.ts'
 import { type BranchSql, commandsOf, type Route, sendText } from './branch-sql.ts'
@@ -24,12 +22,6 @@ type Lease = BorrowedConnection<BranchSql>
 
 /** The way of a handle's statements into the branch. */
 type Gate = Pick<Lease, 'tx' | 'lendable' | 'run'>
-
-/** Identifies the calls of `savepoint` in whose callbacks the code runs. */
-const enclosing = new AsyncLocalStorage<readonly object[]>()
-
-const UNDONE_PARALLEL_WORK =
-  'the rollback of sql.savepoint() also undid a statement that ran in parallel; await the savepoint before you send others'
 
 const ROLLED_BACK =
   'this handle belongs to a sql.begin() or sql.savepoint() that was rolled back; await all work inside its callback'
@@ -124,38 +116,21 @@ function routeOver({ resource }: Wrapped, lease: Gate, failed?: (error: unknown)
 
 /** `sql.begin` inside a transaction: a savepoint. */
 async function nested(wrapped: Wrapped, lease: Lease, args: readonly unknown[]): Promise<unknown> {
-  const [options] = args
-  const asked = lease.lendable.queue.work.factsOf(`BEGIN ${typeof options === 'string' ? options : ''}`).control
-  const level = asked?.access === undefined && asked?.hasOtherOptions === false ? asked.level : undefined
-  if (args.length > 1 && options !== '' && (level === undefined || level !== lease.tx.isolationOf(wrapped.resource))) {
-    throw new BranchStatementRefusedError(`sql.begin() with options (${LEVEL_OPTION})`)
-  }
-  await lease.begin()
+  const text = args.length > 1 ? `BEGIN ${String(args[0]).replace(/[^a-z ]/gi, '')}` : 'BEGIN'
+  await lease.run({ text, send: (client) => sendText(client, text) })
   const result = await inScope(wrapped, lease, args.at(-1) as Method, () => lease.rollback())
   await lease.commit()
   return result
 }
 
-/** P10: parallel code shares the session, so the rollback would undo its statements too. Then the branch can only abort. */
-async function savepoint(wrapped: Wrapped, lease: Gate, args: readonly unknown[]): Promise<unknown> {
+function savepoint(wrapped: Wrapped, lease: Gate, args: readonly unknown[]): Promise<unknown> {
   const run = (text: string): Promise<unknown> => lease.run({ text, send: (client) => sendText(client, text) })
   const work = isTemplate(args[0]) ? (sql: Method) => sql(...args) : (args.at(-1) as Method)
-  const { queue } = lease.lendable
-  const name = queue.nextSavepoint()
-  const call = {}
-  const unwatch = queue.watchSavepoint(
-    name,
-    () => enclosing.getStore()?.includes(call) === true,
-    () => queue.work.poison(new UnsafeCallError(UNDONE_PARALLEL_WORK)),
-  )
-  try {
+  const name = lease.lendable.queue.nextSavepoint()
+  return owningSavepoints(async () => {
     await run(`SAVEPOINT ${name}`)
-    return await enclosing.run([...(enclosing.getStore() ?? []), call], () =>
-      inScope(wrapped, lease, work, () => run(`ROLLBACK TO SAVEPOINT ${name}`)),
-    )
-  } finally {
-    unwatch()
-  }
+    return inScope(wrapped, lease, work, () => run(`ROLLBACK TO SAVEPOINT ${name}`))
+  })
 }
 
 /**
@@ -166,7 +141,7 @@ async function inScope(wrapped: Wrapped, lease: Gate, work: Method, undo: () => 
   const errors: unknown[] = []
   let isUndone = false
   // P10: code that outlives the rollback would commit the rest of its work with the branch. Inner handles pass this gate too.
-  const run: Gate['run'] = (call) => (isUndone ? Promise.reject(new UnsafeCallError(ROLLED_BACK)) : lease.run(call))
+  const run: Gate['run'] = (call) => (isUndone ? Promise.reject(refuse(ROLLED_BACK, 'nothing')) : lease.run(call))
   const gate: Gate = { tx: lease.tx, lendable: lease.lendable, run }
   const route = routeOver(wrapped, gate, (error) => errors.push(error))
   const scope = wrapped.over(route, {

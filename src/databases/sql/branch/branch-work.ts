@@ -1,8 +1,9 @@
 import { toError } from '../../../base/index.ts'
 import { ambientTransaction } from '../context/context.ts'
+import { refuse } from '../context/refuse.ts'
 import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from '../errors.ts'
 import { sayRetryable } from '../retryable.ts'
-import type { SqlFacts } from '../text/classify.ts'
+import type { SavepointEvent, SqlFacts } from '../text/classify.ts'
 import type { Syntax } from '../text/lexer.ts'
 import { factsOf, mayHideEnd, type StatementRules } from '../text/statement-rules.ts'
 import { SavepointOwners } from './savepoint-owners.ts'
@@ -15,13 +16,10 @@ import { nextWorkState, SOUND, type WorkEvent, type WorkState } from './work-sta
  */
 const READING_COMMANDS = new Set(['SELECT', 'SHOW', 'SET', 'SAVEPOINT', 'RELEASE', 'ROLLBACK', 'LOCK', 'LOCK TABLE'])
 
-const SAVEPOINT_COMMANDS = new Set(['SAVEPOINT', 'RELEASE', 'ROLLBACK'])
-
 /** Tracks what the application's statements did in a branch, as far as their SQL and results show. */
 export class BranchWork {
   readonly #rules: StatementRules
   readonly #syntax: Syntax | undefined
-  readonly #waitingSenders: () => readonly unknown[]
   #state: WorkState = SOUND
   #mayHaveWritten = false
   #affectsOthers = false
@@ -38,10 +36,8 @@ export class BranchWork {
   /** Undefined until the first savepoint. */
   owners: SavepointOwners | undefined
 
-  /** @param waitingSenders see `SavepointOwners` */
-  constructor(rules: StatementRules, waitingSenders: () => readonly unknown[] = () => [], syntax = rules.syntax) {
+  constructor(rules: StatementRules, syntax = rules.syntax) {
     this.#syntax = syntax
-    this.#waitingSenders = waitingSenders
     this.#rules = rules
   }
 
@@ -100,30 +96,39 @@ export class BranchWork {
 
   /**
    * @param commands command tags, if the driver reports them; without them the statement may have written
-   * @param text the SQL, if it is known
-   * @param isOfScope see `Statement`
+   * @returns what the statement did to savepoints
    */
-  succeeded(commands: readonly string[], text: string | undefined, isOfScope = false, sender?: unknown): void {
+  succeeded(commands: readonly string[], facts: SqlFacts | undefined): readonly SavepointEvent[] {
     if (commands.length === 0 || !commands.every((tag) => READING_COMMANDS.has(tag))) this.#mayHaveWritten = true
     if (commands.includes('ROLLBACK')) this.rollbacks += 1
-    if (text === undefined || !commands.some((tag) => SAVEPOINT_COMMANDS.has(tag))) return
-    const { savepoints } = this.factsOf(text)
-    for (const event of savepoints) this.#apply(event)
-    if (isOfScope) return
+    // A stream has no command tags, and may yet fail.
+    const events = commands.length === 0 ? [] : (facts?.savepoints ?? [])
+    for (const event of events) this.#apply(event)
+    return events
+  }
+
+  /** Follows the application's savepoints. Call it in the async context of their sender. @param waiting see `SavepointOwners` */
+  noteSavepoints(events: readonly SavepointEvent[], sender: object, waiting: readonly object[]): void {
     const hasParallelWork = ambientTransaction()?.hasParallelWork() === true
-    for (const event of savepoints) {
+    this.owners ??= new SavepointOwners()
+    for (const event of events) {
       this.savepoint = nextSavepoint(this.savepoint, event, hasParallelWork)
-      this.owners ??= new SavepointOwners()
-      const lostWork = this.owners.noteEvent(event, sender, this.#waitingSenders())
-      if (lostWork !== undefined) this.poison(lostWork)
+      const lostWork = this.owners.noteEvent(event, sender, waiting)
+      if (lostWork !== undefined) refuse(lostWork, this)
     }
+  }
+
+  /** See `refuse`. No rollback to a savepoint clears this error, because it shows a mistake in the program. */
+  abortWith(cause: Error): void {
+    this.errors += 1
+    this.#apply({ kind: 'error', cause, isFatal: true })
   }
 
   poison(thrown: unknown): void {
     this.errors += 1
     sayRetryable(thrown, this.poisonedBy)
     const cause = toError(thrown)
-    // A refusal shows a mistake in the program, which no savepoint can correct.
+    // Its sender may have refused it, without aborting the branch.
     const isRefusal = cause instanceof BranchStatementRefusedError || cause instanceof UnsafeCallError
     this.#apply({ kind: 'error', cause, isFatal: isRefusal || this.#rules.isRecoverable?.(cause) === false })
   }

@@ -1,116 +1,126 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
-import { ambientTransaction } from '../context/context.ts'
-import { UnsafeCallError } from '../errors.ts'
-import { warnOnce } from '../warn-once.ts'
-import type { SavepointEvent } from './savepoints.ts'
+import { framesOf, inFrame } from '../context/context.ts'
+import type { SavepointEvent } from '../text/classify.ts'
 
+/** The code of one nested transaction of a library. */
+class SavepointFrame {
+  /** The first savepoint that was set in it. */
+  savepoint: Owned | undefined
+}
+
+/** A savepoint. Its owner is its frame, if it has one, and otherwise its sender. */
 interface Owned {
+  readonly owners: SavepointOwners
   readonly name: string
-  /** A call of `owningSavepoints`, or else the sender. */
-  readonly owner: unknown
+  readonly sender: object
+  readonly frame: SavepointFrame | undefined
   /** Whether parallel code was using its sender when it was set. */
   readonly isShared: boolean
+  hasWrites: boolean
+  isRolledBack: boolean
 }
-
-class OwningCall {
-  hasFailed = false
-}
-
-/** The calls of `owningSavepoints` around the running code, innermost first. */
-const calls = new AsyncLocalStorage<readonly OwningCall[]>()
 
 const UNDONE =
-  'the rollback to a savepoint also undid a statement of other code. Await the end of the savepoint before you start other work. ' +
-  'If you set it in SQL, send its statements on the same client'
-
-const OUTLIVED =
-  'code has outlived its failed savepoint, and the rest of its work would not be rolled back. Await all work inside the callback'
+  'the rollback of a nested transaction also undid a statement of other code, or rows that such code has read. Inside a nested ' +
+  'transaction, use its handle, and pass that to send(). Beside one, await its end first'
 
 const OVERLAPPED =
   'a savepoint was rolled back while parallel code used its connection, so it may have undone too much or too little. ' +
   'Run savepoints one at a time, and await all work inside and beside them (Promise.all does not after a failure)'
 
-/** The savepoints that `work` sets may undo the statements of its async context, whichever sender they have, and no others. */
-export async function owningSavepoints<T>(work: () => T): Promise<Awaited<T>> {
-  const call = new OwningCall()
-  try {
-    return await calls.run([call, ...(calls.getStore() ?? [])], work)
-  } catch (error) {
-    call.hasFailed = true
-    throw error
-  }
+/**
+ * Runs a library's call that sets a savepoint, calls the application, and ends the savepoint. The async context then shows which
+ * statements belong to that savepoint, whichever handle sends them.
+ */
+export function owningSavepoints<T>(work: () => T): T {
+  return inFrame(new SavepointFrame(), work)
 }
 
 /**
- * P10: a bare SAVEPOINT does not keep other senders out of the branch, so its rollback may undo their writes.
+ * P10: every savepoint of a branch has one owner, and its rollback must undo only the owner's work.
  *
- * 1. Each owner has its own stack, because parallel owners use the same names. Their savepoint statements count as writes: they change
- *    which savepoint a name refers to.
- * 2. Parallel code may share a sender, such as the handle of an ORM's transaction. It shows only if one of its statements is waiting when
- *    the SAVEPOINT or the ROLLBACK TO ends: the owner awaits those.
+ * 1. Parallel owners use the same names, so each finds its own savepoints. Another's savepoint statement counts as a write, because it
+ *    changes which savepoint a name refers to.
+ * 2. Without a frame, parallel code may share the sender. That shows only if one of its statements is waiting when the SAVEPOINT or the
+ *    ROLLBACK TO ends: the owner awaits those.
  * 3. Each plain call is a sender of its own. For their savepoints, any waiting statement is a sign of parallel code, and the only one.
  */
 export class SavepointOwners {
-  readonly #stacks = new Map<unknown, Owned[]>()
-  /** The savepoints after which only their owners have written. */
+  /** In the order in which they were set. */
+  readonly #open: Owned[] = []
+  /** The savepoints whose rollback would concern only their owners. */
   readonly #exclusive = new Set<Owned>()
   /** The names whose latest savepoint was set beside parallel code. */
   readonly #overlapped = new Set<string>()
   #sent = 0
   /** The sender of the latest SAVEPOINT, and the number of the last statement that had to wait for it. */
-  #latest: { readonly sender: unknown; readonly lastWaiting: number } | undefined
+  #latest: { readonly sender: object; readonly lastWaiting: number } | undefined
 
-  /** Call it before a statement is sent, in the async context of its caller. @returns why it must not be sent */
-  noteStatement(isPlainRead: boolean, sender: unknown): Error | undefined {
-    this.#sent += 1
-    if (this.#stacks.size === 0 || isPlainRead) return undefined
-    for (const savepoint of this.#exclusive) if (!isCaller(savepoint.owner, sender)) this.#exclusive.delete(savepoint)
-    return calls.getStore()?.some((call) => call.hasFailed && this.#stacks.has(call)) ? suspect(OUTLIVED) : undefined
+  /** Whether the calling code belongs to a savepoint that was rolled back, so that the rest of its work must not commit. */
+  get isCallerRolledBack(): boolean {
+    return framesOf(SavepointFrame).some(({ savepoint }) => savepoint?.owners === this && savepoint.isRolledBack)
   }
 
   /**
-   * @param waiting the senders of the statements that will be sent next
+   * Call it before a statement is sent, in the async context of its caller.
+   *
+   * @param effect a `guestRead` runs in another sender's nested transaction, and would not see its rows on a connection of its own
+   */
+  noteStatement(sender: object, effect: 'read' | 'guestRead' | 'write'): void {
+    this.#sent += 1
+    if (effect === 'read') return
+    const frames = framesOf(SavepointFrame)
+    for (const savepoint of this.#exclusive) {
+      if (isOwner(savepoint, sender, frames)) savepoint.hasWrites ||= effect === 'write'
+      else if (effect === 'write' || savepoint.hasWrites) this.#exclusive.delete(savepoint)
+    }
+  }
+
+  /**
+   * Call it when a statement has succeeded, in the async context of its caller.
+   *
+   * @param waiting the senders of the statements that will be sent next. Empty for a BEGIN or its ROLLBACK, which need not be awaited
    * @returns why the branch must not commit
    */
-  noteEvent({ kind, name }: SavepointEvent, sender: unknown, waiting: readonly unknown[]): Error | undefined {
-    // Concordat's own savepoints have their own checks.
-    if (name.startsWith('concordat_')) return undefined
-    const owner = calls.getStore()?.[0] ?? sender
-    const stack = this.#stacks.get(owner) ?? []
-    if (kind === 'savepoint') {
-      const parallel = this.#parallelSenders(sender, waiting)
-      this.#overlapped[parallel.length > 0 ? 'add' : 'delete'](name)
-      stack.push({ name, owner, isShared: parallel.includes(sender) })
-      this.#stacks.set(owner, stack)
-      this.#exclusive.add(stack.at(-1)!)
-      return undefined
-    }
-    const index = stack.findLastIndex((each) => each.name === name)
-    if (index >= 0)
-      for (const ended of stack.splice(kind === 'release' ? index : index + 1)) this.#exclusive.delete(ended)
-    // TypeORM derives names from a counter, so parallel calls roll back to each other's savepoints.
-    const target = stack[index] ?? stack[0]
+  noteEvent({ kind, name }: SavepointEvent, sender: object, waiting: readonly object[]): string | undefined {
+    const frames = framesOf(SavepointFrame)
+    if (kind === 'savepoint') return void this.#set(name, sender, frames[0], waiting)
+    const own = this.#open.findLast(
+      (each) => each.name === name && (each.sender === sender || isOwner(each, sender, frames)),
+    )
+    const target = own ?? this.#open.findLast((each) => isOwner(each, sender, frames))
+    const isExclusive = target !== undefined && this.#exclusive.has(target)
+    if (own !== undefined) this.#end(own, kind, isExclusive)
     if (kind === 'release') return undefined
-    if (target === undefined) return waiting.length > 0 || this.#overlapped.has(name) ? suspect(OVERLAPPED) : undefined
-    if (!this.#exclusive.has(target)) return owner === sender ? suspect(UNDONE) : new UnsafeCallError(UNDONE)
-    return target.isShared || waiting.includes(sender) ? suspect(OVERLAPPED) : undefined
+    if (target !== undefined && !isExclusive) return UNDONE
+    if (own?.frame !== undefined) return undefined
+    const isParallel = own ? own.isShared || waiting.includes(sender) : waiting.length > 0 || this.#overlapped.has(name)
+    return isParallel ? OVERLAPPED : undefined
   }
 
-  /** Those who wait for a SAVEPOINT, and the sender of another one for which it has waited itself. */
-  #parallelSenders(sender: unknown, waiting: readonly unknown[]): readonly unknown[] {
+  #set(name: string, sender: object, innermost: SavepointFrame | undefined, waiting: readonly object[]): void {
     const previous = this.#latest
     this.#latest = waiting.length === 0 ? undefined : { sender, lastWaiting: this.#sent + waiting.length }
-    return previous !== undefined && this.#sent <= previous.lastWaiting ? [...waiting, previous.sender] : waiting
+    // Those who wait for it, and the sender of another SAVEPOINT for which it has waited itself.
+    const parallel = previous && this.#sent <= previous.lastWaiting ? [...waiting, previous.sender] : waiting
+    this.#overlapped[parallel.length > 0 ? 'add' : 'delete'](name)
+    const frame = innermost?.savepoint === undefined ? innermost : undefined
+    const isShared = parallel.includes(sender)
+    const savepoint: Owned = { owners: this, name, sender, frame, isShared, hasWrites: false, isRolledBack: false }
+    if (frame !== undefined) frame.savepoint = savepoint
+    this.#open.push(savepoint)
+    this.#exclusive.add(savepoint)
+  }
+
+  /** The later savepoints end with it, unless they may be those of parallel code, which will still refer to them. */
+  #end(savepoint: Owned, kind: 'release' | 'rollbackTo', isExclusive: boolean): void {
+    const index = this.#open.lastIndexOf(savepoint)
+    const ended = isExclusive ? this.#open.splice(index + 1) : []
+    if (kind === 'release') ended.push(...this.#open.splice(index, 1))
+    else savepoint.isRolledBack = true
+    for (const each of ended) this.#exclusive.delete(each)
   }
 }
 
-/** A released program may mean to undo the work of another sender, or may queue its statements without awaiting each. */
-function suspect(message: string): Error | undefined {
-  return ambientTransaction()?.isStrict === true ? new UnsafeCallError(message) : void warnOnce(message)
-}
-
-function isCaller(owner: unknown, sender: unknown): boolean {
-  if (owner instanceof OwningCall) return calls.getStore()?.includes(owner) === true
-  // Under `strict`, a guest is a helper method with the raw connection, which may be the owner's.
-  return owner === sender || sender === 'guest'
+function isOwner({ frame, sender: own }: Owned, sender: object, frames: readonly SavepointFrame[]): boolean {
+  return frame === undefined ? own === sender : frames.includes(frame)
 }

@@ -1,7 +1,5 @@
 import type { SavepointEvent } from '../text/classify.ts'
 
-export type { SavepointEvent }
-
 /** A savepoint, from its creation or from the last rollback to it. */
 export interface Savepoint {
   readonly name: string

@@ -1,9 +1,8 @@
 import type { Gid, Txid } from '../../../base/index.ts'
 import { callbackOf, withCallback } from '../context/callbacks.ts'
-import { ambientTransaction } from '../context/context.ts'
+import { ambience } from '../context/context.ts'
 import { refuse } from '../context/refuse.ts'
-import { warnOnce } from '../warn-once.ts'
-import type { Sender, StatementQueue } from './statement-queue.ts'
+import type { Statement, StatementQueue } from './statement-queue.ts'
 
 /** The internals of a branch's session. */
 export interface Lendable<Client = unknown> {
@@ -64,52 +63,50 @@ export interface StatementGate<Client> {
   run(call: Call<Client>): Promise<unknown>
 }
 
-/**
- * The gate of the session that `tx.enlist` returns. Released programs use that session inside of an ORM's nested transaction, so it waits
- * for one only under `strict`.
- */
-export function sessionGate<Client>(
-  lendable: Lendable<Client>,
-  commandsOf: CommandsOf,
-  sender?: Sender,
-): StatementGate<Client> {
+/** The gate of the session that `tx.enlist` returns. It has no nested transactions. */
+export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: CommandsOf): StatementGate<Client> {
   const { client, queue } = lendable
   const run = (call: Call<Client>): Promise<unknown> => {
-    const { text, withValues, send, isStream, isExtended } = call
-    const refusal = refuseForeign(queue)
-    if (refusal !== undefined) return Promise.reject(refusal)
-    return queue.run(
-      {
-        text,
-        withValues,
-        isExtended,
-        send: () => send(client),
-        commandsOf: (result) => (isStream ? [] : commandsOf(result, text)),
-      },
-      sender ?? (ambientTransaction()?.isStrict === true ? lendable : 'guest'),
-    )
+    const refusal = refuseForeignWrite(queue.resource, queue.gid)
+    return refusal
+      ? Promise.reject(refusal)
+      : queue.run(
+          statementOf(call, () => call.send(client), commandsOf),
+          lendable,
+        )
   }
   return { lendable, run }
 }
 
-/** The error for a statement that a transaction sends on a connection of another one. */
-export function refuseForeign(queue: StatementQueue): Error | undefined {
-  const tx = ambientTransaction()
-  if (tx?.transaction === undefined || queue.gid.includes(tx.txid)) return undefined
-  const message = `this connection to "${queue.resource}" belongs to another transaction; take a new one, or begin a new transaction of the ORM`
-  return refuse(message, tx)
+/** A call, as the queue takes it. */
+export function statementOf(
+  { text, withValues, isStream, isExtended }: Call<never>,
+  send: () => unknown,
+  commandsOf: CommandsOf,
+): Statement<unknown> {
+  return { text, withValues, isExtended, send, commandsOf: (result) => (isStream ? [] : commandsOf(result, text)) }
+}
+
+/** Concordat's own savepoint statements, which take one turn. */
+export function savepointStatements(statements: readonly string[], send: () => Promise<unknown>): Statement<unknown> {
+  return { text: statements.join('; '), send, commandsOf: () => statements.map((text) => text.split(' ', 1)[0]!) }
 }
 
 /**
- * As `refuseForeign`, for a participant without SQL.
+ * P10: a handle belongs to one attempt. Code without a running transaction may use it, because a library may have lost the context.
  *
- * @param owner the branch that gets the write, or its transaction
+ * @param owner the handle's branch, or its transaction
+ * @returns the error for its use in another transaction, or in `outside()`
  */
 export function refuseForeignWrite(participant: string, owner: Gid | Txid): Error | undefined {
-  const tx = ambientTransaction()
-  if (tx?.transaction === undefined || owner.includes(tx.txid)) return undefined
-  const message = `this session of "${participant}" belongs to another transaction, so its write would not commit with this one; call tx.enlist() again`
-  return tx.isStrict === true ? refuse(message, tx) : void warnOnce(message)
+  const caller = ambience()
+  if (caller === 'outside') {
+    const what = `this connection to "${participant}" belongs to a transaction, and would roll back with it`
+    return refuse(`${what}; take a new one inside outside(() => …)`, 'nothing')
+  }
+  if (caller?.transaction === undefined || owner.includes(caller.txid)) return undefined
+  const what = `this connection to "${participant}" belongs to another transaction, and would not commit with this one`
+  return refuse(`${what}; take a new one, or begin a new transaction of the ORM`, caller)
 }
 
 /**

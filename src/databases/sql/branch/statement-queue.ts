@@ -1,17 +1,16 @@
 import { assert, type Clock, type Gid, systemClock, type Timer } from '../../../base/index.ts'
 import { attachCallSite } from '../call-sites.ts'
-import { ambientTransaction } from '../context/context.ts'
+import { ambientTransaction, framesOf, inFrame } from '../context/context.ts'
 import { refuse } from '../context/refuse.ts'
 import {
   BranchEndedError,
   BranchEscapedError,
   BranchStatementRefusedError,
   NestedTransactionOpenError,
-  UnsafeCallError,
 } from '../errors.ts'
+import type { SqlFacts } from '../text/classify.ts'
 import type { Syntax } from '../text/lexer.ts'
 import type { StatementRules } from '../text/statement-rules.ts'
-import { warnOnce } from '../warn-once.ts'
 import { BranchWork } from './branch-work.ts'
 import { forgetResponse, noteResponse } from './savepoints.ts'
 import { type SessionUser, SharedSession } from './shared-session.ts'
@@ -25,16 +24,24 @@ const SYNCHRONOUS = new Set(['release', 'destroy', 'close'])
 
 const ROLLBACK = /^(?:\w+\.)?(?:rollback|abort)\b/i
 
+const OUTLIVED =
+  'code has outlived its nested transaction, and the rest of its work would not be rolled back. Await all work inside the callback'
+
 /** A statement of the application. */
 export interface Statement<T> extends SessionUser {
   /** Its SQL, where that is known. */
   readonly text: string | undefined
   readonly send: () => T | PromiseLike<T>
   /** The command tags of its result; see `BranchWork.succeeded`. */
-  readonly commandsOf: (result: T) => readonly string[]
-  readonly nesting?: Nesting
-  /** Whether it sets or ends the savepoint of a nested transaction over all databases, which tracks its own work and hooks. */
-  readonly isOfScope?: boolean
+  commandsOf(result: T): readonly string[]
+  /** What it does to its sender's nested transaction. The sender owns the branch in between. */
+  readonly nesting?: 'begins' | 'ends'
+  /** Whether Concordat sends it for its own bookkeeping, so that it is no work of any savepoint. */
+  readonly isInternal?: boolean
+  /** Whether it is a guest; see `StatementQueue`. */
+  readonly isGuest?: boolean
+  /** Whose session state it uses. Default: its sender's. */
+  readonly connection?: object | undefined
   /** Whether the driver sends it in PostgreSQL's extended protocol, so that other statements can share its Sync. */
   readonly isExtended?: boolean | undefined
 }
@@ -54,29 +61,32 @@ export interface StatementChecks {
   after(queue: StatementQueue, commands: readonly string[], text: string | undefined): Promise<void> | undefined
 }
 
-/** What a statement does to its sender's nested transaction. The sender owns the branch in between. */
-export type Nesting = 'begins' | 'ends'
-
-/**
- * Identifies the sender of a statement: a plain call, a borrowed connection, or the branch's own session. A `guest` may be running inside
- * of another sender's nested transaction, so it can't wait for its end.
- */
-export type Sender = object | 'guest'
-
-/** An open nested transaction. */
-interface Nested {
-  readonly owner: Sender
-  /** The savepoints that were set after the last work of a guest. Undefined if there is no such work. */
-  afterGuest?: Set<string>
+/** The characteristics of a branch's transaction. */
+export interface Modes {
+  /** Spelled as in `IsolationLevel`. */
+  readonly level: string
+  readonly access: 'read only' | 'read write'
 }
 
 interface Waiting {
-  readonly sender: Sender
+  /** Its sender, or `GUESTS`. */
+  readonly line: object
+  readonly sender: object
   readonly go: () => void
-  readonly refuse: (error: Error) => void
+  readonly fail: (error: Error) => void
 }
 
-type Observer = (text: string | undefined, isOfScope?: boolean) => void
+const GUESTS = {}
+
+class GuestFrame {}
+
+/** Makes guests of the statements that `send` sends, because their caller may be inside of a nested transaction without its handle. */
+export function asGuest<T>(send: () => T): T {
+  return inFrame(new GuestFrame(), send)
+}
+
+/** @param facts undefined if the SQL is unknown */
+type Observer = (facts: SqlFacts | undefined, isInternal: boolean) => void
 
 interface QueueParts {
   readonly gid: Gid
@@ -86,7 +96,8 @@ interface QueueParts {
   /** Replaces that of `rules`. The driver may update it when the session's mode changes. */
   readonly syntax?: Syntax | undefined
   readonly clock?: Clock
-  readonly isStrict?: boolean | undefined
+  /** Asks the server, during a turn. It must not count as the transaction's first query. */
+  readonly readModes?: () => Promise<Modes>
   readonly opening?: DeferredOpening | undefined
   /** Whether the server has reported the end of the branch's transaction. */
   readonly hasServerEnded?: () => boolean
@@ -99,8 +110,8 @@ interface QueueParts {
  * 1. One statement is sent at a time, in the order of the calls. A stream's turn ends when its driver has it: the
  *    driver keeps later statements behind it.
  * 2. While a sender has an open nested transaction (a savepoint), it owns the branch, and other senders wait. Otherwise
- *    a rollback of that transaction would silently undo their statements, too. If it undoes those of a guest, the branch
- *    can only abort.
+ *    a rollback of that transaction would silently undo their statements, too. Guests, such as plain reads, wait only until the owner
+ *    is idle, because it may be waiting for them. `SavepointOwners` then decides whether a rollback aborts the branch.
  * 3. After `end` no statement is accepted, and after an escape none is sent.
  */
 export class StatementQueue {
@@ -111,8 +122,9 @@ export class StatementQueue {
   readonly #clock: Clock
   readonly #parts: QueueParts
   readonly #session = new SharedSession()
-  #waiting: WaitingList<Sender, Waiting> | undefined
-  #nested: Nested | undefined
+  #waiting: WaitingList<Waiting> | undefined
+  /** The sender with an open nested transaction. */
+  #owner: object | undefined
   #observers: Set<Observer> | undefined
   #isSending = false
   /** Statements that run or wait. */
@@ -129,15 +141,10 @@ export class StatementQueue {
   constructor(parts: QueueParts) {
     const { gid, resource, rules, clock = systemClock } = parts
     this.gid = gid
-    const waitingSenders = () => this.#waiting?.list(this.#admitted()).map(({ sender }) => sender) ?? []
-    this.work = new BranchWork(rules, waitingSenders, parts.syntax)
+    this.work = new BranchWork(rules, parts.syntax)
     this.resource = resource
     this.#clock = clock
     this.#parts = parts
-  }
-
-  get isStrict(): boolean {
-    return this.#parts.isStrict === true
   }
 
   get hasFailedToOpen(): boolean {
@@ -146,7 +153,7 @@ export class StatementQueue {
 
   /** Whether a sender has an open nested transaction. */
   get isOwned(): boolean {
-    return this.#nested !== undefined
+    return this.#owner !== undefined
   }
 
   get isStopped(): boolean {
@@ -179,65 +186,52 @@ export class StatementQueue {
    * @throws what `send` throws, with the caller's stack; BranchEndedError, BranchStatementRefusedError, UnsafeCallError or
    * NestedTransactionOpenError with nothing sent; BranchEscapedError
    */
-  async run<T>(statement: Statement<T>, sender: Sender = this): Promise<T> {
-    const { text, send, commandsOf, nesting, isExtended, isOfScope } = statement
-    if (this.#ended) throw new BranchEndedError(this.gid)
-    const effects = this.work.classify(text)
-    if (effects?.ending !== undefined) throw this.refuse(effects.ending)
-    if (effects?.remoteCall !== undefined) this.checkRemoteCall(effects.remoteCall)
-    this.#started()
-    const nests = nesting === 'begins'
-    let leaves = nesting === 'ends'
+  async run<T>(statement: Statement<T>, sender: object = this): Promise<T> {
+    const { text, send, nesting } = statement
+    const facts = this.#accept(text)
     // The caller of `release()` continues before the rollback.
-    if (leaves && this.work.savepoint !== undefined) forgetResponse(this.work.savepoint)
-    const mustWait = this.#isSending || !this.#mayPass(sender)
-    if (mustWait) await this.#wait(sender, nests)
-    else this.#take(sender, nests)
+    if (nesting === 'ends' && this.work.savepoint !== undefined) forgetResponse(this.work.savepoint)
+    const mustWait = this.#isSending || (this.#owner ?? sender) !== sender
+    if (mustWait) await this.#wait(statement, sender, facts)
+    else this.#take(statement, sender)
     const { opening, checks } = this.#parts
-    let isSent = false
+    let stage: 'admitting' | 'dropped' | 'sent' | 'succeeded' = 'admitting'
     try {
+      if (this.#isOutlived(statement, facts)) {
+        stage = 'dropped'
+        throw refuse(OUTLIVED, 'nothing')
+      }
       const before = this.#lost === undefined ? checks?.before(this, text) : undefined
       if (before !== undefined) await before
-      const obstacle = this.checkServer() ?? this.#lost ?? opening?.failure
-      if (obstacle !== undefined) throw obstacle
-      // Also if it fails, because the owner's rollback would clear its error.
-      if (this.#nested !== undefined && sender !== this.#nested.owner && !isOfScope && !effects?.isPlainRead)
-        this.#nested.afterGuest = new Set()
-      if (this.#observers !== undefined) for (const observer of this.#observers) observer(text, isOfScope)
-      const refusal = isOfScope ? undefined : this.work.owners?.noteStatement(effects?.isPlainRead === true, sender)
-      if (refusal !== undefined) throw refusal
-      const isOwn = isOfScope || nesting !== undefined
-      const conflict = isOwn ? undefined : this.#session.admit(statement, sender === 'guest' ? this : sender, effects)
-      if (conflict !== undefined) throw refuse(`in "${this.resource}", ${conflict}`)
-      isSent = true
-      const result = await (opening?.isSent === false ? opening.send(send, isExtended) : send())
-      const commands = commandsOf(result)
-      this.#succeeded(commands, text, sender, isOfScope)
-      const after = checks?.after(this, commands, text)
+      this.#admit(statement, sender, facts)
+      stage = 'sent'
+      const result = await (opening?.isSent === false ? opening.send(send, statement.isExtended) : send())
+      const after = this.#record(statement, sender, facts, statement.commandsOf(result))
       if (after !== undefined) await after
       // The code whose statement it waited for goes on in parallel, and may register a hook.
-      if (nests && mustWait && this.work.savepoint !== undefined) this.work.savepoint.isUnclear = true
+      if (nesting === 'begins' && mustWait && this.work.savepoint !== undefined) this.work.savepoint.isUnclear = true
       // An interrupted SLEEP() or GET_LOCK() of MySQL returns as usual.
       if (this.#lost !== undefined) throw this.#lost
+      stage = 'succeeded'
       return result
     } catch (thrown) {
-      const error = opening?.failure ?? thrown
-      this.checkServer()
-      // A failed string has no command tags, and a failed transaction does not show its marker. Only an opening sees each reply.
-      if (isSent && opening === undefined && this.work.mayHideEnd(text)) this.escape()
-      this.work.poison(error)
-      attachCallSite(error)
-      leaves ||= nests
-      throw error
+      throw stage === 'dropped' ? thrown : this.#failed(thrown, stage === 'sent' ? text : undefined)
     } finally {
-      if (this.work.savepoint !== undefined && (this.#nested?.owner ?? sender) === sender)
-        noteResponse(this.work.savepoint)
-      if (leaves && this.#nested?.owner === sender) this.#nested = undefined
-      this.#finished()
-      if (sender !== 'guest') this.#answered += 1
-      this.#isSending = false
-      this.#callNext()
+      this.#endTurn(sender, nesting === 'ends' || (nesting === 'begins' && stage !== 'succeeded'))
     }
+  }
+
+  /** Ends the nested transaction of `owner` without a statement, because it has nothing to undo. @returns false if `owner` is busy */
+  leave(owner: object): boolean {
+    if (this.#owner !== owner || this.#isSending || this.#waiting?.first(owner) !== undefined) return false
+    this.#owner = undefined
+    this.#callNext()
+    return true
+  }
+
+  /** Call it during a turn. Undefined if the database can't tell. */
+  readModes(): Promise<Modes> | undefined {
+    return this.#parts.readModes?.()
   }
 
   /**
@@ -265,28 +259,6 @@ export class StatementQueue {
     return () => void this.#observers?.delete(observer)
   }
 
-  /**
-   * P10: calls `onLostWork` if the rollback to a savepoint undoes a statement of parallel code, until the returned function is called.
-   *
-   * @param name its name, or a function that recognizes it
-   * @param isInside whether the calling code runs in that savepoint
-   */
-  watchSavepoint(
-    name: string | ((name: string) => boolean),
-    isInside: () => boolean,
-    onLostWork: () => void,
-  ): () => void {
-    const isWatched = typeof name === 'string' ? (each: string) => each === name : name
-    let hasOtherWork = false
-    return this.observe((text = '', isOfScope) => {
-      if (isOfScope) return
-      const [, rollback, found] = /^(ROLLBACK TO )?SAVEPOINT (\w+)/.exec(text) ?? []
-      if (found === undefined || !isWatched(found)) hasOtherWork ||= !isInside() && !this.work.factsOf(text).isPlainRead
-      else if (rollback === undefined) hasOtherWork = false
-      else if (hasOtherWork) onLostWork()
-    })
-  }
-
   /** An unused savepoint name in this branch. */
   nextSavepoint(): string {
     this.#savepoints += 1
@@ -310,8 +282,7 @@ export class StatementQueue {
   refuse(what: string): Error {
     const first = ROLLBACK.test(what) ? this.work.poisonedBy : undefined
     if (this.#ended) return first ?? new BranchEndedError(this.gid)
-    const error = new BranchStatementRefusedError(what)
-    this.work.poison(error)
+    const error = refuse(new BranchStatementRefusedError(what), this.work)
     return first ?? error
   }
 
@@ -336,7 +307,7 @@ export class StatementQueue {
   stop(error: Error): void {
     this.#lost ??= error
     // The running statement may be a cursor whose loop waits for one of these.
-    for (const { refuse } of this.#waiting?.list() ?? []) refuse(error)
+    for (const { fail } of this.#waiting?.list() ?? []) fail(error)
   }
 
   /**
@@ -347,89 +318,146 @@ export class StatementQueue {
   end(): Promise<void> | undefined {
     this.#ended = true
     // The nested transaction for which these wait will not end any more.
-    for (const { sender, refuse } of this.#waiting?.list() ?? [])
-      if (!this.#mayPass(sender)) refuse(new BranchEndedError(this.gid))
+    for (const { line, fail } of this.#waiting?.list() ?? [])
+      if (line !== GUESTS && (this.#owner ?? line) !== line) fail(new BranchEndedError(this.gid))
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
   }
 
-  /** Warns of a statement that writes in another session. @throws UnsafeCallError under `strict` */
-  checkRemoteCall(what: string): void {
+  /** @throws UnsafeCallError for a statement that writes in another session */
+  checkRemoteCall(what: string): never {
     const message =
       `a transaction ${what} in "${this.resource}", and whatever that writes would commit by itself. ` +
       'Make the other database a participant, or send the statement in outside(() => …).'
-    if (!this.isStrict) return warnOnce(message)
-    const error = new UnsafeCallError(message)
-    this.work.poison(error)
-    throw error
+    throw refuse(message, this.work)
   }
 
-  #succeeded(commands: readonly string[], text: string | undefined, sender: Sender, isOfScope = false): void {
-    this.work.succeeded(commands, text, isOfScope, sender)
+  /** Counts a statement as pending, unless its SQL rules it out. */
+  #accept(text: string | undefined): SqlFacts | undefined {
+    if (this.#ended) throw new BranchEndedError(this.gid)
+    const facts = this.work.classify(text)
+    if (facts?.ending !== undefined) throw this.refuse(facts.ending)
+    if (facts?.remoteCall !== undefined) this.checkRemoteCall(facts.remoteCall)
+    this.#started()
+    return facts
+  }
+
+  /** Whether it continues the work of a savepoint that was rolled back. A library may still release that. */
+  #isOutlived({ isInternal }: Statement<unknown>, facts: SqlFacts | undefined): boolean {
+    if (isInternal || this.work.owners?.isCallerRolledBack !== true) return false
+    return facts?.isPlainRead !== true && facts?.savepoints[0]?.kind !== 'release'
+  }
+
+  /** The last step before a statement is sent. @throws why it must not be */
+  #admit(statement: Statement<unknown>, sender: object, facts: SqlFacts | undefined): void {
+    const { isInternal = false, nesting, connection = sender } = statement
+    const obstacle = this.checkServer() ?? this.#lost ?? this.#parts.opening?.failure
+    if (obstacle !== undefined) throw obstacle
+    if (this.#observers !== undefined) for (const observer of this.#observers) observer(facts, isInternal)
+    if (isInternal) return
+    const read = (this.#owner ?? sender) === sender ? 'read' : 'guestRead'
+    this.work.owners?.noteStatement(sender, facts?.isPlainRead === true ? read : 'write')
+    const conflict = nesting === undefined ? this.#session.admit(statement, connection, facts) : undefined
+    if (conflict !== undefined) throw refuse(`in "${this.resource}", ${conflict}`, this.work)
+  }
+
+  /** @returns the checks that follow a statement that has succeeded. @throws BranchEscapedError */
+  #record(
+    { text, isInternal, nesting }: Statement<unknown>,
+    sender: object,
+    facts: SqlFacts | undefined,
+    commands: readonly string[],
+  ): Promise<void> | undefined {
+    const savepoints = this.work.succeeded(commands, facts)
+    if (savepoints.length > 0 && !isInternal) {
+      const waiting = nesting === undefined ? this.#waiting?.list(this.#owner) : undefined
+      this.work.noteSavepoints(savepoints, sender, waiting?.map((each) => each.sender) ?? [])
+    }
     const escaped = this.checkServer(commands, text)
     if (escaped !== undefined) throw escaped
-    const nested = this.#nested
-    if (nested === undefined) return
-    if (sender !== nested.owner || nested.afterGuest === undefined) return
-    const { kind, name } = this.work.factsOf(text ?? '').savepoints[0] ?? { name: '' }
-    if (commands.includes('ROLLBACK') && !nested.afterGuest.has(name)) this.work.poison(undoneGuestWork(this.resource))
-    else if (commands.includes('SAVEPOINT') && kind === 'savepoint') nested.afterGuest.add(name)
-    else if (commands.includes('RELEASE')) nested.afterGuest.delete(name)
+    return this.#parts.checks?.after(this, commands, text)
   }
 
-  /** The only senders that may send now. Undefined if all may. */
-  #admitted(): readonly Sender[] | undefined {
-    return this.#nested && [this.#nested.owner, 'guest']
+  /** @param sent the statement's SQL, if it was sent */
+  #failed(thrown: unknown, sent: string | undefined): unknown {
+    const { opening } = this.#parts
+    const error = opening?.failure ?? thrown
+    this.checkServer()
+    // A failed string has no command tags, and a failed transaction does not show its marker. Only an opening sees each reply.
+    if (opening === undefined && this.work.mayHideEnd(sent)) this.escape()
+    this.work.poison(error)
+    attachCallSite(error)
+    return error
   }
 
-  #mayPass(sender: Sender): boolean {
-    return this.#admitted()?.includes(sender) ?? true
-  }
-
-  #take(sender: Sender, nests: boolean): void {
+  #take({ nesting }: Statement<unknown>, sender: object): void {
     assert(!this.#isSending, 'one statement is sent at a time')
-    assert(this.#mayPass(sender), 'only its owner and guests send in a nested transaction')
     this.#isSending = true
-    if (nests) this.#nested = { owner: sender }
+    if (nesting !== 'begins') return
+    assert(this.#owner === undefined, 'a branch has one nested transaction at a time')
+    this.#owner = sender
+  }
+
+  #endTurn(sender: object, leaves: boolean): void {
+    if ((this.#owner ?? sender) === sender) {
+      if (this.work.savepoint !== undefined) noteResponse(this.work.savepoint)
+      if (leaves) this.#owner = undefined
+      this.#answered += 1
+    }
+    this.#finished()
+    this.#isSending = false
+    this.#callNext()
   }
 
   #callNext(): void {
-    this.#waiting?.first(this.#admitted())?.go()
+    const next = this.#waiting?.first(this.#owner)
+    if (next !== undefined) next.go()
+    else if (this.#waiting?.first(GUESTS) !== undefined) this.#callGuest()
   }
 
-  #wait(sender: Sender, nests: boolean): Promise<void> {
+  /** An owner that goes on without the guest sends its next statement in this turn of the event loop. */
+  #callGuest(): void {
+    systemClock.afterTurn!(() => {
+      if (!this.#isSending) this.#waiting!.first(GUESTS)?.go()
+    })
+  }
+
+  #wait(statement: Statement<unknown>, sender: object, facts: SqlFacts | undefined): Promise<void> {
+    this.#waiting ??= new WaitingList()
+    const waiting = this.#waiting
     const tx = ambientTransaction()
+    // It must not overtake the earlier statements of its sender.
+    const isGuest =
+      sender !== this.#owner &&
+      waiting.first(sender) === undefined &&
+      (statement.isGuest ?? (facts?.isPlainRead === true || framesOf(GuestFrame).length > 0))
     return new Promise((resolve, reject) => {
-      let timer: Timer | undefined
+      let timer: Timer
       const dequeue = (): void => {
-        if (timer !== undefined) this.#clock.cancel(timer)
+        this.#clock.cancel(timer)
         remove()
       }
       const go = (): void => {
         dequeue()
-        this.#take(sender, nests)
+        this.#take(statement, sender)
         resolve()
       }
-      const refuse = (error: Error): void => {
+      const fail = (error: Error): void => {
         dequeue()
         this.#finished()
         reject(error)
       }
-      const giveUp = (): void => {
-        const error = new NestedTransactionOpenError(this.resource, NESTED_WAIT_MS)
-        refuse(error)
-        // P10: the transaction must not commit without this statement. Released programs may catch the error and try again.
-        if (tx?.isStrict === true && this.gid.includes(tx.txid)) tx.abortWith(error)
-      }
       // A nested transaction that sends nothing may be waiting for this very statement.
       const watch = (): void => {
         const answered = this.#answered
-        timer = this.#clock.after(NESTED_WAIT_MS, () =>
-          this.#isSending || this.#answered > answered ? watch() : giveUp(),
-        )
+        timer = this.#clock.after(NESTED_WAIT_MS, () => {
+          if (this.#isSending || this.#answered > answered) return watch()
+          const victim = tx !== undefined && this.gid.includes(tx.txid) ? tx : this.work
+          fail(refuse(new NestedTransactionOpenError(this.resource, NESTED_WAIT_MS), victim))
+        })
       }
-      this.#waiting ??= new WaitingList()
-      const remove = this.#waiting.add({ sender, go, refuse })
+      const remove = waiting.add({ line: isGuest ? GUESTS : sender, sender, go, fail })
       watch()
+      if (isGuest && !this.#isSending) this.#callGuest()
     })
   }
 
@@ -444,11 +472,4 @@ export class StatementQueue {
     if (this.#pending > 0) return
     for (const resolve of this.#whenIdle.splice(0)) resolve()
   }
-}
-
-function undoneGuestWork(resource: string): Error {
-  return new UnsafeCallError(
-    `the rollback of a nested transaction in "${resource}" also undid a statement or a message that did not use its handle. ` +
-      'Inside a nested transaction, use its handle. Beside one, await its end first, or set strict: true so that such calls wait',
-  )
 }

@@ -1,5 +1,4 @@
 interface Entry<Waiter> {
-  readonly arrival: number
   /** Undefined once it has left. */
   waiter: Waiter | undefined
 }
@@ -18,41 +17,36 @@ class Line<Waiter> {
 }
 
 /**
- * Waiters in the order of their arrival, indexed by sender. `Promise.all` over an ORM's `save()` makes thousands wait for one nested
+ * Waiters in the order of their arrival, indexed by their line. `Promise.all` over an ORM's `save()` makes thousands wait for one nested
  * transaction, so finding the next statement of its owner must not scan them.
  */
-export class WaitingList<Sender, Waiter extends { readonly sender: Sender }> {
+export class WaitingList<Waiter extends { readonly line: object }> {
   readonly #all = new Line<Waiter>()
-  readonly #bySender = new Map<Sender, Line<Waiter>>()
-  #arrivals = 0
+  readonly #lines = new Map<object, Line<Waiter>>()
 
   /** @returns removes it; call it once */
   add(waiter: Waiter): () => void {
-    const entry: Entry<Waiter> = { arrival: this.#arrivals++, waiter }
-    const own = this.#bySender.getOrInsertComputed(waiter.sender, () => new Line())
+    const entry: Entry<Waiter> = { waiter }
+    const own = this.#lines.getOrInsertComputed(waiter.line, () => new Line())
     own.entries.push(entry)
     this.#all.entries.push(entry)
     return () => {
       entry.waiter = undefined
-      if (own.first === undefined) this.#bySender.delete(waiter.sender)
+      if (own.first === undefined) this.#lines.delete(waiter.line)
     }
   }
 
-  /** The oldest waiter of `senders`, or of all. */
-  first(senders?: readonly Sender[]): Waiter | undefined {
-    return inOrder(this.#linesOf(senders).flatMap((line) => line.first ?? []))[0]
+  /** The oldest waiter of `line`, or of all. */
+  first(line?: object): Waiter | undefined {
+    return this.#of(line)?.first?.waiter
   }
 
-  /** The waiters of `senders`, or all, the oldest first. */
-  list(senders?: readonly Sender[]): Waiter[] {
-    return inOrder(this.#linesOf(senders).flatMap((line) => line.entries))
+  /** The waiters of `line`, or all, the oldest first. */
+  list(line?: object): Waiter[] {
+    return this.#of(line)?.entries.flatMap(({ waiter }) => waiter ?? []) ?? []
   }
 
-  #linesOf(senders: readonly Sender[] | undefined): Line<Waiter>[] {
-    return senders?.flatMap((sender) => this.#bySender.get(sender) ?? []) ?? [this.#all]
+  #of(line: object | undefined): Line<Waiter> | undefined {
+    return line === undefined ? this.#all : this.#lines.get(line)
   }
-}
-
-function inOrder<Waiter>(entries: Entry<Waiter>[]): Waiter[] {
-  return entries.sort((a, b) => a.arrival - b.arrival).flatMap(({ waiter }) => waiter ?? [])
 }

@@ -1,5 +1,5 @@
 import { unreachable } from '../../../base/index.ts'
-import type { SavepointEvent } from './savepoints.ts'
+import type { SavepointEvent } from '../text/classify.ts'
 
 /**
  * Whether the application's statements in a branch may commit.

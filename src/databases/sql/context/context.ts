@@ -1,4 +1,4 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { ConfigError, type Txid } from '../../../base/index.ts'
 import type { AmbientTransaction } from './ambient-transaction.ts'
 import { bindBluebird } from './bluebird-internals.ts'
@@ -134,6 +134,18 @@ function unhandledHere(reason: unknown): (() => void) | undefined {
 export function detached<T>(work: () => T): T {
   const around = context()
   return around.attempt === undefined ? work() : storage.run({ ...around, attempt: undefined }, work)
+}
+
+/**
+ * Binds `work` to the application's present async context, such as its current tenant. The transaction and the frames are those of the
+ * later caller.
+ */
+export function bindToApplication<T>(work: () => T | PromiseLike<T>): () => Promise<T> {
+  const resource = new AsyncResource('concordat.hook')
+  return () => {
+    const own = context()
+    return resource.runInAsyncScope(() => storage.run(own, () => started(work)))
+  }
 }
 
 /** Also sends what `work` returns, because a lazy query takes its context from the caller of its `then`. */

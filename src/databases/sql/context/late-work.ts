@@ -1,28 +1,18 @@
 // A callback's code may go on after its transaction has ended: after a timeout, or beside a member of `Promise.all` that has failed. P10
 // forbids the rest of its work to commit. A wrapped database refuses such calls itself, and this file covers the ways around it.
 import { atPlace, callSite } from '../call-sites.ts'
-import { UnsafeCallError } from '../errors.ts'
-import { warnOnce } from '../warn-once.ts'
 import type { AmbientTransaction } from './ambient-transaction.ts'
 import { ambientTransaction } from './context.ts'
 import { refuse } from './refuse.ts'
 
-/**
- * Refuses work that would commit by itself in code that has outlived its callback, unless the attempt has committed. Without `strict` it
- * only warns after a failure, because a released program may have started a timer there.
- */
+/** Refuses work that would commit by itself in code that has outlived its callback, unless the attempt has committed. */
 export function refuseLateWork(tx: AmbientTransaction | undefined, what: string): Error | undefined {
-  if (tx?.hasFailed !== true) {
-    // A transaction has its `hooks` until it has an outcome.
-    if (tx?.isStrict !== true || tx.hooks === undefined) return undefined
-    return new UnsafeCallError(
-      `${what}${atPlace(callSite())} in code whose transaction is still committing, and may yet fail. Run it in afterCommit() or in outside(() => …).`,
-    )
-  }
-  const message =
-    `${what}${atPlace(callSite())} in code whose transaction has already failed, so this work would not be rolled back. ` +
-    'If that is intended, run it in outside(() => …).'
-  return tx.isStrict === true ? new UnsafeCallError(message) : void warnOnce(message)
+  // A transaction has its `hooks` until it has an outcome.
+  if (tx === undefined || (!tx.hasFailed && tx.hooks === undefined)) return undefined
+  const why = tx.hasFailed
+    ? 'has already failed, so this work would not be rolled back. If that is intended, run it in'
+    : 'is still committing, and may yet fail. Run it in afterCommit() or in'
+  return refuse(`${what}${atPlace(callSite())} in code whose transaction ${why} outside(() => …).`, 'nothing')
 }
 
 /**
