@@ -85,7 +85,7 @@ export async function openApplication(setup: Setup, environment: Environment): P
   const resources = SIDES.map((side) => databases[side].resource)
   const warnedAbout = new Set<string | undefined>()
   const warn = ({ txid }: { readonly txid?: string }): void => void warnedAbout.add(txid)
-  const options = { logger: { ...logger, warn }, timeoutMs: patienceMs, strict: setup.isStrict }
+  const options = { logger: { ...logger, warn }, timeoutMs: patienceMs }
   const fleet = cell.mode === 'fleet' ? await startFleet(setup, environment) : undefined
   const concordat = await {
     deciding: () =>

@@ -99,15 +99,15 @@ export class Campaign {
       const shrunk = await shrink({ round, violation }, async (smaller) =>
         performance.now() < deadlineMs ? (await lane.run(smaller, target)).violations : undefined,
       )
-      const finding = describe(shrunk, commandFor(round, scheduled))
+      const finding = describe(shrunk, commandFor(scheduled))
       report.findings.push(finding)
       this.#onFinding(finding)
     }
   }
 }
 
-function commandFor({ setup }: AnyRound, { cell, seed, count, only }: ScheduledRound): string {
-  const flags = `--cell ${cellName(cell)} --seed ${seed} --count ${count} --strict ${setup.isStrict ? 'on' : 'off'}`
+function commandFor({ cell, seed, count, only }: ScheduledRound): string {
+  const flags = `--cell ${cellName(cell)} --seed ${seed} --count ${count}`
   return `npm run programs -- ${flags}${only === undefined ? ' --isolated 0' : ` --only ${only.join()}`}`
 }
 

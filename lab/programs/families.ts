@@ -10,7 +10,6 @@ export type AnyHazard = Hazard | ServiceHazard
 
 /** See `Focus`. */
 export interface AnyFocus {
-  readonly isStrict?: boolean | undefined
   readonly only?: readonly AnyHazard[] | undefined
 }
 
@@ -18,10 +17,10 @@ export function hazardsOf(cell: AnyCell): readonly AnyHazard[] {
   return 'framework' in cell ? SERVICE_HAZARDS : HAZARDS
 }
 
-export function generateAnyRound(cell: AnyCell, seed: number, count: number, { isStrict, only }: AnyFocus): AnyRound {
-  if ('framework' in cell) return generateServiceRound(cell, seed, count, { isStrict, only })
+export function generateAnyRound(cell: AnyCell, seed: number, count: number, { only }: AnyFocus): AnyRound {
+  if ('framework' in cell) return generateServiceRound(cell, seed, count, { only })
   const own = only?.filter((hazard): hazard is Hazard => hazardsOf(cell).includes(hazard))
-  return generateRound(cell, seed, count, { isStrict, only: own })
+  return generateRound(cell, seed, count, { only: own })
 }
 
 /** The lines of each program, and the facts of the setup that the cell's name omits. */

@@ -6,9 +6,9 @@ import { shrink } from './shrink.ts'
 
 const cell = cellsMatching('pg/no-orm/fleet/on')[0]!
 
-test('the printed seed and strictness generate the same round again', () => {
+test('the printed seed generates the same round again', () => {
   const round = generateRound(cell, 7, 50)
-  expect(generateRound(cell, 7, 50, { isStrict: round.setup.isStrict })).toEqual(round)
+  expect(generateRound(cell, 7, 50)).toEqual(round)
   expect(generateRound(cell, 8, 50).programs).not.toEqual(round.programs)
 })
 

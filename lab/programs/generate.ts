@@ -38,8 +38,6 @@ import { drawSql, RESTRICT } from './spellings.ts'
 
 /** Narrows what is generated. */
 export interface Focus {
-  /** Default: the seed decides. */
-  readonly isStrict?: boolean | undefined
   /** Gives most programs one of these hazards. Default: a third of them have any. */
   readonly only?: readonly Hazard[] | undefined
 }
@@ -102,7 +100,6 @@ export function generateRound(cell: Cell, seed: number, count: number, { only }:
   const setup: Setup = {
     cell,
     stacks: { a: cell, b: hasSql ? random.pick([cell, PLAIN_PG]) : PLAIN_PG },
-    isStrict: true,
     decideIn: hasSql ? random.pick(SIDES) : 'a',
     poolSize: random.pick([3, 6]),
     hasProxy: hasSql && (isCold || (only?.some((each) => PROXY_HAZARDS.includes(each)) ?? drawnProxy)),
@@ -123,13 +120,9 @@ export function generateRound(cell: Cell, seed: number, count: number, { only }:
   return { seed, setup, programs }
 }
 
-function isPossible(
-  hazard: Hazard,
-  { cell, stacks, isStrict, hasProxy, hasStore, hasEagerTable }: Setup,
-  side: Side,
-): boolean {
+function isPossible(hazard: Hazard, { cell, stacks, hasProxy, hasStore, hasEagerTable }: Setup, side: Side): boolean {
   const { server, driver, orm } = stacks[side]
-  if (isScenarioHazard(hazard)) return side === SIDE && !hasProxy && SCENARIOS[hazard].isPossible(cell, isStrict)
+  if (isScenarioHazard(hazard)) return side === SIDE && !hasProxy && SCENARIOS[hazard].isPossible(cell)
   if (server === 'mongodb' && !MONGODB_HAZARDS.includes(hazard)) return false
   switch (hazard) {
     case 'network':
@@ -140,9 +133,9 @@ function isPossible(
     case 'release':
       return hasOriginalPool(orm) && driver !== 'postgres-js'
     case 'cursor-callback':
-      return isStrict && driver === 'postgres-js'
+      return driver === 'postgres-js'
     case 'late-handle':
-      return driver === 'postgres-js' || orm === 'prisma' || (orm === 'typeorm' && isStrict)
+      return driver === 'postgres-js' || orm === 'prisma' || orm === 'typeorm'
     case 'premade':
       return driver === 'postgres-js' || orm === 'prisma'
     case 'unsent':
@@ -176,20 +169,17 @@ function isPossible(
     case 'resave':
       return orm === 'sequelize' || orm === 'mikro-orm'
     case 'loose-send':
-      return isStrict && !hasProxy
+      return !hasProxy
     case 'entity':
       // With only the client, and without internals, Concordat cannot see an assignment to a document of Mongoose.
-      if (server === 'mongodb')
-        return isStrict && driver === 'mongoose-driver' && (orm === 'mongoose' || cell.internals === 'on')
-      return isStrict && (orm === 'sequelize' || orm === 'mikro-orm')
+      if (server === 'mongodb') return driver === 'mongoose-driver' && (orm === 'mongoose' || cell.internals === 'on')
+      return orm === 'sequelize' || orm === 'mikro-orm'
     case 'unflushed':
-      return isStrict && orm === 'mikro-orm'
+      return orm === 'mikro-orm'
     case 'remembered':
       return orm === 'mikro-orm' || orm === 'typeorm'
-    case 'savepoint':
-      return isStrict || SAVEPOINT_ORMS.includes(orm)
     case 'unmarked':
-      return isStrict && orm === 'sequelize'
+      return orm === 'sequelize'
     // MySQL deletes the earlier savepoint of the same name.
     case 'shadowed':
       return server === 'postgres'
@@ -198,11 +188,9 @@ function isPossible(
       return server !== 'postgres' && hasProxy
     case 'infile':
     case 'namesake':
-      return isStrict && server !== 'postgres'
-    case 'parser':
-      return isStrict
+      return server !== 'postgres'
     case 'detached':
-      return isStrict && orm === 'mikro-orm'
+      return orm === 'mikro-orm'
     case 'missing':
       return orm === 'prisma'
     case 'update':
@@ -214,21 +202,15 @@ function isPossible(
     case 'key-value':
       return hasStore
     case 'eager':
-      return isStrict && server === 'postgres' && side === 'a' && !hasProxy
+      return server === 'postgres' && side === 'a' && !hasProxy
     case 'at-once':
-      return isStrict && hasEagerTable && side === 'a' && !hasProxy
+      return hasEagerTable && side === 'a' && !hasProxy
     case 'dblink':
-      return isStrict && server === 'postgres' && side === 'a'
+      return server === 'postgres' && side === 'a'
     case 'foreign':
       return server === 'postgres' && side === 'a' && !hasEagerTable
     case 'doomed':
-      return isStrict && server === 'postgres'
-    case 'unended':
-    case 'inner':
-    case 'overlap':
-    case 'self-wait':
-    case 'saga':
-      return isStrict
+      return server === 'postgres'
     default:
       return true
   }
@@ -453,7 +435,7 @@ class ProgramGenerator {
       case 'shared-session': {
         const [state, { kind, bystanders }] = random.pick(Object.entries(sessionStatesOf(this.#setup.stacks[side])))
         const others = ['pool', 'borrowed', 'enlisted', ...(kind === 'id' ? (['send'] as const) : [])] as const
-        const intruder = this.#setup.isStrict && random.chance(0.7) ? random.pick(others) : 'none'
+        const intruder = random.chance(0.7) ? random.pick(others) : 'none'
         const bystander = bystanders && random.chance(0.4) ? random.pick(Object.keys(bystanders)) : undefined
         const isPlainCall = intruder === 'send' && random.chance(0.5)
         const session = { kind: hazard, side, state, intruder, bystander, isPlainCall } as const
@@ -492,9 +474,8 @@ class ProgramGenerator {
         return [{ kind: hazard, side: rest.endsWith('elsewhere') ? 'a' : side, rest }]
       }
       case 'method': {
-        const joined = this.#setup.isStrict ? (['late-joined'] as const) : []
         const entity = isPossible('entity', this.#setup, side) ? (['late-entity'] as const) : []
-        return [{ kind: hazard, side, rest: random.pick(['nothing', 'late', ...joined, ...entity] as const) }]
+        return [{ kind: hazard, side, rest: random.pick(['nothing', 'late', 'late-joined', ...entity] as const) }]
       }
       case 'entity': {
         const isStored = this.#setup.stacks[side].orm === 'mikro-orm' && random.chance(0.5)
@@ -540,10 +521,8 @@ class ProgramGenerator {
           },
         ]
       }
-      case 'key-value': {
-        const inner = this.#setup.isStrict ? (['inner'] as const) : []
-        return this.#surround(side, { kind: 'put', sender: random.pick(['store', 'enlisted', ...inner] as const) })
-      }
+      case 'key-value':
+        return this.#surround(side, { kind: 'put', sender: random.pick(['store', 'enlisted', 'inner']) })
       case 'misread':
         return [this.#sql(direct, hazard)]
       case 'eager': {
@@ -599,15 +578,15 @@ class ProgramGenerator {
     return random.chance(0.2) ? [{ kind: 'parallel', body: [...body, this.#ordinary(TOP)] }] : body
   }
 
-  /** Without `strict`, late code may begin a transaction of its own, and may use the original pool. */
   #straggler({ side, via }: Route): Operation {
-    const random = this.#random
-    const { isStrict, stacks } = this.#setup
     const plain = { kind: 'straggler', side, via, style: 'query', isJoined: false } as const
-    const choices: Operation[] = [plain, { ...plain, via: 'enlisted', style: 'closure' }]
-    if (isStrict) choices.push({ ...plain, via: 'orm', isJoined: true })
-    if (isStrict && hasOriginalPool(stacks[side].orm)) choices.push({ ...plain, via: 'original' })
-    return random.pick(choices)
+    const choices: Operation[] = [
+      plain,
+      { ...plain, via: 'enlisted', style: 'closure' },
+      { ...plain, via: 'orm', isJoined: true },
+    ]
+    if (hasOriginalPool(this.#setup.stacks[side].orm)) choices.push({ ...plain, via: 'original' })
+    return this.#random.pick(choices)
   }
 
   #nested(side: Side, body: Body): Nested {

@@ -62,8 +62,8 @@ export class Interpreter {
   readonly app: Application
   readonly #firstId: number
   readonly #background: Promise<unknown>[] = []
-  /** The running nested transactions that will roll back, and the running calls that wait for them only if `strict`. */
-  readonly #running = { a: { rollback: 0, impatient: 0 }, b: { rollback: 0, impatient: 0 } }
+  /** The running nested transactions that will roll back, and the running calls that may enter them as guests. */
+  readonly #running = { a: { rollback: 0, guest: 0 }, b: { rollback: 0, guest: 0 } }
 
   constructor(app: Application, index: number) {
     this.app = app
@@ -98,10 +98,10 @@ export class Interpreter {
     return { id, who: this.tag }
   }
 
-  /** The user may not read the routines of MySQL and MariaDB, so after a lost connection `strict` suspects them of an escape. */
+  /** The user may not read the routines of MySQL and MariaDB, so after a lost connection Concordat suspects them of an escape. */
   noteRoutine(side: Side, sql: string, { attempt }: Context): void {
-    const { hasProxy, isStrict, stacks } = this.app.setup
-    if (hasProxy && isStrict && stacks[side].server !== 'postgres' && /\b(?:call|execute)\b/i.test(sql))
+    const { hasProxy, stacks } = this.app.setup
+    if (hasProxy && stacks[side].server !== 'postgres' && /\b(?:call|execute)\b/i.test(sql))
       attempt?.lateEscapes.set(side, 'trigger')
   }
 
@@ -198,14 +198,13 @@ export class Interpreter {
       const owner: Context = attempt === undefined ? { nested: { [side]: earlier } } : { attempt }
       return replied((reply) => earlier.client.insert(this.newRow(side, reply, owner), style))
     }
-    const { isStrict, stacks } = this.app.setup
+    const { stacks } = this.app.setup
     // A closure holds the raw object. For a pool that is the original pool, which some ORMs do not have.
     const isPoolClosure = via === 'pool' && style === 'closure' && hasOriginalPool(stacks[side].orm)
     const isOriginal = nested?.[side] === undefined && (via === 'original' || isPoolClosure)
-    if (isOriginal ? isStrict : ['closure', 'super', 'arrow', '_private'].includes(style)) permitAbort(context)
-    const owner: Context = isOriginal && !isStrict ? {} : context
+    if (isOriginal || ['closure', 'super', 'arrow', '_private'].includes(style)) permitAbort(context)
     return this.through(operation, context, (client) =>
-      replied((reply) => client.insert(this.newRow(side, reply, owner), style, () => permitAbort(context))),
+      replied((reply) => client.insert(this.newRow(side, reply, context), style, () => permitAbort(context))),
     )
   }
 
@@ -228,7 +227,7 @@ export class Interpreter {
       })
       // No program can make the local COMMIT fail after the foreign one. A savepoint may still undo the write.
       const isFinal = effect === 'foreign' && context.nested?.[side] === undefined
-      if (isFinal && this.app.setup.isStrict) context.attempt!.mustAbort ??= 'a write to a foreign table'
+      if (isFinal) context.attempt!.mustAbort ??= 'a write to a foreign table'
     })
   }
 
@@ -247,7 +246,7 @@ export class Interpreter {
       const { id, who } = this.newRow(side, reply, context)
       return this.app.outboxes[side]!.send({ topic: String(id), value: who }, transaction && { transaction })
     }
-    return transaction ? replied(send) : this.#overlapping(side, 'impatient', context, () => replied(send))
+    return transaction ? replied(send) : this.#overlapping(side, 'guest', context, () => replied(send))
   }
 
   async #nested({ side, via, end, body, beside }: Nested, context: Context): Promise<void> {
@@ -296,10 +295,7 @@ export class Interpreter {
     const database = this.app.databases[side]
     const handle = context.nested?.[side]
     if (handle !== undefined) return use(handle.client)
-    if (via === 'enlisted') {
-      const enlist = (): Promise<unknown> => context.tx!.enlist(database.resource)
-      return this.#overlapping(side, 'impatient', context, async () => use(database.ofConnection(await enlist())))
-    }
+    if (via === 'enlisted') return use(database.ofConnection(await context.tx!.enlist(database.resource)))
     if (via !== 'borrowed') return use(database[via === 'earlier' ? 'orm' : via])
     const connection = await database.borrow()
     try {
@@ -309,16 +305,16 @@ export class Interpreter {
     }
   }
 
-  /** Without `strict`, a transaction aborts if a rollback to a savepoint undoes another sender's statement. */
+  /** A read or a `send()` runs inside an open nested transaction. If that then rolls back, the whole transaction aborts. */
   async #overlapping(
     side: Side,
-    kind: 'rollback' | 'impatient',
+    kind: 'rollback' | 'guest',
     context: Context,
     work: () => Promise<unknown>,
   ): Promise<void> {
     const running = this.#running[side]
     running[kind] += 1
-    if (!this.app.setup.isStrict && running.rollback > 0 && running.impatient > 0) permitAbort(context)
+    if (running.rollback > 0 && running.guest > 0) permitAbort(context)
     await work().finally(() => (running[kind] -= 1))
   }
 

@@ -23,7 +23,6 @@ Generates application programs, runs them on real servers, and checks that each 
   --seed N        determines the programs, but not their timing (1)
   --cell FILTER   only cells with these parts in their names, such as pg/knex,kysely/off
   --list          print the names of the cells: server/driver/ORM/mode/internals, or server/joined/framework
-  --strict WHEN   the option strict: on, off or mixed (on)
   --only A,B      concentrate on some hazards:${listed(MIXED_HAZARDS)}
                   isolated, in short rounds of their own:${listed(ISOLATED_HAZARDS)}
                   with services that join:${listed(SERVICE_HAZARDS)}
@@ -42,7 +41,6 @@ const OPTIONS = {
   seed: { type: 'string', default: '1' },
   cell: { type: 'string', default: '' },
   list: { type: 'boolean' },
-  strict: { type: 'string', default: 'on' },
   only: { type: 'string' },
   isolated: { type: 'string' },
   build: { type: 'string' },
@@ -67,7 +65,6 @@ function integer(flags: Flags, name: keyof Flags, min: number, max = 2 ** 32): n
 function planOf(flags: Flags): Plan {
   const matching = allCellsMatching(flags.cell)
   if (matching.length === 0) throw new Error(`no cell matches "${flags.cell}"; --list prints their names`)
-  if (!['on', 'off', 'mixed'].includes(flags.strict)) throw new Error('--strict must be on, off or mixed')
   const only = flags.only?.split(',') as AnyHazard[] | undefined
   const hazards = [...new Set(matching.flatMap(hazardsOf))]
   if (only?.some((hazard) => !hazards.includes(hazard))) throw new Error(`--only takes ${hazards.join(', ')}`)
@@ -82,7 +79,6 @@ function planOf(flags: Flags): Plan {
     seed: integer(flags, 'seed', 0),
     count,
     isolatedRounds: flags.isolated === undefined ? usualIsolated : integer(flags, 'isolated', 0),
-    isStrict: flags.strict === 'mixed' ? undefined : flags.strict === 'on',
     only,
     shrinkMs: integer(flags, 'shrink', 0) * 1_000,
     findingsMax: integer(flags, 'findings', 1),
@@ -116,7 +112,7 @@ async function main(): Promise<number> {
   const interrupted = new Promise<'interrupted'>((done) => {
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => done('interrupted'))
   })
-  console.error(`${plan.count} programs in ${plan.cells.length} cells, seed ${plan.seed}, strict ${flags.strict}`)
+  console.error(`${plan.count} programs in ${plan.cells.length} cells, seed ${plan.seed}`)
   setInterval(() => console.error(summary(campaign.report)), PROGRESS_MS).unref()
   const end = await Promise.race([campaign.run(lanes), interrupted]).finally(() =>
     Promise.all(lanes.map((lane) => lane.close())),

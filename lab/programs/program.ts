@@ -115,7 +115,6 @@ export type UnsentForm = (typeof UNSENT_FORMS)[number]
 /** How an ORM comes to remember a row: it reads its insert with or without the result cache, upserts the row, or only queues it. */
 export const MEMORIES = ['cached', 'loaded', 'upserted', 'queued'] as const
 export type Memory = (typeof MEMORIES)[number]
-/** What a session keeps: a generated id, a setting or variable, or the result of its last statement. PostgreSQL resets its settings instead. */
 export type Style = (typeof CALL_STYLES | typeof HELPER_STYLES | typeof WRAPPED_STYLES)[number]
 
 /**
@@ -344,7 +343,6 @@ export interface Program {
 export interface Setup {
   readonly cell: Cell
   readonly stacks: Readonly<Record<Side, Stack>>
-  readonly isStrict: boolean
   readonly decideIn: Side
   readonly poolSize: number
   readonly hasProxy: boolean

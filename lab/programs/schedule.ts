@@ -37,20 +37,19 @@ export function schedule(extent: Extent): ScheduledRound[] {
   return [...evenRounds({ ...extent, count }), ...isolated]
 }
 
-function evenRounds({ cells, count, seed, isStrict, only }: Extent): ScheduledRound[] {
+function evenRounds({ cells, count, seed, only }: Extent): ScheduledRound[] {
   const perCell = Math.ceil(count / cells.length / ROUND_PROGRAMS_MAX)
   const total = perCell * cells.length
   return Array.from({ length: total }, (_, index) => ({
     cell: cells[Math.floor(index / perCell)]!,
     seed: seed + (index % perCell),
     count: Math.floor(((index + 1) * count) / total) - Math.floor((index * count) / total),
-    isStrict,
     only,
   })).filter((round) => round.count > 0)
 }
 
 /** The hazards take turns. Each visits the cells in which it is possible in a random order. */
-function isolatedRounds({ cells, seed, isStrict, isolatedRounds = 0 }: Extent): ScheduledRound[] {
+function isolatedRounds({ cells, seed, isolatedRounds = 0 }: Extent): ScheduledRound[] {
   if (isolatedRounds === 0) return []
   const random = new Prng(seed)
   const shuffled = <T>(items: readonly T[]): T[] => {
@@ -58,22 +57,16 @@ function isolatedRounds({ cells, seed, isStrict, isolatedRounds = 0 }: Extent): 
     return items.map(() => rest.splice(random.below(rest.length), 1)[0]!)
   }
   const own = cells.filter((cell) => 'driver' in cell)
-  const lists = shuffled(ISOLATED_HAZARDS).map((hazard) => shuffled(candidates(hazard, own, seed, isStrict)))
+  const lists = shuffled(ISOLATED_HAZARDS).map((hazard) => shuffled(candidates(hazard, own, seed)))
   const turns = Math.max(...lists.map((list) => list.length))
   const inTurns = Array.from({ length: turns }, (_, turn) => lists.flatMap((list) => list[turn] ?? []))
   return inTurns.flat().slice(0, isolatedRounds)
 }
 
-function candidates(
-  hazard: Hazard,
-  cells: readonly Cell[],
-  seed: number,
-  given: boolean | undefined,
-): ScheduledRound[] {
+function candidates(hazard: Hazard, cells: readonly Cell[], seed: number): ScheduledRound[] {
   const count = programsFor(hazard)
   return cells
-    .flatMap((cell) => (given === undefined ? [true, false] : [given]).map((isStrict) => ({ cell, isStrict })))
-    .map(({ cell, isStrict }) => ({ cell, seed, count, isStrict, only: [hazard] }))
+    .map((cell) => ({ cell, seed, count, only: [hazard] }))
     .filter((round) =>
       generateRound(round.cell, seed, count, round).programs.some(({ hazards }) => hazards.includes(hazard)),
     )

@@ -38,12 +38,12 @@ for (const [hazard, filter] of [
 ] as const) {
   const cell = cellsMatching(filter)[0]!
   test(`P10 holds for the hazard ${hazard}`, { tags: slowOn(cell.server) }, () =>
-    expectP10(lane(), [cell], amount(10, 40), { only: [hazard], isStrict: true }),
+    expectP10(lane(), [cell], amount(10, 40), { only: [hazard] }),
   )
 }
 
 // A sample of the whole matrix has few of these hazards, and no sagas or publishers.
-test.each([true, false])('P10 holds for methods, hooks, sagas and lazy results with strict: %s', (isStrict) => {
+test('P10 holds for methods, hooks, sagas and lazy results', () => {
   const cells = cellsMatching('pg')
-  return expectP10(lane(), [cells[SEED % cells.length]!], amount(30, 100), { only: CALLBACK_HAZARDS, isStrict })
+  return expectP10(lane(), [cells[SEED % cells.length]!], amount(30, 100), { only: CALLBACK_HAZARDS })
 })

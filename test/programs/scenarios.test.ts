@@ -16,27 +16,22 @@ interface Run<Form> {
   readonly cell: string
   /** Default: all. */
   readonly forms?: readonly Form[]
-  /** Default: true. */
-  readonly isStrict?: boolean
   /** The tags besides those of the server. */
   readonly needs?: readonly string[]
 }
 
 const PG = { cell: 'pg' }
-const LENIENT_PG = { cell: 'pg', isStrict: false }
 const POSTGRES_JS = { cell: 'postgres-js' }
 const MARIADB = { cell: 'mariadb' }
 const MONGODB = { cell: 'mongodb' }
 
 const RUNS: { readonly [Name in ScenarioHazard]: readonly Run<FormOf<Name>>[] } = {
   transactional: [{ cell: 'pg/typeorm' }],
-  lenient: [LENIENT_PG],
   'custom-pool': [PG],
   'shared-outbox': [PG, { cell: 'pg/embedded', forms: ['waitFor'] }],
   minified: [PG],
   outliving: [MONGODB],
   'lost-session': [MARIADB],
-  'lost-unreadable': [{ cell: 'mariadb', isStrict: false }],
   'lost-reader': [MARIADB],
   notification: [{ cell: 'pg/fleet' }],
   bluebird: [PG],
@@ -50,7 +45,6 @@ const RUNS: { readonly [Name in ScenarioHazard]: readonly Run<FormOf<Name>>[] } 
   unreachable: [MARIADB],
   fatal: [POSTGRES_JS],
   session: [PG],
-  'foreign-check': [LENIENT_PG],
   'reader-check': [PG],
   guard: [{ cell: 'mysql' }],
 
@@ -64,30 +58,23 @@ const RUNS: { readonly [Name in ScenarioHazard]: readonly Run<FormOf<Name>>[] } 
     { cell: 'pg/prisma', forms: ['adapter'] },
     { cell: 'mariadb/prisma', forms: ['pool'] },
   ],
-  'lenient-prisma': [{ cell: 'pg/prisma', isStrict: false }],
   'prisma-work': [{ cell: 'pg/prisma' }],
   'typeorm-work': [{ cell: 'pg/typeorm' }],
   'sequelize-work': [{ cell: 'pg/sequelize' }],
   'knex-work': [{ cell: 'mariadb/knex' }],
   'kysely-work': [{ cell: 'pg/kysely' }],
-  'mongoose-work': [{ cell: 'mongoose' }, { cell: 'mongoose', isStrict: false }],
+  'mongoose-work': [{ cell: 'mongoose' }],
   'mongodb-work': [MONGODB],
   'mongoose-client': [{ cell: 'mongoose-driver/off' }],
   'nested-method': [
     { cell: 'pg/knex', forms: ['beside'] },
     { cell: 'pg', forms: ['hook-inside', 'hook-around', 'lost-savepoint'] },
   ],
-  'lenient-method': [LENIENT_PG],
-  'lenient-polling': [LENIENT_PG],
-  'misused-method': [
-    { ...LENIENT_PG, forms: ['observable'] },
-    { cell: 'pg', forms: ['uninjected'] },
-  ],
+  'misused-method': [PG],
 
   'pg-stall': [PG],
   'mysql2-stall': [MARIADB],
   'postgres-js-stall': [POSTGRES_JS],
-  'stall-warning': [LENIENT_PG],
   'slow-reader': [PG],
   'slow-load': [MARIADB],
   'cursor-loop': [POSTGRES_JS],
@@ -106,11 +93,11 @@ const RUNS: { readonly [Name in ScenarioHazard]: readonly Run<FormOf<Name>>[] } 
   ],
 
   'call-keys': [PG],
-  'key-table': [PG, LENIENT_PG],
+  'key-table': [PG],
   broker: [PG],
-  maintenance: [PG, { ...LENIENT_PG, forms: ['delete'] }],
+  maintenance: [PG],
   'overlapping-call': [PG],
-  'blocked-call': [LENIENT_PG],
+  'blocked-call': [PG],
   'foreign-handle': [PG],
   'omitted-column': [MARIADB],
   'repeated-event': [PG],
@@ -126,12 +113,12 @@ const lane = useLane()
 
 for (const name of SCENARIO_HAZARDS) {
   const all: readonly string[] = SCENARIOS[name].forms
-  for (const { cell: filter, forms = all, isStrict = true, needs = [] } of RUNS[name] as readonly Run<string>[]) {
+  for (const { cell: filter, forms = all, needs = [] } of RUNS[name] as readonly Run<string>[]) {
     const cell = cellsMatching(filter)[0]!
     const title = `P10 holds for the scenario ${name}${forms === all ? '' : ` (${forms.join(', ')})`} in ${filter}`
-    test(`${title}${isStrict ? '' : ' without strict'}`, { tags: [...slowOn(cell.server), ...needs] }, async () => {
+    test(title, { tags: [...slowOn(cell.server), ...needs] }, async () => {
       // Successive programs have successive forms.
-      const round = generateRound(cell, SEED, all.length, { only: [name], isStrict })
+      const round = generateRound(cell, SEED, all.length, { only: [name] })
       const programs = round.programs.filter(({ body }) =>
         body.some((each) => each.kind === 'scenario' && forms.includes(each.form)),
       )

@@ -12,7 +12,6 @@ import {
   JOINING,
   LAZY_FORMS,
   type LateCall,
-  type LazyForm,
   type Method,
   MISHAPS,
   type Step,
@@ -22,7 +21,7 @@ const DEPTH_MAX = 2
 const SHARING_ORMS: readonly OrmName[] = ['typeorm', 'mikro-orm']
 const INNER: readonly Propagation[] = [...JOINING, 'nested', 'nested', 'nested']
 
-/** Draws the operations of callbacks. It leaves out what only causes a warning without `strict`. */
+/** Draws the operations of callbacks. */
 export class CallbackGenerator {
   readonly #random: Prng
   readonly #setup: Setup
@@ -51,11 +50,11 @@ export class CallbackGenerator {
       case 'resave':
         return { kind: hazard, side }
       case 'lazy':
-        // Even under `strict`, other results of a hook only cause a warning.
+        // Other results of a hook only cause a warning.
         if (random.chance(0.5)) return { kind: hazard, side, returnedBy: 'hook', form: random.pick(COLD_FORMS) }
-        return { kind: hazard, side, returnedBy: 'once', form: this.#refusedForm() }
+        return { kind: hazard, side, returnedBy: 'once', form: random.pick(LAZY_FORMS) }
       case 'publish':
-        return { kind: 'lazy', side, returnedBy: hazard, form: this.#refusedForm() }
+        return { kind: 'lazy', side, returnedBy: hazard, form: random.pick(LAZY_FORMS) }
       case 'step':
         return this.#step(side)
       case 'hook': {
@@ -77,7 +76,7 @@ export class CallbackGenerator {
     const random = this.#random
     const hasTransaction = method.propagation !== 'notSupported'
     const begins = isFirst || method.propagation === 'requiresNew'
-    const isLazy = hasTransaction && (this.#setup.isStrict || !begins) && random.chance(begins ? 0.4 : 0.2)
+    const isLazy = hasTransaction && random.chance(begins ? 0.4 : 0.2)
     const draw = (): Operation => {
       if (isLazy || !hasTransaction) return this.#write()
       return depth < DEPTH_MAX && random.chance(0.4)
@@ -96,8 +95,7 @@ export class CallbackGenerator {
   }
 
   #lateCall(side: Side): LateCall {
-    const { isStrict, stacks } = this.#setup
-    const canDoom = isStrict && stacks[side].server === 'postgres'
+    const canDoom = this.#setup.stacks[side].server === 'postgres'
     const when = this.#random.pick(['unawaited', 'failed', ...(canDoom ? (['committing'] as const) : [])] as const)
     const method = this.#method(when === 'unawaited' ? JOINING : [...JOINING, 'nested', 'never'])
     return { kind: 'late-call', side, when, ...method }
@@ -113,11 +111,7 @@ export class CallbackGenerator {
         each === 'escape' ? canEscape : (each !== 'unjoined' && each !== 'late-response') || canCall,
       ),
     )
-    return { kind: 'step', side, method, end: random.pick(['return', 'refuse']), mishap, form: this.#refusedForm() }
-  }
-
-  #refusedForm(): LazyForm {
-    return this.#random.pick(this.#setup.isStrict ? LAZY_FORMS : COLD_FORMS)
+    return { kind: 'step', side, method, end: random.pick(['return', 'refuse']), mishap, form: random.pick(LAZY_FORMS) }
   }
 
   /** A write that needs no transaction. */

@@ -12,7 +12,7 @@ export async function call(interpreter: Interpreter, operation: Call, context: C
   const { currentTransaction, nest } = interpreter.app
   const invoke = await nest()
   const run = async (reply: Reply): Promise<void> => {
-    const inside = contextOf(interpreter, operation, reply, context)
+    const inside = contextOf(operation, reply, context)
     const work = async (): Promise<void> => {
       await interpreter.track(interpreter.run(body, { ...inside, tx: inside.tx ?? currentTransaction() }))
       if (end === 'throw') throw new PlannedError()
@@ -30,7 +30,7 @@ export async function lateCall(interpreter: Interpreter, operation: LateCall, co
   const { currentTransaction, nest } = interpreter.app
   const invoke = await nest()
   const start = (work: (inside: Context) => Promise<unknown>): Promise<void> =>
-    replied((reply) => invoke(operation, () => work(contextOf(interpreter, operation, reply, context))))
+    replied((reply) => invoke(operation, () => work(contextOf(operation, reply, context))))
   permitAbort(context)
   if (when === 'unawaited') {
     return new Promise((resolve, reject) => {
@@ -66,11 +66,8 @@ export async function resave(interpreter: Interpreter, { side }: Resave, context
 }
 
 /** @param reply how the method ends */
-function contextOf({ app }: Interpreter, { by, propagation }: Method, reply: Reply, caller: Context): Context {
+function contextOf({ propagation }: Method, reply: Reply, caller: Context): Context {
   if (INDEPENDENT.includes(propagation)) return { methods: propagation === 'requiresNew' ? [reply] : [] }
-  // Released programs may rely on the commit of a part of such a method.
-  const mayCommitInPart = !app.setup.isStrict && by === 'decorator' && propagation === 'required'
-  if (mayCommitInPart && app.currentTransaction() !== undefined) return caller
   return { ...caller, methods: [...(caller.methods ?? []), reply] }
 }
 

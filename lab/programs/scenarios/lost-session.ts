@@ -5,10 +5,7 @@ import { causesOf, replied } from '../trace.ts'
 import { SIDE } from './operations.ts'
 import type { Perform } from './performers.ts'
 
-/** More than Concordat keeps of a transaction's SQL. */
-const LONG_CHARACTERS = 4_100_000
-
-function lostAfter(sql: () => string): Perform {
+function lostAfter(sql: string): Perform {
   return (interpreter) => {
     const { concordat, databases } = interpreter.app
     const { pool } = databases[SIDE]
@@ -17,7 +14,7 @@ function lostAfter(sql: () => string): Perform {
       concordat.transaction({ attempts: 2 }, async () => {
         await pool.insert(interpreter.newRow(SIDE, ++attempts === 1 ? { state: 'failed' } : reply, {}), 'query')
         if (attempts > 1) return
-        await pool.sql(sql())
+        await pool.sql(sql)
         await lose(pool)
       }),
     )
@@ -43,15 +40,9 @@ async function lose(pool: Client): Promise<void> {
 }
 
 export const LOST_SESSION = {
-  'table-in-literal': lostAfter(() => "delete from serials where who = 'see myisam_source'"),
-  'execute-in-literal': lostAfter(() => "delete from serials where who = 'execute the plan'"),
-  namesake: lostAfter(() => 'delete from twin'),
-  view: lostAfter(() => 'select * from total'),
-  use: lostAfter(() => 'use archive; delete from myisam_rows'),
-}
-
-export const LOST_UNREADABLE = {
-  execute: lostAfter(() => "prepare harmless from 'do 0'; execute harmless"),
-  routine: lostAfter(() => 'call echoes(1, @echo)'),
-  long: lostAfter(() => `do '${'x'.repeat(LONG_CHARACTERS)}'`),
+  'table-in-literal': lostAfter("delete from serials where who = 'see myisam_source'"),
+  'execute-in-literal': lostAfter("delete from serials where who = 'execute the plan'"),
+  namesake: lostAfter('delete from twin'),
+  view: lostAfter('select * from total'),
+  use: lostAfter('use archive; delete from myisam_rows'),
 }

@@ -27,7 +27,7 @@ export async function openNeighbor(app: Application, mayCommit: Promise<void>): 
   const [shared, elsewhere] = [SIDE, 'elsewhere'].map((name, index) => postgres(pools[index], { name }))
   await elsewhere.query('create table if not exists orders (id uuid)')
   const data = mkdtempSync(resolve('log-'))
-  const options = { data, resources: [shared, elsewhere], logger, strict: true }
+  const options = { data, resources: [shared, elsewhere], logger }
   const concordat: Concordat = await (await load('concordat')).Concordat.embedded(options)
   const close = async (): Promise<void> => {
     await concordat.close()

@@ -34,7 +34,7 @@ function inSetting(isJoined: boolean, use: (interpreter: Interpreter, setting: S
     const { address, cluster, stop } = await startCoordinator(load, {
       resources: NAMES.map((name) => ({ name, kind: 'postgres', url })),
     })
-    const options = { coordinators: address, strict: true, logger }
+    const options = { coordinators: address, logger }
     const deadlines: (() => void)[] = []
     const after: Clock['after'] = (ms, task) => {
       if (ms > TIMEOUT_MS / 2) deadlines.push(task)

@@ -2,7 +2,7 @@
 import type { Hazard, Side } from '../program.ts'
 import { ANSWER_SCENARIOS } from './answers/rules.ts'
 import { LIBRARY_SCENARIOS } from './libraries/rules.ts'
-import { isMysql2, isPg, isStrictPg, type Rule } from './rule.ts'
+import { isMysql2, isPg, type Rule } from './rule.ts'
 import { STREAM_SCENARIOS } from './streams/rules.ts'
 import { WORKFLOW_SCENARIOS } from './workflows/rules.ts'
 
@@ -13,16 +13,10 @@ export const SCENARIOS = {
     isPossible: ({ orm }) => orm === 'typeorm',
     forms: ['lock', 'subscriber', 'caught', 'caught-in-nested', 'serializable', 'REQUIRES_NEW', 'NOT_SUPPORTED'],
   },
-  /** What only `strict` forbids. */
-  lenient: {
-    isRequest: false,
-    isPossible: (stack, isStrict) => !isStrict && isPg(stack),
-    forms: ['guest', 'audit'],
-  },
   'custom-pool': { isRequest: true, isPossible: isPg, forms: ['acquire', 'release', 'subclass'] },
-  /** Another application shares the database of an outbox. Without `strict`, a missing option only causes a warning. */
-  'shared-outbox': { isRequest: true, isPossible: isStrictPg, forms: ['waitFor', 'name'] },
-  minified: { isRequest: true, isPossible: isStrictPg, forms: ['thrown'] },
+  /** Another application shares the database of an outbox. */
+  'shared-outbox': { isRequest: true, isPossible: isPg, forms: ['waitFor', 'name'] },
+  minified: { isRequest: true, isPossible: isPg, forms: ['thrown'] },
   /** A cursor of MongoDB outlives its attempt. */
   outliving: {
     isRequest: true,
@@ -34,16 +28,10 @@ export const SCENARIOS = {
     isPossible: isMysql2,
     forms: ['table-in-literal', 'execute-in-literal', 'namesake', 'use', 'view'],
   },
-  /** The same after SQL that Concordat cannot read, which `strict` suspects of an escape. */
-  'lost-unreadable': {
-    isRequest: true,
-    isPossible: (stack, isStrict) => !isStrict && isMysql2(stack),
-    forms: ['execute', 'routine', 'long'],
-  },
   /** A plain read would escape before the connection is lost. */
-  'lost-reader': { isRequest: true, isPossible: (stack, isStrict) => isStrict && isMysql2(stack), forms: ['view'] },
+  'lost-reader': { isRequest: true, isPossible: isMysql2, forms: ['view'] },
   /** A branch seems to have only read, but its function has sent a notification. */
-  notification: { isRequest: true, isPossible: isStrictPg, forms: ['direct', 'joined', 'deadline', 'close'] },
+  notification: { isRequest: true, isPossible: isPg, forms: ['direct', 'joined', 'deadline', 'close'] },
   bluebird: {
     isRequest: true,
     isPossible: ({ server }) => server !== 'mongodb',

@@ -33,8 +33,8 @@ export async function withOutbox(app: Application, given: In<OutboxOptions>, use
 }
 
 export async function withConcordat(app: Application, options: object, use: Use<Concordat>): Promise<void> {
-  const { logger, setup, environment } = app
-  const defaults = { logger, strict: setup.isStrict, timeoutMs: environment.patienceMs, create: true }
+  const { logger, environment } = app
+  const defaults = { logger, timeoutMs: environment.patienceMs, create: true }
   await closing<Concordat>(new (await app.load('concordat')).Concordat({ ...defaults, ...options }), use)
 }
 

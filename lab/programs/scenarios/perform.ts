@@ -2,9 +2,8 @@ import type { Context, Interpreter } from '../interpreter.ts'
 import { ANSWER_PERFORMERS } from './answers/perform.ts'
 import { BLUEBIRD } from './bluebird.ts'
 import { CUSTOM_POOL } from './custom-pool.ts'
-import { LENIENT } from './lenient.ts'
 import { LIBRARY_PERFORMERS } from './libraries/perform.ts'
-import { LOST_SESSION, LOST_UNREADABLE, lostAfterView } from './lost-session.ts'
+import { LOST_SESSION, lostAfterView } from './lost-session.ts'
 import { minified } from './minified.ts'
 import { NOTIFICATION } from './notification.ts'
 import type { SCENARIOS, Scenario } from './operations.ts'
@@ -18,7 +17,6 @@ import { readOnlyAsWord } from './worded-setting.ts'
 import { WORKFLOW_PERFORMERS } from './workflows/perform.ts'
 
 const PERFORMERS: Performers<Omit<typeof SCENARIOS, 'transactional'>> = {
-  lenient: LENIENT,
   'custom-pool': CUSTOM_POOL,
   'shared-outbox': SHARED_OUTBOX,
   minified: { thrown: minified },
@@ -27,7 +25,6 @@ const PERFORMERS: Performers<Omit<typeof SCENARIOS, 'transactional'>> = {
   'lost-reader': { view: lostAfterView },
   notification: NOTIFICATION,
   bluebird: BLUEBIRD,
-  'lost-unreadable': LOST_UNREADABLE,
   'second-copy': { outbox: secondCopy },
   'worded-setting': { 'read-only': readOnlyAsWord },
   ...ANSWER_PERFORMERS,

@@ -23,7 +23,6 @@ import { callsIn, enlistsIn, LEVELS, type ServiceRound, votesEarly } from './pro
 
 /** A coordinator, a caller, and two replicas of a service for each level. They share a process and its pools, but no async context. */
 export interface Deployment {
-  readonly isStrict: boolean
   readonly concordat: Core.Concordat
   readonly currentTransaction: typeof Core.currentTransaction
   readonly databases: Readonly<Record<Side, Database>>
@@ -69,7 +68,7 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
   const { joining } = await load('joining')
   const warnings: string[] = []
   const warn = ({ txid, gid }: Untyped, message: string): void => void warnings.push(`${txid ?? gid}: ${message}`)
-  const options = { coordinators: address, logger: { ...logger, warn }, strict: setup.isStrict }
+  const options = { coordinators: address, logger: { ...logger, warn } }
   const concordat = new Concordat({ ...options, timeoutMs: patienceMs })
   const resources = SIDES.map((side) => databases[side].resource)
   const services: Joining[] = await Promise.all(
@@ -111,7 +110,6 @@ export async function deploy({ setup, programs }: ServiceRound, environment: Env
     await Promise.all(SIDES.map((side) => databases[side].close()))
   }
   return {
-    isStrict: setup.isStrict,
     concordat,
     currentTransaction,
     databases,

@@ -6,16 +6,14 @@ import { SERVICE_HAZARDS, type ServiceRound, stepsIn } from './program.ts'
 
 const cell = SERVICE_CELLS[0]!
 
-test('the printed seed and strictness generate the same round again', () => {
+test('the printed seed generates the same round again', () => {
   const round = generateServiceRound(cell, 7, 50)
-  expect(generateServiceRound(cell, 7, 50, { isStrict: round.setup.isStrict })).toEqual(round)
+  expect(generateServiceRound(cell, 7, 50)).toEqual(round)
   expect(generateServiceRound(cell, 8, 50).programs).not.toEqual(round.programs)
 })
 
 test('every hazard is generated in some cell', () => {
-  const programs = [true, false].flatMap((isStrict) =>
-    SERVICE_CELLS.flatMap((each) => generateServiceRound(each, 1, 100, { isStrict }).programs),
-  )
+  const programs = SERVICE_CELLS.flatMap((each) => generateServiceRound(each, 1, 100).programs)
   expect(new Set(programs.flatMap(({ hazards }) => hazards))).toEqual(new Set(SERVICE_HAZARDS))
 })
 

@@ -23,7 +23,6 @@ import {
 } from './program.ts'
 
 export interface ServiceFocus {
-  readonly isStrict?: boolean | undefined
   readonly only?: readonly string[] | undefined
 }
 
@@ -32,17 +31,11 @@ const PLAIN_PG: Stack = { server: 'postgres', driver: 'pg', orm: 'no-orm' }
 const CALLS_MAX = 4
 /** From the ninth call on, the caller reuses branch numbers. */
 const REPETITIONS = 11
-const AWAITED_FORWARDS = ['forward', 'forward-raw'] as const
+const FORWARDS = ['forward', 'forward-raw', 'forward-unawaited'] as const
 /** A balancer or a proxy sends it twice. */
 const NEED_TICKET: readonly (ServiceHazard | undefined)[] = ['balanced', 'duplicated', 'duplicated-expired']
 /** See `#mayBeParallel`. */
-const NEVER_PARALLEL: readonly (ServiceHazard | undefined)[] = [
-  'trigger',
-  'second-escape',
-  'unjoined',
-  'forwarded-unjoined',
-  'late-response',
-]
+const NEVER_PARALLEL: readonly (ServiceHazard | undefined)[] = ['trigger', 'second-escape', 'unjoined', 'late-response']
 
 /** The same arguments give the same round, and a larger `count` only appends programs. */
 export function generateServiceRound(
@@ -55,7 +48,7 @@ export function generateServiceRound(
   const random = new Prng(hash.digest().readUIntBE(0, 6))
   const a: Stack =
     cell.server === 'postgres' ? PLAIN_PG : { ...PLAIN_PG, server: cell.server, driver: 'mysql2-promise' }
-  const setup: ServiceSetup = { cell, stacks: { a, b: PLAIN_PG }, isStrict: true }
+  const setup: ServiceSetup = { cell, stacks: { a, b: PLAIN_PG } }
   const hazards = SERVICE_HAZARDS.filter((hazard) => (only?.includes(hazard) ?? true) && isPossible(hazard, setup))
   const programs = Array.from({ length: count }, () => {
     const hasHazard = hazards.length > 0 && random.chance(only === undefined ? 0.5 : 0.9)
@@ -64,10 +57,8 @@ export function generateServiceRound(
   return { seed, setup, programs }
 }
 
-function isPossible(hazard: ServiceHazard, { cell, isStrict }: ServiceSetup): boolean {
+function isPossible(hazard: ServiceHazard, { cell }: ServiceSetup): boolean {
   if (hazard === 'trigger' || hazard === 'left-stream' || hazard.endsWith('-escape')) return cell.server !== 'postgres'
-  if (hazard === 'forwarded-unjoined') return !isStrict && cell.framework !== 'run'
-  if ((hazard === 'early-hook' || hazard === 'late-copy') && !isStrict) return false
   return !isVariant(hazard) || (VARIANTS[hazard] as readonly Framework[]).includes(cell.framework)
 }
 
@@ -87,14 +78,12 @@ function mayThrowAfter(body: Steps): boolean {
 class ServiceGenerator {
   readonly #random: Prng
   readonly #cell: ServiceCell
-  readonly #isStrict: boolean
   readonly #hazard: ServiceHazard | undefined
   #callsLeft = CALLS_MAX
 
-  constructor(random: Prng, { cell, isStrict }: ServiceSetup, hazard: ServiceHazard | undefined) {
+  constructor(random: Prng, { cell }: ServiceSetup, hazard: ServiceHazard | undefined) {
     this.#random = random
     this.#cell = cell
-    this.#isStrict = isStrict
     this.#hazard = hazard
   }
 
@@ -111,8 +100,7 @@ class ServiceGenerator {
 
   /** A body with the hazardous call, which may be a level further down. */
   #around(level: number): Step[] {
-    // A forwarded ticket takes a level of its own.
-    const isDeeper = level === 0 && this.#hazard !== 'forwarded-unjoined' && this.#random.chance(0.35)
+    const isDeeper = level === 0 && this.#random.chance(0.35)
     const call = isDeeper ? this.#call(this.#around(1)) : this.#hazardous(level)
     const body = this.#body(level)
     if (!this.#mayBeParallel(0.25)) return this.#insert(body, call)
@@ -125,7 +113,6 @@ class ServiceGenerator {
     const call = (body: Step[]): Call => this.#call(body, this.#cell.framework)
     if (hazard === 'handlers') return this.#enlist()
     if (hazard === 'unjoined') return this.#unjoined()
-    if (hazard === 'forwarded-unjoined') return call([this.#forward(random.pick(AWAITED_FORWARDS), this.#unjoined())])
     if (hazard === 'second-escape')
       return call([{ kind: 'trigger' }, { kind: 'enlist', side: 'a', fault: 'escaping-work' }])
     if (hazard === 'early-vote') {
@@ -141,8 +128,7 @@ class ServiceGenerator {
       return { ...call([this.#write(), ...this.#work(), this.#forward('forward-late')]), variant: hazard }
     }
     if (hazard === 'forwarded' || hazard === 'incoming') {
-      // Without `strict`, P10 does not cover a request that is not awaited.
-      const via = random.pick([...AWAITED_FORWARDS, this.#isStrict ? 'forward-unawaited' : 'forward'] as const)
+      const via = random.pick(FORWARDS)
       const forward = this.#forward(via)
       const variant = this.#cell.framework === 'run' ? undefined : random.pick(['relayed', undefined] as const)
       return { ...call(this.#insert(this.#work(), forward)), variant: hazard === 'incoming' ? hazard : variant }
@@ -160,23 +146,19 @@ class ServiceGenerator {
     return call(body)
   }
 
-  /** Without `strict`, P10 covers neither an optional call to such a service nor a response whose status Concordat does not get. */
   #unjoined(): Call {
-    const call: Call = { ...this.#call([], this.#cell.framework), variant: 'unjoined', isOptional: false }
-    if (!this.#isStrict) return call
+    const call: Call = { ...this.#call([], this.#cell.framework), variant: 'unjoined' }
     const omitsStatus = call.via === 'headers' && this.#random.chance(0.5)
     return { ...call, isOptional: this.#random.chance(0.4), omitsStatus }
   }
 
-  #forward(via: Call['via'], step = this.#write()): Call {
-    return { ...this.#call([step], this.#random.pick(['node', 'fetch'])), via, isOptional: true }
+  #forward(via: Call['via']): Call {
+    return { ...this.#call([this.#write()], this.#random.pick(['node', 'fetch'])), via, isOptional: true }
   }
 
   #enlist(): Enlist {
     const escapes = (fault: HandlerFault | undefined): boolean => fault?.startsWith('escaping') === true
-    const faults = HANDLER_FAULTS.filter((fault) =>
-      escapes(fault) ? this.#cell.server !== 'postgres' : fault !== 'lazy-work' || this.#isStrict,
-    )
+    const faults = HANDLER_FAULTS.filter((fault) => !escapes(fault) || this.#cell.server !== 'postgres')
     const fault = this.#random.pick([undefined, ...faults.filter((each) => !votesEarly(each))])
     if (fault === 'resetting-work' || fault === 'setting-work') return { kind: 'enlist', side: 'b', fault }
     return { kind: 'enlist', side: escapes(fault) ? 'a' : this.#random.pick(SIDES), fault }

@@ -202,7 +202,7 @@ export class ServiceInterpreter {
     if (isForwarded && parent.ticket === undefined) return
     const scope = parent.child(call.isOptional)
     this.scopes.push(scope)
-    if (isForwarded && this.#deployment.isStrict) {
+    if (isForwarded) {
       scope.permitFailure()
       parent.permitFailure()
       parent.mustFail = 'a forwarded ticket'
@@ -229,9 +229,6 @@ export class ServiceInterpreter {
     const answer = await this.#send(call, scope, parent, tx).catch((error: unknown) => ({ error }))
     const isDone = 'status' in answer && answer.status < 400
     scope.reply.state = isDone ? 'done' : 'failed'
-    // A handler that has ended no longer watches its requests.
-    if (call.via === 'forward' && 'status' in answer && this.#deployment.currentTransaction() !== undefined)
-      this.processWarnings.push(/has forwarded the header/)
     if ('status' in answer) parent.received = answer.headers
     else this.trace.errors.push(answer.error)
     // Without a report, `tx.joined` cannot tell an optional call from another that is open.
@@ -312,11 +309,6 @@ export class ServiceInterpreter {
     const isUnavailable = variant === 'unavailable' && scope.isFirstAttempt
     if (isUnavailable) scope.permitFailure(true)
     if (MAY_FAIL.includes(variant)) scope.permitFailure()
-    // Only one of the services that share a ticket may do work.
-    const forward = body.find((step) => step.kind === 'call' && step.via.startsWith('forward'))
-    if (forward !== undefined && body.length > 1) scope.permitFailure()
-    // The other service may fail with a successful status, which fails this call too.
-    if (forward !== undefined && callsIn([forward]).some((each) => each.variant === 'unjoined')) scope.permitFailure()
     await this.#steps(body, scope, this.#deployment.currentTransaction()!)
     if (variant === 'pool-listener')
       await onRelease(this.#deployment.databases.b, () => this.#unobservedWrite(undefined))

@@ -25,7 +25,7 @@ export interface OwnServiceParts {
   readonly setup: ServiceSetup
   readonly url: string
   readonly load: (name: string) => Promise<Untyped>
-  readonly options: Pick<Own.ParticipantOptions, 'coordinators' | 'cluster' | 'logger' | 'strict'>
+  readonly options: Pick<Own.ParticipantOptions, 'coordinators' | 'cluster' | 'logger'>
 }
 
 const POOL_SIZE = 10

@@ -34,7 +34,7 @@ export const VARIANTS = {
   'late-listener': WITH_REQUEST,
   /** A listener that precedes the middleware writes, which must commit by itself. */
   'access-log': WITH_REQUEST,
-  /** The body runs in an `onRequest` hook. Only under `strict`. */
+  /** The body runs in an `onRequest` hook. */
   'early-hook': ['fastify'],
   /** The response's body writes when it is read. */
   streamed: WITH_MIDDLEWARE,
@@ -56,7 +56,7 @@ export const VARIANTS = {
   swept: ALL,
   /** The handler forwards the ticket from `c.env.incoming`. */
   incoming: ['hono'],
-  /** The handler forwards an unmarked copy of the ticket after its response, and before the commit. Only under `strict`. */
+  /** The handler forwards an unmarked copy of the ticket after its response, and before the commit. */
   'late-copy': ALL,
   /** The status 409. The pool's listener writes when the call's connection is released, which must commit by itself. */
   'pool-listener': ALL,
@@ -78,7 +78,7 @@ export const HANDLER_FAULTS = [
   'escaping-work-crowded',
   /** The same in `commit`, before its work and only the first time. */
   'escaping-commit',
-  /** The handler returns a cold Observable: `work` only under `strict`, and the others only the first time. */
+  /** The handler returns a cold Observable: `work` always, and the others only the first time. */
   'lazy-work',
   'lazy-commit',
   'lazy-abort',
@@ -107,7 +107,6 @@ const OTHER_HAZARDS = [
   'handlers',
   'expired-escape',
   'second-escape',
-  'forwarded-unjoined',
   'late-response',
   'early-vote',
   'forbidden-vote',
@@ -177,7 +176,6 @@ export interface ServiceSetup {
   readonly cell: ServiceCell
   /** `b` is always in PostgreSQL. */
   readonly stacks: Readonly<Record<Side, Stack>>
-  readonly isStrict: boolean
 }
 
 export interface ServiceRound {

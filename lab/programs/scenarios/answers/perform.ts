@@ -1,6 +1,6 @@
 import type { Performers } from '../performers.ts'
 import type { ANSWER_SCENARIOS } from './rules.ts'
-import { FATAL, GUARD, revokedForeignCheck, revokedReaderCheck, SESSION } from './sessions.ts'
+import { FATAL, GUARD, revokedReaderCheck, SESSION } from './sessions.ts'
 import { UNCLEAR, unreachable } from './unclear.ts'
 
 export const ANSWER_PERFORMERS: Performers<typeof ANSWER_SCENARIOS> = {
@@ -8,7 +8,6 @@ export const ANSWER_PERFORMERS: Performers<typeof ANSWER_SCENARIOS> = {
   unreachable: { commit: unreachable },
   fatal: FATAL,
   session: SESSION,
-  'foreign-check': { revoked: revokedForeignCheck },
   'reader-check': { revoked: revokedReaderCheck },
   guard: GUARD,
 }

@@ -59,7 +59,6 @@ export async function withReplica<T>(
     table: `replica_${decideIn}_${setup.stacks.b.server}`,
     create: true,
     logger,
-    strict: setup.isStrict,
     timeoutMs: environment.patienceMs,
   })
   try {

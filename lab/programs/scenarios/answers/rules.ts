@@ -1,4 +1,4 @@
-import { isPg, isStrictPg, type Rule } from '../rule.ts'
+import { isPg, type Rule } from '../rule.ts'
 
 export const ANSWER_SCENARIOS = {
   /** A commit does not go smoothly. */
@@ -16,10 +16,8 @@ export const ANSWER_SCENARIOS = {
   },
   /** A branch's session has few privileges, or temporary tables. */
   session: { isRequest: true, isPossible: isPg, forms: ['revoked', 'revoked-later', 'temporary'] },
-  /** Concordat loses a privilege that it needs to notice writes to foreign tables. `strict` would refuse to go on. */
-  'foreign-check': { isRequest: true, isPossible: (stack, isStrict) => !isStrict && isPg(stack), forms: ['revoked'] },
-  /** The same under `strict`, whose error must name the cause. */
-  'reader-check': { isRequest: true, isPossible: isStrictPg, forms: ['revoked'] },
+  /** Concordat loses a privilege that it needs to notice writes to foreign tables. The error must name the cause. */
+  'reader-check': { isRequest: true, isPossible: isPg, forms: ['revoked'] },
   /** A branch locks a row, and its write changes nothing. */
   guard: {
     isRequest: true,

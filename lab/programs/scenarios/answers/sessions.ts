@@ -1,6 +1,5 @@
 // The privileges, the temporary tables, the locks and the loss of a branch's session.
 import type { Interpreter } from '../../interpreter.ts'
-import { expectWarning } from '../../process-warnings.ts'
 import { SIDES } from '../../program.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { causesOf, replied } from '../../trace.ts'
@@ -38,17 +37,6 @@ function revokedLater(interpreter: Interpreter): Promise<void> {
       await bookAsRestricted(interpreter, replica).catch(() => {})
       await bookAsRestricted(interpreter, replica)
     })
-  })
-}
-
-/** Without `strict`, only a branch that seems to have written nothing is checked. */
-export function revokedForeignCheck(interpreter: Interpreter): Promise<void> {
-  return withReplica(interpreter.app, { decideIn: 'b' }, async (replica) => {
-    const read = (): Promise<void> =>
-      book(interpreter, replica, ['b'], () => replica.databases[SIDE].query('set local role restricted'))
-    await read()
-    await revoking(interpreter, 'query_to_xml', () => read().then(read, read))
-    await expectWarning(interpreter, /foreign tables.*GRANT/)
   })
 }
 

@@ -9,10 +9,10 @@ export function write(interpreter: Interpreter, client: Client, context: Context
 }
 
 /** For a request. The row must exist if and only if the transaction succeeds. */
-export function transact(interpreter: Interpreter, work: (row: Row) => unknown, attempts = 1): Promise<void> {
+export function transact(interpreter: Interpreter, work: (row: Row) => unknown): Promise<void> {
   return replied((reply) => {
     const row = interpreter.newRow(SIDE, reply, {})
-    return interpreter.app.concordat.transaction({ attempts }, () => work(row))
+    return interpreter.app.concordat.transaction({ attempts: 1 }, () => work(row))
   })
 }
 

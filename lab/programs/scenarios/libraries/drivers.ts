@@ -20,8 +20,7 @@ async function pgParser(interpreter: Interpreter): Promise<void> {
         }
       },
   )
-  // Only `strict` has this protection.
-  if (interpreter.app.setup.isStrict) await expectWarning(interpreter, /version of pg.*type parser/)
+  await expectWarning(interpreter, /version of pg.*type parser/)
 }
 
 async function writeWithClient(interpreter: Interpreter, extend: (Base: Untyped) => unknown): Promise<void> {

@@ -2,7 +2,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { planWrites } from '../../callbacks/workflows.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
-import { expectWarning } from '../../process-warnings.ts'
 import { describeError, isRefusal, permitAbort } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { fail, ignorePlanned, write } from './calls.ts'
@@ -72,23 +71,10 @@ async function lostSavepoint(interpreter: Interpreter, context: Context): Promis
   })
 }
 
-/** The failure of a joining method is caught in a transaction of the driver, which then rolls back. The program has no hook. */
-async function caught(interpreter: Interpreter): Promise<void> {
-  const method = await decorate(interpreter, () => nextTurn().then(fail))
-  await interpreter.app.databases[SIDE].pool.transaction!(async () => {
-    await method().catch(ignorePlanned)
-    fail()
-  }).then(undefined, ignorePlanned)
-}
-
-/** Without `strict`, the Observable is returned with a warning. */
 async function observable(interpreter: Interpreter): Promise<void> {
-  const { nest, setup } = interpreter.app
-  const [invoke, { of }] = await Promise.all([nest(), import('rxjs')])
+  const [invoke, { of }] = await Promise.all([interpreter.app.nest(), import('rxjs')])
   const returned = invoke({ by: 'decorator', propagation: 'required' }, () => of('booked'))
-  if (setup.isStrict) return expectRefusal(interpreter, returned)
-  await returned
-  await expectWarning(interpreter, /required\(\) returns an Observable/)
+  await expectRefusal(interpreter, returned)
 }
 
 /** The application has created the object itself, so it has no Concordat. */
@@ -118,5 +104,4 @@ export const NESTED_METHOD = {
   'hook-around': hookAround,
   'lost-savepoint': lostSavepoint,
 }
-export const LENIENT_METHOD = { caught }
 export const MISUSED_METHOD = { observable, uninjected }

@@ -1,5 +1,4 @@
 import type { Interpreter } from '../../interpreter.ts'
-import { expectWarning } from '../../process-warnings.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { isRefusal } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
@@ -38,7 +37,7 @@ async function withConnection(
 
 /** A transaction changes a mixed path in place, and fails before `markModified()`. The next one reads that path. */
 async function unmarked(interpreter: Interpreter): Promise<void> {
-  const { concordat, databases, setup } = interpreter.app
+  const { concordat, databases } = interpreter.app
   const { orm } = databases[SIDE]
   const { root: connection } = orm
   const schema = new connection.base.Schema({ content: {} }, { autoCreate: false, autoIndex: false })
@@ -48,10 +47,6 @@ async function unmarked(interpreter: Interpreter): Promise<void> {
     fail()
   }
   await concordat.transaction({ attempts: 1 }, add).catch(ignorePlanned)
-  if (!setup.isStrict) {
-    await concordat.transaction({ attempts: 1 }, () => cart.content.rows.length)
-    return expectWarning(interpreter, /changed in place/)
-  }
   const checkOut = async (): Promise<void> => {
     for (const row of cart.content.rows) await orm.insert(row, 'query')
   }

@@ -2,12 +2,11 @@ import type { Performers } from '../performers.ts'
 import { UNTESTED_MYSQL2, UNTESTED_PG } from './drivers.ts'
 import { KNEX_WORK } from './knex.ts'
 import { KYSELY_WORK } from './kysely.ts'
-import { LENIENT_METHOD, MISUSED_METHOD, NESTED_METHOD } from './methods.ts'
+import { MISUSED_METHOD, NESTED_METHOD } from './methods.ts'
 import { MIKRO_ORM_SETUP } from './mikro-orm.ts'
 import { MONGODB_WORK, MONGOOSE_CLIENT } from './mongodb.ts'
 import { MONGOOSE_SETUP, MONGOOSE_WORK } from './mongoose.ts'
-import { LENIENT_POLLING } from './polling.ts'
-import { LENIENT_PRISMA, PRISMA_SETUP, PRISMA_WORK } from './prisma.ts'
+import { PRISMA_SETUP, PRISMA_WORK } from './prisma.ts'
 import type { LIBRARY_SCENARIOS } from './rules.ts'
 import { SEQUELIZE_SETUP, SEQUELIZE_WORK } from './sequelize.ts'
 import { TYPEORM_SETUP, TYPEORM_WORK } from './typeorm.ts'
@@ -20,7 +19,6 @@ export const LIBRARY_PERFORMERS: Performers<typeof LIBRARY_SCENARIOS> = {
   'mikro-orm-setup': MIKRO_ORM_SETUP,
   'mongoose-setup': MONGOOSE_SETUP,
   'prisma-setup': PRISMA_SETUP,
-  'lenient-prisma': LENIENT_PRISMA,
   'prisma-work': PRISMA_WORK,
   'typeorm-work': TYPEORM_WORK,
   'sequelize-work': SEQUELIZE_WORK,
@@ -30,7 +28,5 @@ export const LIBRARY_PERFORMERS: Performers<typeof LIBRARY_SCENARIOS> = {
   'mongodb-work': MONGODB_WORK,
   'mongoose-client': MONGOOSE_CLIENT,
   'nested-method': NESTED_METHOD,
-  'lenient-method': LENIENT_METHOD,
-  'lenient-polling': LENIENT_POLLING,
   'misused-method': MISUSED_METHOD,
 }

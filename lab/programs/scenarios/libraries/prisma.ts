@@ -1,15 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { borrowAll } from '../../frames.ts'
 import type { Context, Interpreter } from '../../interpreter.ts'
-import { expectWarning } from '../../process-warnings.ts'
 import type { Untyped } from '../../stacks/client.ts'
 import { describeError, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { transact } from './calls.ts'
 
 const MODEL = 'model Booking {\n id Int @id\n who String\n @@map("bookings")\n}'
-const PATIENT = { maxWait: 600_000, timeout: 600_000 }
-const IMPATIENT = { ...PATIENT, maxWait: 1 }
+const IMPATIENT = { maxWait: 1, timeout: 600_000 }
 /** Longer than the `maxWait` of `IMPATIENT`. */
 const HOLD_MS = 20
 
@@ -29,36 +26,15 @@ async function maxWait(interpreter: Interpreter, context: Context): Promise<void
   await Promise.all([interpreter.track(holder), interpreter.track(waiter)])
 }
 
-/** Without protection, `maxWait` runs out while the pool is busy. The retry finds a connection. */
-async function retriedMaxWait(interpreter: Interpreter): Promise<void> {
-  const { app } = interpreter
-  const { Client, newAdapter } = await loadPrisma(interpreter)
-  const prisma = new Client({ adapter: newAdapter() })
-  await prisma.$connect()
-  const busy = await borrowAll(app, SIDE)
-  const release = (): void => busy.splice(0).forEach((connection) => void connection.release())
-  const book = (data: object): Promise<unknown> =>
-    prisma
-      .$transaction((trx: Untyped) => trx.booking.create({ data }), busy.length > 0 ? IMPATIENT : PATIENT)
-      .finally(release)
-  await transact(interpreter, book, 2)
-    .finally(release)
-    .finally(() => prisma.$disconnect())
-}
-
-/** Concordat must refuse the second client. With PostgreSQL and without `strict`, it only warns. */
+/** Concordat must refuse the second client. */
 async function besideProtected(interpreter: Interpreter, shared: 'adapter' | 'pool'): Promise<void> {
-  const { concordat, load, setup } = interpreter.app
+  const { concordat, load } = interpreter.app
   const { Client, newAdapter } = await loadPrisma(interpreter)
   const adapter = newAdapter()
   const first = (await load('prisma')).protectPrisma(new Client({ adapter }))
   const second = new Client({ adapter: shared === 'adapter' ? adapter : newAdapter() })
   try {
     await transact(interpreter, (data) => first.booking.create({ data }))
-    if (setup.cell.server === 'postgres' && !setup.isStrict) {
-      await transact(interpreter, (data) => second.booking.create({ data }))
-      return await expectWarning(interpreter, /protectPrisma/)
-    }
     const data = interpreter.newRow(SIDE, { state: 'failed' }, {})
     await concordat
       .transaction({ attempts: 1 }, () => second.booking.create({ data }))
@@ -85,5 +61,4 @@ export const PRISMA_SETUP = {
   adapter: (interpreter: Interpreter) => besideProtected(interpreter, 'adapter'),
   pool: (interpreter: Interpreter) => besideProtected(interpreter, 'pool'),
 }
-export const LENIENT_PRISMA = { maxWait: retriedMaxWait }
 export const PRISMA_WORK = { maxWait }

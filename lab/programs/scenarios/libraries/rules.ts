@@ -1,5 +1,5 @@
 import type { OrmName, Stack } from '../../matrix.ts'
-import { isPg, type Rule } from '../rule.ts'
+import { isMysql2, isPg, type Rule } from '../rule.ts'
 
 const uses =
   (name: OrmName) =>
@@ -11,11 +11,7 @@ const isMongodb = ({ server, orm }: Stack): boolean => server === 'mongodb' && o
 export const LIBRARY_SCENARIOS = {
   /** A driver lacks the private member that a protection needs. */
   'untested-pg': { isRequest: true, isPossible: isPg, forms: ['parser'] },
-  'untested-mysql2': {
-    isRequest: true,
-    isPossible: ({ driver, orm }, isStrict) => isStrict && driver.startsWith('mysql2') && orm === 'no-orm',
-    forms: ['parser'],
-  },
+  'untested-mysql2': { isRequest: true, isPossible: isMysql2, forms: ['parser'] },
   /** A second instance of an ORM becomes a participant. Most of these are of an untested release. */
   'typeorm-setup': { isRequest: true, isPossible: uses('typeorm'), forms: ['runner', 'transactional', 'shutdown'] },
   'sequelize-setup': { isRequest: true, isPossible: uses('sequelize'), forms: ['instance', 'transaction'] },
@@ -27,12 +23,6 @@ export const LIBRARY_SCENARIOS = {
   'mongoose-setup': { isRequest: true, isPossible: uses('mongoose'), forms: ['document', 'opening'] },
   /** A client without `protectPrisma()` shares an adapter or a pool with a protected one. */
   'prisma-setup': { isRequest: true, isPossible: uses('prisma'), forms: ['adapter', 'pool'] },
-  /** Without `strict`, Prisma works without `protectPrisma()`. */
-  'lenient-prisma': {
-    isRequest: true,
-    isPossible: ({ driver, orm }, isStrict) => !isStrict && driver === 'pg' && orm === 'prisma',
-    forms: ['maxWait'],
-  },
   'prisma-work': { isRequest: false, isPossible: uses('prisma'), forms: ['maxWait'] },
   'typeorm-work': { isRequest: false, isPossible: uses('typeorm'), forms: ['finder', 'saves'] },
   'sequelize-work': { isRequest: false, isPossible: uses('sequelize'), forms: ['findOrCreate', 'nested'] },
@@ -51,17 +41,6 @@ export const LIBRARY_SCENARIOS = {
     isRequest: false,
     isPossible: hasSql,
     forms: ['beside', 'hook-inside', 'hook-around', 'lost-savepoint'],
-  },
-  'lenient-method': {
-    isRequest: false,
-    isPossible: (stack, isStrict) => !isStrict && hasSql(stack),
-    forms: ['caught'],
-  },
-  /** Each program takes five seconds. */
-  'lenient-polling': {
-    isRequest: false,
-    isPossible: (stack, isStrict) => !isStrict && isPg(stack),
-    forms: ['deadlock'],
   },
   /** A method of NestJS that should begin a transaction, but cannot do its work in one. */
   'misused-method': { isRequest: true, isPossible: isPg, forms: ['observable', 'uninjected'] },

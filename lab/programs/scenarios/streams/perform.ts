@@ -5,14 +5,13 @@ import { LOST_CONNECTIONS } from './lost-connections.ts'
 import { CURSOR_LOOPS, SLOW_LOADS, SLOW_READERS } from './progress.ts'
 import { QUEUED_PREPARES, SLOW_ROLLBACKS } from './rollbacks.ts'
 import type { STREAM_SCENARIOS } from './rules.ts'
-import { MYSQL2_STALLS, PG_STALLS, POSTGRES_JS_STALLS, STALL_WARNINGS } from './stalls.ts'
+import { MYSQL2_STALLS, PG_STALLS, POSTGRES_JS_STALLS } from './stalls.ts'
 import { PG_UNREADY } from './unready.ts'
 
 export const STREAM_PERFORMERS: Performers<typeof STREAM_SCENARIOS> = {
   'pg-stall': PG_STALLS,
   'mysql2-stall': MYSQL2_STALLS,
   'postgres-js-stall': POSTGRES_JS_STALLS,
-  'stall-warning': STALL_WARNINGS,
   'slow-reader': SLOW_READERS,
   'slow-load': SLOW_LOADS,
   'cursor-loop': CURSOR_LOOPS,

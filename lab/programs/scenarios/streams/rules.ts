@@ -6,23 +6,22 @@ const usesMysql2 = ({ driver }: Stack): boolean => driver.startsWith('mysql2')
 const usesPostgresJs = ({ driver }: Stack): boolean => driver === 'postgres-js'
 
 export const STREAM_SCENARIOS = {
-  /** A stream waits for a statement that waits for the stream. Without `strict`, that ends only with the timeout. */
+  /** A stream waits for a statement that waits for the stream. */
   'pg-stall': {
     isRequest: false,
-    isPossible: (stack, isStrict) => isStrict && usesPg(stack),
+    isPossible: usesPg,
     forms: ['cursor', 'unread-cursor', 'query-stream', 'copy-to', 'copy-from'],
   },
   'mysql2-stall': {
     isRequest: false,
-    isPossible: (stack, isStrict) => isStrict && usesMysql2(stack),
+    isPossible: usesMysql2,
     forms: ['stream', 'load', 'pause', 'idle-pause'],
   },
   'postgres-js-stall': {
     isRequest: false,
-    isPossible: (stack, isStrict) => isStrict && usesPostgresJs(stack),
+    isPossible: usesPostgresJs,
     forms: ['loop', 'full-buffer'],
   },
-  'stall-warning': { isRequest: false, isPossible: (stack, isStrict) => !isStrict && usesPg(stack), forms: ['cursor'] },
   /** A statement waits long for a stream that has not stalled. */
   'slow-reader': { isRequest: false, isPossible: usesPg, forms: ['queued', 'batch'] },
   'slow-load': { isRequest: false, isPossible: usesMysql2, forms: ['lock'] },

@@ -1,8 +1,6 @@
 // The reader or the writer of a stream awaits a statement, which waits for the end of that stream.
 import { getDefaultHighWaterMark, setDefaultHighWaterMark } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { countWarnings, expectWarning } from '../../process-warnings.ts'
 import type { Row } from '../../stacks/client.ts'
 import type { Perform } from '../performers.ts'
 import { failing, type InBranch, inBranch } from './branch.ts'
@@ -77,21 +75,5 @@ export const POSTGRES_JS_STALLS = {
         setDefaultHighWaterMark(false, BUFFER_BYTES)
       })
     await write()
-  }),
-}
-
-const STALLED = /^ConcordatWarning.*cursor/
-
-export const STALL_WARNINGS = {
-  /** The reader continues after the warning, or shortly before the timeout. */
-  cursor: inBranch(async ({ client, write }, interpreter) => {
-    const cursor = await openCursor(client)
-    const readLate = async (): Promise<void> => {
-      const endMs = performance.now() + 0.8 * interpreter.app.environment.patienceMs
-      while ((await countWarnings(STALLED)) === 0 && performance.now() < endMs) await sleep(50)
-      await expectWarning(interpreter, STALLED)
-      await cursor.read(1_000)
-    }
-    await Promise.all([write(), readLate()])
   }),
 }

@@ -2,7 +2,6 @@
 import type { Saga } from '../../../../src/exports/saga.ts'
 import { planWrites } from '../../callbacks/workflows.ts'
 import type { Interpreter } from '../../interpreter.ts'
-import { expectWarning } from '../../process-warnings.ts'
 import { SIDES } from '../../program.ts'
 import { isRefusal } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
@@ -44,10 +43,6 @@ async function moved(interpreter: Interpreter): Promise<void> {
   await onBoth(`create schema if not exists ${SCHEMA}`)
   try {
     await call(a.resource, {}, planWrites(interpreter, [SIDE], { state: 'done' }, {}))
-    if (!app.setup.isStrict) {
-      await call(b.resource, {}, () => {})
-      return await expectWarning(interpreter, /keys\.table/)
-    }
     const repeat = planWrites(interpreter, [SIDE], { state: 'failed' }, {})
     await call(b.resource, {}, repeat).catch((error) =>
       isRefusal(error) ? call(b.resource, { table: `${SCHEMA}.concordat_key` }, repeat) : Promise.reject(error),

@@ -1,10 +1,9 @@
-// These methods commit by themselves. In a transaction, `strict` must refuse them, and otherwise they must warn.
+// These methods commit by themselves, so a transaction must refuse them.
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Outbox } from '../../../../src/exports/messages.ts'
 import type { SagaDefinition, Sagas } from '../../../../src/exports/saga.ts'
 import type { Application } from '../../application.ts'
 import { planWrites } from '../../callbacks/workflows.ts'
-import { expectWarning } from '../../process-warnings.ts'
 import { permitAbort, replied } from '../../trace.ts'
 import { SIDE } from '../operations.ts'
 import { newName, UNTIL_END, withOutbox, withSagas } from '../parts.ts'
@@ -24,19 +23,17 @@ const FUTURE = new Date('2100-01-01')
 const ID = '1'
 
 /** The oracle reads only rows, so a row stands for the change. */
-function maintain(method: string, arrange: Arrange): Perform {
+function maintain(arrange: Arrange): Perform {
   return async (interpreter, context) => {
     const { app } = interpreter
-    const { isStrict } = app.setup
-    if (isStrict) permitAbort(context)
+    permitAbort(context)
     const inTransaction = AsyncLocalStorage.snapshot()
     const use = ({ make, isMade }: Change): Promise<void> =>
       replied(async (reply) => {
-        const write = planWrites(interpreter, [SIDE], reply, isStrict ? context : {})
+        const write = planWrites(interpreter, [SIDE], reply, context)
         await inTransaction(make).finally(async () => (await isMade()) && write())
       })
     await app.outside(() => arrange(app, use))
-    if (!isStrict) await expectWarning(interpreter, new RegExp(`${method}\\(\\)`))
   }
 }
 
@@ -95,24 +92,12 @@ function ofSaga(state: 'running' | 'stuck' | 'done', change: (trip: Trip, sagas:
 }
 
 export const MAINTENANCE = {
-  delete: maintain('delete', removal('delete')),
-  setAside: maintain('setAside', removal('setAside')),
-  putBack: maintain('putBack', putBack),
-  deleteBefore: maintain('deleteBefore', deleteBefore),
-  cancel: maintain(
-    'cancel',
-    ofSaga('running', (trip) => trip.cancel(ID, 'too late')),
-  ),
-  retry: maintain(
-    'retry',
-    ofSaga('stuck', (trip) => trip.retry(ID)),
-  ),
-  skip: maintain(
-    'skip',
-    ofSaga('stuck', (trip) => trip.skip(ID, 'seat', { by: 'operator', reason: 'done by hand' })),
-  ),
-  deleteEnded: maintain(
-    'deleteEnded',
-    ofSaga('done', (_, sagas) => sagas.deleteEnded(FUTURE)),
-  ),
+  delete: maintain(removal('delete')),
+  setAside: maintain(removal('setAside')),
+  putBack: maintain(putBack),
+  deleteBefore: maintain(deleteBefore),
+  cancel: maintain(ofSaga('running', (trip) => trip.cancel(ID, 'too late'))),
+  retry: maintain(ofSaga('stuck', (trip) => trip.retry(ID))),
+  skip: maintain(ofSaga('stuck', (trip) => trip.skip(ID, 'seat', { by: 'operator', reason: 'done by hand' }))),
+  deleteEnded: maintain(ofSaga('done', (_, sagas) => sagas.deleteEnded(FUTURE))),
 }

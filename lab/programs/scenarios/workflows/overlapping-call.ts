@@ -39,8 +39,8 @@ function ignorePlanned(error: unknown): void {
 
 /** `sendAll` begins while a nested transaction is open, which then rolls back. */
 async function batch(interpreter: Interpreter, context: Context): Promise<void> {
-  const { databases, setup } = interpreter.app
-  if (!setup.isStrict) permitAbort(context)
+  const { databases } = interpreter.app
+  permitAbort(context)
   const opened = Promise.withResolvers<void>()
   const sent = interpreter.track(opened.promise.then(() => trySendAll(interpreter, context)))
   const work = (client: Client): Promise<never> => {

@@ -5,8 +5,8 @@ const isSql = ({ server }: Stack): boolean => server !== 'mongodb'
 const isPlainSql = (stack: Stack): boolean => isSql(stack) && stack.orm === 'no-orm'
 
 export const WORKFLOW_SCENARIOS = {
-  /** Only `strict` gives a call with a slash in a name its own key. */
-  'call-keys': { isRequest: true, isPossible: (stack, isStrict) => isStrict && isSql(stack), forms: ['slash'] },
+  /** A call with a slash in a name gets its own key. */
+  'call-keys': { isRequest: true, isPossible: isSql, forms: ['slash'] },
   /** The home of idempotency keys leaves `decideIn`. */
   'key-table': { isRequest: true, isPossible: isPg, forms: ['moved'] },
   /** An adapter publishes a message with headers. */
