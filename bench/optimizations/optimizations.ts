@@ -123,9 +123,9 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     title: 'Group commit in the client',
     scenario: FLEET,
     edits: [
-      edit('src/client/commit/committer.ts', '    const fromMs = groupCommit.preparing()\n', ''),
-      edit('src/client/commit/committer.ts', '      groupCommit.failed()\n', ''),
-      edit('src/client/commit/committer.ts', 'groupCommit.prepared(fromMs)', 'undefined'),
+      edit('src/client/commit/log-committer.ts', '    const fromMs = groupCommit.preparing()\n', ''),
+      edit('src/client/commit/log-committer.ts', '      groupCommit.failed()\n', ''),
+      edit('src/client/commit/log-committer.ts', 'groupCommit.prepared(fromMs)', 'undefined'),
     ],
   },
   {

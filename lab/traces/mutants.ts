@@ -19,7 +19,7 @@ export interface TraceMutant {
 }
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-const COMMITTER = 'src/client/commit/committer.ts'
+const COMMITTER = 'src/client/commit/database-committer.ts'
 const DECIDE = "const failure = await tracing.step('decide'"
 
 function ofSimulator(name: string): Pick<TraceMutant, 'name' | 'edits'> {
@@ -29,7 +29,7 @@ function ofSimulator(name: string): Pick<TraceMutant, 'name' | 'edits'> {
 export const TRACE_MUTANTS: readonly TraceMutant[] = [
   {
     name: 'commit-before-decision',
-    edits: [edit(COMMITTER, DECIDE, `await this.#finish(tx, 'commit')\n${DECIDE}`)],
+    edits: [edit(COMMITTER, DECIDE, `await this.finish(tx, 'commit')\n${DECIDE}`)],
     script: 'a commit',
     step: 'the commit is known',
     isAtomic: true,
@@ -40,7 +40,7 @@ export const TRACE_MUTANTS: readonly TraceMutant[] = [
       edit(
         COMMITTER,
         DECIDE,
-        `return void this.#decideInDatabase(tx, deciding, waitMs).then(() => this.#finish(tx, 'commit'), () => {})\n${DECIDE}`,
+        `return void this.#decideInDatabase(tx, deciding, waitMs).then(() => this.finish(tx, 'commit'), () => {})\n${DECIDE}`,
       ),
     ],
     script: 'a commit',

@@ -1,5 +1,6 @@
 import { type Clock, type Logger, toError, waitAtMost } from '../base/index.ts'
 import { backoffMs } from './defaults.ts'
+import { pause } from './pause.ts'
 
 export interface BackgroundParts {
   readonly clock: Clock
@@ -21,18 +22,13 @@ export interface RepeatLimits {
  * succeeds or `stop()` ends it. The coordinators' resolver then does what is left.
  */
 export class Background {
-  readonly #clock: Clock
-  readonly #random: () => number
-  readonly #logger: Logger
+  readonly #parts: BackgroundParts
   #running = 0
   readonly #whenIdle: (() => void)[] = []
-  readonly #sleepers = new Set<() => void>()
-  #stopped = false
+  readonly #stop = new AbortController()
 
   constructor(parts: BackgroundParts) {
-    this.#clock = parts.clock
-    this.#random = parts.random
-    this.#logger = parts.logger
+    this.#parts = parts
   }
 
   /** The number of running pieces of work. */
@@ -67,38 +63,25 @@ export class Background {
       // One piece of work may begin another.
       while (this.#running > 0) await new Promise<void>((resolve) => this.#whenIdle.push(resolve))
     }
-    return waitAtMost(this.#clock, limitMs, allDone())
+    return waitAtMost(this.#parts.clock, limitMs, allDone())
   }
 
   /** Ends each piece of work after its present attempt. */
   stop(): void {
-    this.#stopped = true
-    for (const wake of this.#sleepers) wake()
-    this.#sleepers.clear()
+    this.#stop.abort()
   }
 
   async #loop(what: object, attempt: () => Promise<boolean>, attemptsMax: number): Promise<boolean> {
-    for (let count = 1; !this.#stopped && count <= attemptsMax; count++) {
+    const { clock, random, logger } = this.#parts
+    const { signal } = this.#stop
+    for (let count = 1; !signal.aborted && count <= attemptsMax; count++) {
       try {
         if (await attempt()) return true
       } catch (thrown) {
-        this.#logger.warn({ ...what, attempt: count, err: toError(thrown) }, 'background work failed; trying again')
+        logger.warn({ ...what, attempt: count, err: toError(thrown) }, 'background work failed; trying again')
       }
-      if (count < attemptsMax) await this.#sleep(backoffMs(count, this.#random()))
+      if (count < attemptsMax) await pause(clock, backoffMs(count, random()), signal)
     }
     return false
-  }
-
-  #sleep(delayMs: number): Promise<void> {
-    if (this.#stopped) return Promise.resolve()
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        this.#clock.cancel(timer)
-        this.#sleepers.delete(wake)
-        resolve()
-      }
-      const timer = this.#clock.after(delayMs, wake)
-      this.#sleepers.add(wake)
-    })
   }
 }

@@ -16,12 +16,10 @@ import type { CoordinatorClient, OutcomeSource, RecoverySource, ResolveReport } 
 import { tcpNetwork } from '../protocol/wire/index.ts'
 import { pendingCommit, refuseNested } from './ambient.ts'
 import { Background } from './background.ts'
-import { Committer } from './commit/committer.ts'
+import { DatabaseCommitter } from './commit/database-committer.ts'
 import { Finisher } from './commit/finisher.ts'
-import { GroupCommit } from './commit/group-commit.ts'
-import { IsolationWarning } from './commit/isolation-warning.ts'
+import { LogCommitter } from './commit/log-committer.ts'
 import { uncommittedBy } from './commit/uncommitted.ts'
-import { UnknownOutcomes } from './commit/unknown-outcomes.ts'
 import { RemoteCoordinators } from './connection/remote-coordinators.ts'
 import { DECIDING_CLUSTER } from './deciding-database/clusters.ts'
 import { CLAIM_LEAD_MS, DecisionClient } from './deciding-database/decision-client.ts'
@@ -115,28 +113,23 @@ export class Concordat {
     const foundation = foundationOf(options, given, { clock, random, mayOutliveKeepMs })
     const { settings, coordinators, clusterId, timeoutLimitMs = Number.POSITIVE_INFINITY } = foundation
     const deciding = coordinators instanceof DecisionClient ? coordinators : undefined
-    const claims = deciding && {
-      leadMs: deciding.needsClaims ? CLAIM_LEAD_MS : undefined,
-      isShared: deciding.settings.isList,
-    }
     const { logger, decisionTimeoutMs, deadlockDetection } = settings
     if (!settings.interceptRejections) stopIntercepting()
-    const tracing = new Tracing(settings.tracer)
-    const background = new Background({ clock, random, logger })
+    const common = { clock, random, logger, tracing: new Tracing(settings.tracer) }
+    const background = new Background(common)
     const recorder = coordinators instanceof DecisionClient ? undefined : coordinators
-    const finisher = new Finisher({ coordinators: recorder, deciding, background, clock, logger })
+    const finisher = new Finisher({ ...common, coordinators: recorder, deciding, background })
+    const claims = deciding && { leadMs: deciding.settings.needsClaims ? CLAIM_LEAD_MS : undefined }
     const txids = new TxidSource({
+      ...common,
       coordinators: deciding?.deciders.only ?? coordinators,
-      clock,
-      logger,
       randomFill,
       claims,
     })
     const outcomes = new Outcomes({
+      ...common,
       source: coordinators,
       txids,
-      clock,
-      random,
       clusterId: (waitMs) => this.#clusterId ?? this.#askClusterId(waitMs),
       isRunning: (txid) => this.#transactions.isRunning(txid),
       isClosed: () => this.#closing !== undefined,
@@ -150,45 +143,37 @@ export class Concordat {
     this.#coordinators = coordinators
     this.#background = background
     this.#clusterId = clusterId
+    const committing = {
+      ...common,
+      finisher,
+      background,
+      outcomes,
+      decisionTimeoutMs,
+      clusterId: () => this.#clusterId,
+    }
     this.#transactions = new TransactionRunner({
+      ...common,
       coordinators,
-      clock,
-      random,
       txids,
-      committer: new Committer({
-        groupCommit: new GroupCommit(clock),
-        isolationWarning: new IsolationWarning(logger),
-        decider: coordinators,
-        txids,
-        finisher,
-        unknownOutcomes: new UnknownOutcomes({ coordinators, finisher, background, outcomes }),
-        clock,
-        tracing,
-        decisionTimeoutMs,
-        clusterId: () => this.#clusterId,
-      }),
-      logger,
+      committer:
+        coordinators instanceof DecisionClient
+          ? new DatabaseCommitter(committing, coordinators)
+          : new LogCommitter(committing, coordinators, txids),
       outcomes,
       deadlockDetection,
       isStrict: true,
       deciders: deciding?.deciders,
-      statementRuns: deciding?.needsClaims ? (name, ms) => deciding.recovery.statementRuns(name, ms) : undefined,
-      waits: deciding && new WaitMonitor({ settings: deciding.settings, deadlockDetection, clock, random, logger }),
-      tracing,
+      statementRuns: deciding?.settings.needsClaims
+        ? (name, ms) => deciding.recovery.statementRuns(name, ms)
+        : undefined,
+      waits: deciding && new WaitMonitor({ settings: deciding.settings, deadlockDetection, ...common }),
       clusterId: (waitMs, signal) => this.#clusterId ?? detached(() => this.#askClusterId(waitMs, signal)),
     })
-    this.#keyHomes = new KeyHomes({
-      options: settings.keys,
-      deciding: deciding?.settings,
-      clock,
-      random,
-      logger,
-    })
+    this.#keyHomes = new KeyHomes({ ...common, options: settings.keys, deciding: deciding?.settings })
     this.#keyedCalls = new KeyedCalls({
+      ...common,
       homes: this.#keyHomes,
       transactions: this.#transactions,
-      clock,
-      random,
       uncommitted: (txid) => this.uncommitted(txid, []),
       onWait: () => deciding?.recovery.requestScans(),
     })
@@ -483,13 +468,7 @@ function foundationOf(
 
 function overFleet(options: CommonOptions): Foundation {
   const { settings, fleet } = checkFleet(options as ConcordatOptions)
-  const { logger } = settings
-  const coordinators = new RemoteCoordinators({
-    ...fleet,
-    logger,
-    network: tcpNetwork(),
-    clock: systemClock,
-    random: Math.random,
-  })
+  const machine = { network: tcpNetwork(), clock: systemClock, random: Math.random }
+  const coordinators = new RemoteCoordinators({ ...fleet, ...machine, logger: settings.logger })
   return { settings, coordinators, clusterId: fleet.clusterId }
 }

@@ -4,22 +4,20 @@ export type { RecoveryProblem, ResolveReport, UnresolvedBranch } from '../protoc
 export { afterCommit, afterRollback, currentTransaction, pendingCommit, refuseAfterFailure } from './ambient.ts'
 export { ServiceBranch } from './branches/service-branch.ts'
 export type { WriteWatch } from './branches/write-watch.ts'
-export type { AnswerHeaders } from './calls/answer-headers.ts'
-export { hasUnreportedCall } from './calls/has-unreported-call.ts'
 export { type JoinedHome, JoinedTransaction } from './calls/joined-transaction.ts'
 export { type JoinedResource, JoinedWork } from './calls/joined-work.ts'
 export type { CallOptions, SendCall, ServiceCall } from './calls/outgoing-calls.ts'
-export { type Carried, carriedString, packReport } from './calls/portable-report.ts'
+export { type AnswerHeaders, type Carried, carriedString, packReport } from './calls/portable-report.ts'
 export { type Service, service } from './calls/service.ts'
 export {
   beforePrepare,
   commitLast,
   hasCommittedEverywhere,
+  hasUnreportedCall,
   isJoined,
 } from './commit/commit-order.ts'
 export { Concordat } from './concordat.ts'
 export type { ParticipantOrder } from './connection/coordinator-connections.ts'
-export { connectParticipant } from './connection/participant-connection.ts'
 export { RemoteCoordinators } from './connection/remote-coordinators.ts'
 export { RunningReporter } from './connection/running-reporter.ts'
 export { DECIDING_CLUSTER, isDecidingCluster, namedClusterOf } from './deciding-database/clusters.ts'
@@ -56,7 +54,7 @@ export {
 export type { KeyOptions } from './keys/options.ts'
 export { awaitEager, checkEager } from './lazy-work.ts'
 export { LockWaitReporter } from './lock-wait-reporter.ts'
-export type { CommonOptions, ConcordatOptions, OutcomeOptions } from './options.ts'
+export { type CommonOptions, type ConcordatOptions, checkFleet, type OutcomeOptions } from './options.ts'
 export type { TransactionOutcome } from './outcomes.ts'
 export { runEager, runJoined, runNested } from './propagation.ts'
 export { mayRunAgain } from './retryable.ts'

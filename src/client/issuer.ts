@@ -32,20 +32,57 @@ export interface IssuerParts {
 const REPEATED: ReadonlySet<string> = new Set<Refusal['code']>(['NOT_LEADER', 'OUTCOME_PENDING', 'OVERLOADED'])
 
 /**
- * Makes txids under one issuer id, and claims them in the coordinators' log (P9, coordinator/ledger/ownership.ts).
- *
- * Invariants:
- * 1. The times of its txids never decrease, and no txid is made twice.
- * 2. At most one claim is under way. It begins where the last confirmed one ended.
- * 3. A span that may have reached one log is never offered to another, because both would then own it.
+ * Makes txids under one issuer id, and claims each in the log that is to decide it. Only a list of deciding databases has several
+ * logs. The times of its txids never decrease, and no txid is made twice.
  */
-export class Issuer {
+export class SharedIssuer {
   readonly id: IssuerId
-  readonly #parts: IssuerParts
-  #logId: string | undefined
+  readonly #parts: Omit<IssuerParts, 'coordinators'>
+  readonly #sinceMs: number
+  readonly #issuers = new Map<ClaimTaker, Issuer>()
   #newestMs: number
   /** How many txids have the time `#newestMs`. */
   #newestCount = 0
+
+  constructor(parts: Omit<IssuerParts, 'coordinators'>, random: Buffer, nowMs: number) {
+    this.id = random.readUInt32BE(0) as IssuerId
+    this.#parts = parts
+    this.#sinceMs = this.#newestMs = nowMs
+  }
+
+  /** False when a log lacks its claims, or the clock was set back or has not moved for too many txids. */
+  canIssue(nowMs: number): boolean {
+    for (const issuer of this.#issuers.values()) if (!issuer.accepts(nowMs)) return false
+    return nowMs > this.#newestMs || (nowMs === this.#newestMs && this.#newestCount < SEQUENCE_COUNT)
+  }
+
+  issue(nowMs: number): Txid {
+    this.#newestCount = nowMs === this.#newestMs ? this.#newestCount + 1 : 1
+    this.#newestMs = nowMs
+    return issueTxid(nowMs, this.id, this.#newestCount - 1)
+  }
+
+  /** Begins to claim one of its txids. @param logId that of the log, if an earlier issuer has learned it */
+  claimIn(coordinators: ClaimTaker, txid: Txid, logId?: string): Issuer {
+    const create = (): Issuer => new Issuer({ ...this.#parts, coordinators }, this.id, this.#sinceMs, logId)
+    const issuer = this.#issuers.getOrInsertComputed(coordinators, create)
+    issuer.adopt(txid)
+    return issuer
+  }
+}
+
+/**
+ * Claims the txids of a `SharedIssuer` in one log (P9, coordinator/ledger/ownership.ts).
+ *
+ * Invariants:
+ * 1. At most one claim is under way. It begins where the last confirmed one ended.
+ * 2. A span that may have reached one log is never offered to another, because both would then own it.
+ */
+export class Issuer {
+  readonly #id: IssuerId
+  readonly #parts: IssuerParts
+  #logId: string | undefined
+  #newestMs: number
   /** Earlier txids were offered to a log that has been replaced. */
   #fromMs: number
   /** The end of the confirmed claims. */
@@ -55,10 +92,9 @@ export class Issuer {
   #isRetired = false
   #request: Promise<Refusal | undefined> | undefined
 
-  /** @param logId that of the log, if an earlier issuer has learned it */
-  constructor(parts: IssuerParts, random: Buffer, nowMs: number, logId: string | undefined) {
+  constructor(parts: IssuerParts, id: IssuerId, nowMs: number, logId: string | undefined) {
     this.#parts = parts
-    this.id = random.readUInt32BE(0) as IssuerId
+    this.#id = id
     this.#logId = logId
     this.#newestMs = this.#fromMs = this.#claimedMs = nowMs
   }
@@ -67,29 +103,20 @@ export class Issuer {
     return this.#logId
   }
 
-  /** Makes no more txids, because the log lacks its claims. */
+  /** Takes no more txids, because the log lacks its claims. */
   retire(): void {
     this.#isRetired = true
   }
 
-  /** False when it is retired, or the clock was set back or has not moved for too many txids. */
-  canIssue(nowMs: number): boolean {
-    if (this.#isRetired || nowMs < this.#fromMs) return false
-    return nowMs > this.#newestMs || (nowMs === this.#newestMs && this.#newestCount < SEQUENCE_COUNT)
+  /** Whether it could claim a txid of this time. */
+  accepts(nowMs: number): boolean {
+    return !this.#isRetired && nowMs >= this.#fromMs
   }
 
-  /** Makes a txid, and claims it in the background. */
-  issue(nowMs: number): Txid {
-    this.#newestCount = nowMs === this.#newestMs ? this.#newestCount + 1 : 1
-    this.#newestMs = nowMs
-    this.#claimAhead(nowMs)
-    return issueTxid(nowMs, this.id, this.#newestCount - 1)
-  }
-
-  /** Claims a txid that a `SharedIssuer` has made with this id, in the background. */
+  /** Claims a txid in the background. */
   adopt(txid: Txid): void {
     this.#newestMs = Math.max(this.#newestMs, txidTimeMs(txid))
-    this.#claimAhead(this.#newestMs)
+    if (this.#newestMs + this.#parts.leadMs / 2 >= this.#claimedMs) void this.#extend()
   }
 
   /** Whether the log has confirmed the claim of this txid. */
@@ -98,7 +125,7 @@ export class Issuer {
     return madeMs >= this.#fromMs && madeMs < this.#claimedMs
   }
 
-  /** Waits for the claim of a txid that this issuer made. Resolves with a refusal if it is not confirmed in time. Never rejects. */
+  /** Waits for the claim of a txid that it has adopted. Resolves with a refusal if it is not confirmed in time. Never rejects. */
   async claim(txid: Txid, timeoutMs: number): Promise<Refusal | undefined> {
     const { clock, coordinators } = this.#parts
     const dueMs = clock.monotonicMs() + timeoutMs
@@ -111,10 +138,6 @@ export class Issuer {
       if (refused !== undefined && (refused.cause !== undefined || !REPEATED.has(refused.code))) return refused
     }
     return undefined
-  }
-
-  #claimAhead(nowMs: number): void {
-    if (nowMs + this.#parts.leadMs / 2 >= this.#claimedMs) void this.#extend()
   }
 
   #extend(): Promise<Refusal | undefined> {
@@ -134,7 +157,7 @@ export class Issuer {
     for (;;) {
       const logId = this.#logId
       const beforeMs = this.#newestMs + this.#parts.leadMs
-      const request = { clusterId, logId, issuer: this.id, fromMs: this.#claimedMs, beforeMs }
+      const request = { clusterId, logId, issuer: this.#id, fromMs: this.#claimedMs, beforeMs }
       const reply = await coordinators.claim(request, timeoutMs)
       const isUnanswered = reply.kind === 'refused' ? reply.code === 'OUTCOME_PENDING' : reply.hasUnanswered === true
       // A claim without a log id is recorded nowhere.

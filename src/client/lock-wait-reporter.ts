@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../base/index.ts'
+import { type Clock, Sampler } from '../base/index.ts'
 import type {
   BlockingSession,
   CoordinatorClient,
@@ -47,28 +47,23 @@ interface Seen {
  *
  * This costs nothing per statement, because a timer checks the running ones. It skips transactions that began since its last check.
  */
-export class LockWaitReporter implements WaitListener {
+export class LockWaitReporter extends Sampler implements WaitListener {
   readonly #parts: LockWaitReporterParts
   readonly #seen = new WeakMap<object, Seen>()
   /** The time until which a transaction is reported although it may not wait. */
   readonly #askedUntilMs = new WeakMap<WatchedTransaction, number>()
-  #timer: Timer | undefined
   /** Whether the last report named transactions, so that an empty one must follow. */
   #hasReported = false
 
   constructor(parts: LockWaitReporterParts) {
+    super(parts.clock, LOOK_MS)
     this.#parts = parts
   }
 
   /** Starts the timer when a transaction begins. It stops when none runs. */
-  start(): void {
+  override start(): void {
     this.#parts.coordinators.listen?.(this)
-    this.#timer ??= this.#parts.clock.every(LOOK_MS, () => this.#look())
-  }
-
-  stop(): void {
-    if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
-    this.#timer = undefined
+    super.start()
   }
 
   condemned(victim: DeadlockVictim): void {
@@ -88,7 +83,7 @@ export class LockWaitReporter implements WaitListener {
     if (owners.length > 0) this.#report([...this.#waiting(false)])
   }
 
-  #look(): void {
+  sample(): void {
     this.#report([...this.#waiting()])
     if (this.#parts.running.size === 0) this.stop()
   }

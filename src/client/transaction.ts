@@ -2,8 +2,8 @@ import type { Txid } from '../base/index.ts'
 import type { KeyValueBranch, KeyValueStore } from '../databases/kv/index.ts'
 import type { AnyResource, Hook, IsolationLevel } from '../databases/sql/index.ts'
 import type { ServiceBranch } from './branches/service-branch.ts'
-import type { AnswerHeaders } from './calls/answer-headers.ts'
 import type { CallOptions, SendCall } from './calls/outgoing-calls.ts'
+import type { AnswerHeaders } from './calls/portable-report.ts'
 import type { Service } from './calls/service.ts'
 
 /** The running transaction, as the callback receives it. Use it only until the callback has ended. */

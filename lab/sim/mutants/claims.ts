@@ -33,7 +33,11 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     'txid-time-decreases',
     'logs',
     'an issuer continues after its clock was set back, and takes the earlier txids for claimed',
-    edit('src/client/txid-source.ts', 'this.#issuer?.canIssue(nowMs) !== true', 'this.#issuer === undefined'),
+    edit(
+      'src/client/txid-source.ts',
+      'this.#sharedIssuer?.canIssue(nowMs) !== true',
+      'this.#sharedIssuer === undefined',
+    ),
     // Without this, the issuer refuses such txids before they are prepared.
     edit(
       ISSUER,
@@ -47,7 +51,7 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     'prepare-before-claim',
     'logs',
     'a client prepares its branches without waiting for the claim',
-    edit('src/client/commit/committer.ts', 'if (!tx.isClaimed && !(await', 'if (false && !(await'),
+    edit('src/client/commit/log-committer.ts', 'if (!tx.isClaimed && !(await', 'if (false && !(await'),
   ),
   variantOf(
     'confirm-before-claim-is-logged',

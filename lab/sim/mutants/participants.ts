@@ -59,7 +59,7 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
   mutant(
     'service-vote-before-durable',
     'an instance of a service votes "commit" before that is on its disk (P4)',
-    'src/participant/service/local-journal.ts',
+    'src/participant/service/wal-journal.ts',
     '    await this.#append(key, STATE_OF[vote])\n',
     '    void this.#append(key, STATE_OF[vote])\n',
   ),
@@ -68,9 +68,9 @@ export const PARTICIPANT_MUTANTS: readonly Mutant[] = [
     mutant(
       'service-loses-prepared-branches',
       'an instance of a service forgets its branches in doubt when it restarts (P4)',
-      'src/participant/service/local-journal.ts',
-      '    return this.#log.found\n',
-      "    return this.#log.found.filter(({ state }) => state !== 'prepared')\n",
+      'src/participant/service/wal-journal.ts',
+      'this.found = [...states.all()]',
+      "this.found = [...states.all()].filter(({ state }) => state !== 'prepared')",
     ),
   ),
   mutant(

@@ -88,8 +88,8 @@ export const PROTOCOL_MUTANTS: readonly Mutant[] = [
     'lost-prepare-is-an-abort-elsewhere',
     'an application that does not receive the decision rolls its branches back instead of asking',
     'src/client/commit/committer.ts',
-    '    this.#parts.unknownOutcomes.resolve(all, deciding)\n    return new OutcomeUnknownError(all.txid, what, { cause })',
-    "    void this.#parts.finisher.finish(all, 'abort').catch(() => undefined)\n    return new OutcomeUnknownError(all.txid, what, { cause })",
+    "    outcomes.remember(txid, { kind: 'undecided' })\n",
+    "    void finisher.finish(tx, 'abort').catch(() => undefined)\n    return new OutcomeUnknownError(txid, what, { cause })\n",
   ),
   targeted(
     'pausedApplications',

@@ -95,14 +95,13 @@ async function open(
       if (message.vote === 'commit') votes.sent(by, message.txid, message.branch)
     }),
   }
-  const opened =
-    url === undefined
-      ? await participant({ ...shared, coordinators: coordinators() }, seams)
-      : await httpParticipant({ ...shared, credentials: SERVICE_CREDENTIALS }, seams)
+  const http =
+    url === undefined ? undefined : await httpParticipant({ ...shared, credentials: SERVICE_CREDENTIALS }, seams)
+  const opened = http ?? (await participant({ ...shared, coordinators: coordinators() }, seams))
   if (opened.open().length > 0) world.mark('service: opens with branches in its journal')
-  if (url !== undefined && 'answer' in opened) {
+  if (url !== undefined && http !== undefined) {
     serveHttp(process, url, async (request) => {
-      const answer = await opened.answer(request)
+      const answer = await http.answer(request)
       const { vote, txid, branch, gid, outcome } = answer.body as HttpAnswerBody
       // An abort does not count: one instance may acknowledge it while another one votes without being asked. The other
       // instance ends its branch later.
@@ -114,7 +113,7 @@ async function open(
   }
   takeCalls(process, `work:${by}`, async ({ ticket, work, isLast }) => {
     const balance = await opened.work(ticket, (key) => database.work(process.clock, key, work, options.lockWaitMs))
-    const headers = isLast && 'vote' in opened ? await opened.vote(ticket) : {}
+    const headers = isLast && http !== undefined ? await http.vote(ticket) : {}
     if (Object.keys(headers).length > 0) {
       const { txid, branch } = parseBranchTicket(ticket)
       world.mark('http: votes with its answer')

@@ -6,7 +6,6 @@ import { type DecisionAnswer, ParticipantEndpoint } from '../../../src/participa
 import { BranchManager } from '../../../src/participant/service/branch-manager.ts'
 import type { ServiceHandlers } from '../../../src/participant/service/handlers.ts'
 import type { Journal } from '../../../src/participant/service/journal.ts'
-import { LocalJournal } from '../../../src/participant/service/local-journal.ts'
 import { BRANCH_MANAGER_DEFAULTS, type BranchManagerOptions } from '../../../src/participant/service/options.ts'
 import { WalJournal } from '../../../src/participant/service/wal-journal.ts'
 import { type BranchTicket, formatBranchTicket, parseBranchTicket } from '../../../src/protocol/branch-ticket.ts'
@@ -93,7 +92,7 @@ export class TestInstance {
       ...shared,
       name: 'mail',
       handlers: instance.#handlers(),
-      journal: new LocalJournal(instance.journal) as Journal<unknown>,
+      journal: instance.journal as Journal<unknown>,
       isAskedAlone: false,
       seed: 1,
     })

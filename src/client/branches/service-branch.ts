@@ -2,7 +2,7 @@ import { type BranchId, type ClusterId, makeGid, type Txid } from '../../base/in
 import { warnOnce } from '../../databases/sql/index.ts'
 import type { BranchRecord } from '../../protocol/index.ts'
 import { BRANCH_HEADER, formatBranchTicket, proofOfVote, VOTE_HEADER } from '../../protocol/index.ts'
-import { type AnswerHeaders, headerIn } from '../calls/answer-headers.ts'
+import { type AnswerHeaders, headerIn } from '../calls/portable-report.ts'
 
 /** The parts of a transaction that this file uses. */
 interface Surrounding {

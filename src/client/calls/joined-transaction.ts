@@ -30,9 +30,9 @@ import { escapesOf, logEscape } from '../commit/escapes.ts'
 import { TooManyBranchesError, TransactionEndedError } from '../errors.ts'
 import { type Unawaited, whatWasLeft } from '../not-awaited.ts'
 import type { Transaction } from '../transaction.ts'
-import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import { emptySession, JoinedHooks } from './joined-hooks.ts'
 import type { JoinedResource, JoinedWork } from './joined-work.ts'
+import { type AnswerHeaders, headerIn } from './portable-report.ts'
 
 export interface JoinedParts {
   readonly ticket: CallTicket

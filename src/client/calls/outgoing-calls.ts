@@ -1,5 +1,4 @@
-import type { BranchId, ClusterId, Txid } from '../../base/index.ts'
-import { InvalidOptionsError } from '../../base/index.ts'
+import { type BranchId, type ClusterId, InvalidOptionsError, type Txid } from '../../base/index.ts'
 import { atPlace, type BranchEscapedError, callSite } from '../../databases/sql/index.ts'
 import {
   BRANCH_HEADER,
@@ -16,9 +15,8 @@ import {
 import { TooManyBranchesError, TransactionAbortedError, TransactionEndedError } from '../errors.ts'
 import { notAwaited } from '../not-awaited.ts'
 import { mayRunAgain } from '../retryable.ts'
-import { type AnswerHeaders, headerIn } from './answer-headers.ts'
 import type { BranchNumbers } from './branch-numbers.ts'
-import { type Carried, unpackReport } from './portable-report.ts'
+import { type AnswerHeaders, type Carried, headerIn, unpackReport } from './portable-report.ts'
 import { ServiceEscapes } from './service-escapes.ts'
 
 /** Options of a call to a service that joins the transaction. */

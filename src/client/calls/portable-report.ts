@@ -1,5 +1,16 @@
 import { ESCAPES_HEADER, REPORT_HEADER } from '../../protocol/index.ts'
-import type { AnswerHeaders } from './answer-headers.ts'
+
+/** The headers of an HTTP answer, as `fetch`, `node:http`, axios, got and undici return them. */
+export type AnswerHeaders =
+  { get(name: string): unknown } | Readonly<Record<string, string | readonly string[] | undefined>>
+
+/** The one value of a header; undefined when there is none, or more than one. @param name in lower case */
+export function headerIn(headers: AnswerHeaders, name: string): string | undefined {
+  const given: unknown =
+    typeof headers.get === 'function' ? headers.get(name) : (headers as Record<string, unknown>)[name]
+  const value: unknown = Array.isArray(given) && given.length === 1 ? given[0] : given
+  return typeof value === 'string' ? value : undefined
+}
 
 /** A ticket or a report as a transport delivers it: a string, nothing, or the values of a key in gRPC's metadata. */
 export type Carried = string | readonly unknown[] | null | undefined

@@ -37,3 +37,8 @@ export async function beforePrepare(
 export function hasCommittedEverywhere(tx: Transaction): boolean {
   return tx instanceof ActiveTransaction && tx.branches.every(hasEnded)
 }
+
+/** For sagas: whether a call has succeeded without a report, so that another attempt could repeat a service's committed work. */
+export function hasUnreportedCall(tx: Transaction | undefined): boolean {
+  return tx instanceof ActiveTransaction && tx.calls?.hasUnreportedCall === true
+}

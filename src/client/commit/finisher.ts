@@ -1,5 +1,5 @@
 import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
-import { type CoordinatorClient, type Decision, PLACEHOLDER_BRANCH } from '../../protocol/index.ts'
+import type { CoordinatorClient, Decision } from '../../protocol/index.ts'
 import type { Background } from '../background.ts'
 import { type Branch, databasesIn, hasEnded, hasSession } from '../branches/branch.ts'
 import { type CommitStage, DatabaseBranch, type Finished } from '../branches/database-branch.ts'
@@ -34,25 +34,17 @@ type Attempt = 'done' | 'retry' | 'giveUp'
 const WRITING_STAGES: readonly CommitStage[] = ['rows', 'rowsAndLocks', 'messages']
 
 /** After this many attempts (about 40 s) the client leaves a branch to the coordinators' resolver. */
-const ATTEMPTS_MAX = 12
+export const ATTEMPTS_MAX = 12
 
 /**
  * Ends branches: with phase two after a decision, or with a rollback before one. It retries unfinished branches in the background, and
  * leaves the rest to the coordinators' resolver.
  */
 export class Finisher {
-  readonly #coordinators: FinisherParts['coordinators']
-  readonly #deciding: FinisherParts['deciding']
-  readonly #background: Background
-  readonly #clock: Clock
-  readonly #logger: Logger
+  readonly #parts: FinisherParts
 
   constructor(parts: FinisherParts) {
-    this.#coordinators = parts.coordinators
-    this.#deciding = parts.deciding
-    this.#background = parts.background
-    this.#clock = parts.clock
-    this.#logger = parts.logger
+    this.#parts = parts
   }
 
   /**
@@ -80,8 +72,8 @@ export class Finisher {
     const attempts =
       isCommit && needsStages(open) ? this.#inStages(txid, open, end, retries) : Promise.all(open.map(end))
     const ending = attempts.then<unknown>(() => isCommit && retries.length > 0 && Promise.all(retries))
-    this.#background.track(ending)
-    await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, ending)
+    this.#parts.background.track(ending)
+    await waitAtMost(this.#parts.clock, DEFAULTS.finishWaitMs, ending)
     isCallerWaiting = false
     this.#acknowledge(txid, ended)
   }
@@ -105,11 +97,11 @@ export class Finisher {
             : branch.rollBackUnprepared(),
         ),
     )
-    this.#background.track(all)
-    await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, all)
+    this.#parts.background.track(all)
+    await waitAtMost(this.#parts.clock, DEFAULTS.finishWaitMs, all)
     hit('client.rollback.after', txid)
     const left = branches.filter((branch) => !hasEnded(branch))
-    if (left.length > 0 || tx.mayBeJoined) this.#reportAbort(tx, left)
+    if (left.length > 0 || tx.mayBeJoined) this.reportAbort(tx, left)
     for (const branch of inDoubt(left)) this.#retry(txid, branch, 'abort')
   }
 
@@ -118,44 +110,25 @@ export class Finisher {
    * not derive it from a missing row.
    */
   informRecovery(cluster: ClusterId, txid: Txid, decision: Decision): void {
-    const deciding = this.#deciding
+    const { deciding } = this.#parts
     if (deciding === undefined) return
     if (decision === 'commit') return deciding.noteCommit(cluster, txid)
-    this.#background.repeat({ txid, work: 'abort' }, async () => {
+    this.#parts.background.repeat({ txid, work: 'abort' }, async () => {
       const reply = await deciding.recordAbort(cluster, txid, DEFAULTS.outcomeTimeoutMs)
       return reply.kind === 'refused' ? !reply.retryable : reply.outcome.kind !== 'preparing'
     })
   }
 
-  /**
-   * Records a commit that needed no decision, for services that have joined but are not part of it. They ask the coordinators, and would
-   * otherwise keep their locks until the deadline, and then have the transaction presumed aborted.
-   */
-  reportCommit(coordinators: Pick<CoordinatorClient, 'commit'>, { clusterId, txid }: TransactionBranches): void {
-    const timeoutMs = DEFAULTS.outcomeTimeoutMs
-    const request = { clusterId, txid, timeoutMs, answerMs: timeoutMs, branches: [PLACEHOLDER_BRANCH] }
-    const attempt = async (): Promise<boolean> => {
-      const reply = await coordinators.commit(request)
-      return reply.kind !== 'refused' || !reply.retryable
-    }
-    this.#background.repeat({ txid, work: 'commit' }, attempt, { attemptsMax: ATTEMPTS_MAX })
-  }
-
-  /** The same after the only participant has refused to commit. */
-  reportRefusal(tx: TransactionBranches): void {
-    this.#reportAbort(tx, [])
-  }
-
   /** Leaves the branches in doubt to the coordinators' resolver. */
   handOver(branches: readonly Branch[]): void {
-    for (const branch of inDoubt(branches)) this.#background.track(branch.handOver())
+    for (const branch of inDoubt(branches)) this.#parts.background.track(branch.handOver())
   }
 
   /** Ends the holding branches unless `outcome` has settled in time. Their locks must not outlast a client that reaches no coordinator. */
   holdUntil(tx: TransactionBranches, outcome: Promise<unknown>, isKnown: () => boolean): void {
     if (!databasesIn(tx.branches).some(({ isHolding }) => isHolding)) return
     const release = (): unknown => isKnown() || this.endHolding(tx, undefined)
-    this.#background.track(waitAtMost(this.#clock, DEFAULTS.guardWaitMs, outcome).then(release))
+    this.#parts.background.track(waitAtMost(this.#parts.clock, DEFAULTS.guardWaitMs, outcome).then(release))
   }
 
   /** Ends only the holding branches. Without a decision, it rolls them back and warns. Never rejects. */
@@ -182,13 +155,13 @@ export class Finisher {
     const attempts: Promise<void>[] = []
     for (const next of WRITING_STAGES.map(inStage)) {
       if (next.length > 0 && attempts.length > 0)
-        await waitAtMost(this.#clock, DEFAULTS.finishWaitMs, Promise.all(attempts))
+        await waitAtMost(this.#parts.clock, DEFAULTS.finishWaitMs, Promise.all(attempts))
       attempts.push(...next.map(end))
     }
     const guards = inStage('locks')
     if (guards.length === 0) return Promise.all(attempts)
     const written = Promise.all(attempts).then(() => Promise.all(retries))
-    return waitAtMost(this.#clock, DEFAULTS.guardWaitMs, written).then((inTime) => {
+    return waitAtMost(this.#parts.clock, DEFAULTS.guardWaitMs, written).then((inTime) => {
       if (inTime === undefined) this.#warnOfEarlyRelease(txid, guards)
       return Promise.all(guards.map(end))
     })
@@ -196,7 +169,7 @@ export class Finisher {
 
   async #release(txid: Txid, branch: DatabaseBranch, decision: Decision): Promise<void> {
     if (decision === 'commit' && branch.isHolding && branch.seemsReader) {
-      const end = await branch.commitOnePhase(DEFAULTS.finishWaitMs, this.#clock)
+      const end = await branch.commitOnePhase(DEFAULTS.finishWaitMs, this.#parts.clock)
       return end.kind === 'committed' ? undefined : this.#warnOfEarlyRelease(txid, [branch], toError(end.cause))
     }
     if (decision === 'commit' && branch.lost !== undefined) this.#warnOfEarlyRelease(txid, [branch], branch.lost)
@@ -207,31 +180,35 @@ export class Finisher {
     for (const { resource, seemsReader } of guards) {
       const what = seemsReader ? 'may have lost the locks and notifications of its functions' : 'lost its locks'
       const message = `"${resource.name}" ${what} before the other databases of transaction ${txid} were known to have committed`
-      warn(this.#logger, { txid, resource: resource.name, err }, message)
+      warn(this.#parts.logger, { txid, resource: resource.name, err }, message)
     }
   }
 
   #acknowledge(txid: Txid, branches: readonly Branch[]): void {
-    if (branches.length === 0 || this.#coordinators === undefined) return
+    if (branches.length === 0 || this.#parts.coordinators === undefined) return
     // Sorted, so that a seed of the simulator always gives the same trace.
     const numbers = branches.map(({ record }) => record.branch).sort((a, b) => a - b)
-    this.#coordinators.ack(txid, numbers)
+    this.#parts.coordinators.ack(txid, numbers)
   }
 
-  #reportAbort({ clusterId, txid, issuer }: TransactionBranches, left: readonly Branch[]): void {
-    const coordinators = this.#coordinators
+  /** @param left the branches that have not ended */
+  reportAbort({ clusterId, txid, issuer }: TransactionBranches, left: readonly Branch[]): void {
+    const { coordinators } = this.#parts
     if (coordinators === undefined) return this.informRecovery(clusterId, txid, 'abort')
     const databases = databasesIn(left)
     const branches = left.map(recordOf)
     const request = { clusterId, txid, participant: databases[0] && recordOf(databases[0]).participant, branches }
-    this.#background.repeat({ txid, work: 'abort' }, async () => {
+    this.#parts.background.repeat({ txid, work: 'abort' }, async () => {
       // P9: the log refuses an abort that arrives before the claim.
       if (issuer !== undefined && (await issuer.claim(txid, DEFAULTS.outcomeTimeoutMs))?.retryable === true)
         return false
       const reply = await coordinators.abort(request, DEFAULTS.outcomeTimeoutMs)
       if (reply.kind === 'refused') {
         if (reply.retryable) return false
-        this.#logger.warn({ txid, code: reply.code }, `the coordinators refused to record an abort: ${reply.message}`)
+        this.#parts.logger.warn(
+          { txid, code: reply.code },
+          `the coordinators refused to record an abort: ${reply.message}`,
+        )
         return true
       }
       // These branches ended before the coordinators knew the transaction. For the others, `#retry` sends the ACK.
@@ -250,7 +227,7 @@ export class Finisher {
       if (result === 'done') this.#acknowledge(txid, [branch])
       return result !== 'retry'
     }
-    return this.#background.repeat(what, attempt, {
+    return this.#parts.background.repeat(what, attempt, {
       attemptsMax: ATTEMPTS_MAX,
       onGivenUp: () => this.handOver([branch]),
     })
@@ -265,10 +242,10 @@ export class Finisher {
     if (finished.kind === 'busy') return 'retry'
     const what = { txid, resource: branch.record.participant, decision }
     if (finished.kind === 'failed') {
-      this.#logger.warn({ ...what, err: finished.cause }, 'a branch could not be finished yet')
+      this.#parts.logger.warn({ ...what, err: finished.cause }, 'a branch could not be finished yet')
       return 'retry'
     }
-    this.#logger.warn(
+    this.#parts.logger.warn(
       { ...what, found: finished.found },
       'the database no longer lists a prepared branch and has no evidence of its outcome; recovery takes over',
     )

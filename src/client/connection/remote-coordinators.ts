@@ -46,6 +46,7 @@ export class RemoteCoordinators implements CoordinatorClient {
   #running: readonly Txid[] = []
   #waits: WaitListener | undefined
   #retryTimer: Timer | undefined
+  #lastId = 0
   #isClosed = false
 
   /** @param onOrder handles PREPARE, decisions and questions, if this process is a participant */
@@ -84,45 +85,36 @@ export class RemoteCoordinators implements CoordinatorClient {
     })
   }
 
-  /** Connects before the first request, because coordinators send requests to a participant. */
-  connect(): void {
-    this.#start()
-  }
-
   /** @throws CoordinatorUnavailableError after `timeoutMs`; the reason of `signal`; RequestRefusedError, ConcordatClosedError */
   clusterId(options: { readonly timeoutMs: number; readonly signal?: AbortSignal | undefined }): Promise<ClusterId> {
     if (this.#clusterId !== undefined) return Promise.resolve(this.#clusterId)
     if (this.#isClosed) return Promise.reject(new ConcordatClosedError())
     if (options.signal?.aborted === true) return Promise.reject(options.signal.reason)
-    this.#start()
+    this.connect()
     return this.#awaitCluster(options.timeoutMs, options.signal)
   }
 
   commit(request: CommitRequest): Promise<Reply> {
     const { clusterId, txid, timeoutMs, answerMs = timeoutMs, branches, trace } = request
-    this.#start()
-    const requestId = this.#requests.nextId()
+    const requestId = this.#nextId()
     return this.#requests.submit({ kind: 'commit', requestId, clusterId, txid, timeoutMs, branches, trace }, answerMs)
   }
 
   abort(request: AbortRequest, timeoutMs: number): Promise<Reply> {
     const { clusterId, txid, participant, branches } = request
-    this.#start()
-    const requestId = this.#requests.nextId()
+    const requestId = this.#nextId()
     return this.#requests.submit({ kind: 'abort', requestId, clusterId, txid, participant, branches }, timeoutMs)
   }
 
   inquire(request: InquireRequest, timeoutMs: number): Promise<Reply> {
     const { clusterId, txid, settle } = request
-    this.#start()
-    const requestId = this.#requests.nextId()
+    const requestId = this.#nextId()
     return this.#requests.submit({ kind: 'inquire', requestId, clusterId, txid, settle }, timeoutMs)
   }
 
   claim(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply> {
     if (this.#isClosed) return Promise.reject(new ConcordatClosedError())
-    this.#start()
-    return this.#requests.submit({ kind: 'claim', requestId: this.#requests.nextId(), ...request }, timeoutMs)
+    return this.#requests.submit({ kind: 'claim', requestId: this.#nextId(), ...request }, timeoutMs)
   }
 
   tenantServers(timeoutMs: number): Promise<readonly string[] | Refusal> {
@@ -137,14 +129,14 @@ export class RemoteCoordinators implements CoordinatorClient {
 
   ack(txid: Txid, branches: readonly BranchId[]): void {
     if (this.#isClosed) return
-    this.#start()
+    this.connect()
     this.#acks.add(txid, branches)
   }
 
   /** Connects, because the coordinators may ask which transaction of this process blocks another process. */
   listen(listener: WaitListener): void {
     this.#waits = listener
-    this.#start()
+    this.connect()
   }
 
   /** Sends to the present leader. Without a leader the message is dropped, because `LockWaitReporter` soon repeats it. */
@@ -182,10 +174,16 @@ export class RemoteCoordinators implements CoordinatorClient {
     this.#fleet.close()
   }
 
-  #start(): void {
+  /** Every request calls it. A participant calls it earlier, because coordinators send requests to it. */
+  connect(): void {
     if (this.#retryTimer !== undefined || this.#isClosed) return
     this.#retryTimer = this.#options.clock.every(RETRY_MS, () => this.#retry())
     this.#fleet.start()
+  }
+
+  #nextId(): number {
+    this.connect()
+    return ++this.#lastId
   }
 
   async #askTenantServers(timeoutMs: number): Promise<readonly string[] | Refusal> {
@@ -199,8 +197,7 @@ export class RemoteCoordinators implements CoordinatorClient {
   /** Sends an admin request without parameters. @returns the answer as JSON */
   async #askLeader(method: string, timeoutMs: number): Promise<string | Refusal> {
     if (this.#isClosed) return refusal('SHUTTING_DOWN', undefined, 'this client was closed')
-    this.#start()
-    const requestId = this.#requests.nextId()
+    const requestId = this.#nextId()
     const answer = await this.#requests.submit({ kind: 'admin', requestId, method, json: '{}' }, timeoutMs)
     return answer.kind === 'adminResult' ? answer.json : answer
   }

@@ -64,7 +64,6 @@ export class RequestTable {
   readonly #parts: RequestTableParts
   readonly #requests = new ChurnMap<number, Request>()
   #connection: Connection | undefined
-  #lastId = 0
 
   constructor(parts: RequestTableParts) {
     this.#parts = parts
@@ -73,12 +72,6 @@ export class RequestTable {
   /** The number of waiting requests. */
   get size(): number {
     return this.#requests.size
-  }
-
-  /** The next request's number. */
-  nextId(): number {
-    this.#lastId += 1
-    return this.#lastId
   }
 
   /** Sends `message` to the leader, and again to each new one, until an answer comes or `timeoutMs` is over. Never rejects. */
@@ -118,19 +111,14 @@ export class RequestTable {
   }
 
   onReply(message: ServerMessage, from: Connection): void {
-    if (message.kind === 'outcome') {
-      const request = this.#requests.get(message.requestId)
+    const request = 'requestId' in message ? this.#requests.get(message.requestId) : undefined
+    if (request === undefined) return
+    if (message.kind === 'claimed') this.#claimed(request, message.logId)
+    else if (message.kind === 'adminResult') this.#finish(request, message)
+    else if (message.kind === 'refused') this.#refused(request, message, from)
+    else if (message.kind === 'outcome') {
       const { outcome, uncommitted } = message
-      if (request !== undefined)
-        this.#finish(request, { kind: 'outcome', outcome, ...(uncommitted && { uncommitted }) })
-    } else if (message.kind === 'claimed') {
-      const request = this.#requests.get(message.requestId)
-      if (request !== undefined) this.#claimed(request, message.logId)
-    } else if (message.kind === 'adminResult') {
-      const request = this.#requests.get(message.requestId)
-      if (request !== undefined) this.#finish(request, message)
-    } else if (message.kind === 'refused') {
-      this.#refused(message, from)
+      this.#finish(request, { kind: 'outcome', outcome, ...(uncommitted && { uncommitted }) })
     }
   }
 
@@ -185,9 +173,7 @@ export class RequestTable {
     if (this.#requests.has(request.message.requestId) && request.sentOn === undefined) this.#send(request)
   }
 
-  #refused(refused: Refused, from: Connection): void {
-    const request = this.#requests.get(refused.requestId)
-    if (request === undefined) return
+  #refused(request: Request, refused: Refused, from: Connection): void {
     request.lastRefusal = refused
     if (refused.code === 'OUTCOME_PENDING') request.isPending = true
     // Answers come in the order of the attempts, so an earlier one over the same connection is answered first.

@@ -1,4 +1,4 @@
-import type { Clock, Timer, Txid } from '../../base/index.ts'
+import { type Clock, Sampler, type Txid } from '../../base/index.ts'
 import type { CoordinatorClient } from '../../protocol/index.ts'
 import { RUNNING_MAX } from '../../protocol/wire/index.ts'
 
@@ -14,33 +14,27 @@ const LOOK_MS = 100
 
 /**
  * Reports the running transactions to the coordinators, so that they don't take a slow PREPARE for a branch of a dead application.
- * It reports a transaction only when two checks found it running, so short ones cost nothing.
+ * It reports a transaction only when two checks found it running, so short ones cost nothing. Start it when a transaction
+ * begins: it stops when none runs.
  */
-export class RunningReporter {
+export class RunningReporter extends Sampler {
   readonly #parts: RunningReporterParts
   #seen: ReadonlySet<Txid> = new Set()
   #reported: readonly Txid[] = []
-  #timer: Timer | undefined
 
   constructor(parts: RunningReporterParts) {
+    super(parts.clock, LOOK_MS)
     this.#parts = parts
   }
 
-  /** Starts the timer when a transaction begins. It stops when none runs. */
-  start(): void {
-    this.#timer ??= this.#parts.clock.every(LOOK_MS, () => this.#look())
-  }
-
-  #look(): void {
-    const { running, coordinators, clock } = this.#parts
+  sample(): void {
+    const { running, coordinators } = this.#parts
     const now = [...running.keys()]
     const long = now.filter((txid) => this.#seen.has(txid)).slice(0, RUNNING_MAX)
     this.#seen = new Set(now)
     if (long.length !== this.#reported.length || long.some((txid, at) => txid !== this.#reported[at]))
       coordinators.running?.(long)
     this.#reported = long
-    if (running.size > 0 || this.#timer === undefined) return
-    clock.cancel(this.#timer)
-    this.#timer = undefined
+    if (running.size === 0) this.stop()
   }
 }

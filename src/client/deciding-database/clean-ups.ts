@@ -1,9 +1,9 @@
-import { type Clock, type ClusterId, waitAtMost } from '../../base/index.ts'
+import { type ClusterId, waitAtMost } from '../../base/index.ts'
 import type { AnyResource } from '../../databases/sql/index.ts'
 import { Cleaner, type Unverified } from './cleaner.ts'
 import { DamageSearch } from './damage-search.ts'
 import type { Decider } from './decider.ts'
-import type { DecidingSettings } from './options.ts'
+import type { DecidingParts } from './options.ts'
 import { type Failure, failedAgain, type Obstacle, obstacleOf } from './problems.ts'
 import { SCANS } from './scan-schedule.ts'
 import { SILENT_MS } from './server-scanner.ts'
@@ -13,14 +13,11 @@ const CLEAN_UP_MS = 60_000
 /** The time that replicas with other `resources` get to delete an expired row, before it is reported. */
 const OVERDUE_MS_MAX = 600_000
 
-export interface CleanUpsParts {
-  readonly settings: DecidingSettings
+export interface CleanUpsParts extends DecidingParts {
   readonly decider: Pick<Decider, 'database' | 'store' | 'cluster' | 'decisions'>
   /** The clusters whose witness rows it deletes. */
   readonly clusters: readonly ClusterId[]
   readonly servers: Servers
-  readonly clock: Clock
-  readonly random: () => number
   /** The databases that answer. The rows of the others are kept. */
   readonly answering: () => readonly AnyResource<unknown>[]
   readonly isClosed: () => boolean

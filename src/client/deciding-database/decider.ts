@@ -1,14 +1,11 @@
-import { assert, type Clock, type ClusterId, type Logger, toError, waitAtMost, warn } from '../../base/index.ts'
+import { assert, type ClusterId, toError, waitAtMost, warn } from '../../base/index.ts'
 import { type AnyResource, type DecisionStore, HIDDEN_TIMELINE, type StoreState } from '../../databases/sql/index.ts'
 import type { ClaimReply, ClaimRequest, Refusal } from '../../protocol/index.ts'
 import { DECIDING_CLUSTER, namedClusterOf } from './clusters.ts'
 import { Decisions, isSame } from './decisions.ts'
-import type { DecidingSettings } from './options.ts'
+import type { DecidingParts } from './options.ts'
 
-export interface DeciderParts {
-  readonly settings: DecidingSettings
-  readonly clock: Clock
-  readonly logger: Logger
+export interface DeciderParts extends DecidingParts {
   readonly isClosed: () => boolean
 }
 

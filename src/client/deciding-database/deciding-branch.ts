@@ -88,7 +88,8 @@ export class DecidingBranch {
     }
     // Even if nothing is prepared, a write needs the row: without it, no process could tell the outcome.
     const needsRow =
-      prepared.length > 0 || (own !== undefined && client.needsClaims && !(await tx.unlessAborted(own.isReadOnly())))
+      prepared.length > 0 ||
+      (own !== undefined && client.settings.needsClaims && !(await tx.unlessAborted(own.isReadOnly())))
     if (!needsRow) return undefined
     const isGuard = prepared.length > 0 && own?.commitStage === 'locks'
     if (isGuard) prepared.push(own)

@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, type Logger, RecentMap, sleep, type Txid, waitAtMost } from '../../base/index.ts'
+import { type ClusterId, RecentMap, sleep, type Txid, waitAtMost } from '../../base/index.ts'
 import { type AnyResource, DecisionTablesError, detached } from '../../databases/sql/index.ts'
 import type { InquireRequest, Knowledge, OutcomeSource, Reply } from '../../protocol/index.ts'
 import { DEFAULTS } from '../defaults.ts'
@@ -8,17 +8,10 @@ import { refusalOf } from './decider.ts'
 import { Deciders } from './deciders.ts'
 import type { Verdict } from './decisions.ts'
 import { DeferredRows } from './deferred-rows.ts'
-import type { DecidingSettings } from './options.ts'
+import type { DecidingParts, DecidingSettings } from './options.ts'
 import { Recovery } from './recovery.ts'
 import { type Place, placesIn } from './row-names.ts'
 import { Servers } from './servers.ts'
-
-export interface DecisionClientParts {
-  readonly settings: DecidingSettings
-  readonly clock: Clock
-  readonly random: () => number
-  readonly logger: Logger
-}
 
 /**
  * How far a claim reaches beyond the newest txid. A busy process writes one in half of this time. A raw copy of the database also owns
@@ -41,38 +34,32 @@ const KNOWLEDGE: Readonly<Record<Verdict, Knowledge>> = {
 /** Asks the deciding databases for outcomes. `DecidingBranch` makes the decisions. */
 export class DecisionClient implements OutcomeSource {
   readonly settings: DecidingSettings
+  readonly databases: readonly AnyResource<unknown>[]
   readonly deciders: Deciders
   readonly recovery: Recovery
   readonly deferredRows: DeferredRows
-  readonly #parts: DecisionClientParts
+  readonly #parts: DecidingParts
   readonly #servers: Servers
   readonly #unreserve: readonly ((() => void) | undefined)[]
   /** The clusters of this process's transactions whose COMMIT got no answer. */
   readonly #clusters = new RecentMap<Txid, ClusterId>(1_000)
   #isClosed = false
 
-  constructor(parts: DecisionClientParts) {
+  constructor(parts: DecidingParts) {
     const { settings } = parts
     this.#parts = parts
     this.settings = settings
+    this.databases = settings.resources
     this.deciders = new Deciders({ ...parts, isClosed: () => this.#isClosed })
     this.#servers = new Servers(settings)
     this.recovery = new Recovery({ ...parts, deciders: this.deciders, servers: this.#servers })
     this.deferredRows = new DeferredRows(parts.clock)
     // Otherwise every session of a pool could be waiting for the very branch that recovery must end.
-    this.#unreserve = this.needsClaims ? settings.resources.map((resource) => resource.reserveSession?.()) : []
-  }
-
-  get databases(): readonly AnyResource<unknown>[] {
-    return this.settings.resources
+    this.#unreserve = settings.needsClaims ? settings.resources.map((resource) => resource.reserveSession?.()) : []
   }
 
   get searchable(): Servers['searchable'] {
     return this.#servers.searchable
-  }
-
-  get needsClaims(): boolean {
-    return this.settings.needsClaims
   }
 
   async clusterId(): Promise<ClusterId> {
@@ -170,7 +157,7 @@ export class DecisionClient implements OutcomeSource {
   }
 
   #unlessOptional(error: unknown): undefined {
-    if (this.needsClaims || !(error instanceof DecisionTablesError)) throw error
+    if (this.settings.needsClaims || !(error instanceof DecisionTablesError)) throw error
     return undefined
   }
 }

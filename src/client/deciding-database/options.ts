@@ -1,4 +1,4 @@
-import { InvalidOptionsError, option } from '../../base/index.ts'
+import { type Clock, InvalidOptionsError, type Logger, option } from '../../base/index.ts'
 import { type AnyResource, tableOptions } from '../../databases/sql/index.ts'
 import { COMMON_OPTIONS, type CommonOptions, type Settings } from '../options.ts'
 import { Tenants } from '../tenants/tenants.ts'
@@ -47,6 +47,14 @@ export interface DecidingSettings {
   readonly table: string
   readonly keepMs: number
   readonly synchronousFailover: boolean
+}
+
+/** What all parts of this folder share. */
+export interface DecidingParts {
+  readonly settings: DecidingSettings
+  readonly clock: Clock
+  readonly random: () => number
+  readonly logger: Logger
 }
 
 const DATABASE = 'a database, as postgres(), mysql() or mongodb() returns it'

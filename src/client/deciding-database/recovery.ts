@@ -1,5 +1,5 @@
 import { channel } from 'node:diagnostics_channel'
-import { type Clock, type ClusterId, type Logger, type Timer, toError, waitAtMost } from '../../base/index.ts'
+import { type Clock, type ClusterId, type Timer, toError, waitAtMost } from '../../base/index.ts'
 import { type AnyResource, detached, PoolWatch } from '../../databases/sql/index.ts'
 import type { RecoveryProblem, RecoverySource, ResolveReport, UnresolvedBranch } from '../../protocol/index.ts'
 import type { Tenant } from '../tenants/tenant.ts'
@@ -8,7 +8,7 @@ import { CleanUps } from './clean-ups.ts'
 import { DECIDING_CLUSTER } from './clusters.ts'
 import type { Deciders } from './deciders.ts'
 import { InquiryQueue } from './inquiry-queue.ts'
-import type { DecidingSettings } from './options.ts'
+import type { DecidingParts } from './options.ts'
 import { type Obstacle, ObstacleLog, problemsOf } from './problems.ts'
 import { busyPauseMs, busyTransactions, isWaiting, SCANS, waitingPauseMs } from './scan-schedule.ts'
 import { ServerScanner, SILENT_MS } from './server-scanner.ts'
@@ -26,13 +26,9 @@ export interface RecoveryStatus {
   readonly problems: readonly RecoveryProblem[]
 }
 
-export interface RecoveryParts {
-  readonly settings: DecidingSettings
+export interface RecoveryParts extends DecidingParts {
   readonly deciders: Pick<Deciders, 'all' | 'names' | 'inquirerOf'>
   readonly servers: Servers
-  readonly clock: Clock
-  readonly random: () => number
-  readonly logger: Logger
 }
 
 /** Decides when a process looks for abandoned branches, and when it deletes old rows. No timer of it keeps the process alive. */

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../base/index.ts'
+import { type Clock, Sampler } from '../../base/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { databasesIn } from '../branches/branch.ts'
 import type { WaitMonitor } from './waits/wait-monitor.ts'
@@ -20,24 +20,19 @@ export interface StatementWatchParts {
 
 /**
  * Tells recovery and the `WaitMonitor` about the slow statements of transactions. It needs no session ids, so it works behind a pooler.
- * It costs nothing per statement, because a timer checks the running ones.
+ * It costs nothing per statement, because a timer checks the running ones. Start it when a transaction begins: it stops when none runs.
  */
-export class StatementWatch {
+export class StatementWatch extends Sampler {
   readonly #parts: StatementWatchParts
   /** By branch: its latest statement that a check has seen, and the time of the first such check. */
   readonly #seen = new WeakMap<object, { readonly statement: number; readonly sinceMs: number }>()
-  #timer: Timer | undefined
 
   constructor(parts: StatementWatchParts) {
+    super(parts.clock, LOOK_MS)
     this.#parts = parts
   }
 
-  /** Starts the timer when a transaction begins. It stops when none runs. */
-  start(): void {
-    this.#timer ??= this.#parts.clock.every(LOOK_MS, () => this.#look())
-  }
-
-  #look(): void {
+  sample(): void {
     const { clock, running, waits: monitor } = this.#parts
     const nowMs = clock.monotonicMs()
     const waiters: Waiter[] = []
@@ -49,9 +44,7 @@ export class StatementWatch {
         waiters.push({ tx, waits })
     }
     monitor?.check(waiters)
-    if (running.size > 0 || this.#timer === undefined) return
-    clock.cancel(this.#timer)
-    this.#timer = undefined
+    if (running.size === 0) this.stop()
   }
 
   #waitsOf({ branches }: ActiveTransaction, nowMs: number): readonly Wait[] {

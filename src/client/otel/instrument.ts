@@ -63,8 +63,7 @@ function observeRecovery(provider: MeterProvider): () => void {
     latest.set(status.decideIn, status)
     stops ??= [
       observe('concordat.client.in_doubt.oldest_age', 's', ({ oldestInDoubtMs }) => oldestInDoubtMs / 1_000),
-      // An older copy of this package publishes no problems.
-      observe('concordat.client.recovery.problems', '{problem}', ({ problems = [] }) => problems.length),
+      observe('concordat.client.recovery.problems', '{problem}', ({ problems }) => problems.length),
     ]
   }
   subscribe(RECOVERY_CHANNEL, onStatus)

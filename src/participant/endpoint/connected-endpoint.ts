@@ -1,5 +1,5 @@
 import { type ClusterId, type Logger, parseClusterId, type TraceContext, withPoints } from '../../base/index.ts'
-import { type ConcordatOptions, connectParticipant, type ParticipantOrder } from '../../client/index.ts'
+import { type ConcordatOptions, checkFleet, type ParticipantOrder, RemoteCoordinators } from '../../client/index.ts'
 import type { CastVote, Decision } from '../../protocol/index.ts'
 import type { Connection } from '../../protocol/wire/index.ts'
 import { INQUIRY_POINTS } from '../crash-points.ts'
@@ -11,18 +11,13 @@ import { ENDPOINT_DEFAULTS, type EndpointOptions } from './options.ts'
 import { type DecisionAnswer, ParticipantEndpoint } from './participant-endpoint.ts'
 
 /** The participant's identity, and the coordinators' addresses. */
-export interface ConnectedEndpointOptions {
-  readonly coordinators: ConcordatOptions['coordinators']
+type ConnectedEndpointOptions = Pick<ConcordatOptions, 'coordinators' | 'token'> & {
   readonly tls?: ConcordatOptions['tls']
-  readonly token?: string
-  readonly name: string
-  readonly cluster: string
-  readonly logger: Logger
-}
+} & Required<Pick<ConcordatOptions, 'name' | 'cluster' | 'logger'>>
 
 /** A participant's endpoint over connections to all coordinators, since any of them may lead next. */
 export class ConnectedEndpoint {
-  readonly coordinators: ReturnType<typeof connectParticipant>
+  readonly coordinators: RemoteCoordinators
   readonly #clusterId: ClusterId
   readonly #logger: Logger
   readonly #seams: ParticipantSeams
@@ -34,17 +29,10 @@ export class ConnectedEndpoint {
   constructor(options: ConnectedEndpointOptions, seams: ParticipantSeams) {
     const { name, cluster, coordinators, tls, token, logger } = options
     const { clock, network } = seams
-    this.coordinators = connectParticipant(
-      {
-        coordinators,
-        name,
-        cluster,
-        logger,
-        ...(tls !== undefined && { tls }),
-        ...(token !== undefined && { token }),
-      },
+    const { fleet } = checkFleet({ coordinators, name, cluster, tls, token } as ConcordatOptions)
+    this.coordinators = new RemoteCoordinators(
+      { ...fleet, clock, network, logger, random: () => randomFraction(seams), role: 'participant' },
       (message, connection) => this.#receive(message, connection),
-      { clock, network, random: () => randomFraction(seams) },
     )
     this.#clusterId = parseClusterId(cluster)
     this.#logger = logger

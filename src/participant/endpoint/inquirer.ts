@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, type Logger, type Timer, toError } from '../../base/index.ts'
+import { type Clock, type ClusterId, type Logger, Sampler, toError } from '../../base/index.ts'
 import type { CoordinatorClient, Decision, Reply } from '../../protocol/index.ts'
 import type { BranchKey } from './branch-key.ts'
 import type { LocalParticipant, OpenBranchState } from './local-participant.ts'
@@ -27,29 +27,23 @@ interface InquirySchedule {
 const ASKING_MAX = 100
 
 /** Asks the coordinators for the outcome of branches that received no decision. */
-export class Inquirer {
+export class Inquirer extends Sampler {
   readonly #parts: InquirerParts
   readonly #schedules = new WeakMap<OpenBranchState, InquirySchedule>()
   #asking = 0
-  #timer: Timer | undefined
 
   constructor(parts: InquirerParts) {
+    super(parts.clock, parts.options.scanMs)
     this.#parts = parts
   }
 
   /** Scans now and then periodically. */
-  start(): void {
-    const { clock, options } = this.#parts
-    this.#timer = clock.every(options.scanMs, () => this.#scan())
-    this.#scan()
+  override start(): void {
+    super.start()
+    this.sample()
   }
 
-  stop(): void {
-    if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
-    this.#timer = undefined
-  }
-
-  #scan(): void {
+  sample(): void {
     const nowMs = this.#parts.clock.monotonicMs()
     for (const branch of this.#parts.participant.inDoubt()) {
       if (this.#asking >= ASKING_MAX) return

@@ -1,4 +1,4 @@
-import { awake, InvalidOptionsError, option, parseClusterId } from '../../base/index.ts'
+import { awake, InvalidOptionsError, option } from '../../base/index.ts'
 import type { ServiceCredentials } from '../../protocol/http/index.ts'
 import { type BranchTicket, parseBranchTicket } from '../../protocol/index.ts'
 import { participantSeams } from '../seams.ts'
@@ -29,11 +29,8 @@ export interface HttpParticipantOptions<Sql = undefined> extends InstanceOptions
 
 const checkOptions = option.object({
   ...INSTANCE_OPTIONS,
-  credentials: option.passedOn(),
+  credentials: checkCredentials,
 } satisfies option.ChecksOf<HttpParticipantOptions>)
-
-/** Below the coordinators' timeout of 5 s, so that they get the answer "not yet" instead of none. */
-const WAIT_MS = 4_000
 
 const CREDENTIAL_CHARACTERS_MIN = 16
 
@@ -41,31 +38,11 @@ const CREDENTIAL_CHARACTERS_MIN = 16
 export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
   readonly #handler: ServiceRequestHandler
 
-  private constructor(opened: OpenedInstance, handler: ServiceRequestHandler) {
+  /** @internal See `httpParticipant`. */
+  constructor(opened: OpenedInstance, handler: ServiceRequestHandler) {
     super(opened, handler)
     this.#handler = handler
     void opened.failed.then(() => handler.refuse())
-  }
-
-  /** @internal See `httpParticipant`. */
-  static async start<Sql>(
-    options: HttpParticipantOptions<Sql>,
-    given: Partial<InstanceSeams> = {},
-  ): Promise<HttpParticipant<Sql>> {
-    const seams = participantSeams(given)
-    const checked = checkOptions(options)
-    const credentials = checkedCredentials(options.credentials)
-    const opened = await openInstance(options, checked, true, seams)
-    const handler = new ServiceRequestHandler({
-      name: options.name,
-      clusterId: parseClusterId(checked.cluster),
-      credentials,
-      manager: opened.manager,
-      clock: seams.clock,
-      logger: checked.logger,
-      waitMs: WAIT_MS,
-    })
-    return new HttpParticipant<Sql>(opened, handler)
   }
 
   /**
@@ -145,15 +122,19 @@ export function httpParticipant<Sql = undefined>(
   options: HttpParticipantOptions<Sql>,
   seams: Partial<InstanceSeams> = {},
 ): Promise<HttpParticipant<Sql>> {
-  return awake(seams.clock, () => HttpParticipant.start(options, seams))
+  return awake(seams.clock, async () => {
+    const checked = checkOptions(options)
+    const opened = await openInstance(options, checked, true, participantSeams(seams))
+    return new HttpParticipant<Sql>(opened, new ServiceRequestHandler(opened.manager, checked.credentials))
+  })
 }
 
-function checkedCredentials(given: ServiceCredentials): ServiceCredentials {
+function checkCredentials(given: unknown): ServiceCredentials {
   if (given === 'none') return given
   const { secret, token, ...rest } = (given ?? {}) as { readonly secret?: unknown; readonly token?: unknown }
   const [text, ...more] = [secret, token].filter((each) => each !== undefined)
   const isOne = more.length === 0 && Object.keys(rest).length === 0
-  if (isOne && typeof text === 'string' && text.length >= CREDENTIAL_CHARACTERS_MIN) return given
+  if (isOne && typeof text === 'string' && text.length >= CREDENTIAL_CHARACTERS_MIN) return given as ServiceCredentials
   const rule = `{ secret } or { token } of at least ${CREDENTIAL_CHARACTERS_MIN} characters, or 'none'`
   // The message does not repeat the value, because it may be a secret with a typo.
   throw new InvalidOptionsError('credentials', rule, 'something else')

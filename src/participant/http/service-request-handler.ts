@@ -1,14 +1,5 @@
 import type * as z from 'zod'
-import {
-  type Clock,
-  type ClusterId,
-  type Logger,
-  parseBranchId,
-  parseJson,
-  parseTraceContext,
-  parseTxid,
-  type TraceContext,
-} from '../../base/index.ts'
+import { parseBranchId, parseJson, parseTraceContext, parseTxid, type TraceContext } from '../../base/index.ts'
 import {
   checkCredentials,
   type DecisionRequest,
@@ -36,6 +27,7 @@ import { type DecisionAnswer, ParticipantEndpoint } from '../endpoint/participan
 import type { OnResult } from '../endpoint/single-flight.ts'
 import type { BranchManager } from '../service/branch-manager.ts'
 import type { OpenBranch } from '../service/branch-table.ts'
+import type { BranchManagerParts } from '../service/options.ts'
 import {
   errorResponse,
   okResponse,
@@ -45,29 +37,21 @@ import {
   signedTargetOf,
 } from './service-messages.ts'
 
-export interface ServiceRequestHandlerParts {
-  readonly name: string
-  readonly clusterId: ClusterId
-  readonly credentials: ServiceCredentials
-  readonly manager: BranchManager
-  readonly clock: Clock
-  readonly logger: Logger
-  /** How long to wait for a result before answering that it is not ready. */
-  readonly waitMs: number
-}
+/** Below the coordinators' timeout of 5 s, so that they get the answer "not yet" instead of none. */
+const WAIT_MS = 4_000
 
 /**
  * A participant's endpoint behind HTTP. Votes and acknowledgements are sent only after the manager has them on disk.
  * Until then the answer is 503, which is neither.
  */
 export class ServiceRequestHandler {
-  readonly #parts: ServiceRequestHandlerParts
+  readonly #parts: BranchManagerParts & { readonly manager: BranchManager; readonly credentials: ServiceCredentials }
   readonly #endpoint: ParticipantEndpoint
   #isRefusing = false
 
-  constructor(parts: ServiceRequestHandlerParts) {
-    this.#parts = parts
-    this.#endpoint = new ParticipantEndpoint({ ...parts, participant: parts.manager, options: ENDPOINT_DEFAULTS })
+  constructor(manager: BranchManager, credentials: ServiceCredentials) {
+    this.#parts = { ...manager.parts, manager, credentials }
+    this.#endpoint = new ParticipantEndpoint({ ...manager.parts, participant: manager, options: ENDPOINT_DEFAULTS })
   }
 
   /** Votes before the coordinators ask, and returns the header that proves it. No headers without a vote to commit. */
@@ -75,7 +59,7 @@ export class ServiceRequestHandler {
     const { manager, clusterId, credentials, name } = this.#parts
     const key = branchKey(clusterId, txid, branch)
     const open = manager.table.open(key.gid)
-    if (this.#isRefusing || open === undefined || manager.isShared || forbidsEarlyVote === true) return {}
+    if (this.#isRefusing || open === undefined || manager.parts.journal.isShared || forbidsEarlyVote === true) return {}
     open.isEarly ||= !open.isAsked
     const isPromised = (await this.#vote(key, timeoutMs))?.vote === 'commit'
     return isPromised ? { [VOTE_HEADER]: formatVote(key.gid, voteProof(credentials, name, key.gid)) } : {}
@@ -179,10 +163,10 @@ export class ServiceRequestHandler {
 
   /** Undefined if there is no reply in time. */
   #replyOf<T>(key: BranchKey, ask: (asker: object, reply: OnResult<T>) => void): Promise<T | undefined> {
-    const { clock, waitMs } = this.#parts
+    const { clock } = this.#parts
     return new Promise((resolve) => {
       const asker = {}
-      const timer = clock.after(waitMs, () => {
+      const timer = clock.after(WAIT_MS, () => {
         this.#endpoint.withdraw(key, asker)
         resolve(undefined)
       })

@@ -2,7 +2,6 @@ import type { ServerResponse } from 'node:http'
 import type { AnswerHeaders, JoinedTransaction } from '../../client/index.ts'
 import { ESCAPES_HEADER, FAILED_STATUS, REPORT_HEADER } from '../../protocol/index.ts'
 import { delayResponse } from './delay-response.ts'
-import { headerPairs } from './header-pairs.ts'
 
 /** A handler may copy these from another service's response. The caller would take them for this service's, and commit without its work. */
 export const REPORT_HEADERS: readonly string[] = [REPORT_HEADER, ESCAPES_HEADER]
@@ -62,4 +61,10 @@ function readWithin(joined: JoinedTransaction, body: ReadableStream<Uint8Array>)
   }
   const cancel = (reason: unknown): Promise<void> => joined.call(() => reader.cancel(reason))
   return new ReadableStream({ pull, cancel }, { highWaterMark: 0 })
+}
+
+/** Node and undici pass headers as an object, or as an array in which names and values alternate. Anything else has none. */
+export function headerPairs(headers: unknown): readonly (readonly [name: unknown, value: unknown])[] {
+  if (!Array.isArray(headers)) return typeof headers === 'object' && headers !== null ? Object.entries(headers) : []
+  return headers.flatMap((name: unknown, index) => (index % 2 === 0 ? [[name, headers[index + 1]] as const] : []))
 }

@@ -1,5 +1,6 @@
+import type { IncomingMessage } from 'node:http'
 import { type ClusterId, ConcordatError, type Logger } from '../../base/index.ts'
-import type { JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
+import type { Carried, JoinedTransaction, LockWaitReporter } from '../../client/index.ts'
 import {
   BRANCH_HEADER,
   type CallTicket,
@@ -9,7 +10,12 @@ import {
 } from '../../protocol/index.ts'
 import { ANSWER_HEADERS } from '../http/service-messages.ts'
 import type { JoinedCalls } from './joined-calls.ts'
-import { SPENT } from './spend-ticket.ts'
+
+/**
+ * P10: a ticket is for one service, because the caller reads one report. A handler that copies its request's headers would forward the
+ * ticket with any client, seen or not. So the request's ticket gets this prefix, with which every release refuses it.
+ */
+const SPENT = 'spent;'
 
 /** The answer to a refused call, whose handler does not run. */
 export interface RefusedCall {
@@ -43,7 +49,6 @@ export type Admitted =
 export interface CallAdmissionParts {
   readonly clusterId: ClusterId
   readonly calls: JoinedCalls
-
   readonly waits: Pick<LockWaitReporter, 'start'>
   readonly openMax: number
   readonly timeoutMaxMs: number
@@ -99,28 +104,16 @@ export class CallAdmission {
   #refusalFor(ticket: CallTicket): RefusedCall | undefined {
     const { clusterId, calls, openMax, isClosing } = this.#parts
     const report = formatCallReport({ txid: ticket.txid, call: ticket.call, state: 'failed', branches: [] })
+    const refuse = (status: number, code: JoinRefusal, message: string) => this.#refuse(status, code, message, report)
     if (ticket.cluster !== clusterId) {
       const message = `the call belongs to a transaction of cluster ${ticket.cluster}, but this service belongs to cluster ${clusterId}`
-      return this.#refuse(409, 'JOIN_WRONG_CLUSTER', message, report)
+      return refuse(409, 'JOIN_WRONG_CLUSTER', message)
     }
-    if (ticket.timeoutMs === 0) {
-      return this.#refuse(
-        409,
-        'JOIN_OVER',
-        'the transaction had already reached its deadline when the call was made',
-        report,
-      )
-    }
-    if (isClosing())
-      return this.#refuse(503, 'JOIN_BUSY', 'this instance is closing and accepts no more transactions', report)
-    if (calls.size >= openMax) {
-      return this.#refuse(
-        503,
-        'JOIN_BUSY',
-        `this instance has reached its limit of ${openMax} open calls (openMax)`,
-        report,
-      )
-    }
+    if (ticket.timeoutMs === 0)
+      return refuse(409, 'JOIN_OVER', 'the transaction had already reached its deadline when the call was made')
+    if (isClosing()) return refuse(503, 'JOIN_BUSY', 'this instance is closing and accepts no more transactions')
+    if (calls.size >= openMax)
+      return refuse(503, 'JOIN_BUSY', `this instance has reached its limit of ${openMax} open calls (openMax)`)
     return undefined
   }
 
@@ -153,4 +146,26 @@ function ticketOf(header: string): CallTicket | undefined {
   } catch {
     return undefined
   }
+}
+
+/** Marks the ticket in a request of Node.js. Hand-made requests may have no `rawHeaders`. */
+export function spendInNode({ headers, rawHeaders = [] }: IncomingMessage, spent: string): void {
+  headers[BRANCH_HEADER] = spent
+  for (let index = 0; index < rawHeaders.length; index += 2)
+    if (rawHeaders[index]!.toLowerCase() === BRANCH_HEADER) rawHeaders[index + 1] = spent
+}
+
+/** @param incoming the request of Node.js from which `request` was made, if it is known */
+export function spendInFetch(request: Request, incoming: IncomingMessage | undefined, spent: string): void {
+  if (incoming?.headers?.[BRANCH_HEADER] !== undefined) spendInNode(incoming, spent)
+  try {
+    request.headers.set(BRANCH_HEADER, spent)
+  } catch {
+    // In Deno, a request's headers are immutable.
+  }
+}
+
+/** gRPC's `metadata.get()` returns the metadata's own array. A string cannot be marked. */
+export function spendInCarrier(carried: Carried, spent: string): void {
+  if (Array.isArray(carried)) Reflect.set(carried, 0, spent)
 }

@@ -84,14 +84,8 @@ export class Joining {
     this.#selfDeadlocks = new SelfDeadlockDetector({ calls: () => calls.values(), clock, logger })
     // A simulated process crashes without `close()`, and a subscription would keep it in memory.
     if (given.network === undefined) this.#stopWatching = watchForwarding((ticket) => this.#admission.holderOf(ticket))
-  }
-
-  /** @internal See `joining`. */
-  async start(): Promise<this> {
-    for (const [database, endpoint] of this.#endpoints) {
-      endpoint.start(new JoinedBranchManager(this.#calls, database), ENDPOINT_OPTIONS)
-    }
-    return this
+    for (const [database, endpoint] of this.#endpoints)
+      endpoint.start(new JoinedBranchManager(calls, database), ENDPOINT_OPTIONS)
   }
 
   /**
@@ -204,5 +198,5 @@ const CLOSE_POLL_MS = 20
  * })
  */
 export function joining(options: JoiningOptions, seams: Partial<ParticipantSeams> = {}): Promise<Joining> {
-  return new Joining(options, seams).start()
+  return Promise.resolve(new Joining(options, seams))
 }

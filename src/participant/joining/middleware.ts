@@ -3,9 +3,8 @@ import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER, FAILED_STATUS } from '../../protocol/index.ts'
 import { headerOf } from '../http/service-messages.ts'
 import { REPORT_HEADERS, reportIn, withReport } from './add-report.ts'
-import type { Admitted, CallAdmission } from './call-admission.ts'
+import { type Admitted, type CallAdmission, spendInFetch, spendInNode } from './call-admission.ts'
 import { continueIn } from './continue-in.ts'
-import { spendInFetch, spendInNode } from './spend-ticket.ts'
 
 /** A handler for `http.createServer`. */
 export type JoiningNodeHandler = (request: IncomingMessage, response: ServerResponse) => unknown

@@ -1,7 +1,6 @@
 import { InvalidOptionsError, option } from '../../base/index.ts'
 import { type Carried, carriedString, packReport, type Transaction } from '../../client/index.ts'
-import type { CallAdmission } from './call-admission.ts'
-import { spendInCarrier } from './spend-ticket.ts'
+import { type CallAdmission, spendInCarrier } from './call-admission.ts'
 
 /** The work of a service for one call. `tx` is undefined if the call has no ticket. */
 export type JoinHandler<T> = (tx: Transaction | undefined) => T | PromiseLike<T>

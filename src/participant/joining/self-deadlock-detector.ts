@@ -1,5 +1,4 @@
-import type { Logger } from '../../base/index.ts'
-import { type Clock, type Timer, type Txid, toError } from '../../base/index.ts'
+import { type Clock, type Logger, Sampler, type Txid, toError } from '../../base/index.ts'
 import { type JoinedTransaction, TransactionAbortedError } from '../../client/index.ts'
 
 /** A statement that is still running at the next check may be waiting for a lock. */
@@ -18,30 +17,22 @@ export interface SelfDeadlockDetectorParts {
  * deadline, and no other process can detect it: to the database the other session is idle, and to the coordinators both
  * are one transaction. The waiting call is aborted and its statement cancelled.
  */
-export class SelfDeadlockDetector {
+export class SelfDeadlockDetector extends Sampler {
   readonly #parts: SelfDeadlockDetectorParts
-  readonly #timer: Timer
   /** The running statement of each branch at the last check. */
   readonly #seen = new WeakMap<WorkingBranch, number>()
-  #isScanning = false
 
   constructor(parts: SelfDeadlockDetectorParts) {
+    super(parts.clock, CHECK_EVERY_MS)
     this.#parts = parts
-    this.#timer = parts.clock.every(CHECK_EVERY_MS, () => void this.#scan())
+    this.start()
   }
 
-  stop(): void {
-    this.#parts.clock.cancel(this.#timer)
-  }
-
-  async #scan(): Promise<void> {
-    if (this.#isScanning) return
-    this.#isScanning = true
+  async sample(): Promise<void> {
     for (const call of this.#parts.calls()) {
       if (call.phase !== 'working') continue
       for (const waiting of call.branches) if (this.#isLong(waiting)) await this.#examine(call, waiting)
     }
-    this.#isScanning = false
   }
 
   /** Whether the same statement was already running at the last check. */

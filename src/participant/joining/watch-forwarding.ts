@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { JoinedTransaction } from '../../client/index.ts'
 import { BRANCH_HEADER } from '../../protocol/index.ts'
-import { headerPairs } from './header-pairs.ts'
+import { headerPairs } from './add-report.ts'
 
 /** Finds the call that has joined with a ticket. */
 export type FindHolder = (ticket: string) => Pick<JoinedTransaction, 'noteRequest' | 'noteResponse'> | undefined
@@ -29,20 +29,15 @@ export function watchForwarding(holderOf: FindHolder): () => void {
   const sent = (ticket: string | undefined): void => {
     if (ticket !== undefined) holderOf(ticket)?.noteRequest(ticket)
   }
-  const subscribers: Record<string, (message: unknown) => void> = {
-    'undici:request:create': (message) => sent(undiciTicket(message as UndiciMessage)),
-    'http.client.request.start': (message) => sent(nodeTicket(message as NodeMessage)),
-    'undici:request:headers': (message) => {
-      const ticket = undiciTicket(message as UndiciMessage)
-      const { headers } = (message as UndiciMessage).response
-      if (ticket !== undefined) holderOf(ticket)?.noteResponse(byName(headers), ticket)
-    },
-    'http.client.response.finish': (message) => {
-      const ticket = nodeTicket(message as NodeMessage)
-      const { headers } = (message as NodeMessage).response
-      if (ticket !== undefined) holderOf(ticket)?.noteResponse(headers, ticket)
-    },
+  const answered = (ticket: string | undefined, headers: unknown): void => {
+    if (ticket !== undefined) holderOf(ticket)?.noteResponse(byName(headers), ticket)
   }
+  const subscribers = {
+    'undici:request:create': (message: UndiciMessage) => sent(undiciTicket(message)),
+    'http.client.request.start': (message: NodeMessage) => sent(nodeTicket(message)),
+    'undici:request:headers': (message: UndiciMessage) => answered(undiciTicket(message), message.response.headers),
+    'http.client.response.finish': (message: NodeMessage) => answered(nodeTicket(message), message.response.headers),
+  } as Record<string, (message: unknown) => void>
   for (const [name, subscriber] of Object.entries(subscribers)) subscribe(name, subscriber)
   return () => {
     for (const [name, subscriber] of Object.entries(subscribers)) unsubscribe(name, subscriber)

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../base/index.ts'
+import { type Clock, Sampler } from '../../base/index.ts'
 import type { KvEngine } from '../../databases/kv/index.ts'
 import type { TransactionWait } from '../../protocol/index.ts'
 import { WAITS_MAX } from '../../protocol/wire/index.ts'
@@ -18,26 +18,17 @@ const BLOCKERS_MAX = 64
  * Reports lock waits to the coordinators. The participant detects deadlocks among its own locks, but only the
  * coordinators can detect one that also involves a database.
  */
-export class WaitReporter {
+export class WaitReporter extends Sampler {
   readonly #parts: WaitReporterParts
-  #timer: Timer | undefined
   /** The last report had waits, so an empty report must follow when they are over. */
   #hasReported = false
 
   constructor(parts: WaitReporterParts) {
+    super(parts.clock, REPORT_MS)
     this.#parts = parts
   }
 
-  start(): void {
-    this.#timer = this.#parts.clock.every(REPORT_MS, () => this.#report())
-  }
-
-  stop(): void {
-    if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
-    this.#timer = undefined
-  }
-
-  #report(): void {
+  sample(): void {
     const waits = this.#parts.kv.lockWaits(REPORT_MS).slice(0, WAITS_MAX)
     if (waits.length === 0 && !this.#hasReported) return
     this.#hasReported = waits.length > 0

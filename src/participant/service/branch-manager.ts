@@ -1,4 +1,4 @@
-import { type Clock, type ClusterId, hit, type Logger, RecentMap } from '../../base/index.ts'
+import { hit, RecentMap } from '../../base/index.ts'
 import { checkEager } from '../../client/index.ts'
 import { escapeIn } from '../../databases/sql/index.ts'
 import { type BranchTicket, type CastVote, type Decision, ESCAPED, type Vote } from '../../protocol/index.ts'
@@ -9,25 +9,8 @@ import { BranchRecovery } from './branch-recovery.ts'
 import { BranchTable, OpenBranch } from './branch-table.ts'
 import { branchOver, participantBusy, wrongTicket } from './errors.ts'
 import { HandlerCalls } from './handler-calls.ts'
-import type { ServiceHandlers } from './handlers.ts'
-import type { BranchTimeouts, Journal } from './journal.ts'
-import type { BranchManagerOptions } from './options.ts'
-
-export interface BranchManagerParts {
-  readonly name: string
-  readonly clusterId: ClusterId
-  readonly handlers: ServiceHandlers<unknown>
-  readonly journal: Journal<unknown>
-  /**
-   * Whether PREPARE goes to a single instance. With a shared journal any instance can vote. If only this one was asked
-   * (true), it votes at once. If all were asked (false), it leaves the first PREPARE to the instance that did the work.
-   */
-  readonly isAskedAlone: boolean
-  readonly clock: Clock
-  readonly seed: number
-  readonly logger: Logger
-  readonly options: BranchManagerOptions
-}
+import type { BranchTimeouts } from './journal.ts'
+import type { BranchManagerParts } from './options.ts'
 
 /**
  * Manages the branches of one instance: joins them, votes, and carries out decisions.
@@ -43,7 +26,7 @@ export class BranchManager implements LocalParticipant {
     ack: ['service.ended.durable', 'service.ack.sent'],
   }
   readonly table: BranchTable
-  readonly #parts: BranchManagerParts
+  readonly parts: BranchManagerParts
   readonly #calls: HandlerCalls
   readonly #recovery: BranchRecovery
   /** Branches of other instances for which one PREPARE has arrived. */
@@ -51,27 +34,18 @@ export class BranchManager implements LocalParticipant {
   #isClosing = false
 
   constructor(parts: BranchManagerParts) {
-    this.#parts = parts
+    this.parts = parts
     this.#calls = new HandlerCalls(parts)
     this.#seenOnce = new RecentMap(parts.options.openMax)
     this.table = new BranchTable(parts.options.endedMax)
-    this.#recovery = new BranchRecovery({ ...parts, table: this.table })
+    this.#recovery = new BranchRecovery(parts, this.table)
     hit('service.start.journal-read')
-  }
-
-  get clock(): Clock {
-    return this.#parts.clock
-  }
-
-  /** See Journal. */
-  get isShared(): boolean {
-    return this.#parts.journal.isShared
   }
 
   /** Whether this instance can answer PREPARE for the branch. */
   mayVote(gid: string): boolean {
     const isHere = this.table.open(gid) !== undefined || this.table.endOf(gid) !== undefined
-    return isHere || (this.#parts.journal.isShared && this.#parts.isAskedAlone)
+    return isHere || (this.parts.journal.isShared && this.parts.isAskedAlone)
   }
 
   /**
@@ -79,7 +53,7 @@ export class BranchManager implements LocalParticipant {
    * PREPARE and decisions wait until the work has ended; otherwise its changes could be left behind.
    */
   async work<T>(ticket: BranchTicket, work: (key: BranchKey, sql: unknown) => Promise<T> | T): Promise<T> {
-    const { journal, options } = this.#parts
+    const { journal, options } = this.parts
     const workMs = Math.min(ticket.timeoutMs, options.ticketMaxMs)
     const timeouts: BranchTimeouts = { workMs, dueInMs: workMs + options.joinedSlackMs }
     const open = this.#join(ticket, timeouts)
@@ -102,7 +76,7 @@ export class BranchManager implements LocalParticipant {
   async #markAbortOnly(open: OpenBranch): Promise<void> {
     const isRecorded = open.isAbortOnly || open.decision !== undefined
     open.isAbortOnly = true
-    const { journal } = this.#parts
+    const { journal } = this.parts
     if (isRecorded || journal.refuse === undefined) return
     // A failed journal is reported through `failed`.
     await journal.refuse(open.key).catch(() => undefined)
@@ -140,7 +114,7 @@ export class BranchManager implements LocalParticipant {
     const all = [...this.table.all()]
     const held = all.filter(({ phase, vote }) => phase === 'ending' || (phase === 'voted' && vote !== 'abort'))
     // An overdue branch normally ends within seconds. If it stays, it is an orphan.
-    const nowMs = this.#parts.clock.monotonicMs()
+    const nowMs = this.parts.clock.monotonicMs()
     const overdue = all.filter(
       ({ phase, vote, dueMs }) => (phase === 'joined' || (phase === 'voted' && vote === 'abort')) && dueMs <= nowMs,
     )
@@ -160,11 +134,11 @@ export class BranchManager implements LocalParticipant {
   }
 
   close(): Promise<void> {
-    return this.#parts.journal.close()
+    return this.parts.journal.close()
   }
 
   #join(ticket: BranchTicket, { dueInMs }: BranchTimeouts): OpenBranch {
-    const { clusterId, name, options, journal, clock } = this.#parts
+    const { clusterId, name, options, journal, clock } = this.parts
     if (ticket.cluster !== clusterId || ticket.participant !== name) throw wrongTicket(ticket, name, clusterId)
     const key = branchKey(clusterId, ticket.txid, ticket.branch)
     const open = this.table.open(key.gid)
@@ -184,7 +158,7 @@ export class BranchManager implements LocalParticipant {
    * state.
    */
   #openShared(key: BranchKey): OpenBranch | undefined {
-    const { journal, isAskedAlone, options, clock } = this.#parts
+    const { journal, isAskedAlone, options, clock } = this.parts
     if (!journal.isShared || this.table.openCount >= options.openMax) return undefined
     if (!isAskedAlone && !this.#seenOnce.delete(key.gid)) {
       this.#seenOnce.set(key.gid, true)
@@ -200,8 +174,8 @@ export class BranchManager implements LocalParticipant {
   /** Opens a branch of another instance that is gone or does not answer. */
   #adopt(key: BranchKey): OpenBranch | undefined {
     // The coordinators resend the decision.
-    if (this.table.openCount >= this.#parts.options.openMax) return undefined
-    const open = new OpenBranch(key, 'ending', this.#parts.clock.monotonicMs())
+    if (this.table.openCount >= this.parts.options.openMax) return undefined
+    const open = new OpenBranch(key, 'ending', this.parts.clock.monotonicMs())
     this.table.add(open)
     return open
   }
@@ -214,7 +188,7 @@ export class BranchManager implements LocalParticipant {
     open.phase = 'preparing'
     const verdict = await this.#calls.vote(key, limitMs, open.isAbortOnly, isWanted)
     open.phase = verdict === undefined ? 'joined' : 'voted'
-    open.sinceMs = this.clock.monotonicMs()
+    open.sinceMs = this.parts.clock.monotonicMs()
     if (verdict?.end !== undefined) this.table.end(key.gid, verdict.end)
     if (isWanted()) open.vote = verdict?.vote
     open.evidence ??= verdict?.evidence

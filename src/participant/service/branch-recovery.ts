@@ -1,45 +1,28 @@
-import { type Clock, type ClusterId, type Logger, type Timer, toError } from '../../base/index.ts'
+import { Sampler, toError } from '../../base/index.ts'
 import { branchKey } from '../endpoint/branch-key.ts'
 import { type BranchTable, OpenBranch } from './branch-table.ts'
-import { isOver, type Journal, type JournalEntry, type SharedEntry } from './journal.ts'
-import type { BranchManagerOptions } from './options.ts'
-
-export interface BranchRecoveryParts {
-  readonly clusterId: ClusterId
-  readonly table: BranchTable
-  readonly journal: Journal<unknown>
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly options: BranchManagerOptions
-}
+import { isOver, type JournalEntry, type SharedEntry } from './journal.ts'
+import type { BranchManagerParts } from './options.ts'
 
 /**
  * Loads branches from the journal. At the start, all of them. Later, from a shared journal, those that another instance
  * has left open for a long time, because that instance may never return. Several instances may safely handle the same
  * branch.
  */
-export class BranchRecovery {
-  readonly #parts: BranchRecoveryParts
-  #timer: Timer | undefined
-  #isScanning = false
+export class BranchRecovery extends Sampler {
+  readonly #parts: BranchManagerParts & { readonly table: BranchTable }
 
-  constructor(parts: BranchRecoveryParts) {
-    this.#parts = parts
+  constructor(parts: BranchManagerParts, table: BranchTable) {
+    super(parts.clock, parts.options.refreshMs)
+    this.#parts = { ...parts, table }
     for (const entry of parts.journal.found) this.#load(entry)
-    if (parts.journal.open === undefined) return
-    this.#timer = parts.clock.every(parts.options.refreshMs, () => void this.refresh())
-  }
-
-  stop(): void {
-    if (this.#timer !== undefined) this.#parts.clock.cancel(this.#timer)
-    this.#timer = undefined
+    if (parts.journal.open !== undefined) this.start()
   }
 
   /** Scans the journal once. Never rejects. */
-  async refresh(): Promise<void> {
+  async sample(): Promise<void> {
     const { journal, clock, logger } = this.#parts
-    if (this.#isScanning || journal.open === undefined) return
-    this.#isScanning = true
+    if (journal.open === undefined) return
     const askedMs = clock.monotonicMs()
     try {
       const { entries, isComplete } = await journal.open()
@@ -49,8 +32,6 @@ export class BranchRecovery {
         { err: toError(thrown) },
         'the journal could not be scanned for branches that other instances left open; trying again',
       )
-    } finally {
-      this.#isScanning = false
     }
   }
 

@@ -1,33 +1,23 @@
-import { type Clock, type Logger, Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
+import { Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
 import { awaitEager, mayRunAgain } from '../../client/index.ts'
 import { escapeIn, UnsafeCallError, warnOnce } from '../../databases/sql/index.ts'
 import { type CastVote, type Decision, ESCAPED, ESCAPED_VOTE, type Vote, voteToAbort } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import type { BranchEnd } from '../endpoint/local-participant.ts'
-import type { ServiceHandlers } from './handlers.ts'
-import { type Journal, JournalOverError, type RecordedVote } from './journal.ts'
-import type { BranchManagerOptions } from './options.ts'
-
-export interface HandlerCallsParts {
-  readonly handlers: ServiceHandlers<unknown>
-  readonly journal: Journal<unknown>
-  readonly clock: Clock
-  readonly seed: number
-  readonly logger: Logger
-  readonly options: BranchManagerOptions
-}
+import { JournalOverError, type RecordedVote } from './journal.ts'
+import type { BranchManagerParts } from './options.ts'
 
 /**
  * Calls the service's handlers with limited concurrency. `prepare` has its own limit, so it never waits for decisions.
  */
 export class HandlerCalls {
-  readonly #parts: HandlerCallsParts
+  readonly #parts: BranchManagerParts
   readonly #prng: Prng
   readonly #voting: ConcurrencyLimit
   readonly #ending: ConcurrencyLimit
   #isStopped = false
 
-  constructor(parts: HandlerCallsParts) {
+  constructor(parts: BranchManagerParts) {
     this.#parts = parts
     this.#prng = new Prng(parts.seed)
     this.#voting = new ConcurrencyLimit(parts)
@@ -140,35 +130,25 @@ export class HandlerCalls {
  * the whole local transaction, because that holds a session of the pool.
  */
 class ConcurrencyLimit {
-  readonly #turns: Semaphore
   readonly #isShared: boolean
+  #free: number
+  /** In the order of arrival. */
+  readonly #waiting: (() => void)[] = []
 
-  constructor({ journal, options }: HandlerCallsParts) {
-    this.#turns = new Semaphore(options.concurrency)
+  constructor({ journal, options }: BranchManagerParts) {
+    this.#free = options.concurrency
     this.#isShared = journal.isShared
   }
 
   around<T>(work: () => Promise<T>): Promise<T> {
-    return this.#isShared ? this.#turns.run(work) : work()
+    return this.#isShared ? this.#inTurn(work) : work()
   }
 
   inside<T>(work: () => Promise<T>): Promise<T> {
-    return this.#isShared ? work() : this.#turns.run(work)
-  }
-}
-
-/** Limits concurrent work; waiters run in FIFO order. */
-export class Semaphore {
-  #free: number
-  readonly #waiting: (() => void)[] = []
-
-  /** @param atOnce limit of concurrent work */
-  constructor(atOnce: number) {
-    this.#free = atOnce
+    return this.#isShared ? work() : this.#inTurn(work)
   }
 
-  /** Runs `work` as soon as the limit allows, and returns its result. */
-  async run<T>(work: () => Promise<T>): Promise<T> {
+  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
     if (this.#free > 0) this.#free -= 1
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))
     try {

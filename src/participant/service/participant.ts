@@ -16,21 +16,7 @@ export interface ParticipantOptions<Sql = undefined> extends InstanceOptions<Sql
 }
 
 /** One instance of a service that takes part in transactions. Created by `participant`. */
-export class Participant<Sql = undefined> extends ServiceInstance<Sql> {
-  /** @internal See `participant`. */
-  static async start<Sql>(
-    options: ParticipantOptions<Sql>,
-    given: Partial<InstanceSeams> = {},
-  ): Promise<Participant<Sql>> {
-    const seams = participantSeams(given)
-    const checked = checkOptions(options)
-    const endpoint = new ConnectedEndpoint({ ...options, cluster: checked.cluster, logger: checked.logger }, seams)
-    const opened = await openInstance(options, checked, false, seams)
-    endpoint.start(opened.manager)
-    void opened.failed.then(() => endpoint.disconnect())
-    return new Participant<Sql>(opened, endpoint)
-  }
-}
+export type Participant<Sql = undefined> = ServiceInstance<Sql>
 
 /**
  * Makes a service take part in transactions. It connects to the coordinators and needs no open port. Any number of
@@ -58,7 +44,14 @@ export function participant<Sql = undefined>(
   options: ParticipantOptions<Sql>,
   seams: Partial<InstanceSeams> = {},
 ): Promise<Participant<Sql>> {
-  return awake(seams.clock, () => Participant.start(options, seams))
+  return awake(seams.clock, async () => {
+    const [machine, checked] = [participantSeams(seams), checkOptions(options)]
+    const endpoint = new ConnectedEndpoint({ ...options, cluster: checked.cluster, logger: checked.logger }, machine)
+    const opened = await openInstance(options, checked, false, machine)
+    endpoint.start(opened.manager)
+    void opened.failed.then(() => endpoint.disconnect())
+    return new ServiceInstance<Sql>(opened, endpoint)
+  })
 }
 
 const checkOptions = option.object({

@@ -5,11 +5,9 @@ import { JOURNAL_POINTS } from '../crash-points.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import { randomIdBytes, randomNumber } from '../seams.ts'
 import { BranchManager } from './branch-manager.ts'
-import type { OpenBranch } from './branch-table.ts'
 import type { ServiceHandlers } from './handlers.ts'
 import type { CheckedInstanceOptions, InstanceOptions, InstanceSeams } from './instance-options.ts'
 import type { Journal } from './journal.ts'
-import { LocalJournal } from './local-journal.ts'
 import { BRANCH_MANAGER_DEFAULTS } from './options.ts'
 import { WalJournal } from './wal-journal.ts'
 
@@ -26,7 +24,7 @@ export interface OpenedInstance {
 }
 
 /** The common interface of a service's instances, with or without a URL. */
-export abstract class ServiceInstance<Sql> {
+export class ServiceInstance<Sql> {
   /** Resolves with a fatal error of the journal. The instance stops voting: restart the process. */
   readonly failed: Promise<Error>
   readonly #manager: BranchManager
@@ -34,7 +32,7 @@ export abstract class ServiceInstance<Sql> {
   #closing: Promise<void> | undefined
 
   /** @internal */
-  protected constructor({ manager, failed }: OpenedInstance, endpoint: { close(): Promise<void> }) {
+  constructor({ manager, failed }: OpenedInstance, endpoint: { close(): Promise<void> }) {
     this.#manager = manager
     this.#endpoint = endpoint
     this.failed = failed
@@ -54,12 +52,15 @@ export abstract class ServiceInstance<Sql> {
    */
   async work<T>(ticket: string | BranchTicket, work: (branch: BranchKey, sql: Sql) => Promise<T> | T): Promise<T> {
     const parsed = typeof ticket === 'string' ? parseBranchTicket(ticket) : ticket
-    return awake(this.#manager.clock, () => this.#manager.work(parsed, (branch, sql) => work(branch, sql as Sql)))
+    return awake(this.#manager.parts.clock, () => this.#manager.work(parsed, (branch, sql) => work(branch, sql as Sql)))
   }
 
   /** The open branches of this instance. */
   open(): readonly OpenBranchView[] {
-    return [...this.#manager.table.all()].map(openBranchViewOf)
+    return [...this.#manager.table.all()].map(({ key, phase }) => ({
+      ...key,
+      state: phase === 'voted' ? 'inDoubt' : phase,
+    }))
   }
 
   /**
@@ -67,7 +68,7 @@ export abstract class ServiceInstance<Sql> {
    * journal: the next start continues with them, and until then other instances can carry out their decisions.
    */
   close(): Promise<void> {
-    this.#closing ??= awake(this.#manager.clock, async () => {
+    this.#closing ??= awake(this.#manager.parts.clock, async () => {
       this.#manager.stop()
       await this.#endpoint.close()
       await this.#manager.close()
@@ -78,10 +79,6 @@ export abstract class ServiceInstance<Sql> {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
-}
-
-export function openBranchViewOf({ key, phase }: OpenBranch): OpenBranchView {
-  return { ...key, state: phase === 'voted' ? 'inDoubt' : phase }
 }
 
 /** Opens an instance's journal and the branches in it. @throws what `WalJournal.open` and `SqlJournal.open` throw */
@@ -95,10 +92,10 @@ export async function openInstance<Sql>(
   const options = { ...BRANCH_MANAGER_DEFAULTS, concurrency }
   const shared = { name: instance.name, clusterId: parseClusterId(cluster), clock, logger }
   const { promise: failed, resolve: fail } = Promise.withResolvers<Error>()
-  const openLocal = async (directory: string): Promise<LocalJournal> => {
+  const openLocal = (directory: string): Promise<WalJournal> => {
     const location = { directory: resolve(directory), clusterId: shared.clusterId, disk }
     const seed = { clock, defer: later, random: () => randomIdBytes(seams), endedMax: options.endedMax }
-    return new LocalJournal(await WalJournal.open({ ...location, ...seed, ...tuning, onFailure: fail }))
+    return WalJournal.open({ ...location, ...seed, ...tuning, onFailure: fail })
   }
   const journal = await (typeof instance.journal === 'string'
     ? openLocal(instance.journal)

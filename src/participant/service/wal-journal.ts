@@ -12,8 +12,19 @@ import {
   toError,
   txidField,
 } from '../../base/index.ts'
+import type { Decision, Vote } from '../../protocol/index.ts'
 import { type Disk, type Position, type StoredRecord, Wal, type WalOptions, type WalRecord } from '../../wal/index.ts'
-import { type BranchState, isOver, type JournalEntry } from './journal.ts'
+import type { BranchKey } from '../endpoint/branch-key.ts'
+import type { BranchEnd } from '../endpoint/local-participant.ts'
+import {
+  type BranchState,
+  type BranchTimeouts,
+  isOver,
+  type Journal,
+  type JournalEntry,
+  JournalOverError,
+  type RecordedVote,
+} from './journal.ts'
 
 /**
  * A record's type is the new state of a branch, by its position in this list, from 1. Never reorder it: it is on disk.
@@ -27,6 +38,8 @@ const payloadField = record<Omit<JournalEntry, 'state'>>((read) => ({
   txid: read(txidField),
   branch: read(branchIdField),
 }))
+
+const STATE_OF: Record<Vote, BranchState> = { readOnly: 'readOnly', commit: 'prepared', abort: 'refused' }
 
 const SEGMENT_BYTES = 1024 * 1024
 /** Default of `rewriteRecords`. */
@@ -64,13 +77,14 @@ interface Pending {
 }
 
 /**
- * Stores the states of an instance's branches in its own log (src/wal). The last record of a branch counts.
+ * A journal in an instance's own log (src/wal). It can't write in one transaction with the handlers, so the order matters:
+ * `joined` is written before the work, votes and ends after their handlers. A crash in between repeats the handler.
  *
  * To compact the log, it appends the current state of every branch and removes everything before that. It uses the
  * appended states, not the durable ones, so that a vote on its way to the disk is never followed by an older state.
  */
-export class WalJournal {
-  /** The last state of every branch at the start; the latest ended ones come last. */
+export class WalJournal implements Journal<undefined> {
+  readonly isShared = false
   readonly found: readonly JournalEntry[]
   readonly #wal: Wal
   readonly #options: WalJournalOptions
@@ -105,9 +119,38 @@ export class WalJournal {
     return new WalJournal(wal, states, options)
   }
 
-  /** The disk is nearly full: refuse new branches, but finish open ones. */
   get spaceLow(): boolean {
     return this.#wal.spaceLow
+  }
+
+  join(key: BranchKey): Promise<void> {
+    return this.#append(key, 'joined')
+  }
+
+  async work<T>(_key: BranchKey, _timeouts: BranchTimeouts, work: (sql: undefined) => Promise<T> | T): Promise<T> {
+    return work(undefined)
+  }
+
+  refuse(key: BranchKey): Promise<void> {
+    return this.#append(key, 'refused')
+  }
+
+  async vote(
+    key: BranchKey,
+    _limitMs: number,
+    ask: (sql: undefined) => Promise<Vote>,
+    isWanted: () => boolean,
+  ): Promise<RecordedVote | undefined> {
+    const vote = await ask(undefined)
+    if (!isWanted()) return undefined
+    await this.#append(key, STATE_OF[vote])
+    return { vote, end: vote === 'readOnly' ? 'readOnly' : undefined }
+  }
+
+  async end(key: BranchKey, _decision: Decision, carryOut: (sql: undefined) => Promise<BranchEnd>): Promise<BranchEnd> {
+    const end = await carryOut(undefined)
+    await this.#append(key, end)
+    return end
   }
 
   /** Resolves when the entry is on disk; rejects if the log is closed or has failed. */
@@ -125,6 +168,17 @@ export class WalJournal {
   close(): Promise<void> {
     this.#write()
     return this.#wal.close()
+  }
+
+  async #append({ txid, branch }: BranchKey, state: BranchState): Promise<void> {
+    try {
+      await this.append({ txid, branch, state })
+    } catch (thrown) {
+      throw new JournalOverError(
+        'the journal is closed or has failed, so this instance can’t vote any more; restart the process',
+        { cause: toError(thrown) },
+      )
+    }
   }
 
   #write(): void {

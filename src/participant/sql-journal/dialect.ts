@@ -5,15 +5,6 @@ import type { BranchState } from '../service/journal.ts'
 import { mysqlSchema, postgresSchema, type TableNames, tableNames } from './schema.ts'
 import type { JournalOwner } from './service-journal.ts'
 
-/** A row to insert, unless it exists. */
-export interface NewRow {
-  readonly gid: string
-  readonly participant: string
-  readonly state: string
-  readonly txidMs: number
-  readonly dueInMs: number
-}
-
 /**
  * The journal's statements. Values are part of their text, which is safe: ids, names and states contain only plain
  * characters (checked when they are created), and all other values are numbers.
@@ -23,11 +14,8 @@ export interface Dialect {
   readonly schema: readonly string[]
   /** Creates the tables, also if several instances start at the same time. */
   readonly create: readonly string[]
-  /**
-   * Inserts a row, unless it exists; waits for a transaction that is inserting it. Inserts none for a txid before the
-   * watermark, because such a branch without a row has ended.
-   */
-  insert(row: NewRow): string
+  /** The clause with which an INSERT leaves an existing row alone, and waits for a transaction that is inserting it. */
+  readonly unlessExists: string
   /** The database's clock in ms since 1970, because the instances' clocks may differ. */
   readonly now: string
   /** Settings that protect data in a crash, as rows of `name` and `value`, with the expected values. */
@@ -40,23 +28,16 @@ export interface Dialect {
   readonly missing: ReadonlySet<string | number>
 }
 
-function insertInto({ table, meta }: TableNames, row: NewRow, now: string): string {
-  return `INSERT INTO ${table} (gid, participant, state, txid_ms, due_ms, changed_ms)
-    SELECT '${row.gid}', '${row.participant}', '${row.state}', ${row.txidMs}, ${now} + ${Math.ceil(row.dueInMs)}, ${now}
-    FROM ${meta} WHERE one = 1 AND forgotten_ms < ${row.txidMs}`
-}
-
 export function postgresDialect(table: string, names: TableNames = tableNames('postgres', table)): Dialect {
   const schema = postgresSchema(names)
   // IF NOT EXISTS alone fails if two instances run it at the same time.
   const lock = `SELECT pg_advisory_xact_lock(hashtext('concordat journal'))`
-  const now = nowOf('postgres')
   return {
     names,
     schema,
     create: ['BEGIN', lock, ...schema, 'COMMIT'],
-    insert: (row) => `${insertInto(names, row, now)} ON CONFLICT DO NOTHING`,
-    now,
+    unlessExists: 'ON CONFLICT DO NOTHING',
+    now: nowOf('postgres'),
     settings: {
       sql: "SELECT name, setting AS value FROM pg_settings WHERE name IN ('fsync', 'full_page_writes')",
       wanted: { fsync: 'on', full_page_writes: 'on' },
@@ -68,7 +49,6 @@ export function postgresDialect(table: string, names: TableNames = tableNames('p
 }
 
 export function mysqlDialect(table: string, names: TableNames = tableNames('mysql', table)): Dialect {
-  const now = nowOf('mysql')
   const [schema, plain] = table.includes('.') ? table.split('.') : [undefined, table]
   const database = schema === undefined ? 'DATABASE()' : `'${schema}'`
   return {
@@ -77,8 +57,8 @@ export function mysqlDialect(table: string, names: TableNames = tableNames('mysq
     create: mysqlSchema(names),
     // Not INSERT IGNORE: its shared lock on an existing row deadlocks when two transactions then need the exclusive
     // lock.
-    insert: (row) => `${insertInto(names, row, now)} ON DUPLICATE KEY UPDATE gid = ${names.table}.gid`,
-    now,
+    unlessExists: `ON DUPLICATE KEY UPDATE gid = ${names.table}.gid`,
+    now: nowOf('mysql'),
     settings: {
       sql: "SELECT 'innodb_flush_log_at_trx_commit' AS name, CAST(@@innodb_flush_log_at_trx_commit AS CHAR) AS value",
       wanted: { innodb_flush_log_at_trx_commit: '1' },
@@ -110,10 +90,12 @@ export class JournalTable {
     this.#owner = owner
   }
 
-  /** Inserts a row, unless it exists; waits for a transaction that is inserting it. */
+  /** Inserts a row, unless it exists. Inserts none for a txid before the watermark, because such a branch without a row has ended. */
   insert({ gid, txid }: BranchKey, state: BranchState, dueInMs: number): string {
-    const { name: participant } = this.#owner
-    return this.#dialect.insert({ gid, participant, state, txidMs: txidTimeMs(txid), dueInMs })
+    const { names, now, unlessExists } = this.#dialect
+    return `INSERT INTO ${names.table} (gid, participant, state, txid_ms, due_ms, changed_ms)
+    SELECT '${gid}', '${this.#owner.name}', '${state}', ${txidTimeMs(txid)}, ${now} + ${Math.ceil(dueInMs)}, ${now}
+    FROM ${names.meta} WHERE one = 1 AND forgotten_ms < ${txidTimeMs(txid)} ${unlessExists}`
   }
 
   /** Inserts the row that marks an escape of the branch. It looks like an ended branch, so every release ignores it and later deletes it. */

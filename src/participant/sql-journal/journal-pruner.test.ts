@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { systemClock } from '../../base/index.ts'
-import { JournalPruner, type JournalPrunerParts } from './journal-pruner.ts'
+import { JournalPruner, type SqlJournalParts } from './journal-pruner.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -15,10 +15,10 @@ test('the mark does not follow a database whose clock is a day ahead', async () 
   const owner = { name: 'mail', clock: systemClock, logger: console }
   const dialect = { now: 'now()', names: { table: 'j', meta: 'm' } }
   const parts = { database: { run }, dialect, owner, localMs: 1_000, keepMs: HOUR_MS }
-  const pruner = new JournalPruner(parts as unknown as JournalPrunerParts)
-  await pruner.round()
+  const pruner = new JournalPruner(parts as unknown as SqlJournalParts)
+  await pruner.sample()
   expect(forgottenMs).toBeGreaterThan(0)
   aheadMs = 24 * HOUR_MS
-  await pruner.round()
+  await pruner.sample()
   expect(forgottenMs).toBeLessThan(Date.now())
 })

@@ -1,16 +1,19 @@
-import { TrustedTime, toError } from '../../base/index.ts'
+import { Sampler, TrustedTime, toError } from '../../base/index.ts'
 import type { LocalDatabase } from '../../databases/local/index.ts'
 import type { Dialect } from './dialect.ts'
 import type { JournalOwner } from './service-journal.ts'
 
-export interface JournalPrunerParts {
-  readonly database: LocalDatabase<unknown>
+export interface SqlJournalParts<Sql = unknown> {
+  readonly database: LocalDatabase<Sql>
   readonly dialect: Dialect
   readonly owner: JournalOwner
+  /** Time limit of a local transaction. */
   readonly localMs: number
+  /** How long to remember ended branches. */
   readonly keepMs: number
 }
 
+const ROUND_MS = 60_000
 /** Limit of rows per DELETE, because large deletes hold locks for long. */
 const BATCH_ROWS = 1_000
 /** Limit of DELETEs per round; the next round continues. */
@@ -24,23 +27,20 @@ const BATCHES_MAX = 200
  * A round first deletes rows before the current watermark and then raises it. So a reader that finds no row always
  * finds a watermark that covers it.
  */
-export class JournalPruner {
-  static readonly everyMs = 60_000
+export class JournalPruner extends Sampler {
   /** Selects the watermark (`forgotten_ms`), the `version` and the database's time. */
   readonly selectMeta: string
-  readonly #parts: JournalPrunerParts
+  readonly #parts: SqlJournalParts
   #time: TrustedTime | undefined
-  #isRunning = false
 
-  constructor(parts: JournalPrunerParts) {
+  constructor(parts: SqlJournalParts) {
+    super(parts.owner.clock, ROUND_MS)
     this.#parts = parts
     this.selectMeta = `SELECT forgotten_ms, version, ${parts.dialect.now} AS now_ms FROM ${parts.dialect.names.meta} WHERE one = 1`
   }
 
   /** Runs one round. Never rejects; the next round continues after an error. */
-  async round(): Promise<void> {
-    if (this.#isRunning) return
-    this.#isRunning = true
+  async sample(): Promise<void> {
     try {
       if (await this.correct()) return
       const { watermarkMs, databaseMs } = await this.#read()
@@ -53,8 +53,6 @@ export class JournalPruner {
         { err: toError(thrown) },
         'old rows of the journal could not be removed; the next round tries again',
       )
-    } finally {
-      this.#isRunning = false
     }
   }
 

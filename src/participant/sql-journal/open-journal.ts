@@ -41,6 +41,8 @@ export class JournalUnusableError extends ConcordatError {
   readonly code = 'JOURNAL_UNUSABLE'
 }
 
+type Run = (sql: string) => Promise<Rows>
+
 const LOCAL_MS = 30_000
 const DAY_MS = 86_400_000
 const HOUR_MS = 3_600_000
@@ -77,8 +79,7 @@ export function postgresJournal<Pool extends PostgresPool>(
   pool: Pool,
   options: SqlJournalOptions = {},
 ): ServiceJournal<PostgresSession<Pool>> {
-  const checked = checkOptions(options)
-  return serviceJournal(postgresDialect, postgresLocalDriver(pool), checked)
+  return serviceJournal(postgresDialect, checkOptions(options), postgresLocalDriver(pool))
 }
 
 /**
@@ -98,8 +99,7 @@ export function mysqlJournal<Pool extends MysqlPool>(
   pool: Pool,
   options: SqlJournalOptions = {},
 ): ServiceJournal<MysqlSession<Pool>> {
-  const checked = checkOptions(options)
-  return serviceJournal(mysqlDialect, mysqlLocalDriver(pool), checked)
+  return serviceJournal(mysqlDialect, checkOptions(options), mysqlLocalDriver(pool))
 }
 
 const checkOptions = option.object({
@@ -110,8 +110,8 @@ const checkOptions = option.object({
 
 function serviceJournal<Sql>(
   dialectOf: (table: string, names?: TableNames) => Dialect,
-  driver: LocalDriver<Sql>,
   { table, create, timeoutMs: localMs, keepMs }: ReturnType<typeof checkOptions>,
+  driver: LocalDriver<Sql>,
 ): ServiceJournal<Sql> {
   const dialect = dialectOf(table)
   const open = async (owner: JournalOwner): Promise<Journal<Sql>> => {
@@ -119,7 +119,7 @@ function serviceJournal<Sql>(
     const run = (...statements: string[]): Promise<Rows> => database.run(statements, localMs)
     // Only if they are missing: CREATE INDEX IF NOT EXISTS in PostgreSQL takes a lock that waits for writers and blocks
     // new ones.
-    if (create && !(await tablesExist(dialect, run))) await run(...dialect.create)
+    if (create && (await versionIn(dialect, run).catch(noneIfUnusable)).length === 0) await run(...dialect.create)
     await check(dialect, owner, run)
     const names = await qualifiedNames(driver.kind, dialect.names, run)
     return SqlJournal.open({ database, dialect: dialectOf(table, names), owner, localMs, keepMs })
@@ -131,18 +131,14 @@ function serviceJournal<Sql>(
  * With their schema, because the service's handlers may change the search path or the default database of their
  * session.
  */
-async function qualifiedNames(
-  kind: SqlKind,
-  names: TableNames,
-  run: (sql: string) => Promise<Rows>,
-): Promise<TableNames> {
+async function qualifiedNames(kind: SqlKind, names: TableNames, run: Run): Promise<TableNames> {
   const ask = async (sql: string): Promise<unknown> => (await run(sql))[0]?.value
   const location = await TableLocation.find(kind, names.meta, await readFacts(kind, ask), ask)
   if (location === undefined) return names
   return { ...names, table: location.qualifyText(names.table), meta: location.qualifyText(names.meta) }
 }
 
-async function check(dialect: Dialect, owner: JournalOwner, run: (sql: string) => Promise<Rows>): Promise<void> {
+async function check(dialect: Dialect, owner: JournalOwner, run: Run): Promise<void> {
   const version = Number((await versionIn(dialect, run))[0]?.version)
   if (version !== SCHEMA_VERSION) {
     throw new JournalUnusableError(
@@ -168,16 +164,12 @@ async function check(dialect: Dialect, owner: JournalOwner, run: (sql: string) =
   }
 }
 
-async function tablesExist(dialect: Dialect, run: (sql: string) => Promise<Rows>): Promise<boolean> {
-  try {
-    return (await versionIn(dialect, run)).length > 0
-  } catch (thrown) {
-    if (thrown instanceof JournalUnusableError) return false
-    throw thrown
-  }
+function noneIfUnusable(thrown: unknown): Rows {
+  if (thrown instanceof JournalUnusableError) return []
+  throw thrown
 }
 
-async function versionIn(dialect: Dialect, run: (sql: string) => Promise<Rows>): Promise<Rows> {
+async function versionIn(dialect: Dialect, run: Run): Promise<Rows> {
   try {
     await run(`SELECT gid, participant, state, txid_ms, due_ms, changed_ms FROM ${dialect.names.table} WHERE gid = ''`)
     return await run(`SELECT version, forgotten_ms FROM ${dialect.names.meta} WHERE one = 1`)

@@ -1,5 +1,5 @@
-import { type Gid, makeGid, parseGid, sleep, type Timer, toError, txidTimeMs, warn } from '../../base/index.ts'
-import type { LocalDatabase, LocalEnd, LocalTransaction } from '../../databases/local/index.ts'
+import { type Gid, makeGid, parseGid, sleep, toError, txidTimeMs, warn } from '../../base/index.ts'
+import type { LocalEnd, LocalTransaction } from '../../databases/local/index.ts'
 import { escapeIn } from '../../databases/sql/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
@@ -13,20 +13,8 @@ import {
   type RecordedVote,
   type SharedEntry,
 } from '../service/journal.ts'
-import type { Dialect } from './dialect.ts'
 import { JournalTable } from './dialect.ts'
-import { JournalPruner } from './journal-pruner.ts'
-import type { JournalOwner } from './service-journal.ts'
-
-export interface SqlJournalParts<Sql> {
-  readonly database: LocalDatabase<Sql>
-  readonly dialect: Dialect
-  readonly owner: JournalOwner
-  /** Time limit of a local transaction. */
-  readonly localMs: number
-  /** How long to remember ended branches. */
-  readonly keepMs: number
-}
+import { JournalPruner, type SqlJournalParts } from './journal-pruner.ts'
 
 /** How long a caller with failed work waits until the branch is marked abort-only, unless the work has escaped. */
 const REFUSE_MS = 2_000
@@ -50,27 +38,19 @@ export class SqlJournal<Sql> implements Journal<Sql> {
   readonly #parts: SqlJournalParts<Sql>
   readonly #table: JournalTable
   readonly #pruner: JournalPruner
-  readonly #timer: Timer
 
-  private constructor(
-    parts: SqlJournalParts<Sql>,
-    table: JournalTable,
-    pruner: JournalPruner,
-    found: readonly SharedEntry[],
-  ) {
+  private constructor(parts: SqlJournalParts<Sql>, table: JournalTable, found: readonly SharedEntry[]) {
     this.#parts = parts
     this.#table = table
-    this.#pruner = pruner
     this.found = found
-    this.#timer = parts.owner.clock.every(JournalPruner.everyMs, () => void pruner.round())
+    this.#pruner = new JournalPruner(parts)
+    this.#pruner.start()
   }
 
   /** @throws ResourceUnavailableError, and other errors of the database */
   static async open<Sql>(parts: SqlJournalParts<Sql>): Promise<SqlJournal<Sql>> {
     const table = new JournalTable(parts.dialect, parts.owner)
-    const pruner = new JournalPruner(parts)
-    const found = await parts.database.run([table.open()], parts.localMs)
-    return new SqlJournal(parts, table, pruner, entriesOf(found))
+    return new SqlJournal(parts, table, entriesOf(await parts.database.run([table.open()], parts.localMs)))
   }
 
   /** Does nothing: work() inserts the row. */
@@ -150,7 +130,7 @@ export class SqlJournal<Sql> implements Journal<Sql> {
   }
 
   async close(): Promise<void> {
-    this.#parts.owner.clock.cancel(this.#timer)
+    this.#pruner.stop()
   }
 
   /** No caller receives the error of a handler, so without a logger this becomes a process warning. */
@@ -182,10 +162,8 @@ export class SqlJournal<Sql> implements Journal<Sql> {
 
   /** P10: an escape may have committed the row as `joined`, so without the mark an instance could vote commit. Tries for `limitMs`. */
   async #storeEscape(key: BranchKey, limitMs: number): Promise<RecordedVote> {
-    const {
-      database,
-      owner: { clock },
-    } = this.#parts
+    const { database, owner } = this.#parts
+    const { clock } = owner
     const dueMs = clock.monotonicMs() + limitMs
     for (let leftMs = limitMs; ; leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))) {
       try {

@@ -1,9 +1,9 @@
-import { type Clock, describeCycle, type Logger, type Txid, waitAtMost, warn } from '../../../base/index.ts'
+import { describeCycle, type Txid, waitAtMost, warn } from '../../../base/index.ts'
 import { type AnyResource, sessionAllocator } from '../../../databases/sql/index.ts'
 import { databasesIn } from '../../branches/branch.ts'
 import { DEFAULTS } from '../../defaults.ts'
 import { tenantOf } from '../../tenants/tenant.ts'
-import type { DecidingSettings } from '../options.ts'
+import type { DecidingParts } from '../options.ts'
 import { announcementsOf } from './announcements.ts'
 import { limitBlocked } from './blocked-waiters.ts'
 import { type Announcement, digestOf } from './notice.ts'
@@ -23,12 +23,8 @@ const WARN_AFTER_MS = 5_000
 /** A cycle that its own server misses is rare, so a shorter wait does not cause a search for one. */
 const MISSED_AFTER_MS = 1_000
 
-export interface WaitMonitorParts {
-  readonly settings: Pick<DecidingSettings, 'resources' | 'isList'>
+export interface WaitMonitorParts extends DecidingParts {
   readonly deadlockDetection: boolean
-  readonly clock: Clock
-  readonly random: () => number
-  readonly logger: Logger
 }
 
 /**

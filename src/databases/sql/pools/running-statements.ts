@@ -1,4 +1,4 @@
-import { systemClock, type Timer } from '../../../base/index.ts'
+import { Sampler, systemClock } from '../../../base/index.ts'
 import { detached } from '../context/context.ts'
 
 const LOOK_MS = 50
@@ -6,11 +6,14 @@ const LOOK_MS = 50
 const FOLLOWED_MS_MAX = 60_000
 
 /** The application's statements in a pool that run outside of branches. It follows them only while it has an observer. */
-export class RunningStatements {
+export class RunningStatements extends Sampler {
   readonly #observers = new Set<(runningMs: number) => void>()
   /** Oldest first. */
   readonly #running = new Set<{ readonly sinceMs: number }>()
-  #timer: Timer | undefined
+
+  constructor() {
+    super(systemClock, LOOK_MS)
+  }
 
   /** While statements run, repeatedly calls `observer` with the age of the oldest. @returns ends the observation */
   observe(observer: (runningMs: number) => void): () => void {
@@ -23,18 +26,17 @@ export class RunningStatements {
     if (this.#observers.size === 0) return undefined
     const statement = { sinceMs: systemClock.monotonicMs() }
     this.#running.add(statement)
-    this.#timer ??= detached(() => systemClock.every(LOOK_MS, () => this.#look()))
+    if (this.#running.size === 1) detached(() => this.start())
     return () => void this.#running.delete(statement)
   }
 
-  #look(): void {
+  sample(): void {
     const nowMs = systemClock.monotonicMs()
     for (const statement of this.#running) {
       const runningMs = nowMs - statement.sinceMs
       if (runningMs > FOLLOWED_MS_MAX) this.#running.delete(statement)
       else return this.#observers.forEach((observer) => void observer(runningMs))
     }
-    if (this.#timer !== undefined) systemClock.cancel(this.#timer)
-    this.#timer = undefined
+    this.stop()
   }
 }

@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { afterAll, beforeEach, describe } from 'vitest'
 import { type Effect, type JournalWorld, journalContract } from '../../../lab/contracts/journal.contract.ts'
 import { nodeDisk } from '../../wal/index.ts'
-import { LocalJournal } from './local-journal.ts'
 import { WalJournal } from './wal-journal.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'cdt-journal-'))
@@ -14,8 +13,8 @@ class WalWorld implements JournalWorld<undefined> {
   readonly directory = mkdtempSync(join(root, 'journal-'))
   readonly #store = new Map<string, Effect>()
 
-  async open({ clusterId, clock }: Parameters<JournalWorld<undefined>['open']>[0]): Promise<LocalJournal> {
-    const log = await WalJournal.open({
+  open({ clusterId, clock }: Parameters<JournalWorld<undefined>['open']>[0]): Promise<WalJournal> {
+    return WalJournal.open({
       directory: this.directory,
       clusterId,
       disk: nodeDisk,
@@ -24,7 +23,6 @@ class WalWorld implements JournalWorld<undefined> {
       rewriteRecords: 1_000,
       onFailure: () => {},
     })
-    return new LocalJournal(log)
   }
 
   async setAside(_sql: undefined, gid: string): Promise<void> {
