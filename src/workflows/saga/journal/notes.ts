@@ -33,7 +33,7 @@ export interface StoredClass {
   readonly classes: readonly string[]
   /** For each class in the option `errors`, whether the error is an instance. */
   readonly listed?: readonly boolean[] | undefined
-  /** The random ids that one process has given to the saga's definition, and to the classes. */
+  /** The unique ids that one process has given to the saga's definition, and to the classes. */
   readonly ids?: readonly string[] | undefined
 }
 

@@ -19,7 +19,9 @@ const MINIFIED_LENGTH_MAX = 2
 const REFUSED = 'Refused'
 const BUILT_IN: readonly ErrorClass[] = [TypeError, RangeError, SyntaxError]
 
+const PROCESS_ID = randomBytes(9).toString('base64url')
 const ids = new WeakMap<object, string>()
+let idCount = 0
 /** A function may throw a restored error again. */
 const restored = new WeakMap<object, StoredClass>()
 
@@ -30,6 +32,7 @@ export function storeClass(error: object, options: SagaOptions): StoredClass {
   for (let at = Object.getPrototypeOf(error); at !== null && at !== Object.prototype; at = Object.getPrototypeOf(at))
     prototypes.push(at)
   const classes = prototypes.map((each) => (each === Refused.prototype ? REFUSED : String(each.constructor?.name)))
+  if (applicationClassesIn(classes).length === 0) return { classes }
   const listed = options.errors?.map(({ prototype }) => prototypes.includes(prototype))
   return { classes, listed, ids: [options, ...prototypes].map(idOf) }
 }
@@ -89,5 +92,5 @@ function isKept(name: string): boolean {
 }
 
 function idOf(object: object): string {
-  return ids.getOrInsertComputed(object, () => randomBytes(9).toString('base64url'))
+  return ids.getOrInsertComputed(object, () => `${PROCESS_ID}.${idCount++}`)
 }
