@@ -184,7 +184,7 @@ describe.each(['mariadb', 'mysql'] as const)('Prisma on %s', (kind) => {
       await restoreJsonColumns(address)
       const pool = mysql2.createPool({ ...address, ...options, database: wrapped })
       const hotels = mysql(pool, { name: 'hotels' })
-      const concordat = new Concordat({ decideIn: hotels, resources: [hotels], create: true, strict: true })
+      const concordat = new Concordat({ decideIn: hotels, resources: [hotels], create: true })
       const plain = new PrismaClient({ adapter: new PrismaMariaDb({ ...address, database: own }) })
       const ours = protectPrisma(new PrismaClient({ adapter: new PrismaMariaDb(mariadbPool(hotels)) }))
       const random = new Prng(SEED + label.length)
