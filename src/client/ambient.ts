@@ -38,7 +38,6 @@ interface Unsent {
  */
 export class Ambient implements AmbientTransaction {
   readonly txid: Txid
-  readonly isStrict: boolean
   readonly attempt: AmbientTransaction['attempt']
   /** Defined once the attempt has failed. Its callback may still run, and register a clean-up. */
   failedHooks: OrmHooks | undefined
@@ -61,7 +60,6 @@ export class Ambient implements AmbientTransaction {
 
   constructor(transaction: ActiveTransaction, attempt?: AmbientTransaction['attempt']) {
     this.attempt = attempt
-    this.isStrict = transaction.isStrict
     this.txid = transaction.txid
     this.#tx = transaction
   }

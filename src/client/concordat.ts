@@ -161,7 +161,6 @@ export class Concordat {
           : new LogCommitter(committing, coordinators, txids),
       outcomes,
       deadlockDetection,
-      isStrict: true,
       deciders: deciding?.deciders,
       statementRuns: deciding?.settings.needsClaims
         ? (name, ms) => deciding.recovery.statementRuns(name, ms)

@@ -16,11 +16,8 @@ import type { TransactionOptions } from './transaction.ts'
 
 /** Options of a `Concordat` for all its transactions. Times are in milliseconds. */
 export interface CommonOptions {
-  /**
-   * Refuses calls that would not commit or roll back with their transaction, such as a query on the original pool, with `UNSAFE_CALL`.
-   * Without it they only cause a warning. Set it in every new application. Default false.
-   */
-  readonly strict?: boolean
+  /** Has no effect, because unsafe calls are always refused. */
+  readonly strict?: true
   /**
    * Whether an unhandled rejection in a callback fails its transaction or saga, instead of the process. This wraps `process.emit`, so
    * false applies to the whole process. Default true.

@@ -22,7 +22,6 @@ export interface TransactionParts {
   readonly isolation?: TransactionOptions['isolation']
   /** Defined at the level `globally serializable`. */
   readonly serializable?: SerializableCall | undefined
-  readonly isStrict?: boolean | undefined
   readonly clock: Clock
   /** Returns the cluster's id, or asks the coordinators for it. */
   readonly clusterId: (timeoutMs: number, signal: AbortSignal) => ClusterId | Promise<ClusterId>
@@ -81,10 +80,6 @@ export abstract class TransactionLifecycle {
   /** Whether it is the part of a service in its caller's transaction. */
   get isJoined(): boolean {
     return this.#parts.numbers !== undefined
-  }
-
-  get isStrict(): boolean {
-    return this.#parts.isStrict === true
   }
 
   /** Whether the caller asked for `serializable` for the whole transaction, and not for named databases. */

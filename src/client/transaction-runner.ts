@@ -37,7 +37,6 @@ export interface TransactionRunnerParts {
   readonly logger: Logger
   readonly outcomes: Pick<Outcomes, 'remember'>
   readonly deadlockDetection: boolean
-  readonly isStrict: boolean
   /** Undefined if coordinators decide. */
   readonly deciders: Deciders | undefined
   /** Defined if this process recovers abandoned branches itself. */
@@ -145,7 +144,7 @@ export class TransactionRunner {
     serializable: SerializableCall | undefined,
   ): ActiveTransaction {
     if (this.#isClosing) throw new ConcordatClosedError()
-    const { txids, clock, clusterId, deciders, isStrict } = this.#parts
+    const { txids, clock, clusterId, deciders } = this.#parts
     const { txid, issuer, sharedIssuer } = txids.next()
     const tx = new ActiveTransaction({
       txid,
@@ -155,7 +154,6 @@ export class TransactionRunner {
       signal,
       isolation,
       serializable,
-      isStrict,
       clock,
       clusterId,
       deciders,

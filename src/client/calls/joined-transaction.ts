@@ -111,7 +111,6 @@ export class JoinedTransaction {
       clock,
       clusterId: () => ticket.cluster,
       numbers: ticket.numbers,
-      isStrict: true,
     })
     this.tx = this.#tx
     this.#ambient = new Ambient(this.#tx)

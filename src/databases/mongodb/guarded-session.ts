@@ -1,4 +1,4 @@
-import { BranchStatementRefusedError } from '../sql/index.ts'
+import { refuse, BranchStatementRefusedError } from '../sql/index.ts'
 import type { MongoSessionShape } from './driver.ts'
 import { isDocumentsKey, SavedDocuments } from './mongoose-internals.ts'
 
@@ -24,11 +24,8 @@ const REFUSED: ReadonlySet<PropertyKey> = new Set([
  * It gets an answer once the session has ended, because from then on the driver itself refuses every command.
  */
 export function guardedSession<Session extends MongoSessionShape>(session: Session, guard: SessionGuard): Session {
-  const refusal = (method: PropertyKey): Error => {
-    const error = new BranchStatementRefusedError(`session.${String(method)}()`)
-    guard.poison(error)
-    return error
-  }
+  const refusal = (method: PropertyKey): Error =>
+    refuse(new BranchStatementRefusedError(`session.${String(method)}()`), { abortWith: (error) => guard.poison(error) })
   let isClosingCursor = false
   const inTransaction = (): boolean => {
     if (isClosingCursor) {

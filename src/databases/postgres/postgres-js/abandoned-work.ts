@@ -1,4 +1,4 @@
-import { detached, type TransactionTracker, UnsafeCallError, warnOfAbandonedWork } from '../../sql/index.ts'
+import { detached, type TransactionTracker, refuse, warnOfAbandonedWork } from '../../sql/index.ts'
 import type { PostgresResult, Run } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
 import type { JsFunction } from './shapes.ts'
@@ -56,7 +56,7 @@ export async function assertNoPoolTransaction(pool: JsFunction, tracker: Transac
   )
   if (!isOpen && tracker.ended === ended) tracker.end()
   if (tracker.isOpen === true)
-    throw new UnsafeCallError(
+    throw refuse(
       'the only connection of this postgres.js pool is in a transaction that began with sql`BEGIN`; end that first, or use sql.begin()',
     )
 }

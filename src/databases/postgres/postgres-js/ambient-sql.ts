@@ -97,7 +97,7 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
  * one.
  */
 function notify(): Promise<never> {
-  return Promise.reject(new BranchStatementRefusedError('sql.notify()'))
+  return Promise.reject(refuse(new BranchStatementRefusedError('sql.notify()')))
 }
 
 /** Sends everything through one lease. @param failed gets the error of each query that fails */
@@ -146,7 +146,7 @@ async function inScope(wrapped: Wrapped, lease: Gate, work: Method, undo: () => 
   const route = routeOver(wrapped, gate, (error) => errors.push(error))
   const scope = wrapped.over(route, {
     savepoint: (...args: unknown[]) => savepoint(wrapped, gate, args),
-    begin: () => Promise.reject(new BranchStatementRefusedError('sql.begin() inside sql.begin()')),
+    begin: () => Promise.reject(lease.lendable.queue.refuse('sql.begin() inside sql.begin()')),
     notify,
     // Poisons the branch, so that the work can't commit if this error is caught.
     rollback: () => {

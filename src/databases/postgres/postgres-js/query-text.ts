@@ -1,4 +1,4 @@
-import { UnsafeCallError } from '../../sql/index.ts'
+import { refuse } from '../../sql/index.ts'
 import { inlined, withParameters } from '../local-settings.ts'
 import { privateSource } from './internals.ts'
 import type { Source } from './shapes.ts'
@@ -23,7 +23,7 @@ export function setSource<T extends object>(made: T, source: Source): T {
 export function knownSource(query: object): Source {
   const source = sourceOf(query)
   if (source !== undefined) return source
-  throw new UnsafeCallError(
+  throw refuse(
     "with this version of postgres.js, Concordat can't read a fragment of the original function; make it with the wrapped one",
   )
 }

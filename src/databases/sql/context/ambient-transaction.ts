@@ -56,8 +56,6 @@ export interface AmbientTransaction {
   readonly attempt: { readonly isRepeat: boolean; readonly mayRepeat: boolean; readonly callback?: object } | undefined
   /** If this attempt fails, no other follows. Instead of one, the caller gets an `UnsafeCallError` with `reason`. */
   forbidRepeat(reason: string): void
-  /** The option `strict`. */
-  readonly isStrict: boolean
   /** Makes the transaction abort with `error`, even if its callback goes on and returns. */
   abortWith(error: Error): void
   /** The same, without waiting for the callback. */
