@@ -101,7 +101,9 @@ onEachServer('TypeORM', (server) => {
           source.subscribers.length = 0
           await runner.release()
         })
-      await expect(beside((each) => each.save({ name: 'parallel' }))).rejects.toMatchObject(refusal('also undid'))
+      await expect(beside((each) => each.save({ name: 'parallel' }))).rejects.toMatchObject({
+        cause: refusal('also undid'),
+      })
       await beside((each) => each.find())
       expect(await names()).toEqual(method === 'recover' ? ['before'] : ['before', 'stored'])
     },
@@ -121,7 +123,7 @@ onEachServer('TypeORM', (server) => {
         await Promise.allSettled(saves)
         await runner.release()
       })
-    await expect(saveAll(fail)).rejects.toMatchObject(refusal('also undid'))
+    await expect(saveAll(fail)).rejects.toMatchObject({ cause: refusal('also undid') })
     await saveAll(() => {})
     expect(await names()).toEqual(['a', 'b', 'c'])
   })
@@ -563,7 +565,7 @@ describe('typeorm-transactional', { tags: ['slow'] }, () => {
 
   test('a method around the transaction keeps its connection out of it', async () => {
     for (const work of [() => add('around'), () => runInTransaction(() => add('around'))])
-      await runInTransaction(() => expect(transact(work)).rejects.toThrow(/began/))
+      await runInTransaction(() => expect(transact(work)).rejects.toThrow('not part of the transaction'))
     expect(await has('around')).toBe(false)
   })
 

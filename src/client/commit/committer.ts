@@ -1,4 +1,5 @@
 import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
+import { detached } from '../../databases/sql/index.ts'
 import type { Decision, Reply } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import type { Background } from '../background.ts'
@@ -140,7 +141,8 @@ export abstract class Committer {
       tx.branches.some((branch) => hasSession(branch) && branch.objection() !== undefined)
     )
       return
-    for (const hook of tx.prepareHooks) await tx.unlessAborted(hook())
+    // `transaction()` may have been called in `outside()`, which can't use a branch.
+    for (const hook of tx.prepareHooks) await tx.unlessAborted(detached(hook))
   }
 
   /** Commits the transaction's only branch, without the coordinators. */

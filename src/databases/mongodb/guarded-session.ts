@@ -1,4 +1,4 @@
-import { refuse, BranchStatementRefusedError } from '../sql/index.ts'
+import { BranchStatementRefusedError, refuse } from '../sql/index.ts'
 import type { MongoSessionShape } from './driver.ts'
 import { isDocumentsKey, SavedDocuments } from './mongoose-internals.ts'
 
@@ -25,7 +25,9 @@ const REFUSED: ReadonlySet<PropertyKey> = new Set([
  */
 export function guardedSession<Session extends MongoSessionShape>(session: Session, guard: SessionGuard): Session {
   const refusal = (method: PropertyKey): Error =>
-    refuse(new BranchStatementRefusedError(`session.${String(method)}()`), { abortWith: (error) => guard.poison(error) })
+    refuse(new BranchStatementRefusedError(`session.${String(method)}()`), {
+      abortWith: (error) => guard.poison(error),
+    })
   let isClosingCursor = false
   const inTransaction = (): boolean => {
     if (isClosingCursor) {

@@ -137,9 +137,9 @@ export function protectManagers(root: Manager, name: string): void {
       const propagation = options?.propagation ?? ''
       if (tx !== undefined && LEAVING.includes(propagation))
         throw refuse(`the propagation ${propagation} of MikroORM would leave the transaction; use outside()`, tx)
-      const call = (): Promise<unknown> => super.transactional(work, options)
+      const call = (callback = work): Promise<unknown> => super.transactional(callback, options)
       const isInner = tx !== undefined && contextOf(this, false).getTransactionContext() !== undefined
-      const transact = isInner ? () => owningSavepoints(call) : call
+      const transact = isInner ? () => owningSavepoints((own) => call(own(work as () => unknown))) : () => call()
       // The fork starts with this one's entities, and hands its own back.
       return claimContext(this)?.requirement.exempting(transact) ?? transact()
     }

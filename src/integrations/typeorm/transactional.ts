@@ -7,7 +7,6 @@ import {
   ISOLATION_LEVELS,
   inFrame,
   LEVEL_OPTION,
-  owningSavepoints,
   refuse,
 } from '../../databases/sql/index.ts'
 import { asTransaction, type Runner } from './internals.ts'
@@ -124,7 +123,7 @@ async function join<T>(tx: AmbientTransaction, context: TransactionalContext, wr
 
   const runner = source.createQueryRunner()
   const frame = new Outermost(key, tx.scope ?? tx, runner)
-  const work = (): Promise<T> => inFrame(frame, () => owningSavepoints(() => asTransaction(runner, call)))
+  const work = (): Promise<T> => inFrame(frame, () => asTransaction(runner, call))
   // Only the rollback of what surrounds the method undoes its writes. Spring marks the transaction rollback-only likewise.
   if (tx.scope !== undefined) return runJoined('a method of typeorm-transactional', work)
   return work().catch((thrown) => {

@@ -158,9 +158,12 @@ function protectManagers(source: Source): void {
     return refusal === undefined ? base.update!.apply(this, args) : Promise.reject(refusal)
   }
   protecting.transaction = function (this: { readonly queryRunner?: Runner }, ...args: unknown[]) {
-    const call = (): unknown => base.transaction!.apply(this, args)
     // TypeORM releases only a runner that it has created. Any other stays usable for parallel code, and for that of a failed callback.
-    return this.queryRunner && ambientTransaction() !== undefined ? owningSavepoints(call) : call()
+    if (!this.queryRunner || ambientTransaction() === undefined) return base.transaction!.apply(this, args)
+    const isCallback = (arg: unknown): arg is Method => typeof arg === 'function'
+    return owningSavepoints((own) =>
+      base.transaction!.call(this, ...args.map((arg) => (isCallback(arg) ? own(arg) : arg))),
+    )
   }
   const createEntityManager = source.createEntityManager.bind(source)
   source.createEntityManager = (runner) => Object.setPrototypeOf(createEntityManager(runner), protecting)

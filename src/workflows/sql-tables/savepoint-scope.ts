@@ -92,16 +92,16 @@ export function inSavepoint<T>(
     occupants.set(level, scope)
     try {
       await check()
-      return await owningSavepoints(attempt)
+      return await owningSavepoints((own) => attempt(own(work)))
     } finally {
       occupants.delete(level)
       scope.ended.resolve()
     }
   }
-  const attempt = async (): Promise<T> => {
+  const attempt = async (callback: typeof work): Promise<T> => {
     await send(`SAVEPOINT ${name}`)
     scope.hasWrittenElsewhere = false
-    const result = await work().catch((error: unknown) => rollBack(error).then(() => Promise.reject(error)))
+    const result = await callback().catch((error: unknown) => rollBack(error).then(() => Promise.reject(error)))
     await send(`RELEASE SAVEPOINT ${name}`)
     scope.state = 'released'
     return result

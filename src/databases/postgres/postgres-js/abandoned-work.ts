@@ -1,4 +1,4 @@
-import { detached, type TransactionTracker, refuse, warnOfAbandonedWork } from '../../sql/index.ts'
+import { detached, refuse, type TransactionTracker, warnOfAbandonedWork } from '../../sql/index.ts'
 import type { PostgresResult, Run } from '../driver.ts'
 import { sqlStateOf } from '../errors.ts'
 import type { JsFunction } from './shapes.ts'

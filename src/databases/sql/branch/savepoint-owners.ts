@@ -1,11 +1,23 @@
 import { framesOf, inFrame } from '../context/context.ts'
 import type { SavepointEvent } from '../text/classify.ts'
 
-/** The code of one nested transaction of a library. */
+/** A library's call that runs one nested transaction. */
 class SavepointFrame {
   /** The first savepoint that was set in it. */
   savepoint: Owned | undefined
 }
+
+/** Such a call, or the application's callback in it. The library's own code, and its subscribers, go on after the callback has failed. */
+class Part {
+  readonly of: SavepointFrame
+  hasFailed = false
+
+  constructor(of: SavepointFrame) {
+    this.of = of
+  }
+}
+
+type Callback = (...args: never[]) => unknown
 
 /** A savepoint. Its owner is its frame, if it has one, and otherwise its sender. */
 interface Owned {
@@ -30,9 +42,22 @@ const OVERLAPPED =
 /**
  * Runs a library's call that sets a savepoint, calls the application, and ends the savepoint. The async context then shows which
  * statements belong to that savepoint, whichever handle sends them.
+ *
+ * @param call gets a function that wraps the application's callback
  */
-export function owningSavepoints<T>(work: () => T): T {
-  return inFrame(new SavepointFrame(), work)
+export function owningSavepoints<T>(call: (own: <F extends Callback>(callback: F) => F) => T): Promise<Awaited<T>> {
+  const frame = new SavepointFrame()
+  const inPart = async <R>(work: () => R): Promise<Awaited<R>> => {
+    const part = new Part(frame)
+    try {
+      return await inFrame(part, work)
+    } catch (error) {
+      part.hasFailed = true
+      throw error
+    }
+  }
+  const own = <F extends Callback>(callback: F): F => ((...args) => inPart(() => callback(...args))) as F
+  return inFrame(frame, () => inPart(() => call(own)))
 }
 
 /**
@@ -55,9 +80,11 @@ export class SavepointOwners {
   /** The sender of the latest SAVEPOINT, and the number of the last statement that had to wait for it. */
   #latest: { readonly sender: object; readonly lastWaiting: number } | undefined
 
-  /** Whether the calling code belongs to a savepoint that was rolled back, so that the rest of its work must not commit. */
+  /** Whether the calling code has failed and its savepoint was rolled back, so that the rest of its work must not commit. */
   get isCallerRolledBack(): boolean {
-    return framesOf(SavepointFrame).some(({ savepoint }) => savepoint?.owners === this && savepoint.isRolledBack)
+    return framesOf(Part).some(
+      ({ hasFailed, of: { savepoint } }) => hasFailed && savepoint?.owners === this && savepoint.isRolledBack,
+    )
   }
 
   /**

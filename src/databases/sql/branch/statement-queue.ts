@@ -341,10 +341,9 @@ export class StatementQueue {
     return facts
   }
 
-  /** Whether it continues the work of a savepoint that was rolled back. A library may still release that. */
+  /** Whether it continues the work of a savepoint that was rolled back. */
   #isOutlived({ isInternal }: Statement<unknown>, facts: SqlFacts | undefined): boolean {
-    if (isInternal || this.work.owners?.isCallerRolledBack !== true) return false
-    return facts?.isPlainRead !== true && facts?.savepoints[0]?.kind !== 'release'
+    return !isInternal && facts?.isPlainRead !== true && this.work.owners?.isCallerRolledBack === true
   }
 
   /** The last step before a statement is sent. @throws why it must not be */

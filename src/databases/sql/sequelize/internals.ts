@@ -171,7 +171,9 @@ export function protect(sequelize: SequelizeShape): void {
 /** An inner transaction is a savepoint on its parent's connection, so its rollback would also undo parallel writes there. */
 function guardInnerTransactions(sequelize: SequelizeShape): void {
   interceptMethods(sequelize, ['transaction'], (_, call, [options, work]) =>
-    typeof work === 'function' && owners.has(Object(options).transaction) ? owningSavepoints(call) : call(),
+    typeof work === 'function' && owners.has(Object(options).transaction)
+      ? owningSavepoints((own) => call([options, own(work as () => unknown)]))
+      : call(),
   )
 }
 
