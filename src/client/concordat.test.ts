@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
 import { book, Trips } from '../../lab/support/client/trips.ts'
+import { sendUnguarded } from '../../lab/support/databases/unguarded.ts'
 import { LENDABLE } from '../databases/sql/index.ts'
 import {
   Concordat,
@@ -53,9 +54,8 @@ test('a COMMIT hidden in a string is not reported as an abort, and the callback 
     concordat.transaction({ attempts: 3 }, async (tx) => {
       runs += 1
       await bookBoth(tx)
-      // Past all guards, as a plug-in of the driver could.
       const { client } = Reflect.get(await tx.enlist(trips.flights), LENDABLE)
-      await Object.getPrototypeOf(client).query.call(client, 'SELECT 1; COMMIT')
+      await sendUnguarded(client, 'SELECT 1; COMMIT')
     }),
   )
   expect(error).toMatchObject({ code: 'BRANCH_ESCAPED', retryable: false })

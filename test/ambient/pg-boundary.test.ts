@@ -26,12 +26,7 @@ const UNSAFE = { code: 'UNSAFE_CALL' }
 const REFUSED = { code: 'BRANCH_STATEMENT_REFUSED' }
 const notes = async () => (await world.admin.query('SELECT what FROM notes ORDER BY 1')).rows.map(({ what }) => what)
 
-function open(
-  _strict: boolean,
-  options: object = {},
-  onConnect: (client: pg.PoolClient) => void = () => {},
-  name = 'shop',
-) {
+function open(options: object = {}, onConnect: (client: pg.PoolClient) => void = () => {}, name = 'shop') {
   const pool = new pg.Pool({ connectionString: world.firstUrl, max: 2, ...options }).on('connect', onConnect)
   const database = postgres(pool, { name })
   const concordat = new Concordat({ decideIn: database })
@@ -45,7 +40,7 @@ function open(
 test.each([false, true])(
   'strings are split as the server splits them (backslash escapes: %s)',
   async (hasBackslashEscapes) => {
-    const { pool } = open(false, {
+    const { pool } = open({
       options: `-c standard_conforming_strings=${!hasBackslashEscapes} -c escape_string_warning=off`,
     })
     const client = await pool.connect()
@@ -95,7 +90,7 @@ test.each([
   "prepare/**/transaction 'own'",
   'create function f() returns int language sql begin atomic select 1; end; end',
 ])('P10: %j is refused behind another statement', async (ending) => {
-  const { database, transaction } = open(false)
+  const { database, transaction } = open()
   await expect(transaction(() => database.query(`INSERT INTO notes VALUES ('a'); ${ending}`))).rejects.toMatchObject(
     REFUSED,
   )
@@ -103,7 +98,7 @@ test.each([
 })
 
 test('text that only looks like the end of a transaction is sent', async () => {
-  const { database, transaction } = open(false)
+  const { database, transaction } = open()
   const text = String.raw`INSERT INTO notes VALUES ('a\'), ('b; commit --'); DO $$ BEGIN NULL; END $$; SAVEPOINT s; ROLLBACK /**/ TO s`
   await transaction(() => database.query(text))
   expect(await notes()).toEqual(['a\\', 'b; commit --'])
@@ -134,7 +129,7 @@ class Shop extends pg.Client {
 }
 
 test.each(['byThis', 'byGetter'])('P10: a helper method is part of the transaction: %s', async (helper) => {
-  const { database, transaction, aborted } = open(true, { Client: Shop })
+  const { database, transaction, aborted } = open({ Client: Shop })
   await aborted(async (tx) => Reflect.get(await tx.enlist(database), helper)('aborted'))
   await transaction(async () => Reflect.get(await database.pool.connect(), helper)('committed'))
   expect(await notes()).toEqual(['committed'])
@@ -149,7 +144,7 @@ test.each([
   '_bySuper',
   'bySuperInArrow',
 ])('P10: a helper method that would bypass the queue is refused, also after the transaction: %s', async (helper) => {
-  const { pool, database, transaction } = open(true, { Client: Shop, max: 1 }, (client) => {
+  const { pool, database, transaction } = open({ Client: Shop, max: 1 }, (client) => {
     const query = promisify(client.query).bind(client) as (...args: unknown[]) => unknown
     Object.assign(client, { byBinding: (what: string) => query(INSERT, [what]) })
   })
@@ -167,15 +162,15 @@ test.each([
 
 test('a listener of the pool may finish its set-up while a branch has the connection', async () => {
   const setUp = Promise.withResolvers<unknown>()
-  const { database, transaction } = open(true, {}, (client) =>
+  const { database, transaction } = open({}, (client) =>
     setUp.resolve(client.query('SELECT 1').then(() => client.query("SET application_name = 'shop'"))),
   )
   await transaction(() => Promise.all([database.query(INSERT, ['a']), setUp.promise]))
   expect(await notes()).toEqual(['a'])
 })
 
-test('P10: under strict, a write that waits in vain for a nested transaction aborts, even if its error is caught', async () => {
-  const { database, transaction } = open(true)
+test('P10: a write that waits in vain for a nested transaction aborts, even if its error is caught', async () => {
+  const { database, transaction } = open()
   const work = async () => {
     const nested = await database.pool.connect()
     await nested.query('BEGIN')
@@ -188,7 +183,7 @@ test('P10: under strict, a write that waits in vain for a nested transaction abo
 })
 
 test('P10: super.query() is refused on a connection whose own transaction began earlier', async () => {
-  const { pool, transaction } = open(false, { Client: Shop })
+  const { pool, transaction } = open({ Client: Shop })
   const earlier = await pool.connect()
   await earlier.query('BEGIN')
   const failure = await transaction(() => (earlier as unknown as Shop).bySuper('a')).catch((error) => error)
@@ -203,21 +198,21 @@ test('a subclass may override query() with a method that waits, and sends severa
       return Reflect.apply(super.query, this, args)
     }
   }
-  const { database, transaction, aborted } = open(true, { Client: Labelled as never })
+  const { database, transaction, aborted } = open({ Client: Labelled as never })
   await aborted(() => database.query(INSERT, ['aborted']))
   await transaction(() => database.query(INSERT, ['committed']))
   expect(await notes()).toEqual(['committed'])
 })
 
 test('P10: a helper method of the pool is part of the transaction', async () => {
-  const { pool, database, aborted } = open(false)
+  const { pool, database, aborted } = open()
   Object.assign(pool, { byThis: Shop.prototype.byThis })
   await aborted(() => (database.pool as unknown as Shop).byThis('aborted'))
   expect(await notes()).toEqual([])
 })
 
-test("P10: strict refuses a nested transaction without COMMIT, also if it began during another's that failed", async () => {
-  const { database, transaction } = open(true)
+test("P10: a nested transaction without COMMIT is refused, also if it began during another's that failed", async () => {
+  const { database, transaction } = open()
   const work = async () => {
     const [failing, forgetful] = [await database.pool.connect(), await database.pool.connect()]
     await failing.query('BEGIN')
@@ -233,7 +228,7 @@ test("P10: strict refuses a nested transaction without COMMIT, also if it began 
 })
 
 test('a wrapper of query() on an enlisted client sees its statements, and does not outlive it', async () => {
-  const { database, transaction } = open(true, { max: 1 })
+  const { database, transaction } = open({ max: 1 })
   const spy = await transaction(async (tx) => {
     const client = await tx.enlist(database)
     const { query } = client
@@ -246,32 +241,20 @@ test('a wrapper of query() on an enlisted client sees its statements, and does n
   expect([spy.mock.calls.length, await notes()]).toEqual([1, ['a', 'b']])
 })
 
-describe('P10: a write of the enlisted client during a nested transaction', () => {
-  function write(strict: boolean, ending: string) {
-    const { database, transaction } = open(strict)
-    return transaction(async (tx) => {
-      const [enlisted, nested] = [await tx.enlist(database), await database.pool.connect()]
-      await nested.query('BEGIN')
-      await Promise.all([enlisted.query(INSERT, ['a']), nested.query(ending)])
-    })
-  }
-
-  test('waits for its rollback under strict', async () => {
-    await write(true, 'ROLLBACK')
-    expect(await notes()).toEqual(['a'])
+test('P10: a write of the enlisted client waits for the rollback of a nested transaction', async () => {
+  const { database, transaction } = open()
+  await transaction(async (tx) => {
+    const [enlisted, nested] = [await tx.enlist(database), await database.pool.connect()]
+    await nested.query('BEGIN')
+    await Promise.all([enlisted.query(INSERT, ['a']), nested.query('ROLLBACK')])
   })
-
-  test('otherwise commits with it, and aborts the transaction if it is rolled back', async () => {
-    await expect(write(false, 'ROLLBACK')).rejects.toMatchObject({ code: 'TXN_ABORTED', cause: UNSAFE })
-    await write(false, 'COMMIT')
-    expect(await notes()).toEqual(['a'])
-  })
+  expect(await notes()).toEqual(['a'])
 })
 
 test.each(['BEGIN; %', 'SELECT 1; START TRANSACTION; %', 'BEGIN; %; SELECT 1 / 0; COMMIT'])(
   'P10: work that was abandoned after "%s" is not committed',
   async (script) => {
-    const { pool, database, transaction } = open(false, { max: 1 })
+    const { pool, database, transaction } = open({ max: 1 })
     const client = await pool.connect()
     client.query(script.replace('%', "INSERT INTO notes VALUES ('abandoned')")).catch(() => {})
     client.release()
@@ -281,7 +264,7 @@ test.each(['BEGIN; %', 'SELECT 1; START TRANSACTION; %', 'BEGIN; %; SELECT 1 / 0
 )
 
 test('P10: code that has released a connection can not end the branch that has it now', async () => {
-  const { pool, database, aborted } = open(false, { max: 1 })
+  const { pool, database, aborted } = open({ max: 1 })
   const stale = await pool.connect()
   stale.release()
   await aborted(async () => {
@@ -294,7 +277,7 @@ test('P10: code that has released a connection can not end the branch that has i
 test.each(['BEGIN', 'SELECT 1'])(
   'P10: a connection from before the transaction cannot write (after %s)',
   async (first) => {
-    const { database, transaction } = open(true)
+    const { database, transaction } = open()
     const earlier = await database.pool.connect()
     await earlier.query(first)
     const caught = transaction(async () => {
@@ -309,7 +292,7 @@ test.each(['BEGIN', 'SELECT 1'])(
 )
 
 test('P10: the original pool cannot write, with promises and with callbacks', async () => {
-  const { pool, transaction } = open(true)
+  const { pool, transaction } = open()
   const withCallback = () => new Promise((resolve) => pool.query(INSERT, ['a'], resolve))
   for (const use of [() => pool.query(INSERT, ['a']), withCallback])
     await expect(transaction<unknown>(use)).rejects.toMatchObject(UNSAFE)
@@ -317,7 +300,7 @@ test('P10: the original pool cannot write, with promises and with callbacks', as
 })
 
 test('a request that gets a connection which a transaction has released is not refused', async () => {
-  const { pool, transaction } = open(true, { max: 1 })
+  const { pool, transaction } = open({ max: 1 })
   const earlier = await pool.connect()
   const waiting = pool.query(INSERT, ['a'])
   await transaction(async () => {
@@ -345,22 +328,15 @@ async function writeTenants({ database, transaction }: ReturnType<typeof open>, 
   })
 }
 
-test('strict refuses a statement whose connection has lost its setting to another one', async () => {
-  await expect(writeTenants(open(true), ['tenant-1', 'tenant-2'])).rejects.toMatchObject(UNSAFE)
-  await expect(writeTenants(open(true), [{ sub: 'ann' }, { sub: 'bob' }])).rejects.toMatchObject(UNSAFE)
-  await writeTenants(open(true), ['tenant-1', 'tenant-1'])
+test('a statement is refused if its connection has lost its setting to another one', async () => {
+  await expect(writeTenants(open(), ['tenant-1', 'tenant-2'])).rejects.toMatchObject(UNSAFE)
+  await expect(writeTenants(open(), [{ sub: 'ann' }, { sub: 'bob' }])).rejects.toMatchObject(UNSAFE)
+  await writeTenants(open(), ['tenant-1', 'tenant-1'])
   expect(await notes()).toEqual(['tenant-1'])
 })
 
-test('without strict, such a statement causes a warning', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  await writeTenants(open(false), ['tenant-1', 'tenant-2'])
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('relies on the setting app.tenant'), 'ConcordatWarning')
-})
-
 test('RESET ALL is no escape, and hides none', async () => {
-  const { database, transaction } = open(true)
+  const { database, transaction } = open()
   await transaction(() => database.query('RESET ALL').then(() => database.query(INSERT, ['reset'])))
   expect(await notes()).toEqual(['reset'])
   const escaping = async (tx: Transaction) => {
@@ -391,7 +367,7 @@ test.for(['pg', 'js'] as const)(
 test.for(['RESET ALL', "SET app.tenant = 'other'"])(
   "%s in a service's local transaction does not reach the pool's next user",
   async (text) => {
-    const { pool } = open(true, { max: 1 }, (client) => void client.query("SET app.tenant = 'usual'"))
+    const { pool } = open({ max: 1 }, (client) => void client.query("SET app.tenant = 'usual'"))
     const local = new LocalDatabase('shop', postgresLocalDriver(pool), systemClock)
     await local.transact('local' as Gid, 60_000, async ({ client }) => ({
       kind: 'commit',
@@ -402,7 +378,7 @@ test.for(['RESET ALL', "SET app.tenant = 'other'"])(
 )
 
 test("RESET ALL in a service's local transaction hides no escape", async () => {
-  const local = new LocalDatabase('shop', postgresLocalDriver(open(true).pool), systemClock)
+  const local = new LocalDatabase('shop', postgresLocalDriver(open().pool), systemClock)
   const escaping = local.transact('local' as Gid, 60_000, async ({ client }) => {
     const sql = await client()
     const submit = (connection: { query(text: string): void }): void => connection.query('COMMIT AND CHAIN')
@@ -412,8 +388,8 @@ test("RESET ALL in a service's local transaction hides no escape", async () => {
   await expect(escaping).rejects.toMatchObject({ code: 'BRANCH_ESCAPED' })
 })
 
-test('strict refuses a set-up statement that would replace a setting of the transaction', async () => {
-  const { database, transaction } = open(true)
+test('a set-up statement is refused if it would replace a setting of the transaction', async () => {
+  const { database, transaction } = open()
   const work = async () => {
     await database.query('SET LOCAL search_path TO tenant')
     await (await database.pool.connect()).query('SET search_path TO usual')
@@ -431,7 +407,7 @@ test.each(['COMMIT', 'COMMIT AND CHAIN', 'ROLLBACK; BEGIN'])(
         ...rest,
       ])
     })
-    const { database, transaction } = open(false, { Client: Rewriting })
+    const { database, transaction } = open({ Client: Rewriting })
     const escaping = transaction(async () => {
       await Promise.allSettled([database.query('SELECT 7'), database.query(INSERT, ['later'])])
       throw new Error('sold out')
@@ -442,7 +418,7 @@ test.each(['COMMIT', 'COMMIT AND CHAIN', 'ROLLBACK; BEGIN'])(
 )
 
 test('the calls of a listener for notices are part of the transaction', async () => {
-  const { database, aborted } = open(true)
+  const { database, aborted } = open()
   await aborted(async (tx) => {
     const client = await tx.enlist(database)
     const noted = new Promise((resolve) => client.once('notice', () => resolve(database.query(INSERT, ['a']))))
@@ -451,8 +427,8 @@ test('the calls of a listener for notices are part of the transaction', async ()
   expect(await notes()).toEqual([])
 })
 
-test('P10: a nested transaction that is released without its end aborts a strict transaction', async () => {
-  const { database, transaction } = open(true)
+test('P10: a nested transaction that is released without its end aborts the transaction', async () => {
+  const { database, transaction } = open()
   const forgetful = transaction(async () => {
     const client = await database.pool.connect()
     await client.query('BEGIN /* traceparent */')
@@ -465,7 +441,7 @@ test('P10: a nested transaction that is released without its end aborts a strict
 })
 
 test('P10: a transaction in outside() can not write in a nested transaction of the one around it', async () => {
-  const { database, transaction } = open(false)
+  const { database, transaction } = open()
   await transaction(async () => {
     const client = await database.pool.connect()
     await client.query('BEGIN')
@@ -475,8 +451,8 @@ test('P10: a transaction in outside() can not write in a nested transaction of t
   expect(await notes()).toEqual([])
 })
 
-test("P10: strict refuses a write on a concurrent transaction's client", async () => {
-  const { database, transaction, aborted } = open(true)
+test("P10: a write on a concurrent transaction's client is refused", async () => {
+  const { database, transaction, aborted } = open()
   const shared = Promise.withResolvers<pg.PoolClient>()
   const other = transaction(async () => (await shared.promise).query(INSERT, ['a']))
   await aborted(async (tx) => {
@@ -486,7 +462,7 @@ test("P10: strict refuses a write on a concurrent transaction's client", async (
 })
 
 test("the rollback of abandoned work does not undo a setting of the pool's listener", async () => {
-  const { pool, database, transaction } = open(true, { max: 1 })
+  const { pool, database, transaction } = open({ max: 1 })
   let tenant = 'first'
   pool.on('acquire', (client) => void client.query(`SET app.tenant = '${tenant}'`))
   await pool.query('BEGIN')
@@ -495,7 +471,7 @@ test("the rollback of abandoned work does not undo a setting of the pool's liste
 })
 
 test('a listener of the pool is outside of the transaction that causes its event', async () => {
-  const { pool, transaction } = open(true)
+  const { pool, transaction } = open()
   const earlier = await pool.connect()
   const reset = new Promise((resolve) => pool.once('release', () => resolve(earlier.query('RESET ALL'))))
   await transaction(async () => earlier.release())
@@ -508,22 +484,8 @@ test("a subclass's query() may await a statement of its own", async () => {
     if (args[0] === INSERT) await Promise.resolve().then(() => this.query('SELECT $1::int', [1]))
     return Reflect.apply(pg.Client.prototype.query, this, args)
   })
-  const { database, transaction } = open(true, { Client: Waiting })
+  const { database, transaction } = open({ Client: Waiting })
   await transaction(() => database.query(INSERT, ['a']))
-  expect(await notes()).toEqual(['a'])
-})
-
-test('without strict, a rollback that undoes no write of the enlisted client is harmless', async () => {
-  const { database, transaction } = open(false)
-  await transaction(async (tx) => {
-    const [enlisted, nested] = [await tx.enlist(database), await database.pool.connect()]
-    await nested.query('BEGIN')
-    await enlisted.query(INSERT, ['a'])
-    await nested.query('SAVEPOINT s')
-    await enlisted.query('SELECT coalesce(count(*), 0) FROM notes')
-    await nested.query('ROLLBACK TO s')
-    await nested.query('COMMIT')
-  })
   expect(await notes()).toEqual(['a'])
 })
 
@@ -540,7 +502,7 @@ describe('code that outlives a failed attempt', () => {
   }
 
   test('needs outside(), also for a connection that was taken earlier', async () => {
-    const shop = open(true)
+    const shop = open()
     const earlier = await shop.pool.connect()
     const writes = [
       (what: string) => shop.transaction(() => shop.database.query(INSERT, [what])),
@@ -556,7 +518,7 @@ describe('code that outlives a failed attempt', () => {
   })
 
   test('includes the rest of a nested transaction that was rolled back, although the outer one committed', async () => {
-    const shop = open(true)
+    const shop = open()
     const hasCommitted = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     const nested = (): Promise<never> => {
@@ -572,7 +534,7 @@ describe('code that outlives a failed attempt', () => {
     [1, ['handled']],
     [2, []],
   ] as const)('includes a handler that starts during a commit, here of %i equal rows', async ([rows, expected]) => {
-    const shop = open(true)
+    const shop = open()
     await shop.pool.query('DROP TABLE IF EXISTS checked; CREATE TABLE checked (id int UNIQUE INITIALLY DEFERRED)')
     let handled: Promise<unknown> | undefined
     const booking = shop.transaction(async () => {
@@ -588,7 +550,7 @@ describe('code that outlives a failed attempt', () => {
   test('cannot write through a helper object that holds the raw connection', async () => {
     const addRepository = (client: pg.PoolClient) =>
       Object.assign(client, { repository: { add: (what: string) => client.query(INSERT, [what]) } })
-    const shop = open(false, { max: 1 }, addRepository)
+    const shop = open({ max: 1 }, addRepository)
     await afterFailure(shop, async (tx) => {
       const { repository } = (await tx.enlist(shop.database)) as ReturnType<typeof addRepository>
       return () => expect(repository.add('helper')).rejects.toMatchObject(UNSAFE)
@@ -598,7 +560,7 @@ describe('code that outlives a failed attempt', () => {
 })
 
 test('a failed statement is no escape only because another setting would read its backslash differently', async () => {
-  const { database, transaction } = open(true)
+  const { database, transaction } = open()
   const failing = transaction(async (tx) => {
     await (await tx.enlist(database)).query("SELECT 1 / 0, 'C:\\', 'old; end -- 2019'")
   })
@@ -718,8 +680,8 @@ describe("the work of once() that fails in a driver's transaction", () => {
 
 describe.each(['enlisted', 'borrowed'])('a savepoint in SQL on the %s client', (via) => {
   type Sender = { query(text: string, values?: string[]): Promise<unknown> }
-  function rollBack(strict: boolean, work: (client: Sender, plain: Sender) => Promise<unknown>) {
-    const { database, transaction } = open(strict)
+  function rollBack(work: (client: Sender, plain: Sender) => Promise<unknown>) {
+    const { database, transaction } = open()
     return transaction(async (tx) => {
       const client: Sender = await (via === 'enlisted' ? tx.enlist(database) : database.pool.connect())
       await client.query('SAVEPOINT outermost')
@@ -732,29 +694,24 @@ describe.each(['enlisted', 'borrowed'])('a savepoint in SQL on the %s client', (
   }
 
   test.each(["INSERT INTO notes VALUES ('other')", 'SAVEPOINT s'])(
-    "P10: under strict, its rollback aborts after another sender's %s",
+    "P10: its rollback aborts after another sender's %s",
     async (text) => {
-      await expect(rollBack(true, (_, plain) => plain.query(text))).rejects.toMatchObject({ cause: UNSAFE })
+      await expect(rollBack((_, plain) => plain.query(text))).rejects.toMatchObject({ cause: UNSAFE })
       expect(await notes()).toEqual([])
     },
   )
 
   test("may undo its own nested method, beside another sender's read", async () => {
-    await rollBack(true, (client, plain) =>
+    await rollBack((client, plain) =>
       plain.query('SELECT 1').then(() => runNested(() => client.query(INSERT, ['nested']))),
     )
-    expect(await notes()).toEqual(['before'])
-  })
-
-  test("may undo another sender's write without strict", async () => {
-    await rollBack(false, (_, plain) => plain.query(INSERT, ['other']))
     expect(await notes()).toEqual(['before'])
   })
 })
 
 describe('a write on a borrowed client while its ROLLBACK runs', () => {
-  function run(strict: boolean, work: (client: pg.PoolClient) => Promise<unknown>) {
-    const { database, transaction } = open(strict)
+  function run(work: (client: pg.PoolClient) => Promise<unknown>) {
+    const { database, transaction } = open()
     return transaction(async () => {
       const client = await database.pool.connect()
       await client.query('BEGIN')
@@ -762,53 +719,27 @@ describe('a write on a borrowed client while its ROLLBACK runs', () => {
       await database.query(INSERT, ['after'])
     })
   }
-  const outlive = (client: pg.PoolClient, late = INSERT) => {
-    const loop = client.query(INSERT, ['first']).then(() => client.query(late, ['second']))
+  const outlive = (client: pg.PoolClient) => {
+    const loop = client.query(INSERT, ['first']).then(() => client.query(INSERT, ['second']))
     loop.catch(() => {})
     return client.query('ROLLBACK')
   }
 
-  test('P10: is refused under strict, and the transaction goes on', async () => {
-    await run(true, outlive)
-    expect(await notes()).toEqual(['after'])
-  })
-
-  test('P10: aborts without strict, if the borrower does not await it', async () => {
-    await expect(run(false, outlive)).rejects.toMatchObject({ cause: UNSAFE })
-    expect(await notes()).toEqual([])
-  })
-
-  test('commits without strict, if the borrower has queued it', async () => {
-    await run(false, (client) => Promise.all([client.query('ROLLBACK'), client.query(INSERT, ['queued'])]))
-    expect((await notes()).toSorted()).toEqual(['after', 'queued'])
-  })
-
-  test('commits without strict, if the borrower has queued it and awaits it after the release', async () => {
-    const { database, transaction } = open(false)
-    await transaction(async () => {
-      const client = await database.pool.connect()
-      await client.query('BEGIN')
-      client.query('ROLLBACK', () => client.release())
-      await client.query(INSERT, ['queued'])
-    })
-    expect(await notes()).toEqual(['queued'])
-  })
-
-  test('does not abort without strict if it may be a read', async () => {
-    await run(false, (client) => outlive(client, 'SELECT json_agg($1::text)'))
+  test('P10: is refused, and the transaction goes on', async () => {
+    await run(outlive)
     expect(await notes()).toEqual(['after'])
   })
 
   test('may be part of the next nested transaction', async () => {
     const texts = ['ROLLBACK', 'BEGIN', "INSERT INTO notes VALUES ('next')", 'COMMIT']
-    await run(true, (client) => Promise.all(texts.map((text) => client.query(text))))
+    await run((client) => Promise.all(texts.map((text) => client.query(text))))
     expect((await notes()).toSorted()).toEqual(['after', 'next'])
   })
 })
 
-describe.each(['plain', 'enlisted'])('savepoints that %s calls have set in parallel, under strict', (via) => {
+describe.each(['plain', 'enlisted'])('savepoints that %s calls have set in parallel', (via) => {
   function run(...texts: string[]) {
-    const { database, transaction } = open(true)
+    const { database, transaction } = open()
     return transaction(async (tx) => {
       const client = via === 'plain' ? database.pool : await tx.enlist(database)
       await Promise.all([client.query('SAVEPOINT a'), client.query('SAVEPOINT b')])
@@ -827,28 +758,25 @@ describe.each(['plain', 'enlisted'])('savepoints that %s calls have set in paral
   })
 })
 
-test.each([false, true])(
-  'P10: a client that was released after ROLLBACK cannot reach the next nested transaction (strict: %s)',
-  async (strict) => {
-    const { database, transaction } = open(strict)
-    // A client that a transaction has set up is never lent again after a rollback in it.
-    for (const _ of [1, 2, 3]) await transaction(async () => (await database.pool.connect()).release())
-    await transaction(async () => {
-      const stale = await database.pool.connect()
-      for (const text of ['BEGIN', 'ROLLBACK']) await stale.query(text)
-      stale.release()
-      const next = await database.pool.connect()
-      await next.query('BEGIN')
-      await expect(stale.query(INSERT, ['late'])).rejects.toMatchObject({ code: 'CONNECTION_RELEASED' })
-      await next.query('COMMIT')
-      next.release()
-    })
-    expect(await notes()).toEqual([])
-  },
-)
+test('P10: a client that was released after ROLLBACK cannot reach the next nested transaction', async () => {
+  const { database, transaction } = open()
+  // A client that a transaction has set up is never lent again after a rollback in it.
+  for (const _ of [1, 2, 3]) await transaction(async () => (await database.pool.connect()).release())
+  await transaction(async () => {
+    const stale = await database.pool.connect()
+    for (const text of ['BEGIN', 'ROLLBACK']) await stale.query(text)
+    stale.release()
+    const next = await database.pool.connect()
+    await next.query('BEGIN')
+    await expect(stale.query(INSERT, ['late'])).rejects.toMatchObject({ code: 'CONNECTION_RELEASED' })
+    await next.query('COMMIT')
+    next.release()
+  })
+  expect(await notes()).toEqual([])
+})
 
 test('the client of a committed nested transaction is lent again, so an ORM does not repeat its set-up', async () => {
-  const { database, transaction } = open(true)
+  const { database, transaction } = open()
   await transaction(async () => {
     const first = await database.pool.connect()
     for (const text of ['BEGIN', 'COMMIT']) await first.query(text)
@@ -860,7 +788,7 @@ test('the client of a committed nested transaction is lent again, so an ORM does
 })
 
 test('P10: no forgotten work commits by itself while its transaction fails to commit', async () => {
-  const { pool, database, concordat, transaction } = open(true, { max: 6 })
+  const { pool, database, concordat, transaction } = open({ max: 6 })
   const billing = inbox(concordat, { database, name: 'billing', create: true })
   const earlier = await pool.connect()
   onTestFinished(() => earlier.release())

@@ -264,7 +264,7 @@ describe('a ROLLBACK in a catch block does not hide', () => {
   test('why BEGIN was refused', async () => {
     const { database } = world.pg()
     const lent = transaction(async () => withRollback(await database.pool.connect(), 'BEGIN READ ONLY'))
-    await expect(lent).rejects.toThrow('BEGIN with an isolation level')
+    await expect(lent).rejects.toThrow('BEGIN with a level')
     const enlisted = world.concordat.transaction(async (tx) => withRollback(await tx.enlist(database), 'BEGIN'))
     await expect(enlisted).rejects.toThrow('BEGIN is refused')
   })

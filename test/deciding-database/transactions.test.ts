@@ -1,6 +1,7 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { tagsOf } from '../../lab/support/base/tags.ts'
+import { sendUnguarded } from '../../lab/support/databases/unguarded.ts'
 import { Concordat, service } from '../../src/client/index.ts'
 import { LENDABLE, outside } from '../../src/databases/sql/index.ts'
 import { failure } from '../support/fixtures.support.ts'
@@ -65,9 +66,8 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
       for (const [id, ending] of ['ROLLBACK', 'ROLLBACK AND CHAIN'].entries()) {
         const booking = concordat.transaction(async (tx) => {
           for (const each of [flights, hotels]) await each.book(id)
-          // Past all guards, as a plug-in of the driver could.
           const { client } = Reflect.get((await tx.enlist(flights.resource)) as object, LENDABLE)
-          await Object.getPrototypeOf(client).query.call(client, ending)
+          await sendUnguarded(client, ending)
         })
         await expect(booking).rejects.toMatchObject({ code: 'BRANCH_ESCAPED', retryable: false })
       }

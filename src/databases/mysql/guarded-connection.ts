@@ -1,5 +1,5 @@
 import type { Lendable } from '../sql/index.ts'
-import { bindCallback, facade, LENDABLE, type Method, type Own, refuseCall, sessionGate } from '../sql/index.ts'
+import { bindCallback, branchFacade, facade, type Method, type Own, sessionGate } from '../sql/index.ts'
 import { executeArgs, type MysqlGate, mysqlCall, type QueryMethod, sendInTurn } from './commands.ts'
 import type { CoreConnectionShape } from './shapes.ts'
 import { bindError } from './statements/statement-arguments.ts'
@@ -8,8 +8,6 @@ import { commandsOf, sqlOf } from './statements/statement-text.ts'
 /** Methods that would end the branch, release its session, or bypass its queue. */
 const OWNED =
   'beginTransaction commit rollback release end close destroy changeUser reset connect createBinlogStream'.split(' ')
-
-const DISPOSALS = [Symbol.dispose, Symbol.asyncDispose]
 
 /** A prepared statement of mysql2. */
 interface PreparedStatement {
@@ -21,8 +19,7 @@ interface PreparedStatement {
 export function guardConnection(lendable: Lendable<CoreConnectionShape>): CoreConnectionShape {
   const gate = sessionGate(lendable, commandsOf)
   // The session belongs to the branch, also after the end of a `using` block.
-  const ends = Object.fromEntries(DISPOSALS.map((key) => [key, () => {}]))
-  return connectionView(() => gate, ends)
+  return connectionView(() => gate, { [Symbol.dispose]() {}, [Symbol.asyncDispose]() {} })
 }
 
 /**
@@ -33,13 +30,9 @@ export function guardConnection(lendable: Lendable<CoreConnectionShape>): CoreCo
 export function connectionView(gate: () => MysqlGate, ends: Own): CoreConnectionShape {
   const { client } = gate().lendable
   const core = client as unknown as Record<'unprepare' | 'ping' | 'promise', Method>
-  const refused = Object.fromEntries(
-    OWNED.map((key) => [key, (...args: unknown[]) => refuseCall(gate(), 'connection', key, args)]),
-  )
   const send = (method: QueryMethod | 'prepare', args: readonly unknown[]): unknown => sendInTurn(gate(), method, args)
   const unprepare = (sql: unknown): unknown => prepared(gate, sql, core.unprepare(sql))
   const own = {
-    ...refused,
     ...ends,
     query: (...args: unknown[]) => send('query', args),
     execute: (...args: unknown[]) => {
@@ -55,17 +48,13 @@ export function connectionView(gate: () => MysqlGate, ends: Own): CoreConnection
       ]),
     unprepare,
     ping: (...args: unknown[]) => core.ping(...bindCallback(args)),
-    promise: (...args: unknown[]) =>
-      withPromises(core.promise.apply(self, args), gate, { ...refused, ...ends, unprepare }),
+    promise: (...args: unknown[]) => withPromises(core.promise.apply(self, args), gate, { ...ends, unprepare }),
     get config(): unknown {
       // The configuration refers to the unwrapped pool, whose queries would escape the transaction.
       return client.config && facade(client.config, { pool: undefined })
     },
-    get [LENDABLE]() {
-      return gate().lendable
-    },
   }
-  const self = facade(client, own)
+  const self = branchFacade(client, gate, 'connection', OWNED, own)
   return self
 }
 
@@ -81,7 +70,7 @@ function withPromises(wrapper: object, gate: () => MysqlGate, own: Own): object 
   // The wrapper's own would call the prototype's methods, which `watchPauses` does not see.
   const flow = { pause: () => gate().lendable.client.pause(), resume: () => gate().lendable.client.resume() }
   const members = { ...own, ...flow, query: statement('query'), execute: statement('execute') }
-  return facade(wrapper, Object.defineProperty(members, LENDABLE, { get: () => gate().lendable }))
+  return branchFacade(wrapper, gate, 'connection', OWNED, members)
 }
 
 function prepared(gate: () => MysqlGate, given: unknown, statement: PreparedStatement | undefined): object | undefined {

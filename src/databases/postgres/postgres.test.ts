@@ -8,6 +8,7 @@ import {
   newIdentity,
   resourceContract,
 } from '../../../lab/contracts/resource.contract.ts'
+import { sendUnguarded } from '../../../lab/support/databases/unguarded.ts'
 import { makeGid, parseBranchId, parseClusterId, systemClock } from '../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import {
@@ -189,7 +190,7 @@ describe('PostgreSQL', () => {
       const unguarded = new Promise<pg.PoolClient>((resolve) => pool.once('acquire', resolve))
       const branch = await resource.begin(identity)
       await branch.session.query('INSERT INTO t VALUES ($1)', [identity.txid])
-      await Reflect.apply(pg.Client.prototype.query, await unguarded, [text])
+      await sendUnguarded(await unguarded, text)
       return branch
     }
     for (const text of ['COMMIT', 'COMMIT; BEGIN; INSERT INTO t VALUES (1)', 'COMMIT AND CHAIN']) {

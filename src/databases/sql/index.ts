@@ -151,7 +151,7 @@ export {
   withSession,
   withSessionTimeout,
 } from './pooled-session.ts'
-export { ambientMethods, Loan, lending } from './pools/connection-loans.ts'
+export { ambientMethods, branchFacade, Loan, lending } from './pools/connection-loans.ts'
 export { admitCall, ConnectionWatch, needsAdmission, watchPoolClass } from './pools/connection-watch.ts'
 export {
   type Address,

@@ -8,117 +8,84 @@ import { type SharedPool, sessionAllocator } from './session-allocator.ts'
 const PATIENCE_MS = 1_000
 
 /**
- * Begins a branch of `txid` in its own session.
+ * Begins a branch of `txid` in its own session. It waits for its turn (see `SessionAllocator`), and then for the pool. `signal` cancels
+ * both waits.
+ *
  * @param open prepares the session; if it throws, the branch does not keep the session
  * @throws ResourceUnavailableError when there was no session; nothing was begun
  * @throws ResourceMisconfiguredError when the database can't take part in transactions
  * @throws ResourceExhaustedError when too many branches are prepared there
  */
 export function beginInSession<Session extends PooledSession, T>(
-  access: Access<Session>,
+  { resource, driver, errors, clock, pool }: Access<Session>,
   txid: Txid,
   signal: AbortSignal | undefined,
   open: (held: Session) => T | Promise<T>,
 ): Promise<T> {
-  return new Promise((resolve, reject) => new SessionRequest(access, signal, open, resolve, reject).start(txid))
-}
-
-/** Waits for its turn (see `SessionAllocator`), then for the pool, and then opens the branch. `signal` cancels both waits. */
-class SessionRequest<Session extends PooledSession, T> {
-  readonly #access: Access<Session>
-  readonly #signal: AbortSignal | undefined
-  readonly #open: (held: Session) => T | Promise<T>
-  readonly #resolve: (opened: T) => void
-  readonly #reject: (error: unknown) => void
+  const { promise, resolve, reject } = Promise.withResolvers<T>()
+  const around = surroundingTxid()
   /** The transaction for which the allocator counts the session. Undefined if it doesn't, or no longer does. */
-  #holder: Txid | undefined
-  #hasFailed = false
+  let holder = pool && (around !== undefined && sessionAllocator.has(around) ? around : txid)
+  let hasFailed = false
+  const turn = holder && sessionAllocator.take(holder, pool!, resource, signal)
+  if (turn === undefined) acquire()
+  else turn.then(acquire, (cause: unknown) => reject(noTurn(resource, pool!, cause)))
+  return promise
 
-  constructor(
-    access: Access<Session>,
-    signal: AbortSignal | undefined,
-    open: (held: Session) => T | Promise<T>,
-    resolve: (opened: T) => void,
-    reject: (error: unknown) => void,
-  ) {
-    this.#access = access
-    this.#signal = signal
-    this.#open = open
-    this.#resolve = resolve
-    this.#reject = reject
-  }
-
-  start(txid: Txid): void {
-    const { pool, resource } = this.#access
-    if (pool === undefined) return this.#acquire()
-    const around = surroundingTxid()
-    this.#holder = around !== undefined && sessionAllocator.has(around) ? around : txid
-    const turn = sessionAllocator.take(this.#holder, pool, resource, this.#signal)
-    if (turn === undefined) return this.#acquire()
-    turn.then(
-      () => this.#acquire(),
-      (cause: unknown) => this.#reject(noTurn(resource, pool, cause)),
-    )
-  }
-
-  #acquire(): void {
-    if (this.#signal?.aborted) return this.#fail()
-    this.#signal?.addEventListener('abort', this.#fail)
+  function acquire(): void {
+    if (signal?.aborted) return fail()
+    signal?.addEventListener('abort', fail)
     try {
-      this.#access.driver.acquire().then((held) => this.#acquired(held), this.#fail)
+      driver.acquire().then(acquired, fail)
     } catch (error) {
-      this.#fail(error)
+      fail(error)
     }
   }
 
-  readonly #fail = (error?: unknown): void => {
-    if (this.#hasFailed) return
-    this.#hasFailed = true
-    const { resource, errors } = this.#access
-    const signal = this.#signal
-    signal?.removeEventListener('abort', this.#fail)
-    this.#giveBack()
-    this.#reject(
+  function fail(error?: unknown): void {
+    if (hasFailed) return
+    hasFailed = true
+    signal?.removeEventListener('abort', fail)
+    giveBack()
+    const what = 'no session before the call was aborted'
+    reject(
       signal?.aborted
-        ? new ResourceUnavailableError(resource, 'no session before the call was aborted', { cause: signal.reason })
+        ? new ResourceUnavailableError(resource, what, { cause: signal.reason })
         : errors.explainAccess(resource, error),
     )
   }
 
-  #acquired(held: Session): void {
-    if (this.#hasFailed) return held.release()
-    this.#signal?.removeEventListener('abort', this.#fail)
-    if (this.#holder !== undefined) {
-      held.release = this.#end.bind(this, held, held.release)
-      held.discard = this.#end.bind(this, held, held.discard)
-    }
+  function acquired(held: Session): void {
+    if (hasFailed) return held.release()
+    signal?.removeEventListener('abort', fail)
+    if (holder !== undefined)
+      Object.assign(held, { release: end.bind(held, held.release), discard: end.bind(held, held.discard) })
     try {
-      const opened = this.#open(held)
-      if (!(opened instanceof Promise)) return this.#resolve(opened)
-      settleWithin(this.#access.clock, CALL_MS_MAX, opened, this.#resolve, (error) => this.#refuse(held, error))
+      const opened = open(held)
+      if (!(opened instanceof Promise)) return resolve(opened)
+      settleWithin(clock, CALL_MS_MAX, opened, resolve, (error) => refuse(held, error))
     } catch (error) {
-      this.#refuse(held, error)
+      refuse(held, error)
     }
   }
 
-  #refuse(held: Session, error: unknown): void {
-    const { resource, errors } = this.#access
+  function refuse(held: Session, error: unknown): void {
     // Concordat refused before it began anything, so the session is unchanged.
     const isOurs = error instanceof ResourceMisconfiguredError || error instanceof ResourceExhaustedError
     if (isOurs && held.lost === undefined) held.release()
     else held.discard()
-    this.#reject(isOurs ? error : errors.explainAccess(resource, error))
+    reject(isOurs ? error : errors.explainAccess(resource, error))
   }
 
-  #end(held: Session, method: () => void): void {
-    method.call(held)
-    this.#giveBack()
+  function end(this: Session, method: () => void): void {
+    method.call(this)
+    giveBack()
   }
 
-  #giveBack(): void {
-    const holder = this.#holder
-    this.#holder = undefined
-    if (holder !== undefined) sessionAllocator.giveBack(holder, this.#access.pool!)
+  function giveBack(): void {
+    const counted = holder
+    holder = undefined
+    if (counted !== undefined) sessionAllocator.giveBack(counted, pool!)
   }
 }
 

@@ -3,6 +3,7 @@ import pg from 'pg'
 import Cursor from 'pg-cursor'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../../lab/contracts/resource.contract.ts'
+import { sendUnguarded } from '../../../../lab/support/databases/unguarded.ts'
 import { type LocalServer, LocalServers } from '../../../demo/local-databases/index.ts'
 import { postgres } from '../index.ts'
 
@@ -33,7 +34,7 @@ async function begun() {
   const branch = await database.begin(identity, { mayDeferBegin: true })
   onTestFinished(() => branch.handOver())
   await branch.session.query(INSERT, [identity.txid])
-  const raw = { query: pg.Client.prototype.query.bind(await acquired) as (text: string) => Promise<unknown> }
+  const raw = { query: sendUnguarded.bind(undefined, await acquired) }
   const count = async () => (await admin.query('SELECT FROM t WHERE k = $1', [identity.txid])).rowCount
   const listPrepared = () => database.inDoubt.list(identity.cluster)
   return { database, branch, session: branch.session, raw, txid: identity.txid, count, listPrepared }

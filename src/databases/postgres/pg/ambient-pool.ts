@@ -4,14 +4,13 @@ import {
   borrow,
   callbackOf,
   facade,
-  LENDABLE,
   type Lender,
   lending,
   type Method,
   runBorrowed,
   withCallback,
 } from '../../sql/index.ts'
-import { clientMembers, commandsOf, pgCall, pgQuery } from './guarded-client.ts'
+import { clientView, commandsOf, pgCall, pgQuery } from './guarded-client.ts'
 import { PRISMA_WATCH, PrismaWatch } from './prisma-watch.ts'
 import type { PgClientShape } from './shapes.ts'
 
@@ -27,12 +26,9 @@ export function ambientPgPool<Pool extends object>(pool: Pool, resource: Resourc
     commandsOf,
     answer: (command) => ({ command, rowCount: null, oid: null, rows: [], fields: [] }),
   }
-  const lend = lending<PgClientShape, PgClientShape>((loan) => {
-    const release = (error?: unknown): void => loan.release(Boolean(error))
-    const own = clientMembers(() => loan.lease, release)
-    Object.defineProperty(own, LENDABLE, { get: () => loan.lease.lendable })
-    return facade(loan.lease.lendable.client, own)
-  })
+  const lend = lending<PgClientShape, PgClientShape>((loan) =>
+    clientView(() => loan.lease, { release: (error?: unknown) => loan.release(Boolean(error)) }),
+  )
   const prisma = new PrismaWatch(resource.name)
   const methods = ambientMethods(pool, {
     query: (tx, args) => withCallback(callbackOf(args), () => runBorrowed(tx, lender, pgCall(args[0], args[1]))),

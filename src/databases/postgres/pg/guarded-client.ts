@@ -3,16 +3,15 @@ import {
   type Awaited,
   ambientTransaction,
   bindCallback,
+  branchFacade,
   type Call,
   ConnectionWatch,
   callbackOf,
-  facade,
   intercept,
   keepContext,
-  LENDABLE,
   type Lendable,
   type Method,
-  refuseCall,
+  type Own,
   type StatementGate,
   sessionGate,
   snapshot,
@@ -62,20 +61,13 @@ interface Config {
  */
 export function guardPgClient(lendable: Lendable<PgClientShape>): PgClientShape {
   const gate = sessionGate(lendable, commandsOf)
-  const release = (): unknown => lendable.queue.refuseCall('client', 'release')
-  const own = clientMembers(() => gate, release)
-  own[LENDABLE] = lendable
-  return facade(lendable.client, own)
+  return clientView(() => gate, {})
 }
 
-/** The members of a client that are replaced in a branch. */
-export function clientMembers(gate: () => PgGate, release: Method): Record<PropertyKey, unknown> {
-  return {
-    query: (...args: unknown[]): unknown => query(gate(), args),
-    release,
-    end: (...args: unknown[]) => refuseCall(gate(), 'client', 'end', args),
-    connect: (...args: unknown[]) => refuseCall(gate(), 'client', 'connect', args),
-  }
+/** A client whose queries pass through `gate`. @param ends the methods with which it may end its work */
+export function clientView(gate: () => PgGate, ends: Own): PgClientShape {
+  const own = { ...ends, query: (...args: unknown[]): unknown => query(gate(), args) }
+  return branchFacade(gate().lendable.client, gate, 'client', ['release', 'end', 'connect'], own)
 }
 
 /** Answers a call of `query` with an error, as the driver would. */

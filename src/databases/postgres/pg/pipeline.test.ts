@@ -6,6 +6,7 @@ import Cursor from 'pg-cursor'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { newIdentity } from '../../../../lab/contracts/resource.contract.ts'
 import { VirtualClock } from '../../../../lab/support/base/virtual-clock.ts'
+import { sendUnguarded } from '../../../../lab/support/databases/unguarded.ts'
 import { systemClock } from '../../../base/index.ts'
 import { type LocalServer, LocalServers } from '../../../demo/local-databases/index.ts'
 import { postgres } from '../index.ts'
@@ -86,9 +87,7 @@ test('P1: nor does a statement that waits for a BEGIN of its own', async () => {
   const unguarded = new Promise<pg.PoolClient>((resolve) => pool.once('acquire', resolve))
   const branch = await begin()
   // BEGIN fails in a transaction that a plug-in of the driver left failed. ROLLBACK TO would end that state.
-  const failing: unknown = Reflect.apply(pg.Client.prototype.query, await unguarded, [
-    'BEGIN; SAVEPOINT s; SELECT 1 / 0',
-  ])
+  const failing = sendUnguarded(await unguarded, 'BEGIN; SAVEPOINT s; SELECT 1 / 0')
   await expect(failing).rejects.toThrow('division by zero')
   const sent = ['SELECT 1', 'ROLLBACK TO s'].map((text) => branch.session.query(text))
   const unavailable = { status: 'rejected', reason: { code: 'RESOURCE_UNAVAILABLE' } }

@@ -1,10 +1,11 @@
 import { EventEmitter } from 'node:events'
 import type { BorrowedConnection } from '../branch/borrowed-connection.ts'
 import type { BranchWork } from '../branch/branch-work.ts'
+import { LENDABLE, refuseCall, type StatementGate } from '../branch/statement-gate.ts'
 import type { AmbientTransaction } from '../context/ambient-transaction.ts'
 import { bindCallback } from '../context/callbacks.ts'
 import { ambientTransaction } from '../context/context.ts'
-import type { Method, Own } from './proxies.ts'
+import { facade, type Method, type Own } from './proxies.ts'
 
 /** How many connection objects a session keeps. Further borrowers get one that is used once. */
 const LOANS_MAX = 32
@@ -30,6 +31,24 @@ export function ambientMethods(
       return tx === undefined ? (pool as Record<string, Method>)[name]!(...bindCallback(args)) : work(tx, args)
     }
   return Object.fromEntries(Object.entries(inside).map(([name, work]) => [name, methodOf(name, work)]))
+}
+
+/**
+ * The application's view of a connection in a branch.
+ *
+ * @param owner what messages call the connection
+ * @param refused the methods that would end the branch, release its session or bypass its queue, unless `own` replaces them
+ */
+export function branchFacade<T extends object>(
+  connection: T,
+  gate: () => Pick<StatementGate<unknown>, 'lendable'>,
+  owner: string,
+  refused: readonly string[],
+  own: Own,
+): T {
+  const members: Record<PropertyKey, unknown> = Object.defineProperty(own, LENDABLE, { get: () => gate().lendable })
+  for (const key of refused) members[key] ??= (...args: unknown[]) => refuseCall(gate(), owner, key, args)
+  return facade(connection, members)
 }
 
 /**
