@@ -125,3 +125,10 @@ test('no folder has more than 30 product files, and no file more than 600 lines'
   expect([...new Set(folders)].filter((folder) => folders.filter((each) => each === folder).length > 30)).toEqual([])
   expect(files.filter((file) => sources.get(file)!.split('\n').length > 600)).toEqual([])
 })
+
+test.each([
+  ['new AsyncLocalStorage', 'databases/sql/context/context.ts'],
+  ['new UnsafeCallError(', 'databases/sql/context/refuse.ts'],
+])('`%s` occurs only in %s', (code, home) => {
+  expect(files.filter((file) => sources.get(file)!.includes(code))).toEqual([home])
+})
