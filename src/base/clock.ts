@@ -65,74 +65,40 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
 
 /** Settles as `work` does, or resolves with undefined after `ms`. The work itself continues. */
 export function waitAtMost<T>(clock: Clock, ms: number, work: Promise<T>): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    settleBefore(
-      clock,
-      clock.after(ms, () => resolve(undefined)),
-      work,
-      resolve,
-      reject,
-    )
-  })
+  return new Promise((resolve, reject) => settleWithin(clock, ms, work, resolve, reject, () => resolve(undefined)))
 }
 
 /** Settles as `work` does, or rejects with `late(ms)` after `ms`. The work itself continues. */
 export function withinTime<T>(clock: Clock, ms: number, work: Promise<T>, late = noAnswer): Promise<T> {
-  return new Promise((resolve, reject) => {
-    settleBefore(
-      clock,
-      clock.after(ms, () => reject(late(ms))),
-      work,
-      resolve,
-      reject,
-    )
-  })
+  return new Promise((resolve, reject) => settleWithin(clock, ms, work, resolve, reject, () => reject(late(ms))))
 }
 
-/** Calls `resolved` or `rejected` once: with the result of `work`, or with an error after `ms`. The work itself continues. */
+/** Calls one function, once: `resolved` or `rejected` with the result of `work`, or `late` after `ms`. The work itself continues. */
 export function settleWithin<T>(
   clock: Clock,
   ms: number,
   work: Promise<T>,
   resolved: (value: T) => void,
   rejected: (error: unknown) => void,
+  late = (): void => rejected(noAnswer(ms)),
 ): void {
   let isLate = false
   const timer = clock.after(ms, () => {
     isLate = true
-    rejected(noAnswer(ms))
+    late()
   })
-  settleBefore(
-    clock,
-    timer,
-    work,
-    (value) => isLate || resolved(value),
-    (error) => isLate || rejected(error),
+  const inTime = (): boolean => {
+    clock.cancel(timer)
+    return !isLate
+  }
+  work.then(
+    (value) => void (inTime() && resolved(value)),
+    (error) => void (inTime() && rejected(error)),
   )
 }
 
 function noAnswer(ms: number): Error {
   return new Error(`no answer within ${ms} ms`)
-}
-
-/** Forwards the result of `work`, and cancels the timeout. */
-function settleBefore<T>(
-  clock: Clock,
-  timer: Timer,
-  work: Promise<T>,
-  resolve: (value: T) => void,
-  reject: (error: unknown) => void,
-): void {
-  work.then(
-    (value) => {
-      clock.cancel(timer)
-      resolve(value)
-    },
-    (error) => {
-      clock.cancel(timer)
-      reject(error)
-    },
-  )
 }
 
 /**

@@ -132,7 +132,7 @@ export function makeTxid(unixMs: number, random: Uint8Array): Txid {
 // Every node converts txids several times per transaction, so both directions use tables: measured 385 → 165 ns and
 // 205 → 71 ns compared to slicing and joining hex strings.
 const HEX_DIGITS = Buffer.from('0123456789abcdef', 'latin1')
-const NIBBLES = makeNibbles()
+const NIBBLES = Uint8Array.from({ length: 128 }, (_, code) => Math.max(0, HEX_DIGITS.indexOf(code)))
 const TXID_CHARACTERS = 36
 /** Shared by all calls, which is safe because they are synchronous. */
 const scratch = Buffer.alloc(TXID_CHARACTERS, '-')
@@ -161,10 +161,4 @@ export function txidToBytes(txid: Txid, target: Buffer, offset: number): void {
 /** The string form has hyphens before its 4th, 6th, 8th and 10th byte (RFC 9562 §4). */
 function isAfterHyphen(byte: number): boolean {
   return byte === 4 || byte === 6 || byte === 8 || byte === 10
-}
-
-function makeNibbles(): Uint8Array {
-  const nibbles = new Uint8Array(128)
-  for (const [value, digit] of HEX_DIGITS.entries()) nibbles[digit] = value
-  return nibbles
 }

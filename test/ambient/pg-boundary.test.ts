@@ -10,7 +10,7 @@ import { LocalDatabase, postgresLocalDriver } from '../../src/databases/local/in
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { classify, outside } from '../../src/databases/sql/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
-import { inbox } from '../../src/exports/messages.ts'
+import { inbox, outbox } from '../../src/exports/messages.ts'
 import { sendIn } from '../../src/workflows/sql-tables/table-sessions.ts'
 import { AmbientWorld } from './ambient.support.ts'
 
@@ -333,6 +333,20 @@ test('a statement is refused if its connection has lost its setting to another o
   await expect(writeTenants(open(), [{ sub: 'ann' }, { sub: 'bob' }])).rejects.toMatchObject(UNSAFE)
   await writeTenants(open(), ['tenant-1', 'tenant-1'])
   expect(await notes()).toEqual(['tenant-1'])
+})
+
+test('the id that an outbox has generated is not taken for that of the insert before it', async () => {
+  const { database, concordat, transaction } = open()
+  const messages = outbox(concordat, { database, name: 'ids', create: true })
+  await database.query('CREATE SEQUENCE order_ids')
+  const order = (read: string) =>
+    transaction(async () => {
+      await database.query("SELECT nextval('order_ids')")
+      await messages.send({ topic: 'orders', value: 1 })
+      await database.query(read)
+    })
+  await order("SELECT currval('order_ids')")
+  await expect(order('SELECT lastval()')).rejects.toMatchObject(UNSAFE)
 })
 
 test('RESET ALL is no escape, and hides none', async () => {

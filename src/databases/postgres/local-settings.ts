@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { inspect } from 'node:util'
-import type { BranchSettings, Call, LocalSettings } from '../sql/index.ts'
+import type { Call, LocalSettings } from '../sql/index.ts'
 import { classify, POSTGRES_SYNTAX, refuse } from '../sql/index.ts'
 import type { Run } from './driver.ts'
 
@@ -8,25 +8,12 @@ const COMPUTED_NAME =
   'a nested transaction calls set_config() with a computed name, so that setting would outlive its COMMIT. ' +
   'Pass the name as a string or a parameter, or make the setting outside of the nested transaction.'
 
-/** See `BranchSettings`. */
-export class PostgresSettings implements BranchSettings {
-  readonly #run: Run
-
-  constructor(run: Run) {
-    this.#run = run
-  }
-
-  nested(): NestedSettings {
-    return new NestedSettings(this.#run)
-  }
-}
-
 /**
  * What `SET LOCAL` and `set_config(…, true)` change in a nested transaction. On a connection of its own these settings
  * would end with its COMMIT, but they outlive the release of a savepoint. PostgreSQL lists neither custom settings nor
  * the role, so the names come from the statements.
  */
-class NestedSettings implements LocalSettings {
+export class NestedSettings implements LocalSettings {
   readonly #run: Run
   /** The earlier values, in the order of the first changes. */
   readonly #before = new Map<string, unknown>()

@@ -13,7 +13,7 @@ import {
 import { requestCancel } from '../cancel-request.ts'
 import type { DriverSession, PostgresDriver, PostgresResult, Row, Run } from '../driver.ts'
 import { isReadOnly, isSurvived, isTermination, noteSurvived, sqlStateOf } from '../errors.ts'
-import { PostgresSettings } from '../local-settings.ts'
+import { NestedSettings } from '../local-settings.ts'
 import { OWN_TYPES, reparsed } from '../result-values.ts'
 import { WAIT_ROUTINE } from '../standby-wait.ts'
 import { watchClient } from './class-watch.ts'
@@ -160,7 +160,12 @@ class PgSession<Client> implements DriverSession<Client> {
 
   lend(queue: StatementQueue): Lendable {
     this.#queue = queue
-    this.#watch.branch = { client: this.#client, queue, send: pgQuery, settings: new PostgresSettings(this.run) }
+    this.#watch.branch = {
+      client: this.#client,
+      queue,
+      send: pgQuery,
+      settings: { nested: () => new NestedSettings(this.run) },
+    }
     return this.#watch.branch
   }
 

@@ -10,7 +10,7 @@ import {
 import { requestCancel } from '../cancel-request.ts'
 import type { DriverSession, PostgresResult, Run } from '../driver.ts'
 import { isReadOnly, sqlStateOf } from '../errors.ts'
-import { PostgresSettings } from '../local-settings.ts'
+import { NestedSettings } from '../local-settings.ts'
 import { type JsListResult, namedRows } from '../result-values.ts'
 import { behindGuard, runFirst } from './abandoned-work.ts'
 import { BranchSql, sendText } from './branch-sql.ts'
@@ -71,7 +71,7 @@ export class JsSession<Client> implements DriverSession<Client> {
 
   lend(queue: StatementQueue): Lendable {
     if (this.#branch?.queue !== queue) this.#branch = new BranchSql(this.#sql, queue, this.run)
-    return { client: this.#branch, queue, send: sendText, settings: new PostgresSettings(this.run) }
+    return { client: this.#branch, queue, send: sendText, settings: { nested: () => new NestedSettings(this.run) } }
   }
 
   guarded(lendable: Lendable): Client {

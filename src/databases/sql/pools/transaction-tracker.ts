@@ -2,11 +2,12 @@ import { isOrdinary, statementsOf } from '../text/classify.ts'
 import { POSTGRES_SYNTAX, type Syntax } from '../text/lexer.ts'
 import { intercept } from './proxies.ts'
 
-const BEGINS = /^(?:begin(?!\s+not\b)|start\s+transaction|xa\s+(?:start|begin))\b/i
-const ENDS = /^(?:xa\s+)?(?:commit|end|abort|prepare\s+transaction|rollback(?!\s+(?:(?:work|transaction)\s+)?to\b))\b/i
-/** In MySQL, END closes a block. */
-const BLOCK_END = /^(?:xa\s+)?end\b/i
-const CHAIN = /\band\s+chain\b/i
+const BEGINS = /^(?:begin(?! not\b)|start transaction|xa (?:start|begin))\b/i
+const ENDS = {
+  postgres: /^(?:commit|end|abort|prepare transaction|rollback(?! (?:work |transaction )?to\b))\b/i,
+  // Here END closes a block.
+  mysql: /^(?:xa )?(?:commit|rollback(?! (?:work )?to\b))\b/i,
+}
 
 /** Follows the transactions that the application runs on one connection, by the statements that it sends. */
 export class TransactionTracker {
@@ -29,20 +30,16 @@ export class TransactionTracker {
     if (isOrdinary(text)) return
     for (const [index, { code }] of statementsOf(text, this.#syntax).entries()) {
       if (BEGINS.test(code)) this.isOpen = true
-      if (!this.#ends(code)) continue
+      if (!ENDS[this.#syntax.kind].test(code)) continue
       this.end()
       this.mayBeInterrupted = index > 0
-      if (CHAIN.test(code)) this.isOpen = true
+      if (/\band chain\b/i.test(code)) this.isOpen = true
     }
   }
 
   end(): void {
     this.isOpen = this.mayBeInterrupted = false
     this.ended += 1
-  }
-
-  #ends(statement: string): boolean {
-    return ENDS.test(statement) && !(this.#syntax.kind === 'mysql' && BLOCK_END.test(statement))
   }
 }
 

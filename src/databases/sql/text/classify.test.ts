@@ -107,6 +107,8 @@ test.each([
 test.each([
   'with gone as (delete from t returning *) select * from gone',
   'with one as (select 1) update t set n = 1',
+  'with one as (select 1) update (t, u) set n = 1',
+  'with made as (insert into t default values) select 1',
   'select * into copy from t',
   'select * from t for key share',
   "select nextval('s')",

@@ -5,9 +5,9 @@ const QUERIES: ReadonlySet<string> = new Set(['select', 'with', 'values', 'table
 export const SHARE_LOCK = /\bfor (?:key )?share\b|\bin share mode\b/i
 export const ROW_LOCK = new RegExp(String.raw`\bfor (?:no key )?update\b|${SHARE_LOCK.source}`, 'i')
 
-/** `INTO` fills a table, a file or a variable. */
+/** `INTO` writes a table, a file or a variable. */
 const SIDE_EFFECT = /\binto\b|:=|\bnext value for\b/i
-const WRITE = /(?<!\.)\b(?:insert|update(?<!\b(?:for|key) update)|delete|merge) (?!\()/i
+const WRITE = /(?<!\.|\b(?:for|key) )\b(?:update|delete)\b/i
 
 /** The name of a common table expression with its columns, which looks like a call. */
 const CTE_COLUMNS = new RegExp(

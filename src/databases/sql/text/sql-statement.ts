@@ -49,11 +49,6 @@ export class SqlStatement {
     this.#quoted = quoted
   }
 
-  /** The code with its quoted names. */
-  get sql(): string {
-    return this.code.replace(/"(\d+)"/g, (_, index) => this.#quoted[index]!)
-  }
-
   /** The routines that it calls, and the keywords before a parenthesis. In lower case, with any schema but `pg_catalog`. */
   get calls(): readonly string[] {
     this.#calls ??= [...new Set(captured(CALLS, this.code))].map((name) =>

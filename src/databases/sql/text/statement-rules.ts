@@ -22,7 +22,7 @@ export function factsOf(text: string, rules: StatementRules, syntax = rules.synt
   return ending === facts.ending ? facts : { ...facts, ending }
 }
 
-/** Whether SQL that was admitted ends the transaction with the other meaning of backslashes, which `standard_conforming_strings` may have changed. */
+/** Whether admitted SQL ends the transaction if `standard_conforming_strings` has changed the meaning of backslashes. */
 export function mayHideEnd(text: string): boolean {
   if (isOrdinary(text) || !text.includes('\\')) return false
   return [true, false].some((hasBackslashEscapes) => classify(text, { kind: 'postgres', hasBackslashEscapes }).ending)
