@@ -3,7 +3,7 @@ import type { Application } from './application.ts'
 import { performCallback } from './callbacks/perform.ts'
 import { failWork } from './failed-work.ts'
 import { put } from './key-value.ts'
-import { hasOriginalPool } from './matrix.ts'
+import { hasOriginalPool, type OrmName } from './matrix.ts'
 import { makeMistake, type Premade } from './mistakes.ts'
 import { race, shareRunner, update } from './orm-work.ts'
 import { overlap } from './overlap.ts'
@@ -46,6 +46,8 @@ type Of<Kind> = Extract<Operation, { kind: Kind }>
 /** Every database has this row from the start. */
 const EXISTING: Row = { id: -1, who: 'existing' }
 const WRITES_MAX = 10_000
+/** Their writes also send reads. */
+const READING_ORMS: readonly OrmName[] = ['typeorm', 'mikro-orm', 'prisma']
 
 /** Runs the operations of one program, and records what they are told. */
 export class Interpreter {
@@ -120,7 +122,7 @@ export class Interpreter {
         permitAbort(context)
         return this.through(operation, context, (client) => client.insert(EXISTING, 'query'))
       case 'cursor':
-        return this.#cursor(operation, context)
+        return this.#reading(operation.side, context, () => this.#cursor(operation, context))
       case 'send':
         return this.#send(operation, context)
       case 'nested':
@@ -130,7 +132,7 @@ export class Interpreter {
       case 'overlap':
         return overlap(this, operation, context)
       case 'update':
-        return update(this, operation, context)
+        return this.#reading(operation.side, context, () => update(this, operation, context))
       case 'runner':
         return this.#overlapping(operation.side, 'rollback', context, () => shareRunner(this, operation, context))
       case 'race':
@@ -203,9 +205,11 @@ export class Interpreter {
     const isPoolClosure = via === 'pool' && style === 'closure' && hasOriginalPool(stacks[side].orm)
     const isOriginal = nested?.[side] === undefined && (via === 'original' || isPoolClosure)
     if (isOriginal || ['closure', 'super', 'arrow', '_private'].includes(style)) permitAbort(context)
-    return this.through(operation, context, (client) =>
-      replied((reply) => client.insert(this.newRow(side, reply, context), style, () => permitAbort(context))),
-    )
+    const write = (): Promise<unknown> =>
+      this.through(operation, context, (client) =>
+        replied((reply) => client.insert(this.newRow(side, reply, context), style, () => permitAbort(context))),
+      )
+    return via === 'orm' && READING_ORMS.includes(stacks[side].orm) ? this.#reading(side, context, write) : write()
   }
 
   #sql(operation: Of<'sql'>, context: Context): Promise<unknown> {
@@ -305,17 +309,22 @@ export class Interpreter {
     }
   }
 
-  /** A read or a `send()` runs inside an open nested transaction. If that then rolls back, the whole transaction aborts. */
+  #reading(side: Side, context: Context, work: () => Promise<unknown>): Promise<unknown> {
+    return context.nested?.[side] === undefined ? this.#overlapping(side, 'guest', context, work) : work()
+  }
+
+  /** Without a handle, a read or a `send()` runs inside an open nested transaction. If that then rolls back, the whole transaction aborts. */
   async #overlapping(
     side: Side,
     kind: 'rollback' | 'guest',
-    context: Context,
+    { attempt }: Context,
     work: () => Promise<unknown>,
-  ): Promise<void> {
+  ): Promise<unknown> {
+    if (attempt === undefined) return work()
     const running = this.#running[side]
     running[kind] += 1
-    if (running.rollback > 0 && running.guest > 0) permitAbort(context)
-    await work().finally(() => (running[kind] -= 1))
+    if (running.rollback > 0 && running.guest > 0) attempt.mayUndoGuest = true
+    return work().finally(() => (running[kind] -= 1))
   }
 
   /** Lets `drain` wait for `work`. */

@@ -11,7 +11,10 @@ import type { Server, SqlServer } from './matrix.ts'
 import type { RoundResult } from './round.ts'
 
 /** The build under test, and how long to wait for it. */
-export type Target = Omit<Environment, 'urls'>
+export interface Target extends Omit<Environment, 'urls'> {
+  /** The URL of a module that the worker imports first. */
+  readonly preload?: string
+}
 
 /** The entry points of this clone's build. */
 export const OWN_ENTRY = join(import.meta.dirname, '../../dist/exports')
@@ -35,7 +38,7 @@ const START: Readonly<Record<SqlServer, (servers: LocalServers) => Promise<Local
 }
 
 interface Worker {
-  readonly entry: string
+  readonly target: Target
   readonly child: ChildProcess
   /** Resolves to the end of its error output. */
   readonly exited: Promise<string>
@@ -62,9 +65,10 @@ export class Lane {
       (await this.#server(stacks[side].server)).url(hasEagerTable && side === 'a' ? 'eager' : side),
     )
     if ('hasNeighbor' in round.setup && round.setup.hasNeighbor) this.#neighbor ??= await START.postgres(this.#servers)
-    if (this.#worker?.entry !== target.entry) await this.stopWorker()
+    const { entry, preload } = this.#worker?.target ?? {}
+    if (entry !== target.entry || preload !== target.preload) await this.stopWorker()
     this.#assertOpen()
-    this.#worker ??= this.#startWorker(target.entry)
+    this.#worker ??= this.#startWorker(target)
     const { child, exited } = this.#worker
     // For an endless loop, which the worker cannot report itself.
     const timer = setTimeout(() => child.kill('SIGKILL'), 60_000 + 5 * target.patienceMs)
@@ -102,11 +106,12 @@ export class Lane {
     return this.#started.get(kind)!
   }
 
-  #startWorker(entry: string): Worker {
+  #startWorker(target: Target): Worker {
+    const imports = target.preload === undefined ? [] : ['--import', target.preload]
     // Detached, so that Ctrl-C does not look like a crash. It exits when this process does.
     const child = fork(join(import.meta.dirname, 'worker.ts'), {
       cwd: this.#directory,
-      execArgv: ['--no-warnings', '--min-semi-space-size=16'],
+      execArgv: ['--no-warnings', '--min-semi-space-size=16', ...imports],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       detached: true,
     })
@@ -115,7 +120,7 @@ export class Lane {
     const exited = new Promise<string>((resolve) =>
       child.on('close', (code, signal) => resolve(`${code ?? signal}: ${output}`)),
     )
-    return { entry, child, exited }
+    return { target, child, exited }
   }
 
   /** The next round gets a new process. */

@@ -1,26 +1,28 @@
 import type { Program, Side } from './program.ts'
 import { type Attempt, causesOf, describeError, isRefusal, PlannedError, type Trace, type Write } from './trace.ts'
 
-export type Check =
+export const CHECKS = [
   /** P10: a write is missing although it was reported as committed, or exists although it was not. */
-  | 'lost-write'
-  | 'surviving-write'
+  'lost-write',
+  'surviving-write',
   /** A commit after a failed or refused statement. */
-  | 'ignored-failure'
+  'ignored-failure',
   /** An error for a program that did nothing wrong. */
-  | 'needless-abort'
+  'needless-abort',
   /** BRANCH_ESCAPED for something that could have been refused, or for the wrong database. */
-  | 'needless-escape'
+  'needless-escape',
   /** A result or an error that contradicts what has happened, such as `aborted` from `outcome()` after a commit. */
-  | 'wrong-answer'
-  /** Something unsafe that Concordat permits, and of which it must warn. */
-  | 'missing-warning'
-  | 'left-prepared'
-  | 'left-in-transaction'
-  | 'leaked-connection'
-  | 'hang'
+  'wrong-answer',
+  /** A problem that no caller can be notified of, such as a hook that did not run, and of which Concordat must warn. */
+  'missing-warning',
+  'left-prepared',
+  'left-in-transaction',
+  'leaked-connection',
+  'hang',
   /** A programming error, such as a TypeError, or an error that nothing catches. */
-  | 'crash'
+  'crash',
+] as const
+export type Check = (typeof CHECKS)[number]
 
 export interface Violation {
   readonly check: Check
@@ -119,7 +121,7 @@ function checkOutcome(program: Program, trace: Trace, { hadDrops }: Evidence): V
   const isExpected =
     (end.error instanceof PlannedError && !end.error.retryable) ||
     (last?.mayAbort === true && outcome !== 'unknown') ||
-    (isRefusal(end.error) ? program.hazards.includes('loose-send') : hadDrops)
+    (isRefusal(end.error) ? program.hazards.includes('loose-send') || last?.mayUndoGuest === true : hadDrops)
   return isExpected ? undefined : { check: 'needless-abort', what: 'the program should have succeeded' }
 }
 

@@ -10,6 +10,8 @@ export interface Reply {
 export interface Attempt {
   /** Whether the program did something for which Concordat may abort it. */
   mayAbort: boolean
+  /** Whether a nested transaction has rolled back while a read or a `send()` may have run inside it. Concordat may refuse that. */
+  mayUndoGuest?: boolean
   /** Why Concordat must abort it, even if the program caught the error. */
   mustAbort: string | undefined
   /** The databases in which it did something that Concordat can notice only afterwards. */

@@ -40,7 +40,7 @@ function ignorePlanned(error: unknown): void {
 /** `sendAll` begins while a nested transaction is open, which then rolls back. */
 async function batch(interpreter: Interpreter, context: Context): Promise<void> {
   const { databases } = interpreter.app
-  permitAbort(context)
+  context.attempt!.mayUndoGuest = true
   const opened = Promise.withResolvers<void>()
   const sent = interpreter.track(opened.promise.then(() => trySendAll(interpreter, context)))
   const work = (client: Client): Promise<never> => {
