@@ -8,7 +8,6 @@ export {
   type NestedTransaction,
   openNested,
   runBorrowed,
-  withBorrowed,
 } from './branch/borrowed-connection.ts'
 export { BranchLifecycle } from './branch/branch-lifecycle.ts'
 export { type BranchEvent, type BranchState, nextBranchState } from './branch/branch-state.ts'

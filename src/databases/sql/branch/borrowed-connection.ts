@@ -271,7 +271,7 @@ export function openNested(tx: AmbientTransaction, resource: string): NestedTran
 }
 
 /** As `inBranch`, with a borrowed connection. */
-export async function withBorrowed<Client, T>(
+async function withBorrowed<Client, T>(
   tx: AmbientTransaction,
   lender: Lender<Client>,
   work: (lease: BorrowedConnection<Client>) => T | Promise<T>,
