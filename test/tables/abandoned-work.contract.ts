@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
+import { outside } from '../../src/databases/sql/index.ts'
 import { inbox, outbox } from '../../src/workflows/messages/index.ts'
 import { sagas } from '../../src/workflows/saga/index.ts'
 import { type Driver, isMysql, type TableServers } from './servers.support.ts'
@@ -35,7 +36,7 @@ export function testAbandonedWork(servers: TableServers, driver: Driver): void {
     const trip = trips.define('trip', (_saga, _input: number) => {})
     const calls: readonly (() => Promise<unknown>)[] = [
       () => events.list(),
-      () => events.send({ topic: 'orders', value: 1 }),
+      () => outside(() => events.send({ topic: 'orders', value: 1 })),
       () => events.list(),
       () => billing.once('1', () => {}),
       () => expect(trip.run('1', 1, { waitMs: 0 })).rejects.toMatchObject({ code: 'SAGA_PENDING' }),

@@ -25,7 +25,7 @@ export interface InstanceOptions<Sql = undefined> extends ServiceHandlers<Sql> {
   /** Limit of concurrent `prepare` handlers, and of concurrent `commit` and `abort` handlers. Default 32. */
   readonly concurrency?: number
   /** Has no effect: unsafe calls are always refused. `false` is refused. */
-  readonly strict?: boolean
+  readonly strict?: true
 }
 
 /** See ParticipantSeams. @internal */

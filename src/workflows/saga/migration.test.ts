@@ -104,13 +104,13 @@ eachDriver()('the tables of release 0.3.0 over $driver', ({ open }) => {
     }
     await add('word')
 
-    const strict = new Sagas(application.concordat, { database: resource, logger: quiet })
-    const error = await strict.start().catch((thrown: Error) => thrown)
-    expect(error).toMatchObject({ code: 'SAGA_TABLES', message: expect.stringContaining(strict.schema) })
-    for (const statement of OLDER[resource.kind]!) expect(strict.schema).toContain(`${statement};\n`)
-    for (const statement of strict.schema.split(';\n').filter((text) => text !== '')) await send(statement)
-    await strict.start()
-    await strict.close()
+    const uncreating = new Sagas(application.concordat, { database: resource, logger: quiet })
+    const error = await uncreating.start().catch((thrown: Error) => thrown)
+    expect(error).toMatchObject({ code: 'SAGA_TABLES', message: expect.stringContaining(uncreating.schema) })
+    for (const statement of OLDER[resource.kind]!) expect(uncreating.schema).toContain(`${statement};\n`)
+    for (const statement of uncreating.schema.split(';\n').filter((text) => text !== '')) await send(statement)
+    await uncreating.start()
+    await uncreating.close()
     for (const table of ['event', 'override']) await send(`DROP TABLE concordat_saga_${table}`)
 
     const trips = application.start()
