@@ -6,7 +6,10 @@ import { CuttingProxy } from '../../../lab/contracts/cutting-proxy.contract.ts'
 import { ContractInstance, gidOf, journalContract, newTxid } from '../../../lab/contracts/journal.contract.ts'
 import { type SharedWorld, sharedJournalContract } from '../../../lab/contracts/shared-journal.contract.ts'
 import { type Send, SqlWorld, WORK_TABLE } from '../../../lab/support/participant/sql-world.ts'
+import { type BranchId, parseClusterId, silentLogger, systemClock } from '../../base/index.ts'
+import { outside } from '../../databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
+import { branchKey } from '../endpoint/branch-key.ts'
 import { postgresJournal } from './open-journal.ts'
 
 const servers = new LocalServers()
@@ -143,3 +146,19 @@ describe('a journal in PostgreSQL', () => {
 })
 
 describe('a journal in PostgreSQL, over postgres.js', () => sharedJournalContract(withPostgresJs))
+
+test('work that is called in outside() can use its own client', async () => {
+  const owner = {
+    name: 'mail',
+    clusterId: parseClusterId('shop'),
+    clock: systemClock,
+    logger: silentLogger,
+    openMax: 1,
+  }
+  const journal = await postgresJournal(admin).open(owner)
+  onTestFinished(() => journal.close())
+  const key = branchKey(owner.clusterId, newTxid(), 0 as BranchId)
+  const create = (sql: pg.PoolClient) => sql.query('CREATE TABLE made_outside ()')
+  await outside(() => journal.work(key, { workMs: 60_000, dueInMs: 60_000 }, create))
+  expect(await look('TABLE made_outside')).toEqual([])
+})

@@ -1,6 +1,6 @@
 import { type Gid, makeGid, parseGid, sleep, toError, txidTimeMs, warn } from '../../base/index.ts'
 import type { LocalEnd, LocalTransaction } from '../../databases/local/index.ts'
-import { escapeIn } from '../../databases/sql/index.ts'
+import { ambience, detached, escapeIn } from '../../databases/sql/index.ts'
 import type { Decision, Vote } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
 import { type BranchEnd, VOTE_OF } from '../endpoint/local-participant.ts'
@@ -192,7 +192,10 @@ export class SqlJournal<Sql> implements Journal<Sql> {
     limitMs: number,
     work: (transaction: LocalTransaction<Sql>) => Promise<LocalEnd<T>>,
   ): Promise<T> {
-    return this.#parts.database.transact(gid as Gid, Math.min(limitMs, this.#parts.localMs), work)
+    const transact = (): Promise<T> =>
+      this.#parts.database.transact(gid as Gid, Math.min(limitMs, this.#parts.localMs), work)
+    // A transaction that begins in `outside()` may use its own client.
+    return ambience() === 'outside' ? detached(transact) : transact()
   }
 
   async #lock(transaction: LocalTransaction<Sql>, key: BranchKey): Promise<BranchState | undefined> {
