@@ -21,7 +21,7 @@ export {
   REQUIRED_OUTCOMES,
   type RequiredOutcome,
 } from './failpoints/failpoint.ts'
-export { armFailpoints, type FailpointHandler, type FailpointHit, hit, isArmed } from './failpoints/hit.ts'
+export { armFailpoints, type FailpointHit, hit, isArmed } from './failpoints/hit.ts'
 export { FAILPOINT_NAMES, FAILPOINTS, type FailpointName } from './failpoints/table.ts'
 export { type CallPoints, type SeamPoints, withPoints } from './failpoints/with-points.ts'
 export {
@@ -73,7 +73,6 @@ export {
   parseTxid,
   TXID_PATTERN,
   type Txid,
-  txidFromBytes,
   txidTimeMs,
   txidToBytes,
 } from './ids.ts'

@@ -66,6 +66,10 @@ export function rule<T>(
   }
 }
 
+export function oneOf<T>(values: readonly T[]): Check<T> {
+  return rule(`one of ${values.map((each) => `"${each}"`).join(', ')}`, (value) => values.includes(value as T))
+}
+
 /** A string that passes `test`; by default any that is not empty. */
 export function text(expected: string, test = (value: string) => value !== ''): Check<string> {
   return rule(expected, (value) => typeof value === 'string' && test(value))

@@ -7,6 +7,7 @@ import {
   detached,
   type Hook,
   type OrmHooks,
+  refuse,
   type Savepoint,
 } from '../databases/sql/index.ts'
 import type { DeadlockVictim, ReportedBranch, ReportedEscape } from '../protocol/index.ts'
@@ -277,7 +278,7 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
 
   #calling(): OutgoingCalls {
     this.scopes?.checkCaller()
-    if (this.serializable !== undefined) throw this.#refuse(notSerializable('a service'))
+    if (this.serializable !== undefined) throw refuse(notSerializable('a service'), this)
     this.#writes?.noteUse(undefined)
     this.#calls ??= new OutgoingCalls(this, this.#numbers)
     return this.#calls
@@ -293,9 +294,9 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
       return known
     }
     const refusal = this.isJoined ? refusalOfTenant(participant) : this.serializable?.refusalOf(participant)
-    if (refusal !== undefined) return this.#refuse(refusal)
+    if (refusal !== undefined) return refuse(refusal, this)
     const number = this.#numbers.take()
-    if (number === undefined) return this.#refuse(tooMany())
+    if (number === undefined) return refuse(tooMany(), this)
     const onFailure = (error: unknown): void => this.abortWith(this.#enlistFailed(participant.name, toError(error)))
     const branch = openBranch(this, participant, number, onFailure)
     this.branches.push(branch)
@@ -303,11 +304,6 @@ export class ActiveTransaction extends TransactionLifecycle implements Transacti
     this.scopes?.follow(branch)
     this.#writes?.noteUse(branch)
     return branch
-  }
-
-  #refuse(error: Error): Error {
-    this.abortWith(error)
-    return error
   }
 
   /** Wraps a driver's error, so the caller can tell it from an error of the application. Errors of Concordat stay as they are. */

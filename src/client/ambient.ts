@@ -299,7 +299,7 @@ export function refuseAfterFailure(): void {
 export function pendingCommit(): Promise<void> | undefined {
   const ambient = ambientTransaction()
   if (ambient === undefined || ambient.transaction !== undefined || ambient.hooks === undefined) return undefined
-  return new Promise((resolve) => ambient.onRelease!(resolve))
+  return new Promise((resolve) => ambient.onRelease(resolve))
 }
 
 /** @throws NestedTransactionError inside the callback of a running transaction; UnsafeCallError in that of a failed one */

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
-import { open, readFile, rename } from 'node:fs/promises'
+import { readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
   type ClusterId,
@@ -188,13 +188,7 @@ async function ownClusterId(directory: string): Promise<ClusterId> {
 
 async function writeDurably(folder: string, path: string, text: string): Promise<void> {
   const unfinished = `${path}.new`
-  const file = await open(unfinished, 'w')
-  try {
-    await file.writeFile(text)
-    await file.sync()
-  } finally {
-    await file.close()
-  }
+  await writeFile(unfinished, text, { flush: true })
   await rename(unfinished, path)
   await nodeDisk.syncDirectory(folder)
 }

@@ -1,14 +1,7 @@
-import {
-  type Address,
-  type ClusterId,
-  InvalidOptionsError,
-  type Logger,
-  option,
-  parseAddress,
-  silentLogger,
-} from '../base/index.ts'
-import { GLOBALLY_SERIALIZABLE, ISOLATION_LEVELS, type IsolationLevel } from '../databases/sql/index.ts'
+import { type Address, InvalidOptionsError, type Logger, option, parseAddress, silentLogger } from '../base/index.ts'
+import { GLOBALLY_SERIALIZABLE, ISOLATION_LEVELS } from '../databases/sql/index.ts'
 import type { TlsOptions } from '../protocol/wire/index.ts'
+import type { CoordinatorConnectionsOptions } from './connection/coordinator-connections.ts'
 import { DEFAULTS } from './defaults.ts'
 import { type CallKey, checkKeyOptions, type KeyOptions } from './keys/options.ts'
 import type { Tracer } from './tracing.ts'
@@ -88,12 +81,8 @@ const ADDRESS_FORM = '"host:port" with a port from 1 to 65535, for example "10.0
 
 const timeout = option.milliseconds(DEFAULTS.timeoutMsMin, DEFAULTS.timeoutMsMax)
 const address = option.parsed(ADDRESS_FORM, parseAddress)
-const oneOf = <Level>(levels: readonly Level[]) =>
-  option.rule<Level>(`one of ${levels.map((each) => `"${each}"`).join(', ')}`, (value) =>
-    levels.includes(value as Level),
-  )
-const level = oneOf<IsolationLevel>(ISOLATION_LEVELS)
-const commonLevel = oneOf([...ISOLATION_LEVELS, GLOBALLY_SERIALIZABLE] as const)
+const level = option.oneOf(ISOLATION_LEVELS)
+const commonLevel = option.oneOf([...ISOLATION_LEVELS, GLOBALLY_SERIALIZABLE] as const)
 
 /** @throws InvalidOptionsError */
 export const checkOutcome = option.object({
@@ -176,13 +165,7 @@ const transactionOptions = option.object({
 export type Settings = option.Checked<typeof COMMON_OPTIONS>
 
 /** Checked addresses and identity of a fleet. */
-export interface FleetSettings {
-  readonly addresses: readonly Address[]
-  readonly tls: TlsOptions | undefined
-  readonly token: string | undefined
-  readonly name: string
-  readonly clusterId: ClusterId | undefined
-}
+type FleetSettings = Pick<CoordinatorConnectionsOptions, 'addresses' | 'tls' | 'token' | 'name' | 'clusterId'>
 
 /** The options of one transaction, with defaults. */
 export type CheckedTransactionOptions = option.Checked<typeof TRANSACTION_OPTIONS> & { readonly timeoutMs: number }

@@ -96,7 +96,9 @@ export class TransactionRunner {
           ending = isRolledBack(tx, error) && escapesOf(tx).length === 0 ? 'rolledBack' : 'unknown'
           ambient.isRolledBack = ending === 'rolledBack'
         } finally {
-          this.#end(tx, ambient)
+          ambient.release()
+          tx.dispose()
+          this.#running.delete(tx.txid)
           const hooks = tx.takeHooks()
           if (hooks !== undefined) await this.#runHooks(hooks, ending, tx.txid)
           if (this.#isIdle()) for (const resolve of this.#whenIdle.splice(0)) resolve()
@@ -162,12 +164,6 @@ export class TransactionRunner {
     this.#lockWaits?.start()
     this.#reporter.start()
     return tx
-  }
-
-  #end(tx: ActiveTransaction, ambient: Ambient): void {
-    ambient.release()
-    tx.dispose()
-    this.#running.delete(tx.txid)
   }
 
   async #runHooks(hooks: Hooks, ending: Ending, txid: Txid): Promise<void> {

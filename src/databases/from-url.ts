@@ -23,7 +23,7 @@ export async function resourceFromUrl(url: string, options: ResourceFromUrlOptio
       return (await import('./postgres/index.ts')).openPostgresUrl(url, options, options.database)
     case 'mysql':
     case 'mariadb':
-      return (await import('./mysql/index.ts')).openMysqlUrl(url, options, options.database)
+      return (await import('./mysql/index.ts')).mysqlFromUrl(url, options, options.database)
     default:
       // The URL may contain a password, so the message does not repeat it.
       throw new ResourceMisconfiguredError(

@@ -3,8 +3,8 @@
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { type ContractWorld, resourceContract } from '../../lab/contracts/resource.contract.ts'
 import { Concordat, runNested } from '../../src/client/index.ts'
-import { mysqlInDoubtFromUrl } from '../../src/databases/mysql/index.ts'
-import { postgresInDoubtFromUrl } from '../../src/databases/postgres/index.ts'
+import { mysqlFromUrl } from '../../src/databases/mysql/index.ts'
+import { postgresFromUrl } from '../../src/databases/postgres/index.ts'
 import { expectStopped } from '../interruptions/cancel.contract.ts'
 import { connect, isPostgres, open, Servers } from '../interruptions/drivers.support.ts'
 import { testStalls } from '../interruptions/stalls.contract.ts'
@@ -75,8 +75,8 @@ async function contractWorld(driver: Driver, servers: Servers): Promise<Contract
   const database = open(driver, server.url(), { max: 5, witness: true })
   const admin = open(driver, server.url(), {})
   await admin.query('CREATE TABLE t (k varchar(80))')
-  const fromUrl = isPostgres(driver) ? postgresInDoubtFromUrl : mysqlInDoubtFromUrl
-  const resolver = await fromUrl(server.url(), { name: 'resolver', witness: true })
+  const fromUrl = isPostgres(driver) ? postgresFromUrl : mysqlFromUrl
+  const { inDoubt: resolver } = await fromUrl(server.url(), { name: 'resolver', witness: true })
   const send = async (session: unknown, sql: string, values?: unknown[]) =>
     (session as Session)[driver === 'postgres.js' ? 'unsafe' : 'query']!(sql, values)
   return {

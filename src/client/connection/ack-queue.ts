@@ -68,13 +68,9 @@ export class AckQueue {
         this.#unsent = waiting.slice(index)
         return
       }
-      this.#keep(ack)
+      this.#rotateIfDue()
+      this.#recent.push(ack)
     }
-  }
-
-  #keep(ack: Ack): void {
-    this.#rotateIfDue()
-    this.#recent.push(ack)
   }
 
   #rotateIfDue(): void {

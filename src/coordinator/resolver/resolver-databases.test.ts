@@ -6,9 +6,9 @@ import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
 import { CLUSTER } from '../../../lab/support/coordinator/coordinator.ts'
 import { type BranchId, makeTxid, type NodeId, silentLogger, sleep, systemClock, type Txid } from '../../base/index.ts'
 import { Replica } from '../../consensus/replica/index.ts'
-import { mysql, mysqlInDoubtFromUrl } from '../../databases/mysql/index.ts'
+import { mysql, mysqlFromUrl } from '../../databases/mysql/index.ts'
 import { DETACH_MS } from '../../databases/mysql/xa.ts'
-import { postgres, postgresInDoubtFromUrl } from '../../databases/postgres/index.ts'
+import { postgres, postgresFromUrl } from '../../databases/postgres/index.ts'
 import type { BranchSession, PreparedBranches, Resource } from '../../databases/sql/index.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
 import type { BranchRecord } from '../../protocol/index.ts'
@@ -59,7 +59,7 @@ async function postgresDatabase(servers: LocalServers): Promise<Database> {
         },
       }
     },
-    inDoubt: () => postgresInDoubtFromUrl(server.url(), { name: 'flights' }),
+    inDoubt: async () => (await postgresFromUrl(server.url(), { name: 'flights' })).inDoubt,
     count: async (key) => (await admin.query('SELECT count(*)::int AS n FROM t WHERE k = $1', [key])).rows[0].n,
     async rollBackByHand(branch) {
       await admin.query(`ROLLBACK PREPARED '${branch.gid}'`)
@@ -88,7 +88,7 @@ async function mariadbDatabase(servers: LocalServers): Promise<Database> {
         },
       }
     },
-    inDoubt: () => mysqlInDoubtFromUrl(server.url(), { name: 'flights', witness: true }),
+    inDoubt: async () => (await mysqlFromUrl(server.url(), { name: 'flights', witness: true })).inDoubt,
     async count(key) {
       const [rows] = await admin.query('SELECT count(*) AS n FROM t WHERE k = ?', [key])
       return (rows as { n: number }[])[0]!.n

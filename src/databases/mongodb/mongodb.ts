@@ -14,7 +14,6 @@ import {
   type PreparedBranches,
   type Resource,
   type SetupProblem,
-  withSignal,
 } from '../sql/index.ts'
 import { MongodbBranch } from './branch.ts'
 import { CommandMonitor } from './command-monitor.ts'
@@ -148,4 +147,16 @@ export class MongodbResource<Session extends MongoSessionShape> implements Mongo
   #hello(): Promise<Document> {
     return hello(commandIn(this.#client)).catch((error: unknown) => Promise.reject(explainAccess(this.name, error)))
   }
+}
+
+/** Waits for `work` until `signal` fires. @throws the signal's reason when it fires first */
+function withSignal<T>(work: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  return new Promise((resolve, reject) => {
+    if (signal?.aborted) return reject(signal.reason)
+    const stop = (): void => reject(signal?.reason)
+    signal?.addEventListener('abort', stop)
+    work()
+      .then(resolve, reject)
+      .finally(() => signal?.removeEventListener('abort', stop))
+  })
 }

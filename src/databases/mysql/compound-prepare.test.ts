@@ -3,7 +3,7 @@ import promiseMysql, { type Pool, type RowDataPacket } from 'mysql2/promise'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CONTRACT_CLUSTER, newIdentity } from '../../../lab/contracts/resource.contract.ts'
 import { type LocalServer, LocalServers } from '../../demo/local-databases/index.ts'
-import { mysql, mysqlInDoubtFromUrl } from './index.ts'
+import { mysql, mysqlFromUrl } from './index.ts'
 
 const SETTINGS = [
   "binlog_format = 'ROW'",
@@ -85,7 +85,7 @@ describe('MariaDB writes the witness row and prepares in one compound statement'
     await primary.kill()
     await primary.restart()
 
-    const inDoubt = await mysqlInDoubtFromUrl(primary.url(), { name: 'hotels' })
+    const { inDoubt } = await mysqlFromUrl(primary.url(), { name: 'hotels' })
     onTestFinished(() => inDoubt.close())
     expect(await inDoubt.list(CONTRACT_CLUSTER)).toHaveLength(SETTINGS.length)
     for (const { identity, token } of branches) {

@@ -1,4 +1,4 @@
-import type { PreparedBranches, Resource } from '../sql/index.ts'
+import type { Resource } from '../sql/index.ts'
 import { DriverMissingError } from '../sql/index.ts'
 import { mysqlDriver } from './driver.ts'
 import { type MysqlOptions, MysqlResource } from './mysql.ts'
@@ -11,24 +11,10 @@ const CONNECT_MS_MAX = 5_000
  * A MariaDB or MySQL database by URL (`mysql://` or `mariadb://`), with a small pool of its own, for resolvers and
  * operators. Connects lazily. `inDoubt.close()` closes the pool.
  *
+ * @param database replaces the one in the URL
  * @throws DriverMissingError when mysql2 is not installed
- * @example
- * import { mysqlFromUrl } from 'concordat/mysql'
- *
- * const hotels = await mysqlFromUrl(process.env.HOTELS_URL!, { name: 'hotels' })
- * // When the process no longer needs the database:
- * await hotels.inDoubt.close()
  */
-export function mysqlFromUrl(url: string, options: MysqlOptions): Promise<Resource<unknown>> {
-  return openMysqlUrl(url, options, undefined)
-}
-
-/** @param database replaces the one in the URL */
-export async function openMysqlUrl(
-  url: string,
-  options: MysqlOptions,
-  database: string | undefined,
-): Promise<Resource<unknown>> {
+export async function mysqlFromUrl(url: string, options: MysqlOptions, database?: string): Promise<Resource<unknown>> {
   const loaded = await import(/* webpackIgnore: true */ 'mysql2').catch((cause: unknown) => {
     throw new DriverMissingError('no MySQL driver is installed; run "npm install mysql2"', { cause })
   })
@@ -41,9 +27,4 @@ export async function openMysqlUrl(
   })
   const close = (): Promise<void> => new Promise((resolve) => pool.end(() => resolve()))
   return new MysqlResource(options, mysqlDriver(pool), close)
-}
-
-/** The PreparedBranches of `mysqlFromUrl`. @throws DriverMissingError when mysql2 is not installed */
-export async function mysqlInDoubtFromUrl(url: string, options: MysqlOptions): Promise<PreparedBranches> {
-  return (await mysqlFromUrl(url, options)).inDoubt
 }

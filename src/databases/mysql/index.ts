@@ -3,6 +3,6 @@
 export type { MysqlPooledSession } from './driver.ts'
 export { mysqlDriver } from './driver.ts'
 export { errnoOf, MYSQL_ERRORS, provesNoCommit } from './errors.ts'
-export { mysqlFromUrl, mysqlInDoubtFromUrl, openMysqlUrl } from './from-url.ts'
+export { mysqlFromUrl } from './from-url.ts'
 export { type MysqlDatabase, type MysqlOptions, type MysqlPool, type MysqlSession, mysql } from './mysql.ts'
 export { isMariadb } from './setup-check.ts'

@@ -17,7 +17,7 @@ import type { Resource } from '../sql/resource.ts'
 import { mysqlDriver } from './driver.ts'
 import { MYSQL_ERRORS } from './errors.ts'
 import { MysqlInDoubt } from './in-doubt.ts'
-import { mysql, mysqlInDoubtFromUrl } from './index.ts'
+import { mysql, mysqlFromUrl } from './index.ts'
 import { versionFindings } from './setup-check.ts'
 
 eachProduct((product) => {
@@ -49,7 +49,7 @@ eachProduct((product) => {
 
   const promiseWorld = async (witness: boolean, many: boolean): Promise<ContractWorld<PromiseConnection>> => {
     const pool = promiseMysql.createPool({ uri: server.url(), connectionLimit: 5, multipleStatements: many })
-    const resolver = await mysqlInDoubtFromUrl(server.url(), { name: 'resolver', witness })
+    const { inDoubt: resolver } = await mysqlFromUrl(server.url(), { name: 'resolver', witness })
     return {
       resource: mysql(pool, { name: 'test', witness }),
       resolver,
@@ -112,7 +112,7 @@ eachProduct((product) => {
 
   async function callbackWorld(): Promise<ContractWorld<PoolConnection>> {
     const pool: Pool = mysql2.createPool({ uri: server.url(), connectionLimit: 5 })
-    const resolver = await mysqlInDoubtFromUrl(server.url(), { name: 'resolver', witness: false })
+    const { inDoubt: resolver } = await mysqlFromUrl(server.url(), { name: 'resolver', witness: false })
     const query = (session: PoolConnection, sql: string, values: string[] = []): Promise<unknown> =>
       new Promise((resolve, reject) => {
         session.query(sql, values, (error, result) => (error ? reject(error) : resolve(result)))

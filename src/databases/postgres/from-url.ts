@@ -1,4 +1,4 @@
-import type { PreparedBranches, Resource } from '../sql/index.ts'
+import type { Resource } from '../sql/index.ts'
 import { DriverMissingError, pgClientIn } from '../sql/index.ts'
 import type { PostgresDriver } from './driver.ts'
 import { pgDriver } from './pg/driver.ts'
@@ -34,11 +34,6 @@ export async function openPostgresUrl(
 ): Promise<Resource<unknown>> {
   const { driver, close } = (await openPg(url, database)) ?? (await openPostgresJs(url, database)) ?? noDriver()
   return new PostgresResource(options, driver, close)
-}
-
-/** The PreparedBranches of `postgresFromUrl`. @throws DriverMissingError when no driver is installed */
-export async function postgresInDoubtFromUrl(url: string, options: PostgresOptions): Promise<PreparedBranches> {
-  return (await postgresFromUrl(url, options)).inDoubt
 }
 
 interface OwnPool {

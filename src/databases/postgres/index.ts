@@ -3,7 +3,7 @@
 export { MarkerKeeper } from './branch/marker-keeper.ts'
 export type { DriverSession } from './driver.ts'
 export { POSTGRES_ERRORS, sqlStateOf } from './errors.ts'
-export { openPostgresUrl, postgresFromUrl, postgresInDoubtFromUrl } from './from-url.ts'
+export { openPostgresUrl, postgresFromUrl } from './from-url.ts'
 export { PRISMA_WATCH, type PrismaWatch } from './pg/prisma-watch.ts'
 export {
   type PostgresDatabase,

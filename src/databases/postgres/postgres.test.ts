@@ -20,7 +20,7 @@ import {
 import type { Resource } from '../sql/resource.ts'
 import { POSTGRES_ERRORS } from './errors.ts'
 import { findPrepared, PostgresInDoubt, widen } from './in-doubt.ts'
-import { postgres, postgresInDoubtFromUrl } from './index.ts'
+import { postgres, postgresFromUrl } from './index.ts'
 import { pgDriver } from './pg/driver.ts'
 import type { PgPoolShape } from './pg/shapes.ts'
 
@@ -57,7 +57,7 @@ async function crash(): Promise<void> {
 }
 
 async function pgWorld(pool: pg.Pool): Promise<ContractWorld<pg.PoolClient>> {
-  const resolver = await postgresInDoubtFromUrl(server.url(), { name: 'resolver' })
+  const { inDoubt: resolver } = await postgresFromUrl(server.url(), { name: 'resolver' })
   return {
     resource: postgres(pool, { name: 'test' }),
     resolver,
@@ -315,7 +315,7 @@ describe('PostgreSQL', () => {
     await branch.session.query('INSERT INTO t VALUES (1)')
     await branch.prepare()
     const url = server.url().replace('postgres@', 'stranger@')
-    const stranger = await postgresInDoubtFromUrl(url, { name: 'stranger' })
+    const { inDoubt: stranger } = await postgresFromUrl(url, { name: 'stranger' })
     await expect(stranger.commit(identity)).rejects.toThrow(/superuser/)
     await stranger.close()
     await branch.abort()
@@ -327,7 +327,7 @@ describe('PostgreSQL', () => {
     const branch = await resource.begin(identity)
     await branch.session.query('INSERT INTO t VALUES (1)')
     await branch.prepare()
-    const other = await postgresInDoubtFromUrl(server.url('other'), { name: 'other' })
+    const { inDoubt: other } = await postgresFromUrl(server.url('other'), { name: 'other' })
     expect(await other.list(identity.cluster)).toEqual([])
     await expect(other.abort(identity)).rejects.toThrow(ResourceMisconfiguredError)
     await other.close()

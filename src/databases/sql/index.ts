@@ -53,7 +53,7 @@ export { refuse } from './context/refuse.ts'
 export { stopIntercepting } from './context/unhandled-rejections.ts'
 export type { CrashPointStep } from './crash-points.ts'
 export { phaseTwoStep, withCrashPoints } from './crash-points.ts'
-export type { DatabaseServer, PoolTarget, ServerIdentity } from './database-server.ts'
+export type { PoolTarget, ServerIdentity } from './database-server.ts'
 export {
   type CommitRow,
   canDecide,
@@ -136,7 +136,6 @@ export {
   type Access,
   type ApplicationSession,
   assertUsable,
-  autocommit,
   CALL_MS_MAX,
   CANCEL_MS_MAX,
   END_MS_MAX,
@@ -217,4 +216,3 @@ export type { SqlStatement } from './text/sql-statement.ts'
 export { statementHead } from './text/statement-head.ts'
 export { LEVEL_OPTION, mayHideEnd, type StatementRules } from './text/statement-rules.ts'
 export { warnOfAbandonedWork, warnOfMissingMember, warnOnce } from './warn-once.ts'
-export { withSignal } from './with-signal.ts'

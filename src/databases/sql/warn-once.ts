@@ -1,10 +1,10 @@
 const WARNED_MAX = 1_000
 const warned = new Set<string>()
 
-/** Emits a `ConcordatWarning`, unless the process has emitted one with the same key. */
-export function warnOnce(message: string, key = message): void {
-  if (warned.has(key) || warned.size >= WARNED_MAX) return
-  warned.add(key)
+/** Emits a `ConcordatWarning`, unless the process has emitted the same one. */
+export function warnOnce(message: string): void {
+  if (warned.has(message) || warned.size >= WARNED_MAX) return
+  warned.add(message)
   process.emitWarning(message, 'ConcordatWarning')
 }
 

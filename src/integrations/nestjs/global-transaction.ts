@@ -1,7 +1,7 @@
 import { Inject } from '@nestjs/common'
 import { InvalidOptionsError, option } from '../../base/index.ts'
 import { Concordat, runEager, type TransactionOptions } from '../../client/index.ts'
-import { refuse } from '../../databases/sql/index.ts'
+import { type Method, refuse } from '../../databases/sql/index.ts'
 import { checkPropagation, type Propagation, propagate } from './propagation.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: the parameters are those of the application's method
@@ -18,8 +18,6 @@ export interface GlobalTransactionOptions extends Omit<TransactionOptions, 'key'
   /** How the method relates to its caller's transaction. Default `required`: it joins that one, or else begins its own. */
   readonly propagation?: Propagation
 }
-
-type Method = (this: unknown, ...args: unknown[]) => unknown
 
 const ofCall = option.optional(
   option.rule(

@@ -13,10 +13,7 @@ const PROPAGATIONS = ['required', 'requiresNew', 'nested', 'supports', 'notSuppo
 /** How a method relates to its caller's transaction, as in Spring. See docs/guides/nestjs.md. */
 export type Propagation = (typeof PROPAGATIONS)[number]
 
-export const checkPropagation = option.rule<Propagation>(
-  `one of ${PROPAGATIONS.map((each) => `"${each}"`).join(', ')}`,
-  (value) => PROPAGATIONS.includes(value as Propagation),
-)
+export const checkPropagation = option.oneOf(PROPAGATIONS)
 
 /** One call of a decorated method. */
 export interface Invocation {

@@ -323,20 +323,16 @@ export class StatementQueue {
     return this.#pending === 0 ? undefined : new Promise<void>((resolve) => this.#whenIdle.push(resolve))
   }
 
-  /** @throws UnsafeCallError for a statement that writes in another session */
-  checkRemoteCall(what: string): never {
-    const message =
-      `a transaction ${what} in "${this.resource}", and whatever that writes would commit by itself. ` +
-      'Make the other database a participant, or send the statement in outside(() => …).'
-    throw refuse(message, this.work)
-  }
-
   /** Counts a statement as pending, unless its SQL rules it out. */
   #accept(text: string | undefined): SqlFacts | undefined {
     if (this.#ended) throw new BranchEndedError(this.gid)
     const facts = this.work.classify(text)
     if (facts?.ending !== undefined) throw this.refuse(facts.ending)
-    if (facts?.remoteCall !== undefined) this.checkRemoteCall(facts.remoteCall)
+    if (facts?.remoteCall !== undefined) {
+      const what = `a transaction ${facts.remoteCall} in "${this.resource}", and whatever that writes would commit by itself`
+      const advice = 'Make the other database a participant, or send the statement in outside(() => …).'
+      throw refuse(`${what}. ${advice}`, this.work)
+    }
     this.#started()
     return facts
   }
