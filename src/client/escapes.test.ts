@@ -112,6 +112,8 @@ async function withSlowRollback(options: TransactionOptions, end: (tx: Transacti
     await end(tx)
   })
   const error = ended.catch((thrown: unknown) => thrown)
+  // The commit begins in a later turn of the event loop.
+  for (let turn = 0; turn < 2; turn++) await new Promise(setImmediate)
   await vi.advanceTimersByTimeAsync(60_000).finally(() => vi.useRealTimers())
   return { error: await error, attempts: mysql.branches.length }
 }

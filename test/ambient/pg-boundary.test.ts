@@ -620,7 +620,8 @@ describe("the work of once() that fails in a driver's transaction", () => {
       isUndone.resolve()
       await late
     }
-    await expect(failOnce(work, after)).rejects.toThrow('after the rollback')
+    await failOnce(work, after)
+    expect(await late).toContain('outlived')
     expect(await world.notes('half')).toEqual([])
   })
 
@@ -650,7 +651,8 @@ describe("the work of once() that fails in a driver's transaction", () => {
       isEnlisted.resolve()
       await late
     }
-    await expect(failOnce(work, after)).rejects.toThrow('after the rollback')
+    await failOnce(work, after)
+    expect(await late).toContain('outlived')
   })
 
   test('lets the transaction commit what parallel code has written to another database', async () => {
@@ -669,11 +671,15 @@ describe("the work of once() that fails in a driver's transaction", () => {
   })
 
   test('cannot write between its rollback and the release of its savepoint', async () => {
+    let twice: Promise<unknown> | undefined
     const work = async (client: pg.PoolClient): Promise<void> => {
-      const twice = client.query(INSERT, ['a']).then(() => client.query(INSERT, ['b']))
-      twice.catch(() => {})
+      twice = client
+        .query(INSERT, ['a'])
+        .then(() => client.query(INSERT, ['b']))
+        .catch(String)
     }
-    await expect(failOnce(work)).rejects.toThrow('after the rollback')
+    await failOnce(work)
+    expect(await twice).toContain('outlived')
     expect(await notes()).toEqual([])
   })
 
@@ -681,13 +687,14 @@ describe("the work of once() that fails in a driver's transaction", () => {
     const isUndone = Promise.withResolvers<void>()
     let late: Promise<unknown> | undefined
     const work = async (client: pg.PoolClient): Promise<void> => {
-      late = isUndone.promise.then(() => client.query(INSERT, ['late'])).catch(() => {})
+      late = isUndone.promise.then(() => client.query(INSERT, ['late'])).catch(String)
     }
     const after = async (): Promise<void> => {
       isUndone.resolve()
       await late
     }
-    await expect(failOnce(work, after)).rejects.toThrow('after the rollback')
+    await failOnce(work, after)
+    expect(await late).toContain('outlived')
     expect(await notes()).toEqual([])
   })
 })

@@ -4,7 +4,7 @@ import { watchForwarding } from '../../src/participant/joining/watch-forwarding.
 
 // The messages are those of undici 5.29. forwarding.test.ts covers the version in Node.
 test.each([
-  ['accept: */*\r\nConcordat-Tx: ticket\r\nx-id: 1\r\n', [[{ a: 'b' }, 200, 'ticket']]],
+  ['accept: */*\r\nConcordat-Tx: ticket\r\nx-id: 1\r\n', [[{ a: 'b' }, 'ticket']]],
   ['x-concordat-tx: other\r\n', []],
 ])('finds only the ticket in the headers %j', (headers, calls) => {
   const listener = vi.fn()

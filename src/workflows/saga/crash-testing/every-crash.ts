@@ -188,7 +188,8 @@ async function crashOnce(
       if (reached.isFired || !isAt(point, passed++)) return
       onCrash(describeCrash(crash, point))
       await dying.runner.vanish(isKilled)
-      if (isCancelled) await sagas.definition(name).cancel(id, 'it was cancelled')
+      // The point may be inside a step's transaction.
+      if (isCancelled) await outside(() => sagas.definition(name).cancel(id, 'it was cancelled'))
       reached.fire()
       if (!isKilled) await thawed.fired
       // The server rolls back the open transaction of a killed process.
