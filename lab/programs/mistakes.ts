@@ -157,16 +157,17 @@ function namesake(interpreter: Interpreter, operation: Of<'namesake'>, context: 
   })
 }
 
-/** The lookup of a missing table is never cached. The write is not sent, so it cannot escape. */
+/** The survey of a new database is never cached. The write is not sent, so it cannot escape. */
 function lookup(interpreter: Interpreter, operation: Of<'lookup'>, context: Context): Promise<unknown> {
   const { side } = operation
   return interpreter.through(operation, context, async (client) => {
     await client.sql('do 0')
     const write = (reply: Reply): PromiseLike<unknown> => {
       const { id } = interpreter.newRow(side, reply, context)
-      const table = `missing${id}x`
-      interpreter.app.proxies[side].arm(table, { kind: 'stall-reply', side, after: 0 })
-      return client.sql(`insert into myisam_source values (${id}, null); delete from ${table}`)
+      const database = `missing${id}x`
+      // The survey's query has the name in hexadecimal.
+      interpreter.app.proxies[side].arm(Buffer.from(database).toString('hex'), { kind: 'stall-reply', side, after: 0 })
+      return client.sql(`insert into myisam_source values (${id}, null); delete from ${database}.bookings`)
     }
     void interpreter.track(replied(write))
     await sleep(10)

@@ -228,7 +228,7 @@ export type Operation =
   | (Route & { readonly kind: 'unread'; readonly isClosed: boolean })
   /** Writes to a MyISAM table after `USE ??` has led to an InnoDB table of its name, or with ROW_COUNT() beside a temporary table. */
   | (Route & { readonly kind: 'namesake'; readonly isTemporary: boolean })
-  /** Fails the attempt while a write with a MyISAM trigger waits for the lookup of an engine. */
+  /** Fails the attempt while a write with a MyISAM trigger waits for a survey of the catalog. */
   | (Route & { readonly kind: 'lookup' })
   /** Writes on a borrowed connection, depending on a state that it has set before. In between, an `intruder` replaces that. */
   | {
