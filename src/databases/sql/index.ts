@@ -15,7 +15,7 @@ export type { BranchSteps, PhaseTwoVerb } from './branch/branch-steps.ts'
 export { owningSavepoints } from './branch/savepoint-owners.ts'
 export { type Savepoint, withOuter } from './branch/savepoints.ts'
 export { OWN_INSERT } from './branch/shared-session.ts'
-export type { BranchSettings, Call, LocalSettings, StatementGate } from './branch/statement-gate.ts'
+export type { Call, LocalSettings, StatementGate } from './branch/statement-gate.ts'
 export {
   LENDABLE,
   type Lendable,
