@@ -1,5 +1,5 @@
 import { Prng, resendDelayMs, sleep, toError } from '../../base/index.ts'
-import { awaitEager, mayRunAgain } from '../../client/index.ts'
+import { checkEager, mayRunAgain } from '../../client/index.ts'
 import { escapeIn, UnsafeCallError, warnOnce } from '../../databases/sql/index.ts'
 import { type CastVote, type Decision, ESCAPED, ESCAPED_VOTE, type Vote, voteToAbort } from '../../protocol/index.ts'
 import type { BranchKey } from '../endpoint/branch-key.ts'
@@ -104,7 +104,7 @@ export class HandlerCalls {
     try {
       return await journal.end(key, decision, async (sql) => {
         const result: unknown = await this.#ending.inside(async () =>
-          awaitEager<unknown>(`the handler ${decision}`, handlers[decision](key, sql)),
+          checkEager<unknown>(`the handler ${decision}`, await handlers[decision](key, sql)),
         )
         if (decision === 'commit') return result === 'unknown' ? 'unknown' : 'committed'
         // Another instance may have committed it, which only a shared journal would know.
