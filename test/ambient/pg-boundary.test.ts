@@ -620,8 +620,7 @@ describe("the work of once() that fails in a driver's transaction", () => {
       isUndone.resolve()
       await late
     }
-    await failOnce(work, after)
-    expect(await late).toContain('outlived')
+    await expect(failOnce(work, after)).rejects.toThrow('after the rollback')
     expect(await world.notes('half')).toEqual([])
   })
 
@@ -651,8 +650,7 @@ describe("the work of once() that fails in a driver's transaction", () => {
       isEnlisted.resolve()
       await late
     }
-    await failOnce(work, after)
-    expect(await late).toContain('outlived')
+    await expect(failOnce(work, after)).rejects.toThrow('after the rollback')
   })
 
   test('lets the transaction commit what parallel code has written to another database', async () => {

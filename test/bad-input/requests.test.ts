@@ -136,7 +136,7 @@ test('a branch that is used after its end sends nothing, and says that it has en
   const late = async (): Promise<unknown> => leaked.session.query("insert into transfers values ('late')")
   await expect(late()).rejects.toMatchObject({
     code: 'BRANCH_ENDED',
-    message: expect.stringMatching(/Enlist the database in a new transaction/),
+    message: expect.stringMatching(/Use a new transaction, or the pool in outside/),
   })
   await expect(north!.book(leaked.tx, 'late', 1, 5)).rejects.toBeInstanceOf(TransactionEndedError)
   expect(await banks.bookedIn('late')).toEqual([])

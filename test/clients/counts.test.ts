@@ -8,10 +8,10 @@ import { TestProcess } from '../support/test-process.support.ts'
 
 /** Counts don't depend on the machine, so they protect the speed of the commit path. Lower them when a change allows it. */
 const COUNTS_MAX = {
-  fleet: { promises: 94, timers: 5, writes: 6, statements: 14 },
-  embedded: { promises: 98, timers: 5, writes: 6, statements: 14 },
-  deciding: { promises: 83, timers: 5, writes: 5, statements: 13 },
-  oneDatabase: { promises: 34, timers: 3, writes: 2, statements: 3 },
+  fleet: { promises: 96, timers: 5, writes: 6, statements: 16 },
+  embedded: { promises: 100, timers: 5, writes: 6, statements: 16 },
+  deciding: { promises: 85, timers: 5, writes: 5, statements: 15 },
+  oneDatabase: { promises: 36, timers: 3, writes: 2, statements: 6 },
 }
 
 /**

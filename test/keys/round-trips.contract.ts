@@ -13,8 +13,7 @@ interface Setup {
   readonly internals?: 'off'
 }
 
-/** In these, mysql2 sends a statement only when the previous one is answered. */
-const ONE_AT_A_TIME: readonly Setup[] = [{ isProxied: true }, { options: { compress: true } }, { internals: 'off' }]
+const OTHER_SETUPS: readonly Setup[] = [{ isProxied: true }, { options: { compress: true } }, { internals: 'off' }]
 
 export function testRoundTrips(servers: Servers, driver: Driver): void {
   async function expectAdded(added: number, mode: Mode, { options = {}, isProxied, internals }: Setup): Promise<void> {
@@ -37,16 +36,15 @@ export function testRoundTrips(servers: Servers, driver: Driver): void {
     expect(withKey).toBeLessThanOrEqual(without + added)
   }
 
-  const setups: readonly Setup[] = isPostgres(driver) ? [{}] : [{}, { options: { multipleStatements: true } }]
-  const cases = MODES.flatMap((mode) => setups.map((setup) => [mode, setup] as const))
-  test.for(cases)('a key adds at most one round trip: %s %j', ([mode, setup]) => expectAdded(1, mode, setup))
+  const together: Setup = isPostgres(driver) ? {} : { options: { multipleStatements: true } }
+  test.for(MODES)('a key adds at most one round trip: %s', (mode) => expectAdded(1, mode, together))
 
   if (!isPostgres(driver)) {
     const added = driver === 'MariaDB' ? 1 : 4
-    test.for(ONE_AT_A_TIME)(`with one statement at a time, a key adds at most ${added}: %j`, (setup) =>
-      expectAdded(added, 'alone', setup),
+    test.for(MODES)(`without multipleStatements, a key adds at most ${added}: %s`, (mode) =>
+      expectAdded(added, mode, {}),
     )
-    test.for(ONE_AT_A_TIME)('with multipleStatements, it adds at most one there too: %j', (setup) =>
+    test.for(OTHER_SETUPS)('with multipleStatements, it adds at most one in any setup: %j', (setup) =>
       expectAdded(1, 'alone', { ...setup, options: { ...setup.options, multipleStatements: true } }),
     )
   }

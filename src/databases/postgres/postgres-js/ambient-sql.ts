@@ -97,7 +97,7 @@ export function ambientSql<Sql extends object>(sql: Sql, resource: Resource<unkn
  * one.
  */
 function notify(): Promise<never> {
-  return Promise.reject(refuse(new BranchStatementRefusedError('sql.notify()')))
+  return Promise.reject(refuse(new BranchStatementRefusedError('sql.notify()'), 'nothing'))
 }
 
 /** Sends everything through one lease. @param failed gets the error of each query that fails */
