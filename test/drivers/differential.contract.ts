@@ -126,7 +126,8 @@ type Step = { readonly style: string; readonly text: string; readonly values: re
 
 /**
  * Statements on one connection, of which only some are awaited before the next one is made. They stay within what
- * docs/guides/transactions.md promises: a statement fails only in a nested transaction, which then rolls back.
+ * docs/guides/transactions.md promises: a statement fails only in a nested transaction, which then rolls back, and that
+ * ROLLBACK is awaited.
  */
 function generate(prng: Prng, { isMysql, styles, controlStyles }: Driver<never>): readonly Step[] {
   const steps: Step[] = []
@@ -159,6 +160,7 @@ function generate(prng: Prng, { isMysql, styles, controlStyles }: Driver<never>)
     const end = fails || prng.chance(0.3) ? 'ROLLBACK' : 'COMMIT'
     send(end, [], [...controlStyles])
     if (prng.chance(0.2)) send('ROLLBACK', [], [...controlStyles])
+    if (end === 'ROLLBACK') steps.push('await')
   }
   return steps
 }
