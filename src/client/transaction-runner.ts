@@ -1,5 +1,5 @@
 import { ChurnMap, type Clock, type ClusterId, type Logger, type Txid, waitAtMost } from '../base/index.ts'
-import { type CommitOrdering, GLOBALLY_SERIALIZABLE, refuse, within } from '../databases/sql/index.ts'
+import { type CommitOrdering, detached, GLOBALLY_SERIALIZABLE, refuse, within } from '../databases/sql/index.ts'
 import type { OutcomeSource } from '../protocol/index.ts'
 import { ActiveTransaction } from './active-transaction.ts'
 import { Ambient } from './ambient.ts'
@@ -194,7 +194,8 @@ export class TransactionRunner {
       if (clock.afterTurn !== undefined) await new Promise<void>(clock.afterTurn)
       const { objection } = tx
       if (objection !== undefined) throw objection
-      await committer.commit(tx)
+      // `transaction()` may have been called in `outside()`, which can't use a branch.
+      await detached(() => committer.commit(tx))
       tx.hasCommitted()
       return value
     } catch (error) {

@@ -173,7 +173,7 @@ test('S11: a saga that is cancelled during a step leaves nothing of it', async (
       'meal',
       async () => {
         await flights.book('meal')
-        expect(await trip.cancel('1', 'the guest is ill')).toBe(true)
+        expect(await outside(() => trip.cancel('1', 'the guest is ill'))).toBe(true)
       },
       { compensate: () => flights.free('meal') },
     )

@@ -1,5 +1,4 @@
 import { type Clock, type ClusterId, hit, type Logger, type Txid, toError, waitAtMost, warn } from '../../base/index.ts'
-import { detached } from '../../databases/sql/index.ts'
 import type { Decision, Reply } from '../../protocol/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import type { Background } from '../background.ts'
@@ -141,8 +140,7 @@ export abstract class Committer {
       tx.branches.some((branch) => hasSession(branch) && branch.objection() !== undefined)
     )
       return
-    // `transaction()` may have been called in `outside()`, which can't use a branch.
-    for (const hook of tx.prepareHooks) await tx.unlessAborted(detached(hook))
+    for (const hook of tx.prepareHooks) await tx.unlessAborted(hook())
   }
 
   /** Commits the transaction's only branch, without the coordinators. */
