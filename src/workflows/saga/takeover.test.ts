@@ -110,8 +110,9 @@ test('a compensation that commits late, while its runner could not raise the epo
   const compensate = async (): Promise<unknown> => {
     if (++attempts > 1) return late.query('COMMIT').then(() => application.ledger.add('refund 2'))
     // What an attempt in doubt leaves: its work and its receipt, both not yet visible.
-    await late.query(`BEGIN; INSERT INTO words VALUES ('refund 1');
-      UPDATE concordat_saga_step SET state = 'undone' WHERE name = 'late refund'`)
+    const inDoubt = `BEGIN; INSERT INTO words VALUES ('refund 1');
+      UPDATE concordat_saga_step SET state = 'undone' WHERE name = 'late refund'`
+    await outside(() => late.query(inDoubt))
     throw lostAnswer()
   }
   const trip = trips.define('late refund', async (saga) => {
