@@ -115,6 +115,9 @@ export class Interpreter {
   #perform(operation: Operation, context: Context): unknown {
     switch (operation.kind) {
       case 'write':
+        // An ORM may read before or after it writes.
+        if (operation.via === 'orm')
+          return this.#reading(operation.side, context, () => this.#write(operation, context))
         return this.#write(operation, context)
       case 'sql':
         return this.#sql(operation, context)

@@ -207,3 +207,25 @@ test('a misspelt name in isolation is refused, but not that of a database that t
   await run('payments')
   expect(await world.notes('name')).toEqual(['name payments'])
 })
+
+test('a cursor of postgres.js waits for a nested transaction, whose rollback would close it', async () => {
+  const { sql } = world.js().database
+  await world.concordat.transaction(async () => {
+    let reading: Promise<unknown[]> | undefined
+    const ended = Promise.withResolvers<void>()
+    const read = async (): Promise<unknown[]> => {
+      const rows: unknown[] = []
+      for await (const batch of sql`SELECT generate_series(1, 2)`.cursor(1))
+        rows.push(await ended.promise.then(() => batch))
+      return rows
+    }
+    const nested = sql.begin(async () => {
+      reading = read()
+      await sleep(50)
+      throw BREAK
+    })
+    await expect(nested).rejects.toBe(BREAK)
+    ended.resolve()
+    expect(await reading).toHaveLength(2)
+  })
+})

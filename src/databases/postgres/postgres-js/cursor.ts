@@ -28,7 +28,8 @@ export async function* batchesOf(record: RecordedQuery, route: Route, size: numb
   }
 }
 
-async function* fetched(record: RecordedQuery, route: Route, count: number): AsyncGenerator<unknown[]> {
+async function* fetched(record: RecordedQuery, given: Route, count: number): AsyncGenerator<unknown[]> {
+  const route: Route = { ...given, run: (call) => given.run({ ...call, isGuest: false }) }
   // Names are reused, because the driver prepares each distinct statement.
   let number = 1
   await record.send(route, ({ sql, cursors }) => {

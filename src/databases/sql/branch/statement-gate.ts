@@ -48,6 +48,8 @@ export interface Call<Client> {
   readonly isStream?: boolean
   /** See `Statement`. */
   readonly isExtended?: boolean
+  /** False for a read that leaves something behind, such as a cursor, which another sender's rollback would remove. */
+  readonly isGuest?: false
 }
 
 /** The command tags of a result. @param text its SQL, if that is known */
@@ -80,11 +82,18 @@ export function sessionGate<Client>(lendable: Lendable<Client>, commandsOf: Comm
 
 /** A call, as the queue takes it. */
 export function statementOf(
-  { text, withValues, isStream, isExtended }: Call<never>,
+  { text, withValues, isStream, isExtended, isGuest }: Call<never>,
   send: () => unknown,
   commandsOf: CommandsOf,
 ): Statement<unknown> {
-  return { text, withValues, isExtended, send, commandsOf: (result) => (isStream ? [] : commandsOf(result, text)) }
+  return {
+    text,
+    withValues,
+    isExtended,
+    isGuest,
+    send,
+    commandsOf: (result) => (isStream ? [] : commandsOf(result, text)),
+  }
 }
 
 /** Concordat's own savepoint statements, which take one turn. */

@@ -38,8 +38,8 @@ export interface Statement<T> extends SessionUser {
   readonly nesting?: 'begins' | 'ends'
   /** Whether Concordat sends it for its own bookkeeping, so that it is no work of any savepoint. */
   readonly isInternal?: boolean
-  /** Whether it is a guest; see `StatementQueue`. */
-  readonly isGuest?: boolean
+  /** Whether it is a guest; see `StatementQueue`. By default, plain reads and the statements of `asGuest` are. */
+  readonly isGuest?: boolean | undefined
   /** Whose session state it uses. Default: its sender's. */
   readonly connection?: object | undefined
   /** Whether the driver sends it in PostgreSQL's extended protocol, so that other statements can share its Sync. */
