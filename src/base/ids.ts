@@ -8,7 +8,7 @@ export type Brand<Base, Name extends string> = Base & { readonly [brand]: Name }
 /** A transaction's id: a UUIDv7 (RFC 9562 §5.7) in its canonical lower-case form, made by the client. */
 export type Txid = Brand<string, 'Txid'>
 
-/** Names one fleet of coordinators: 1 to 12 characters of `[A-Za-z0-9-]`, so that every gid stays under 60 bytes. */
+/** Names one fleet of coordinators: 1 to 12 characters of `[A-Za-z0-9-]`, so that every gid fits in 64 bytes. */
 export type ClusterId = Brand<string, 'ClusterId'>
 
 /**
@@ -20,7 +20,7 @@ export type Gid = Brand<string, 'Gid'>
 /** A coordinator's number in its fleet, 1 to 65535. Never reused after the node was removed. */
 export type NodeId = Brand<number, 'NodeId'>
 
-/** A branch's number in its transaction, from 0. */
+/** A branch's number in its transaction, from 0. See `BRANCHES_MAX` and `executionIn`. */
 export type BranchId = Brand<number, 'BranchId'>
 
 /** An id from outside is malformed. It was not used. */
@@ -30,13 +30,34 @@ export class MalformedIdError extends ConcordatError {
 
 export const TXID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/
 export const CLUSTER_ID_PATTERN = /^[A-Za-z0-9-]{1,12}$/
-const GID = /^cdt_([A-Za-z0-9-]{1,12})_([0-9a-f-]{36})_(\d{1,3})$/
+const GID = /^cdt_([A-Za-z0-9-]{1,12})_([0-9a-f-]{36})_(\d{1,10})$/
 
 /** The prefix of every gid, by which the resolver finds our prepared branches. */
 export const GID_PREFIX = 'cdt_'
 
-/** Limit of branches per transaction. */
+/** Limit of branches per transaction. Each has a **slot** below it, which is also its number unless a joined call has prepared it. */
 export const BRANCHES_MAX = 64
+
+/** A gid has room for ten digits. */
+export const BRANCH_NUMBERS = 10_000_000_000
+
+/**
+ * The number of a branch that one **execution** of a joined call prepares. A proxy may repeat the call with the same slots, and the
+ * decision must cover only the execution whose response has arrived. So the number is the slot plus a random multiple of 64.
+ *
+ * @param random from 0 to below 1
+ */
+export function executionIn(slot: BranchId, random: number): BranchId {
+  return (slot + BRANCHES_MAX * (1 + Math.floor(random * (BRANCH_NUMBERS / BRANCHES_MAX - 1)))) as BranchId
+}
+
+export function isExecution(branch: number): boolean {
+  return branch >= BRANCHES_MAX
+}
+
+export function slotOf(branch: number): BranchId {
+  return (branch % BRANCHES_MAX) as BranchId
+}
 
 /** @throws MalformedIdError unless `text` is a canonical UUIDv7 */
 export function parseTxid(text: string): Txid {
@@ -85,7 +106,7 @@ export function isParticipantName(name: string): boolean {
   return PARTICIPANT_NAME_PATTERN.test(name)
 }
 
-/** The name of branch `branch` of `txid` inside a database; at most 56 bytes. */
+/** The name of branch `branch` of `txid` inside a database; at most 64 bytes. */
 export function makeGid(cluster: ClusterId, txid: Txid, branch: BranchId): Gid {
   return `${GID_PREFIX}${cluster}_${txid}_${branch}` as Gid
 }
@@ -100,7 +121,7 @@ export function parseGid(
   const match = GID.exec(text)
   if (match === null) return undefined
   const [, cluster, txid, branch] = match as unknown as [string, string, string, string]
-  if (!TXID_PATTERN.test(txid) || Number(branch) >= BRANCHES_MAX) return undefined
+  if (!TXID_PATTERN.test(txid)) return undefined
   return { cluster: cluster as ClusterId, txid: txid as Txid, branch: Number(branch) as BranchId }
 }
 

@@ -1,4 +1,12 @@
-import { type BranchId, type ClusterId, MalformedIdError, makeGid, parseGid, type Txid } from '../base/index.ts'
+import {
+  type BranchId,
+  type ClusterId,
+  isExecution,
+  MalformedIdError,
+  makeGid,
+  parseGid,
+  type Txid,
+} from '../base/index.ts'
 
 /** The HTTP header that names the branch of a call to a service. */
 export const BRANCH_HEADER = 'concordat-tx'
@@ -54,7 +62,7 @@ export function formatBranchTicket(ticket: BranchTicket): string {
 export function parseBranchTicket(text: string): BranchTicket {
   const [, gid = '', participant = '', timeout = ''] = TICKET.exec(text) ?? []
   const identity = parseGid(gid)
-  if (identity === undefined) {
+  if (identity === undefined || isExecution(identity.branch)) {
     throw new MalformedIdError(
       `${JSON.stringify(text.slice(0, 200))} is not a branch ticket; pass on the value of the ${BRANCH_HEADER} header unchanged`,
     )

@@ -21,7 +21,13 @@ export {
 } from './call-report.ts'
 export type { CallTicket } from './call-ticket.ts'
 export { formatCallTicket, parseCallTicket } from './call-ticket.ts'
-export { JOINED_RESOURCE_CHARACTERS_MAX, joinedName, resourceOfJoined } from './joined-name.ts'
+export {
+  executionName,
+  executionOfJoined,
+  JOINED_RESOURCE_CHARACTERS_MAX,
+  joinedName,
+  resourceOfJoined,
+} from './joined-name.ts'
 export type {
   BlockingSession,
   DeadlockVictim,
