@@ -6,6 +6,8 @@ import { modelOptions, readReport } from '../../scripts/lib/spin.ts'
 import { describeEvent, type Trace } from './trace.ts'
 import { type Window, windowsOf } from './windows.ts'
 
+const SCENARIOS = modelOptions('deciding').scenario
+
 const MODEL = fileURLToPath(new URL('../models/deciding/', import.meta.url))
 const WRAPPER = fileURLToPath(new URL('trace.pml', import.meta.url))
 /** The format, and the first argument. */
@@ -20,10 +22,10 @@ export class Checker {
   readonly #folder: string
   /** The column of each sentence. */
   readonly #columns = new Map<string, number>()
-  /** The design, with one history and its cleanup. The search `one-history` proves the promises for these behaviors. */
+  /** The design, with one history and its cleanup. The search `restored-participant` proves P1, P8 and P9 for these behaviors. */
   readonly #env = {
     MODEL_VARIANT: '0',
-    MODEL_SCENARIO: String(modelOptions('deciding').scenario.get('clean-up')),
+    MODEL_SCENARIO: String(SCENARIOS.get('clean-up')! + SCENARIOS.get('early-watermark')!),
     MODEL_CHECKED: '0',
   }
 

@@ -78,7 +78,7 @@ active proctype observer() {
   :: d_step { saidCommitted -> printf("the commit is known\n") }
   :: d_step { saidAborted -> printf("the abort is known\n") }
   :: d_step { saidForgotten -> printf("the transaction is known to be forgotten\n") }
-  :: d_step { saidAborted || saidForgotten -> printf("a rollback is known to be safe\n") }
+  :: d_step { saidAborted -> printf("a rollback is known to be safe\n") }
   od
 }
 

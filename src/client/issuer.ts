@@ -77,10 +77,13 @@ export class SharedIssuer {
  * Invariants:
  * 1. At most one claim is under way. It begins where the last confirmed one ended.
  * 2. A span that may have reached one log is never offered to another, because both would then own it.
+ * 3. Its first request has no log id. The log refuses that if another issuer has the same id, and would make the same txids.
  */
 export class Issuer {
   readonly #id: IssuerId
   readonly #parts: IssuerParts
+  /** The log id that an earlier issuer has learned. */
+  readonly #expected: string | undefined
   #logId: string | undefined
   #newestMs: number
   /** Earlier txids were offered to a log that has been replaced. */
@@ -95,7 +98,7 @@ export class Issuer {
   constructor(parts: IssuerParts, id: IssuerId, nowMs: number, logId: string | undefined) {
     this.#parts = parts
     this.#id = id
-    this.#logId = logId
+    this.#expected = logId
     this.#newestMs = this.#fromMs = this.#claimedMs = nowMs
   }
 
@@ -103,7 +106,7 @@ export class Issuer {
     return this.#logId
   }
 
-  /** Takes no more txids, because the log lacks its claims. */
+  /** Takes no more txids, because the log lacks its claims, or has another issuer with its id. */
   retire(): void {
     this.#isRetired = true
   }
@@ -162,15 +165,17 @@ export class Issuer {
       const isUnanswered = reply.kind === 'refused' ? reply.code === 'OUTCOME_PENDING' : reply.hasUnanswered === true
       // A claim without a log id is recorded nowhere.
       if (isUnanswered && logId !== undefined) this.#offeredMs = beforeMs
+      if (reply.kind === 'refused' && reply.code === 'TXN_FOREIGN') this.retire()
       if (reply.kind === 'refused') return reply
       if (reply.logId === undefined || reply.logId === logId) {
         this.#claimedMs = Math.max(this.#claimedMs, beforeMs)
         return undefined
       }
       this.#logId = reply.logId
+      const previous = logId ?? this.#expected ?? reply.logId
+      if (previous !== reply.logId) onLogChanged(previous, reply.logId)
       if (logId === undefined) continue
       this.#fromMs = this.#claimedMs = Math.max(this.#claimedMs, this.#offeredMs)
-      onLogChanged(logId, reply.logId)
       if (this.#newestMs < this.#fromMs) return undefined
     }
   }

@@ -50,7 +50,7 @@ export type {
 } from './raft-messages.ts'
 export { EntryKind, NO_INDEX, NO_TERM } from './raft-messages.ts'
 export type { RecoveryProblem, RecoverySource, ResolveReport, UnresolvedBranch } from './recovery-report.ts'
-export { guardedRefusal, refusal } from './refusals.ts'
+export { guardedRefusal, ISSUER_TAKEN, refusal } from './refusals.ts'
 export type {
   AbortRequest,
   ClaimReply,

@@ -58,3 +58,10 @@ export function guardedRefusal(): Refusal {
     'the decision on this transaction may have been in a part of the log that was lost, so only an operator can decide it (see concordat guard)',
   )
 }
+
+/** The answer to the first request of an issuer, which has no log id, if the log has a claim under its id. */
+export const ISSUER_TAKEN = refusal(
+  'TXN_FOREIGN',
+  undefined,
+  'another process has drawn the same issuer id, and could make the same txid; begin a new transaction',
+)

@@ -2,10 +2,13 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CuttingProxy } from '../../lab/contracts/cutting-proxy.contract.ts'
 import { tagsOf } from '../../lab/support/base/tags.ts'
 import { sendUnguarded } from '../../lab/support/databases/unguarded.ts'
+import { issuerOf } from '../../src/base/index.ts'
 import { Concordat, service } from '../../src/client/index.ts'
 import { LENDABLE, outside } from '../../src/databases/sql/index.ts'
 import { failure } from '../support/fixtures.support.ts'
 import { claimedTxid, connect, type Deployment, eachDriver, Servers } from './deployment.support.ts'
+import { Relay } from './relay.support.ts'
+import { ages } from './scenes.support.ts'
 
 const servers = new Servers()
 afterAll(() => servers.close())
@@ -195,6 +198,60 @@ eachDriver(['pg', 'MariaDB'])('%s decides', (driver) => {
       expect(await concordat.outcome(txid)).toBe('forgotten')
     },
   )
+
+  test(
+    'P9: a branch that a restore brings back after its commit row was deleted is not rolled back',
+    again,
+    async () => {
+      const app = await servers.deployment(driver)
+      const { concordat, book } = app.replica({ keepMs: 1_000 })
+      const txid = await book(1)
+      await ages(txid)
+      await expect.poll(() => concordat.resolve().then(() => app.decisions())).toEqual([])
+      // This leaves an abort row, which must not count as proof.
+      expect(await concordat.outcome(txid)).toBe('forgotten')
+      await app.leavePrepared(txid, 2)
+      expect(await concordat.resolve()).toMatchObject({ rolledBack: 0, inDoubt: [{ txid, reason: 'foreign' }] })
+      await app.hotels.query(`COMMIT PREPARED 'cdt_decide-in_${txid}_9'`)
+    },
+  )
+
+  test('P7: the cleanup does not pass an undecided branch on a server that is down', again, async () => {
+    const app = await servers.deployment(driver)
+    const url = await servers.database('pg', await servers.preparing())
+    const [cars, relay] = [connect('pg', url, 'cars'), await Relay.before(url)]
+    const replica = app.replica()
+    const txid = await claimedTxid(replica)
+    await ages(await replica.book(1))
+    await cars.query(`BEGIN; INSERT INTO bookings (id) VALUES (2); PREPARE TRANSACTION 'cdt_decide-in_${txid}_9'`)
+    relay.isolate()
+    const resources = [app.hotels.resource, connect('pg', relay.url, 'cars').resource]
+    const { concordat } = app.replica({ resources, keepMs: 1_000 })
+    expect(await concordat.resolve()).toMatchObject({ deleted: 0, unavailable: ['cars'] })
+    relay.moveTo(url)
+    await expect.poll(() => concordat.resolve().then(() => app.decisions())).toEqual(['abort'])
+    expect(await cars.resource.inDoubt.list()).toEqual([])
+  })
+
+  test('a process that has drawn the issuer id of another one draws a new id', again, async () => {
+    const app = await servers.deployment(driver)
+    const issuerIn = async (draws: number[]) => {
+      const options = {
+        decideIn: app.flights.resource,
+        resources: [app.hotels.resource],
+        create: true,
+        timeoutMs: 60_000,
+      }
+      const randomFill = (bytes: Uint8Array) => void bytes.fill(draws.shift()!)
+      await using concordat = new Concordat(options, undefined, { randomFill })
+      const id = draws.length
+      return await concordat.transaction({ attempts: 2 }, async ({ txid }) => {
+        for (const database of [app.flights, app.hotels]) await database.book(id)
+        return issuerOf(txid)
+      })
+    }
+    expect([await issuerIn([1]), await issuerIn([1, 2])]).toEqual([0x01010101, 0x02020202])
+  })
 
   test('without `create` the error has the statements, which a migration can run', again, async () => {
     const app = await servers.deployment(driver)

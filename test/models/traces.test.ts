@@ -18,13 +18,14 @@ import { Prng } from '../../src/base/prng.ts'
 const ROUNDS_MAX = 30
 const CORRUPTIONS_PER_TRACE = 3
 
-/** These need a failover, a copy, a restart, an operator or a variant. */
+/** These need a failover, a copy, a restore, a restart, an operator or a variant. */
 const OUT_OF_REACH = [
   'tables %d: the standby has the commit',
   'tables %d are replaced by tables %d on the same server',
   'client learns that it has reached tables %d',
   'tables %d get an abort row',
   'operator fences in tables %d',
+  'database %d is restored',
   'cleaner deletes the abort row of tables %d',
   'tables %d restart as tables %d',
   'tables %d fail over to their synchronous standby, tables %d',

@@ -3,11 +3,12 @@ import { fails, holds, long, variant } from '../searches.ts'
 
 const SAFETY = ['p1', 'p8', 'p9']
 const FAULTS = ['restart', 'copy', 'restore', 'recreate']
-const CLEAN_UP = ['clean-up', 'early-claim-deletion']
+const CLEAN_UP = ['clean-up', 'early-claim-deletion', 'early-watermark']
 
 /** Each search must visit every state without finding a violation. */
 const DESIGN = [
   holds('one-history', ['clean-up', 'restart', 'synchronous'], [...SAFETY, 'p3', 'p7']),
+  holds('restored-participant', [...CLEAN_UP, 'restore-participant'], SAFETY),
   holds('two-histories', [...FAULTS, 'failover', 'fence'], SAFETY),
   long(holds('one-history-two-faults', ['clean-up', 'restart', 'synchronous', 'two-faults'], [...SAFETY, 'p3', 'p7'])),
   long(holds('two-histories-clean-up', [...FAULTS, ...CLEAN_UP, 'failover'], SAFETY)),
@@ -37,9 +38,10 @@ const VARIANTS = [
   variant('watermark-before-row', ['clean-up'], 'p8'),
   variant('watermark-of-other-tables', ['clean-up', 'recreate'], 'p8'),
   variant('delete-before-watermark', ['clean-up'], 'p8'),
-  variant('list-before-read', ['clean-up'], 'p1'),
-  variant('delete-by-age', ['clean-up'], 'p1'),
-  variant('skip-unlisted-database', ['clean-up'], 'p1'),
+  variant('list-before-read', ['clean-up'], 'p7'),
+  variant('delete-by-age', ['clean-up'], 'p7'),
+  variant('skip-unlisted-database', ['clean-up'], 'p7'),
+  variant('rollback-forgotten', ['clean-up', 'restore-participant'], 'p1'),
   variant('delete-abort-rows', ['clean-up'], 'p1'),
   variant('prepare-unclaimed', [], 'p7'),
   variant('claim-in-any-tables', ['copy'], 'p9', 'p1'),
@@ -62,6 +64,7 @@ const LIMITS = [
   long(fails('limit', 'timeline-returns', ['failover', 'two-faults', 'timeline-returns'], 'p1')),
   fails('limit', 'failover-loses-work', ['failover'], 'p3'),
   fails('limit', 'early-claim-deletion', ['clean-up', 'early-claim-deletion'], 'p7'),
+  fails('limit', 'prepare-below-watermark', ['clean-up', 'early-watermark'], 'p7'),
 ]
 
 export const DECIDING_CHECKS = [...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS]

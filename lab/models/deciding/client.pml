@@ -58,9 +58,10 @@ proctype database(bit i) {
   :: d_step { branch[i] == open && prepareSent -> branch[i] = prepared; voted[i] = true; printf("database %d prepares\n", i) }
   :: d_step { branch[i] == prepared && saidCommitted -> branch[i] = committed; printf("database %d commits\n", i) }
   :: d_step {
-       branch[i] == prepared && (saidAborted || saidForgotten) ->
+       branch[i] == prepared && (saidAborted || (saidForgotten && ROLLBACK_FORGOTTEN)) ->
        branch[i] = aborted; printf("database %d rolls back\n", i)
      }
+  :: d_step { RESTORE_PARTICIPANT && branch[i] == committed && listed[i] -> branch[i] = prepared; printf("database %d is restored\n", i) }
   :: d_step {
        CLEAN_UP && !listed[i] && (rowWasRead || LIST_BEFORE_READ) &&
        (branch[i] != prepared || DELETE_BY_AGE || (SKIP_UNLISTED_DATABASE && i == 1)) ->

@@ -7,7 +7,7 @@
 #include "tables.pml"
 
 #define HAS_WORK(t) (!tables[t].isLive || tables[t].hasWork)
-#define CAN_END(t) (tables[t].isLive && (VALID_CLAIM(t) || tables[t].row == committed))
+#define CAN_END(t) (tables[t].isLive && ((VALID_CLAIM(t) && !tables[t].watermark) || tables[t].row == committed))
 
 /* The other branches follow the deciding one. A branch that is still open may roll back at any time. */
 #define P1 (deciding == committed -> !ANY_BRANCH(aborted) && !ANY_BRANCH(open) : !ANY_BRANCH(committed))

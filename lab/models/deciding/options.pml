@@ -28,6 +28,7 @@
 #define TERMINATED_AFTER_COMMIT      (variant == 25)
 #define OWNER_PRESUMES_ABORT         (variant == 26)
 #define TRUST_ANY_ABORT_ROW          (variant == 27)
+#define ROLLBACK_FORGOTTEN           (variant == 28)
 
 /* The scenario: what may happen. */
 #define RESTART                      (scenario & 1)
@@ -39,11 +40,13 @@
 #define TWO_FAULTS                   (scenario & 64)    /* otherwise one */
 #define CLEAN_UP                     (scenario & 128)
 #define FENCE                        (scenario & 4096)  /* an operator writes an abort row where no abort may be presumed */
+#define RESTORE_PARTICIPANT          (scenario & 8192)  /* a restore brings back a prepared branch */
 /* Each of these drops one assumption. */
 #define COPY_INSIDE_LEAD             (scenario & 256)
 #define RECREATE_WHILE_RUNNING       (scenario & 512)
 #define TIMELINE_RETURNS             (scenario & 1024)
 #define EARLY_CLAIM_DELETION         (scenario & 2048)
+#define EARLY_WATERMARK              (scenario & 16384)
 
 /* The assertions that a search checks. */
 #define CHECK_P1                     (checked & 1)
@@ -59,5 +62,5 @@
 #define CHECK_NEVER_PROVES           (checked & 512)
 
 byte variant;
-unsigned scenario : 13;
+unsigned scenario : 15;
 unsigned checked : 10;

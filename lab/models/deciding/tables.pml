@@ -7,6 +7,8 @@
 #define MAY_COPY (MAY_FAIL && deciding != visible)
 #define FOUND_ABORT(u) (tables[u].foundAbort)
 #define CLAIM_HAS_ENDED (!ANY_BRANCH(open) && (!ANY_BRANCH(prepared) || DELETE_CLAIM_WHILE_PREPARED))
+/* The watermark waits until all servers have been listed, and each listed branch has a commit row. */
+#define IS_SETTLED ((!ANY_BRANCH(open) && !ANY_BRANCH(prepared)) || (T.row == committed && deciding == committed))
 
 inline answerAbort(isForgotten) {
   if
@@ -86,7 +88,10 @@ proctype store(byte t) {
   :: d_step { FENCE && T.isLive && T.row == none && !LOCKED(t) -> T.row = aborted; printf("operator fences in tables %d\n", t) }
 
   /* The clean-up. The deletion of a later transaction's row also raises the watermark. */
-  :: d_step { CLEAN_UP && T.isLive && !T.watermark -> T.watermark = true; printf("cleaner raises the watermark of tables %d\n", t) }
+  :: d_step {
+       CLEAN_UP && T.isLive && !T.watermark && (IS_SETTLED || EARLY_WATERMARK) ->
+       T.watermark = true; printf("cleaner raises the watermark of tables %d\n", t)
+     }
   :: d_step {
        T.isLive && T.row == committed && listed[0] && listed[1] ->
        T.row = none; T.watermark = T.watermark || !DELETE_BEFORE_WATERMARK;

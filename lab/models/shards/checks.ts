@@ -9,8 +9,8 @@ const DESIGN = [
   holds('shards-outage', ['clean-up', 'outage'], [...SAFETY, 'p7']),
   holds('shards-copy', [...CLEAN_UP, 'copy', 'restore-participant', 'swapped-names'], SAFETY),
   holds('shards-restore', [...CLEAN_UP, 'restore', 'restore-participant'], SAFETY),
-  holds('shards-legacy-outage', ['legacy', ...CLEAN_UP, 'outage'], [...SAFETY, 'p7']),
-  holds('shards-legacy', ['legacy', ...CLEAN_UP, 'copy', 'restore'], SAFETY),
+  holds('shards-legacy-outage', ['legacy', 'clean-up', 'outage'], [...SAFETY, 'p7']),
+  holds('shards-legacy', ['legacy', ...CLEAN_UP, 'copy', 'restore', 'restore-participant'], SAFETY),
 ]
 
 const REACHABLE = [
@@ -40,7 +40,7 @@ const VARIANTS = [
   variant('outcome-trusts-unproven-row', ['restore'], 'p8'),
   variant('outcome-ignores-watermark', ['legacy', 'clean-up'], 'p8'),
   variant('skip-unlisted-server', ['clean-up', 'outage'], 'p7'),
-  variant('list-own-cluster', ['legacy', 'clean-up'], 'p1'),
+  variant('list-own-cluster', ['legacy', 'clean-up', 'outage'], 'p7'),
   variant('row-without-pseudo-name', ['clean-up', 'outage'], 'p7'),
   variant('claim-without-pseudo-name', ['clean-up', 'outage'], 'p7'),
   variant('match-claim-by-issuer', ['clean-up', 'outage'], 'p7'),
@@ -52,7 +52,7 @@ const LIMITS = [
   fails('limit', 'early-watermark', [...CLEAN_UP, 'outage'], 'p7'),
   fails('limit', 'copy-keeps-name', ['copy', 'copy-keeps-name'], 'p1'),
   fails('limit', 'copy-outlasts-claim', ['legacy', 'clean-up', 'copy', 'copy-outlasts-claim'], 'p8'),
-  fails('limit', 'legacy-participant-restored', ['legacy', 'clean-up', 'restore-participant'], 'p1'),
+  fails('limit', 'legacy-participant-restored', ['legacy', 'clean-up', 'restore-participant', 'old-recovery'], 'p1'),
 ]
 
 export const SHARD_CHECKS = [...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS]

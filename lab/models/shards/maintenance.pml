@@ -6,8 +6,9 @@
 /* This stays true unless a participant is restored, so the listings that show it need no steps of their own. */
 #define HAVE_ENDED (!ANY_BRANCH(open) && !ANY_BRANCH(prepared))
 #define MISSES_BRANCHES (!ANY_BRANCH(open) && (MATCH_CLAIM_BY_ISSUER || MISLEADS_OLD_CLEANER(CLAIM_WITHOUT_PSEUDO_NAME)))
-/* The watermark waits until all servers have been listed, and each listed branch of this shard has a commit row or a proven row. */
-#define IS_SETTLED (HAVE_ENDED || T.row == committed || T.isProven || (deciding != none && cluster != T.shard))
+/* The watermark waits until all servers have been listed, and each listed branch of this shard can be ended without it. */
+#define IS_SETTLED \
+  (HAVE_ENDED || T.row == committed || (LEGACY -> T.shard != 0 : T.isProven || (deciding != none && cluster != T.shard)))
 #define IS_TWIN(u) (tables[u].key == DECIDE_IN && tables[u].claim != none && tables[u].shard == 2)
 
 inline copy(name) {

@@ -37,6 +37,7 @@
 #define EARLY_WATERMARK              (scenario & 128)
 #define COPY_KEEPS_NAME              (scenario & 256)
 #define COPY_OUTLASTS_CLAIM          (scenario & 512)
+#define OLD_RECOVERY                 (scenario & 1024)
 
 /* The assertions that a search checks. */
 #define CHECK_P1                     (checked & 1)
@@ -48,5 +49,5 @@
 #define CHECK_NEVER_STRANDS          (checked & 32)
 
 byte variant;
-unsigned scenario : 10;
+unsigned scenario : 11;
 unsigned checked : 6;

@@ -44,7 +44,7 @@ proctype recovery(byte t) {
      }
   :: d_step { ROLLBACK_BELOW_WATERMARK && T.foundAbort && !mayRollBack -> mayRollBack = true; printf("tables %d answer forgotten\n", t) }
 
-  /* The inquiry in the cluster `decide-in` proves its row at once, and rolls back below the watermark. */
+  /* The inquiry in the cluster `decide-in` proves its row at once. Only an old replica rolls back below the watermark. */
   :: d_step {
        MAY_ABORT && HAS_SINGLE_REPLICA && MAY_PRESUME(DECIDE_IN) && !T.foundLegacyAbort ->
        T.row = aborted; T.foundLegacyAbort = true; printf("tables %d: an old replica writes an abort row\n", t)
@@ -56,7 +56,7 @@ proctype recovery(byte t) {
      }
   :: d_step { T.foundLegacyAbort && !T.watermark && !saidAborted -> saidAborted = true; printf("tables %d answer aborted\n", t) }
   :: d_step {
-       T.foundLegacyAbort && cluster == DECIDE_IN && !mayRollBack ->
+       T.foundLegacyAbort && cluster == DECIDE_IN && (!T.watermark || OLD_RECOVERY) && !mayRollBack ->
        mayRollBack = true; printf("tables %d let a legacy branch roll back\n", t)
      }
 

@@ -1,5 +1,5 @@
-import { parseGid } from '../../../src/base/index.ts'
-import { noFaults } from '../databases/index.ts'
+import { parseGid, type Txid, txidTimeMs } from '../../../src/base/index.ts'
+import { META_TABLE, noFaults } from '../databases/index.ts'
 import { type Note, SimWorld } from '../kernel/world.ts'
 import { DecidingOracle } from './oracle.ts'
 import { Replica, type ReplicaOptions, TIMEOUT_MS, type Transaction } from './replica.ts'
@@ -132,7 +132,11 @@ export class DecidingWorld {
 
   #endByHand(txid: string, resource: string, reason: string): void {
     const { world, servers, oracle } = this
-    if (!servers.hasForked) return world.fail('P7', `${txid} is ${reason} in ${resource}, although no history was lost`)
+    // The limit `prepare-below-watermark` of the model.
+    const isLate =
+      !oracle.isCommitted(txid) && txidTimeMs(txid as Txid) < Number(servers.flights.rows(META_TABLE)[0]?.watermarkMs)
+    if (!servers.hasForked && !isLate)
+      return world.fail('P7', `${txid} is ${reason} in ${resource}, although no history was lost`)
     world.mark(`deciding: an operator ends a branch, ${reason}`)
     const { database } = servers.all.find(({ name }) => name === resource)!
     for (const { gid } of database.list(0)) {

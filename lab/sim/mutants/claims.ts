@@ -28,6 +28,7 @@ export const CLAIM_MUTANTS: readonly Mutant[] = [
     'logs',
     'all clients have the same issuer id',
     edit(ISSUER, 'this.id = random.readUInt32BE(0) as IssuerId', 'this.id = 1 as IssuerId'),
+    edit(RECORDER, '&& ledger.hasIssuer(issuer)', '&& false'),
   ),
   variantOf(
     'txid-time-decreases',

@@ -23,8 +23,10 @@ test.each(MUTANTS)('the mutant $name changes a place that is there exactly once'
 test('each variant of the models has one mutant, and no mutant names another variant', () => {
   // These rules, and those of keys, are in SQL statements or in the drivers, which the simulator does not run.
   const inSql = ['insert-outside-branch', 'delete-abort-rows', 'terminated-after-commit']
+  // It restores only the deciding database.
+  const unreached = [...inSql, 'rollback-forgotten']
   // The simulator has a single deciding database.
   const simulated = CHECKS.filter(({ model }) => model === 'fleet' || model === 'deciding')
   const variants = new Set(simulated.flatMap(({ variant }) => variant ?? []))
-  expect([...MUTANTS.flatMap(({ variant }) => variant ?? []), ...inSql].sort()).toEqual([...variants].sort())
+  expect([...MUTANTS.flatMap(({ variant }) => variant ?? []), ...unreached].sort()).toEqual([...variants].sort())
 })

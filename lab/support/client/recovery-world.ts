@@ -8,7 +8,7 @@ import {
   sleep,
   type Txid,
 } from '../../../src/base/index.ts'
-import { DECIDING_CLUSTER } from '../../../src/client/deciding-database/clusters.ts'
+import { DECIDING_CLUSTER, namedClusterOf } from '../../../src/client/deciding-database/clusters.ts'
 import type { Verdict } from '../../../src/client/deciding-database/decisions.ts'
 import { Recovery, type RecoveryParts } from '../../../src/client/deciding-database/recovery.ts'
 import { Servers } from '../../../src/client/deciding-database/servers.ts'
@@ -144,7 +144,8 @@ export class RecoveryWorld {
           database,
           store,
           cluster: DECIDING_CLUSTER,
-          decisions: { cluster: DECIDING_CLUSTER },
+          single: { cluster: DECIDING_CLUSTER, peek: async () => 'undecided' },
+          named: { cluster: namedClusterOf(database.name) },
         })),
         names: 'flights',
         inquirerOf: () => ({ name: 'flights', inquire: (txid: Txid) => this.#inquire(txid) }),

@@ -5,6 +5,7 @@ import type { Background } from '../background.ts'
 import { databasesIn, hasSession } from '../branches/branch.ts'
 import type { DatabaseBranch } from '../branches/database-branch.ts'
 import type { SessionBranch } from '../branches/session-branch.ts'
+import { DECIDING_CLUSTER } from '../deciding-database/clusters.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { OutcomeUnknownError, UnsupportedTransactionError } from '../errors.ts'
 import { notAwaited } from '../not-awaited.ts'
@@ -234,6 +235,8 @@ export abstract class Committer {
       const reply = await inquire(DEFAULTS.outcomeTimeoutMs)
       if (reply.kind === 'refused') return false
       const { kind } = reply.outcome
+      // A deciding database may have forgotten a commit whose branch a restore has brought back. An operator ends that.
+      if (kind === 'forgotten' && tx.clusterId === DECIDING_CLUSTER) return true
       // The coordinators forget a committed transaction only after they got the ACKs of all its branches. This client has not sent
       // them, so "forgotten" means aborted.
       isKnown = kind === 'committed' || kind === 'aborted' || kind === 'forgotten'

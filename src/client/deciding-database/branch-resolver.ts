@@ -112,7 +112,8 @@ export class BranchResolver {
   /** @returns undefined if the branch has ended */
   async #finish(branch: Sighting, verdict: Verdict): Promise<Cause | undefined> {
     if (verdict === 'undecided') return { reason: 'running' }
-    if (verdict === 'foreign' || verdict === 'otherHistory') return { reason: verdict }
+    if (verdict === 'foreign' || verdict === 'forgotten') return { reason: 'foreign' }
+    if (verdict === 'otherHistory') return { reason: verdict }
     const { kind } = await branch.end(verdict === 'committed' ? 'commit' : 'abort')
     // `busy`: MariaDB lets no other session end a branch while its own is connected.
     if (kind !== 'done') return kind === 'busy' ? { reason: 'running' } : undefined

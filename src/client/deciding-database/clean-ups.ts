@@ -14,7 +14,7 @@ const CLEAN_UP_MS = 60_000
 const OVERDUE_MS_MAX = 600_000
 
 export interface CleanUpsParts extends DecidingParts {
-  readonly decider: Pick<Decider, 'database' | 'store' | 'cluster' | 'decisions'>
+  readonly decider: Pick<Decider, 'database' | 'store' | 'cluster' | 'single' | 'named'>
   /** The clusters whose witness rows it deletes. */
   readonly clusters: readonly ClusterId[]
   readonly servers: Servers
@@ -107,7 +107,7 @@ export class CleanUps {
     const cleaner = new Cleaner({
       ...this.#parts,
       store,
-      decisions: decider.decisions,
+      decisions: [decider.single, decider.named],
       answering: () => answering().filter((each) => databases.includes(each)),
     })
     let witnesses: Promise<unknown> | undefined

@@ -14,9 +14,9 @@ const LOCK_TIMEOUTS_MAX = 5
 const LOCK_RETRY_MS = 200
 
 export interface CleanerParts {
-  readonly settings: Pick<DecidingSettings, 'resources' | 'keepMs' | 'isList'>
-  /** Those that this process makes in `store`. */
-  readonly decisions: Pick<Decisions, 'cluster' | 'peek'>
+  readonly settings: Pick<DecidingSettings, 'resources' | 'keepMs'>
+  /** Of each cluster that `store` decides. */
+  readonly decisions: readonly Pick<Decisions, 'cluster' | 'peek'>[]
   readonly store: DecisionStore
   readonly servers: Pick<Servers, 'of' | 'inBatches'>
   readonly clock: Clock
@@ -79,7 +79,7 @@ export class Cleaner {
       const listings = await this.#list(rows)
       const ended = rows.filter(({ txid, others }) => listsNone(listings, others, (branch) => branch.txid === txid))
       await this.#dropUnconfirmed(ended)
-      const isCut = this.#parts.settings.isList && (await this.#cutAtBranches(ended, listings))
+      const isCut = await this.#cutAtBranches(ended, listings)
       const newest = ended.at(-1)
       if (newest !== undefined) {
         const deletion = store.transact(async (tables) => {
@@ -125,7 +125,7 @@ export class Cleaner {
   }
 
   /**
-   * With a list, a branch below the watermark needs an operator (rule 5 in decisions.ts). So the watermark passes no undecided branch, and does not
+   * A branch below the watermark needs an operator (rule 5 in decisions.ts). So the watermark passes no undecided branch, and does not
    * rise at all while a server can't be listed.
    *
    * @returns whether it has removed rows from the end of `ended`
@@ -136,9 +136,9 @@ export class Cleaner {
     const count = ended.length
     for (const { cluster, txid } of [...new Set(listings.values())].flat()) {
       const at = ended.findIndex((row) => txidTimeMs(row.txid) >= txidTimeMs(txid))
-      if (cluster !== decisions.cluster || at < 0) continue
+      const verdict = at < 0 ? undefined : await decisions.find((each) => each.cluster === cluster)?.peek(txid)
       // The watermark can't harm these. A foreign one may belong to another application, and stay for ever.
-      if (!['committed', 'foreign'].includes(await decisions.peek(txid))) ended.splice(at)
+      if (verdict !== undefined && !['committed', 'foreign', 'forgotten'].includes(verdict)) ended.splice(at)
     }
     return ended.length < count
   }
@@ -175,13 +175,13 @@ export class Cleaner {
     }
   }
 
-  /** Lists only the servers that these rows name, or with a list all of them. */
+  /** Lists all servers, unless there are no rows. */
   async #list(rows: readonly Pick<DecisionRow, 'others'>[]): Promise<Listings> {
-    const { settings, servers, answering, decisions } = this.#parts
-    const names = new Set(rows.flatMap(({ others }) => databasesIn(others)))
-    if (settings.isList && rows.length > 0) for (const { name } of settings.resources) names.add(name)
-    const clusters = [...new Set([decisions.cluster, ...rows.map(({ others }) => clusterIn(others))])]
-    const named = answering().filter(({ name }) => names.has(name) && !this.#unlisted.has(name))
+    const { servers, answering, decisions } = this.#parts
+    const clusters = [
+      ...new Set([...decisions.map(({ cluster }) => cluster), ...rows.map(({ others }) => clusterIn(others))]),
+    ]
+    const named = answering().filter(({ name }) => rows.length > 0 && !this.#unlisted.has(name))
     const listings = new Map<string, readonly PreparedBranch[]>()
     const list = async (server: Server): Promise<void> => {
       const branches = await server.listOnPrimary(clusters).catch(() => 'failed' as const)

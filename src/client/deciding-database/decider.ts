@@ -1,6 +1,6 @@
 import { assert, type ClusterId, toError, waitAtMost, warn } from '../../base/index.ts'
 import { type AnyResource, type DecisionStore, HIDDEN_TIMELINE, type StoreState } from '../../databases/sql/index.ts'
-import type { ClaimReply, ClaimRequest, Refusal } from '../../protocol/index.ts'
+import { type ClaimReply, type ClaimRequest, ISSUER_TAKEN, type Refusal } from '../../protocol/index.ts'
 import { DECIDING_CLUSTER, namedClusterOf } from './clusters.ts'
 import { Decisions, isSame } from './decisions.ts'
 import type { DecidingParts } from './options.ts'
@@ -55,7 +55,10 @@ export class Decider {
       return matches
     }
     // Once more, because a pool may hand out a connection that a restart of the server has closed.
-    const attempt = (): Promise<StoreState> => this.decisions.claim(request, names, isExpected)
+    const attempt = async (): Promise<StoreState | 'taken'> =>
+      request.logId === undefined && (await this.decisions.hasIssuer(request.issuer))
+        ? 'taken'
+        : this.decisions.claim(request, names, isExpected)
     const claiming = attempt().catch((error: unknown) => {
       if (isClosed()) throw error
       return attempt()
@@ -66,6 +69,7 @@ export class Decider {
       // The statement may still run.
       mayHaveWritten ||= state === undefined
       if (state === undefined) throw new Error(`"${this.database.name}" did not answer within ${timeoutMs} ms`)
+      if (state === 'taken') return ISSUER_TAKEN
       this.#noteState(state)
       return {
         kind: 'claimed',

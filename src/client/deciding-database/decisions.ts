@@ -1,13 +1,13 @@
-import { type ClusterId, issuerOf, RecentMap, type Txid, txidTimeMs } from '../../base/index.ts'
+import { type ClusterId, type IssuerId, issuerOf, RecentMap, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { DecisionRow, DecisionStore, DecisionTables, History, StoreState } from '../../databases/sql/index.ts'
 import type { Claim } from '../../protocol/index.ts'
 import { claimKeyOf, DECIDING_CLUSTER } from './clusters.ts'
 import { withCluster } from './row-names.ts'
 
 /**
- * What the decision tables say about a transaction. Only the first three allow a prepared branch to be ended.
+ * What the decision tables say about a transaction. Only the first two allow a prepared branch to be ended.
  *
- * - `forgotten`: it has no commit row, and is below the watermark. If it was committed, none of its branches is still prepared.
+ * - `forgotten`: it has no commit row, and is below the watermark. It may have been committed; see rule 5.
  * - `undecided`: it is running, or (without presumed abort) has no row.
  * - `foreign`: it was not claimed in these tables. They are a copy, were restored, or belong to another application. Also see rule 5.
  * - `otherHistory`: it was claimed before a failover or a restore, which may have lost its commit row.
@@ -23,8 +23,8 @@ const KNOWN_COMMITS_MAX = 10_000
  * 2. P5: `aborted` is answered only when an abort row is durable. It refuses the commit row of a process that had stalled.
  * 3. P9: a missing row means an abort only if the txid was claimed in these tables, in their present history.
  * 4. An abort row is **proven** if it was written under rule 3, or by the transaction's own process. It then holds in every history.
- * 5. A restored shard may bring back a branch whose commit row has been deleted. So in a named cluster, a transaction below the watermark
- *    is `foreign` instead of `forgotten`, and an abort row is proven only when it is known to have replaced no commit row.
+ * 5. A restore may bring back a branch whose commit row has been deleted, so no abort is presumed below the watermark. There a named
+ *    cluster answers `foreign`, unless the abort row is known to have replaced no commit row. `DECIDING_CLUSTER` answers `forgotten`.
  */
 export class Decisions {
   /** Of the branches that it answers for. */
@@ -58,6 +58,11 @@ export class Decisions {
       await tables.putClaim({ issuer, fromMs: previous?.fromMs ?? claim.fromMs, beforeMs, history, others })
       return state
     })
+  }
+
+  /** Whether the tables have a claim under this id. */
+  async hasIssuer(issuer: IssuerId): Promise<boolean> {
+    return (await this.#store.transact((tables) => tables.claimsOf(claimKeyOf(this.cluster, issuer)))).length > 0
   }
 
   /** This process has received the answer to the transaction's COMMIT, and knows its outcome even if a failover loses the row. */

@@ -109,14 +109,14 @@ describe('a database that does not answer', () => {
     expect(world.hotels.ended).toEqual([txid])
   })
 
-  test('delays neither the clean-up of the others, nor that of resolve()', async () => {
+  test('keeps all commit rows, but does not delay the deletion of other databases’ witness rows', async () => {
     for (const isResolving of [false, true]) {
       const world = new RecoveryWorld('postgres', 3)
       world.cars.silentAt = 'list'
-      const [kept] = [world.expiredRow('cars'), world.expiredRow('hotels')]
+      const kept = [world.expiredRow('cars'), world.expiredRow('hotels')]
       if (isResolving) void world.recovery.resolve()
       await world.run(isResolving ? 2_100 : 6_500, isResolving ? {} : { transactionEveryMs: 1_000 })
-      expect([world.rows.map(({ txid }) => txid), world.hotels.witnessDeletions]).toEqual([[kept], 1])
+      expect([world.rows.map(({ txid }) => txid), world.hotels.witnessDeletions]).toEqual([kept, 1])
     }
   })
 

@@ -66,6 +66,13 @@ test('a claim is confirmed only after it was applied, and the next leader decide
   expect(answers.map(({ word }) => word)).toEqual(['committed', 'aborted presumed'])
 })
 
+test('a new issuer is refused if its id has a claim already', async () => {
+  const bench = await TestCoordinator.leading()
+  claim(bench, LOG_ID)
+  await settle()
+  expect(claim(bench, undefined)).toMatchObject([{ kind: 'refused', code: 'TXN_FOREIGN' }])
+})
+
 test.each([undefined, 'fedcba9876543210'])(
   'P9: a claim for the log %s only learns the id of this one',
   async (logId) => {

@@ -1,7 +1,7 @@
 import type { Clock, IssuerId, Logger, NodeId, Txid } from '../../base/index.ts'
 import type { DecisionLog } from '../../consensus/decision-log/index.ts'
 import type { Claim, ClaimReply, ClaimRequest } from '../../protocol/index.ts'
-import { refusal } from '../../protocol/index.ts'
+import { ISSUER_TAKEN, refusal } from '../../protocol/index.ts'
 import { CLAIMS_MINOR } from '../../protocol/wire/index.ts'
 import type { Ledger, LogIdentity } from '../ledger/index.ts'
 import type { CoordinatorOptions } from './options.ts'
@@ -9,7 +9,7 @@ import type { LedgerProposal } from './proposal-queue.ts'
 
 export interface ClaimRecorderParts {
   readonly log: Pick<DecisionLog, 'memberMinors'>
-  readonly ledger: Pick<Ledger, 'identity' | 'isNew' | 'isForeign' | 'lastUsedMs'>
+  readonly ledger: Pick<Ledger, 'hasIssuer' | 'identity' | 'isNew' | 'isForeign' | 'lastUsedMs'>
   readonly clock: Clock
   readonly logger: Logger
   readonly options: Pick<CoordinatorOptions, 'openMax' | 'unclaimedMs'>
@@ -95,6 +95,7 @@ export class ClaimRecorder {
     const logId = ledger.identity?.logId
     if (logId === undefined && this.#proposed !== undefined) return void this.#awaitingIdentity.push(waiter)
     const { issuer, fromMs, beforeMs } = request
+    if (request.logId === undefined && ledger.hasIssuer(issuer)) return reply(ISSUER_TAKEN)
     if (logId === undefined || logId !== request.logId || fromMs >= beforeMs) return reply({ kind: 'claimed', logId })
     this.#awaitingRecord.set(issuer, [...(this.#awaitingRecord.get(issuer) ?? []), waiter])
     this.#waiterCount++

@@ -1,4 +1,4 @@
-import { type Txid, txidTimeMs } from '../../base/index.ts'
+import { type IssuerId, type Txid, txidTimeMs } from '../../base/index.ts'
 import type { Knowledge, Outcome, OverrideTarget, Settlement, TransactionView } from '../../protocol/transaction.ts'
 import { applyCommand } from './apply.ts'
 import { phaseTwoBranches } from './branches.ts'
@@ -96,6 +96,10 @@ export class Ledger {
    */
   isForeign(txid: Txid, identity = this.#state.identity): boolean {
     return isForeign(this.#state, identity, txid)
+  }
+
+  hasIssuer(issuer: IssuerId): boolean {
+    return this.#state.claims.has(issuer)
   }
 
   get identity(): LogIdentity | undefined {

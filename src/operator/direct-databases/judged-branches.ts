@@ -72,7 +72,7 @@ function nameOfDecider(cluster: ClusterId, deciders: Deciders, usages: Usages): 
   return names.find((name) => namedClusterOf(name) === cluster)
 }
 
-const RELIABLE: readonly DeploymentBranch['verdict'][] = ['committed', 'aborted', 'forgotten', 'undecided']
+const RELIABLE: readonly DeploymentBranch['verdict'][] = ['committed', 'aborted', 'undecided']
 
 function withVerdict({ orphan: _, ...branch }: ListedBranch, { verdict, decider }: Judged): DeploymentBranch {
   const { txid, ageMs, committedSiblings = [] } = branch
@@ -85,5 +85,5 @@ function withVerdict({ orphan: _, ...branch }: ListedBranch, { verdict, decider 
 
 function knowledgeOf(verdict: DeploymentBranch['verdict']): Knowledge {
   if (verdict === 'aborted') return { kind: verdict, reason: 'presumed', participant: undefined }
-  return { kind: verdict === 'committed' || verdict === 'forgotten' ? verdict : 'unknown' }
+  return { kind: verdict === 'committed' ? verdict : 'unknown' }
 }

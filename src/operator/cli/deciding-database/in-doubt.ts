@@ -13,7 +13,7 @@ const BY_HAND = 'See "Operating" in docs/guides/deciding-database.md'
 const MEANING: Readonly<Record<DeploymentBranch['verdict'], string>> = {
   committed: `It has a commit row, so the branch will be committed. ${BY_ANY_PROCESS}`,
   aborted: `It has an abort row, so the branch will be rolled back. ${BY_ANY_PROCESS}`,
-  forgotten: `It is old and has no commit row, so the branch will be rolled back. ${BY_ANY_PROCESS}`,
+  forgotten: `Its commit row may have been deleted as old, and a restore may have brought the branch back. It waits for an operator. ${BY_HAND}`,
   undecided: `It has no row yet. Unless its application is still committing it, the branch will be rolled back. ${BY_ANY_PROCESS}`,
   foreign: `It was not begun against these tables, or is older than their rows. Check --decide-in and --table: it may belong to another application. If the tables were restored or recreated, it waits for an operator. ${BY_HAND}`,
   otherHistory: `The deciding database has failed over or was restored since it began, and may have lost its commit row. It waits for an operator. ${BY_HAND}`,

@@ -186,7 +186,6 @@ async function secureDecision({ deciders }: Deployment, shown: DeploymentBranch,
     throw new SettleTooEarlyError(
       `the application of ${txid} is still committing it, so nothing was changed. If it has stalled, wait for its timeoutMs or end its session in the deciding database`,
     )
-  const isAborted = verdict === 'aborted' || verdict === 'forgotten'
-  if (shown.verdict === 'committed' ? verdict === 'committed' : isAborted) return
+  if (verdict === (shown.verdict === 'committed' ? 'committed' : 'aborted')) return
   throw new SettleTooEarlyError(`${txid} has become "${verdict}" meanwhile, so nothing was changed. Repeat the command`)
 }

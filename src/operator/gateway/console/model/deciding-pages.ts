@@ -158,7 +158,7 @@ const SOON = 'Any running process of the application does that within seconds.'
 const VERDICTS: Readonly<Record<DeploymentBranch['verdict'], readonly [BranchCard['decision'], string]>> = {
   committed: ['committed', `It will be committed. ${SOON}`],
   aborted: ['aborted', `It will be rolled back. ${SOON}`],
-  forgotten: ['forgotten', `It is old and has no commit row, so it will be rolled back. ${SOON}`],
+  forgotten: ['lost', 'Nothing, until an operator ends it. Its commit row may have been deleted as old.'],
   undecided: ['noRow', `Unless its application is still committing it, it will be rolled back. ${SOON}`],
   foreign: [
     'foreign',
