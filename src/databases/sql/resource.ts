@@ -37,6 +37,11 @@ export interface Resource<Session, Kind extends string = ResourceKind> {
   readonly hasBranches?: boolean | undefined
   /** Keeps one session of its pool free of transactions, until the returned function is called. */
   reserveSession?(): (() => void) | undefined
+  /**
+   * Keeps one session checked out for `inDoubt`, until the returned function is called. Plain queries that wait for a prepared branch may
+   * take all others. No effect on a pool with a single session.
+   */
+  keepSpareSession?(): () => void
 
   /** Used by the resolver and by operators. */
   readonly inDoubt: PreparedBranches
@@ -80,6 +85,12 @@ export interface BeginOptions {
   readonly mayUseReserved?: boolean
   /** Whether the database's transaction may begin only with the branch's first statement. A failure to begin is then that statement's. */
   readonly mayDeferBegin?: boolean
+  /** How long a statement may wait for a lock. Default: the session's setting. */
+  readonly lockWaitMs?: number | undefined
+  /** Whether another process ends the branch after PREPARE. The session then returns to its pool at `handOver`. */
+  readonly detaches?: boolean
+  /** Whether the open branch holds a lock by which `DecisionTables.isRunning` sees that its process lives. */
+  readonly showsRunning?: boolean
 }
 
 const NAMES = Symbol.for('concordat.databaseNames')
@@ -141,6 +152,12 @@ export interface BranchSession<Session>
    */
   escapesOnAbort?(): Promise<boolean>
 
+  /** Begins the database's transaction now, if `mayDeferBegin` has put that off. */
+  beginNow?(): Promise<void> | undefined
+
+  /** Makes `prepare` vote commit even if the branch wrote nothing, so that `PreparedBranches.evidence` can tell how it ends. Call it before `prepare`. */
+  leaveEvidence?(): void
+
   /** Phase one. Ends the application's use of the session. Database errors are returned, never thrown. */
   prepare(): Promise<PrepareResult>
 
@@ -192,6 +209,8 @@ interface WatchedSession {
   noteBlocked(): void
   /** Names the prepared branches that its running statement waits for, as a clause for an error message. Never rejects. */
   describeWait(): Promise<string | undefined> | undefined
+  /** The gids of the prepared branches of which its running statement is seen to wait for one. Never rejects. */
+  preparedBlockers(): Promise<readonly string[]>
 }
 
 /** A session that knows of explicit locks. They may protect data in another database, so it commits after the other branches. */
@@ -205,6 +224,8 @@ interface LockingSession {
 interface VoteForecast {
   /** True if a statement was not a SELECT or the like. */
   readonly mayHaveWritten: boolean
+  /** After `prepare`: as `mayHaveWritten`, and also true if a SELECT is known to have written. */
+  readonly hasWritten: boolean
   /** Whether it has sent only reads. Their functions may still have taken locks or sent notifications, which its database does not reveal. */
   readonly seemsReader: boolean
   /** Whether `prepare` would vote read-only. Call it after `seal`. Never throws. */

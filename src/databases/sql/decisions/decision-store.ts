@@ -88,6 +88,8 @@ export interface DecisionTables {
   state(): Promise<StoreState>
 
   read(txid: Txid): Promise<DecisionRow | undefined>
+  /** Whether a branch that began with `showsRunning` is open. It only saves needless aborts. Absent if the database can't tell. */
+  isRunning?(txid: Txid): Promise<boolean>
   /**
    * Writes the transaction's row, so that the commit waits for a synchronous standby. If there is none, inserts an abort row.
    *
