@@ -133,6 +133,11 @@ export interface CoordinatorClient {
   claim?(request: ClaimRequest, timeoutMs: number): Promise<ClaimReply>
   /** The `tenantsName` of each server on which the leader recovers tenants. Without this method there is none. */
   tenantServers?(timeoutMs: number): Promise<readonly string[] | Refusal>
+  /**
+   * The databases in which the leader can end branches, those of executions included. A leader of release 0.5.0, which does not see
+   * executions, gives a refusal that is not retryable.
+   */
+  configuredDatabases?(timeoutMs: number): Promise<readonly string[] | Refusal>
   /** Without it, `Concordat.resolve()` and `Concordat.oldestInDoubtMs` are refused. */
   readonly recovery?: RecoverySource
   /** Describes, for an error message, why no leader answers. */

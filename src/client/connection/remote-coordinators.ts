@@ -41,8 +41,8 @@ export class RemoteCoordinators implements CoordinatorClient {
   readonly #waiters = new Set<(id: ClusterId | undefined, error?: unknown) => void>()
   #clusterId: ClusterId | undefined
   #leader: Connection | undefined
-  /** The answer of the latest leader. Its configuration changes only with a restart, which ends the connection. */
-  #tenantServers: Promise<readonly string[] | Refusal> | undefined
+  /** The answers of the latest leader, by admin method. Its configuration changes only with a restart, which ends the connection. */
+  readonly #names = new Map<string, Promise<readonly string[] | Refusal>>()
   #running: readonly Txid[] = []
   #waits: WaitListener | undefined
   #retryTimer: Timer | undefined
@@ -60,7 +60,7 @@ export class RemoteCoordinators implements CoordinatorClient {
       onCluster: (clusterId) => this.#clusterFound(clusterId),
       onLeader: (connection) => {
         this.#leader = connection
-        if (connection !== undefined) this.#tenantServers = undefined
+        if (connection !== undefined) this.#names.clear()
         this.#requests.switchTo(connection)
         this.#acks.switchTo(connection)
       },
@@ -118,9 +118,11 @@ export class RemoteCoordinators implements CoordinatorClient {
   }
 
   tenantServers(timeoutMs: number): Promise<readonly string[] | Refusal> {
-    if (this.#isClosed) return Promise.reject(new ConcordatClosedError())
-    this.#tenantServers ??= this.#askTenantServers(timeoutMs)
-    return this.#tenantServers
+    return this.#namesOf('tenants.servers', timeoutMs)
+  }
+
+  configuredDatabases(timeoutMs: number): Promise<readonly string[] | Refusal> {
+    return this.#namesOf('databases', timeoutMs)
   }
 
   describe(): string {
@@ -186,10 +188,15 @@ export class RemoteCoordinators implements CoordinatorClient {
     return ++this.#lastId
   }
 
-  async #askTenantServers(timeoutMs: number): Promise<readonly string[] | Refusal> {
-    const answer = await this.#askLeader('tenants.servers', timeoutMs)
+  #namesOf(method: string, timeoutMs: number): Promise<readonly string[] | Refusal> {
+    if (this.#isClosed) return Promise.reject(new ConcordatClosedError())
+    return this.#names.getOrInsertComputed(method, () => this.#askNames(method, timeoutMs))
+  }
+
+  async #askNames(method: string, timeoutMs: number): Promise<readonly string[] | Refusal> {
+    const answer = await this.#askLeader(method, timeoutMs)
     if (typeof answer === 'string') return JSON.parse(answer) as readonly string[]
-    this.#tenantServers = undefined
+    this.#names.delete(method)
     // The request changes nothing, so no outcome is pending.
     return answer.retryable ? { ...answer, code: 'NOT_LEADER' } : answer
   }

@@ -63,6 +63,7 @@ test('if operators are named, other certificates keep all roles except that one'
   expect(await ask('members.list', {}, { tls: application })).toBe('done')
   expect(await ask('leader.missed', { node: 2 }, { tls: application })).toBe('done')
   expect(await ask('tenants.servers', {}, { tls: application })).toBe('done')
+  expect(await ask('databases', {}, { tls: application })).toBe('done')
   for (const method of ['backup.begin', 'members.add', 'guard.lift', 'transfer', 'settle.force', 'unheard.of'])
     expect(await ask(method, ADD, { tls: application }), method).toBe('ACCESS_DENIED')
   expect(await ask('members.add', ADD, { tls: node })).toBe('done')

@@ -52,6 +52,7 @@ const PERMISSIONS: ReadonlyMap<string, readonly CallerRole[]> = new Map(
     running: ['application'],
     'leader.missed': ['application'],
     'tenants.servers': ['application'],
+    databases: ['application', 'participant'],
     'recovery.oldest': ['application', ...READERS],
     'recovery.resolve': ['application', 'operator'],
     // `concordat doctor` uses the participant's certificate and token.

@@ -75,6 +75,10 @@ export class AdminHandler {
         return {}
       },
       'tenants.servers': () => parts.tenantServers ?? [],
+      databases: () => {
+        assertLeading(parts.coordinator)
+        return parts.resources.map(({ name }) => name)
+      },
       'recovery.oldest': () => {
         assertLeading(parts.coordinator)
         // NaN becomes null.

@@ -61,6 +61,7 @@ const REQUESTS: {
 
   outcome: ['redirects', { txid }],
   'in-doubt': ['redirects', {}],
+  databases: ['redirects', {}],
   'recovery.oldest': ['redirects', {}],
   'recovery.resolve': ['redirects', {}],
   'members.list': ['redirects', {}],

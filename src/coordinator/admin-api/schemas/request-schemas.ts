@@ -43,6 +43,8 @@ export const REQUEST_SCHEMAS = {
   'leader.missed': z.object({ node }),
   /** Sent by an application before it prepares a branch in a tenant. */
   'tenants.servers': nothing,
+  /** See `CoordinatorClient.configuredDatabases`. */
+  databases: nothing,
   /** For `Concordat.oldestInDoubtMs` and `Concordat.resolve()`. */
   'recovery.oldest': nothing,
   'recovery.resolve': nothing,
