@@ -18,7 +18,7 @@ interface Result extends Omit<Check, 'isQuick'>, Report {
 
 const USAGE = `Usage: npm run models -- [options] [name ...]
 
-Checks the models of the commit protocol. With names, runs only those checks, or those of the model "fleet", "deciding", "shards", "keys" or "serializable".
+Checks the models of the commit protocol. With names, runs only those checks, or those of the model "fleet", "deciding", "shards", "services", "keys" or "serializable".
 
   --quick  only the searches that CI runs
   --slow   only the other searches

@@ -3,6 +3,7 @@ import { DECIDING_CHECKS } from './deciding/checks.ts'
 import { KEY_CHECKS } from './keys/checks.ts'
 import { type Check, fails, holds, long, type Model, type Search, variant } from './searches.ts'
 import { SERIALIZABLE_CHECKS } from './serializable/checks.ts'
+import { SERVICE_CHECKS } from './services/checks.ts'
 import { SHARD_CHECKS } from './shards/checks.ts'
 
 const SAFETY = ['p1', 'p2', 'p5', 'p8', 'p9']
@@ -90,6 +91,7 @@ export const CHECKS: readonly Check[] = [
   ...of('fleet', [...DESIGN, ...REACHABLE, ...VARIANTS, ...LIMITS]),
   ...of('deciding', DECIDING_CHECKS),
   ...of('shards', SHARD_CHECKS),
+  ...of('services', SERVICE_CHECKS),
   ...of('keys', KEY_CHECKS),
   ...of('serializable', SERIALIZABLE_CHECKS),
 ]

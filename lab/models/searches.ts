@@ -11,7 +11,7 @@ export interface Search {
   readonly isQuick: boolean
 }
 
-export type Model = 'fleet' | 'deciding' | 'shards' | 'keys' | 'serializable'
+export type Model = 'fleet' | 'deciding' | 'shards' | 'services' | 'keys' | 'serializable'
 
 export interface Check extends Search {
   readonly model: Model

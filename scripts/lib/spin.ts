@@ -21,6 +21,7 @@ const MODELS = {
   fleet: { folder: join(root, 'lab/models'), main: 'commit.pml' },
   deciding: { folder: join(root, 'lab/models/deciding'), main: 'deciding.pml' },
   shards: { folder: join(root, 'lab/models/shards'), main: 'shards.pml' },
+  services: { folder: join(root, 'lab/models/services'), main: 'services.pml' },
   keys: { folder: join(root, 'lab/models/keys'), main: 'keys.pml' },
   serializable: { folder: join(root, 'lab/models/serializable'), main: 'serializable.pml' },
 }
@@ -124,7 +125,9 @@ export class Verifier {
     const { output } = await this.#run(await this.compile(check), ['-r', '-S', '-w10'], this.#env(check))
     return output
       .split('\n')
-      .filter((line) => /^(client|another client|database \d|log \d|tables \d|cleaner)\b/.test(line))
+      .filter((line) =>
+        /^(client|another client|database \d|log \d|tables \d|service \d|recovery|cleaner)\b/.test(line),
+      )
   }
 
   #env({ variant, scenario, properties }: Check): NodeJS.ProcessEnv {

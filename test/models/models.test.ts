@@ -53,6 +53,7 @@ test.each([
   ['fleet', 'The fleet model'],
   ['deciding', 'The deciding database model'],
   ['shards', 'The shard model'],
+  ['services', 'The service model'],
   ['keys', 'The key model'],
   ['serializable', 'The isolation model'],
 ] as const)('every variant of the model %s has a quick search, and "%s" names every check', (model, heading) => {
