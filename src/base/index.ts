@@ -82,13 +82,24 @@ export {
 } from './ids.ts'
 export { type IssuerId, issuerOf, issueTxid, needsProofOfAbort, SEQUENCE_COUNT } from './issuer.ts'
 export { JSON_DEPTH_MAX, parseJson } from './json.ts'
-export { consoleLogger, LOG_HOOKS, type Logger, logError, silentLogger, warn } from './logger.ts'
+export {
+  consoleLogger,
+  emitWarning,
+  LOG_HOOKS,
+  type Logger,
+  logError,
+  scrubbing,
+  silentLogger,
+  warn,
+} from './logger.ts'
+export { describeValue, toLosslessJson } from './lossless-json.ts'
 export * as option from './option.ts'
 export { Prng } from './prng.ts'
 export { RecentMap } from './recent-map.ts'
 export { resendDelayMs } from './resend-delay.ts'
 export { resolveUserPath } from './resolve-user-path.ts'
 export { Sampler } from './sampler.ts'
+export { scrubError, scrubText } from './scrub.ts'
 export { decodeText, listSome, printable, truncate } from './text.ts'
 export { parseTraceContext, type TraceContext, traceContextField, traceIdsOf } from './trace-context.ts'
 export { TrustedTime } from './trusted-time.ts'

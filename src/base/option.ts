@@ -3,6 +3,7 @@
 
 import { InvalidOptionsError } from './errors.ts'
 import { type ClusterId, isParticipantName, PARTICIPANT_NAME_RULE, parseClusterId } from './ids.ts'
+import { type Logger, scrubbing } from './logger.ts'
 
 /**
  * Checks the value of one option, and returns what the code should use. @throws InvalidOptionsError that names `key`
@@ -112,6 +113,13 @@ export function withDefault<T>(check: Check<T>, fallback: NoInfer<T>): Check<T> 
 
 export function optional<T>(check: Check<T>): Check<T | undefined> {
   return withDefault<T | undefined>(check, undefined)
+}
+
+/** Every logger of an application enters here, and receives only scrubbed errors. */
+export function logger(fallback: Logger): Check<Logger> {
+  const levels = ['debug', 'info', 'warn', 'error'] as const
+  const check = withDefault(methods<Logger>('an object with the methods debug, info, warn and error', levels), fallback)
+  return (value, key) => scrubbing(check(value, key))
 }
 
 export const flag: Check<boolean> = rule('true or false', (value) => typeof value === 'boolean')

@@ -1,4 +1,4 @@
-import { ConcordatError, type Txid, toError, withCauses } from '../base/index.ts'
+import { ConcordatError, emitWarning, type Txid, toError, withCauses } from '../base/index.ts'
 import {
   type AmbientTransaction,
   type AnyResource,
@@ -211,10 +211,10 @@ export class Ambient implements AmbientTransaction {
 
   #warn(error: Error): void {
     const { code } = error as { code?: unknown }
-    process.emitWarning(
+    emitWarning(
       `a call of transaction ${this.txid} that the callback did not await failed after the transaction's end` +
         `${atPlace(error)}: ${typeof code === 'string' ? `${code}: ` : ''}${error.message}`,
-      { type: 'ConcordatWarning', detail: error.stack ?? '' },
+      error.stack,
     )
   }
 }

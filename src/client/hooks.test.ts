@@ -1,3 +1,4 @@
+import { inspect } from 'node:util'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { type MemoryBranch, MemoryResource } from '../../lab/support/client/memory-resource.ts'
 import { refuse, ScriptedCoordinators } from '../../lab/support/client/scripted-coordinators.ts'
@@ -121,4 +122,15 @@ test('a hook that could never run is refused', async () => {
   await expect(concordat.transaction(() => afterCommit(Promise.resolve() as never))).rejects.toThrow(
     'must be a function',
   )
+})
+
+test('the logger receives the error of a hook without its request and credentials', async () => {
+  const cause = Object.assign(new Error('no route to postgres://app:hunter2@db/shop'), { sql: "SELECT 'hunter2'" })
+  const fields = { code: 'E_MAIL', token: 'hunter2', response: { status: 401, data: 'hunter2' } }
+  const error = Object.assign(new Error('rejected Bearer hunter2hunter2', { cause }), fields)
+  await concordat.transaction(() => afterCommit(() => Promise.reject(error)))
+  expect(logger.warn.mock.calls).toMatchObject([
+    [{ err: { code: 'E_MAIL', cause: { message: 'no route to postgres://app:***@db/shop' } } }, expect.any(String)],
+  ])
+  expect(inspect(logger.warn.mock.calls, { depth: 9 })).not.toContain('hunter2')
 })

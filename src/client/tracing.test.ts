@@ -115,3 +115,10 @@ test('P10: a transaction whose branch has escaped is unknown, not aborted', asyn
 test('anything but a tracer is refused at once', () => {
   expect(() => Concordat.over(coordinators, { tracer: trace as never })).toThrow('trace.getTracer')
 })
+
+test('a span records an error without its credentials', async () => {
+  await concordat.transaction(() => Promise.reject(new Error('GET /pay?id=7&token=hunter2 failed'))).catch(() => {})
+  const events = exporter.getFinishedSpans().flatMap((span) => span.events)
+  expect(events).toMatchObject([{ attributes: { 'exception.message': 'GET /pay?id=7&token=*** failed' } }])
+  expect(JSON.stringify(events)).not.toContain('hunter2')
+})

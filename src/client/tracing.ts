@@ -1,5 +1,5 @@
 import { tracingChannel } from 'node:diagnostics_channel'
-import { parseTraceContext, type TraceContext, type Txid } from '../base/index.ts'
+import { parseTraceContext, scrubError, type TraceContext, type Txid } from '../base/index.ts'
 import { BranchEscapedError } from '../databases/sql/index.ts'
 import { OutcomeUnknownError, TransactionAbortedError } from './errors.ts'
 
@@ -94,7 +94,7 @@ export function traceStep<T>(step: Step, run: (span?: TracedSpan) => Promise<T>)
     try {
       return await run(span)
     } catch (error) {
-      span.recordException(error instanceof Error ? error : String(error))
+      span.recordException(scrubError(error))
       span.setStatus({ code: ERROR })
       throw error
     } finally {

@@ -1,4 +1,12 @@
-import { awake, InvalidOptionsError, RecentMap, systemClock, toError, waitAtMost } from '../../base/index.ts'
+import {
+  awake,
+  emitWarning,
+  InvalidOptionsError,
+  RecentMap,
+  systemClock,
+  toError,
+  waitAtMost,
+} from '../../base/index.ts'
 import {
   type AnyResource,
   ambientTransaction,
@@ -243,8 +251,7 @@ export class Tenants<Database extends AnyResource<unknown> = AnyResource<unknown
     try {
       await waitAtMost(systemClock, CALL_MS_MAX, Promise.resolve(this.#settings.close(database)))
     } catch (thrown) {
-      const message = `the tenant ${JSON.stringify(database.name)} did not close: ${toError(thrown).message}`
-      process.emitWarning(message, { type: 'ConcordatWarning' })
+      emitWarning(`the tenant ${JSON.stringify(database.name)} did not close: ${toError(thrown).message}`)
     }
   }
 }

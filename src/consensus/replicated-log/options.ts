@@ -97,7 +97,7 @@ const logOptions = option.object({
   snapshotEntries: option.withDefault(option.whole(1, 1e9), 100_000),
   autoVerify: option.withDefault(option.flag, true),
   onLeader: option.withDefault(option.callback<(leader: number | undefined) => void>(), () => {}),
-  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
+  logger: option.logger(consoleLogger),
 } satisfies option.ChecksOf<AnyLogOptions>)
 
 /** @throws InvalidOptionsError that names the option and what was expected, TlsFailedError */

@@ -1,4 +1,4 @@
-import { ConfigError, isLoopback, type Logger, type NodeId, sleep, truncate } from '../../base/index.ts'
+import { ConfigError, isLoopback, type Logger, type NodeId, scrubbing, sleep, truncate } from '../../base/index.ts'
 import type { FleetLog, StopReason } from '../../consensus/decision-log/index.ts'
 import { resourceFromUrl } from '../../databases/from-url.ts'
 import type { Resource } from '../../databases/sql/index.ts'
@@ -226,9 +226,10 @@ export class CoordinatorServer {
    */
   static async start(
     config: ServerConfig,
-    logger: Logger,
+    output: Logger,
     given: Partial<ServerSeams> = {},
   ): Promise<CoordinatorServer> {
+    const logger = scrubbing(output)
     const tls = tlsOptionsOf(config, logger)
     const seams = chooseSeams(given, tls)
     const endpoint = listenEndpoint(config, given.network === undefined)

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { ConcordatError, consoleLogger, systemClock, toError } from '../../base/index.ts'
+import { ConcordatError, consoleLogger, scrubbing, systemClock, toError } from '../../base/index.ts'
 import { printLine, printStderr } from '../../base/terminal.ts'
 import { type AskOptions, CoordinatorUnreachableError } from '../../coordinator/admin-api/index.ts'
 import { addTlsOptions, askOptions, type CoordinatorFlags, coordinatorAddresses } from './connection-options.ts'
@@ -96,7 +96,7 @@ async function serve(given: readonly string[], flags: ConsoleFlags): Promise<voi
     port: flags.port ?? 0,
     name: operatorName(flags),
     role: flags.readOnly === true ? 'viewer' : 'operator',
-    logger: consoleLogger,
+    logger: scrubbing(consoleLogger),
   })
   printStderr('The console runs until you press Ctrl-C. This link signs you in:')
   printLine(link)

@@ -1,4 +1,4 @@
-import { awake, type Clock, parseClusterId, silentLogger, sleep, withPoints } from '../../base/index.ts'
+import { awake, type Clock, parseClusterId, sleep, withPoints } from '../../base/index.ts'
 import {
   type Carried,
   type JoinedResource,
@@ -55,9 +55,9 @@ export class Joining {
   constructor(options: JoiningOptions, given: Partial<ParticipantSeams> = {}) {
     const seams = participantSeams(given)
     const { clock } = seams
-    const { cluster, timeoutMaxMs, openMax, closeTimeoutMs, interceptRejections } = checkJoiningOptions(options)
+    const { cluster, timeoutMaxMs, openMax, closeTimeoutMs, interceptRejections, logger } = checkJoiningOptions(options)
     if (!interceptRejections) stopIntercepting()
-    const { resources, logger = silentLogger } = options
+    const { resources } = options
     const clusterId = parseClusterId(cluster)
     this.#closeTimeoutMs = closeTimeoutMs
     this.#clock = clock

@@ -1,4 +1,4 @@
-import { InvalidOptionsError, type Logger, option } from '../../base/index.ts'
+import { InvalidOptionsError, type Logger, option, silentLogger } from '../../base/index.ts'
 import type { ConcordatOptions } from '../../client/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { JOINED_RESOURCE_CHARACTERS_MAX } from '../../protocol/index.ts'
@@ -56,7 +56,7 @@ export const checkJoiningOptions = option.object({
   timeoutMaxMs: option.withDefault(option.whole(1, DAY_MS), JOINING_DEFAULTS.timeoutMaxMs),
   openMax: option.withDefault(option.whole(1, 100_000), JOINING_DEFAULTS.openMax),
   closeTimeoutMs: option.withDefault(option.whole(1, DAY_MS), JOINING_DEFAULTS.closeTimeoutMs),
-  logger: option.passedOn(),
+  logger: option.logger(silentLogger),
 } satisfies option.ChecksOf<JoiningOptions>)
 
 function checkResources(resources: unknown): void {

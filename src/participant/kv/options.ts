@@ -87,7 +87,7 @@ const storeOptions = option.object({
   rules: option.withDefault(option.passedOn<readonly Rule[]>(), []),
   limits: option.withDefault(limits, limits({})),
   keepMs: positive('keepMs'),
-  logger: option.withDefault(option.passedOn<Logger>(), silentLogger),
+  logger: option.logger(silentLogger),
 } satisfies option.ChecksOf<KeyValueParticipantOptions>)
 
 /** The options with their defaults. */

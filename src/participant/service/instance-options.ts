@@ -42,7 +42,7 @@ export const INSTANCE_OPTIONS = {
   journal: option.rule('the path of a directory, postgresJournal(pool) or mysqlJournal(pool)', isJournal, (journal) =>
     typeof journal === 'string' ? journal : typeof journal,
   ),
-  logger: option.withDefault(option.passedOn<Logger>(), silentLogger),
+  logger: option.logger(silentLogger),
   concurrency: option.withDefault(option.whole(1, CONCURRENCY_MAX), BRANCH_MANAGER_DEFAULTS.concurrency),
   strict: option.strict,
   prepare: option.callback(),

@@ -41,7 +41,7 @@ const checkOptions = option.object({
   name: option.passedOn(),
   ...tableOptions('concordat_inbox'),
   keepMs: retentionOption,
-  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
+  logger: option.logger(consoleLogger),
 } satisfies option.ChecksOf<InboxOptions>)
 const ATTEMPTS = 5
 

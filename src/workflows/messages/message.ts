@@ -1,3 +1,4 @@
+import { toLosslessJson } from '../../base/index.ts'
 import { MessageValueError } from './errors.ts'
 
 /** What an application sends. */
@@ -78,7 +79,7 @@ function isCollection(headers: object): headers is Iterable<[string, unknown]> {
 function toJson(value: unknown): string {
   let text: string | undefined
   try {
-    text = JSON.stringify(value)
+    text = toLosslessJson(value, 'value')
   } catch (cause) {
     throw new MessageValueError(`the value of a message can't be stored as JSON: ${(cause as Error).message}`, {
       cause,

@@ -48,7 +48,7 @@ const checks = {
     ),
   ),
   ...tableOptions(DEFAULT_OUTBOX_TABLE),
-  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
+  logger: option.logger(consoleLogger),
 } satisfies option.ChecksOf<OutboxOptions>
 
 export type OutboxSettings = option.Checked<typeof checks> & {

@@ -1,3 +1,4 @@
+import { scrubText } from '../../../base/index.ts'
 import type { Send } from '../../../databases/sql/index.ts'
 import { insertNew, nowOf, type SqlKind, sessionOf } from '../../../databases/sql/index.ts'
 import { MISSED_MS } from '../../sql-tables/index.ts'
@@ -104,7 +105,11 @@ export class OutboxMeta {
   }
 
   async recordFailure(send: Send, { number, id, attempts, error }: PublishFailure): Promise<void> {
-    const characters = [...error.slice(0, 4 * VALUE_CHARACTERS_MAX).replace(/[\p{Cc}\p{Cs}]+/gu, ' ')]
+    const characters = [
+      ...scrubText(error)
+        .slice(0, 4 * VALUE_CHARACTERS_MAX)
+        .replace(/[\p{Cc}\p{Cs}]+/gu, ' '),
+    ]
     const short =
       characters.length > VALUE_CHARACTERS_MAX ? [...characters.slice(0, VALUE_CHARACTERS_MAX - 1), '…'] : characters
     const rows = `VALUES (${ROWS.failed}, 0, NULL), (${ROWS.error}, 0, NULL)`
