@@ -74,7 +74,7 @@ export async function open({ path, mode, urls, sessions, coordinators, dataDir }
       await Promise.all([left.query(debit(account)), mode !== 'single' && mode !== 'orm' && right.credit(account)])
     })
   const keyed = (account: number): Promise<void> =>
-    concordat.transaction({ key: crypto.randomUUID(), keyHome: right.resource }, async () => {
+    concordat.transaction({ scope: 'bench', key: crypto.randomUUID(), keyHome: right.resource }, async () => {
       await right.credit(account)
     })
   return {

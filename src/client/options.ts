@@ -104,15 +104,7 @@ export const COMMON_OPTIONS = {
   decisionTimeoutMs: option.withDefault(timeout, DEFAULTS.decisionTimeoutMs),
   closeTimeoutMs: option.withDefault(timeout, DEFAULTS.closeTimeoutMs),
   deadlockDetection: option.withDefault(option.flag, true),
-  logger: option.withDefault(
-    option.methods<Logger>('an object with the methods debug, info, warn and error', [
-      'debug',
-      'info',
-      'warn',
-      'error',
-    ]),
-    silentLogger,
-  ),
+  logger: option.logger(silentLogger),
   tracer: option.optional(
     option.methods<Tracer>('an OpenTelemetry tracer, for example trace.getTracer("shop")', ['startActiveSpan']),
   ),
@@ -157,6 +149,7 @@ const checkedLater = (): undefined => undefined
 const transactionOptions = option.object({
   ...TRANSACTION_OPTIONS,
   key: checkedLater,
+  scope: checkedLater,
   fingerprint: checkedLater,
   keyHome: checkedLater,
 })

@@ -148,14 +148,16 @@ export interface TransactionOptions {
    * @example
    * import type { IncomingMessage } from 'node:http'
    *
-   * function book(request: IncomingMessage): Promise<{ seat: number }> {
-   *   return concordat.transaction({ key: request.headers['idempotency-key'] }, async () => {
+   * function book(request: IncomingMessage, user: string): Promise<{ seat: number }> {
+   *   return concordat.transaction({ key: request.headers['idempotency-key'], scope: `book:${user}` }, async () => {
    *     await flights.query('insert into seats values ($1, $2)', [7, 'Ann'])
    *     return { seat: 7 }
    *   })
    * }
    */
   readonly key?: string | readonly string[] | null | undefined
+  /** Required with a key: who calls, and for what. Calls with different scopes never share a result. A repeat must have the same one. */
+  readonly scope?: string | undefined
   /** Identifies the request, for example its body. A call whose key was committed with another fingerprint throws KeyReusedError. */
   readonly fingerprint?: string | undefined
   /** The database that keeps this key, instead of `keys.home`. A key is unique only within its home, so a repeat must name the same one. */

@@ -97,10 +97,13 @@ describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
       const concordat = new Concordat({ decideIn: shop.database, resources, create: true })
       onTestFinished(() => concordat.close())
       return (...statements: (string | (() => Promise<unknown>))[]) =>
-        concordat.transaction({ key: role === 'the home of a key' ? crypto.randomUUID() : undefined }, async () => {
-          for (const sql of statements) await (typeof sql === 'string' ? shop.send(sql) : outside(sql))
-          if (others > 0) await other.send(LOCAL)
-        })
+        concordat.transaction(
+          { scope: 'test', key: role === 'the home of a key' ? crypto.randomUUID() : undefined },
+          async () => {
+            for (const sql of statements) await (typeof sql === 'string' ? shop.send(sql) : outside(sql))
+            if (others > 0) await other.send(LOCAL)
+          },
+        )
     }
 
     async function expectOnlyWritesToAbort(url?: string) {
@@ -216,10 +219,13 @@ describe.each(['pg', 'postgres.js'])('with %s', (driver) => {
       const concordat = new Concordat({ decideIn, resources: [ledger.database, other.database], create: true })
       onTestFinished(() => concordat.close())
       return (sql: string) =>
-        concordat.transaction({ key: role === 'the home of a key' ? crypto.randomUUID() : undefined }, async () => {
-          await ledger.send(sql)
-          if (role !== 'the only branch') await other.send(LOCAL)
-        })
+        concordat.transaction(
+          { scope: 'test', key: role === 'the home of a key' ? crypto.randomUUID() : undefined },
+          async () => {
+            await ledger.send(sql)
+            if (role !== 'the only branch') await other.send(LOCAL)
+          },
+        )
     }
 
     test.each(['the only branch', 'the deciding branch', 'a prepared branch', 'the home of a key'])(

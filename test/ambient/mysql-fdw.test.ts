@@ -90,7 +90,7 @@ describe('mysql_fdw', { tags: ['mariadb', 'mysql-fdw'] }, () => {
           const concordat = new Concordat({ decideIn, resources, create: true })
           onTestFinished(() => concordat.close())
           const key = role === 'the home of a key' ? crypto.randomUUID() : undefined
-          return concordat.transaction({ key, attempts: 3 }, async () => {
+          return concordat.transaction({ scope: 'test', key, attempts: 3 }, async () => {
             for (const sql of statements) await shop.send(sql)
             if (role !== 'the only branch') await other.send(LOCAL)
           })

@@ -249,7 +249,8 @@ test('a key that row-level security hides is not taken for a new one', async () 
   const urls = await newUrls()
   const admin = replica(urls)
   let runs = 0
-  const call = ({ concordat }: typeof admin) => concordat.transaction({ key: 'order 1' }, async () => ++runs)
+  const call = ({ concordat }: typeof admin) =>
+    concordat.transaction({ scope: 'test', key: 'order 1' }, async () => ++runs)
   await call(admin)
   await admin.flights.query('CREATE USER keeper; GRANT ALL ON ALL TABLES IN SCHEMA public TO keeper')
   const asKeeper = () => replica({ ...urls, flights: urls.flights.replace('postgres@', 'keeper@') })

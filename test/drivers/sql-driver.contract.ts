@@ -50,8 +50,10 @@ export function sqlDriverContract(driver: Driver): Servers {
 
     test('a key is free after a failure, and takes effect once', async () => {
       const { shop, concordat, book } = await deciding()
-      await expect(concordat.transaction({ key: 'a' }, () => book(1).then(soldOut))).rejects.toThrow('sold out')
-      for (const id of [3, 5]) expect(await concordat.transaction({ key: 'a' }, () => book(id))).toBe(3)
+      await expect(concordat.transaction({ scope: 'test', key: 'a' }, () => book(1).then(soldOut))).rejects.toThrow(
+        'sold out',
+      )
+      for (const id of [3, 5]) expect(await concordat.transaction({ scope: 'test', key: 'a' }, () => book(id))).toBe(3)
       expect(await shop.ids()).toEqual([3, 4])
     })
   })

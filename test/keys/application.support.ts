@@ -59,7 +59,7 @@ createInterface({ input: process.stdin }).on('line', (line) => {
   const write = (answer: Omit<Answer, 'call'>): void => console.log(JSON.stringify({ call, ...answer }))
   let hasRun = false
   concordat
-    .transaction({ key: `request ${request}`, fingerprint: String(request) }, async ({ txid }) => {
+    .transaction({ scope: 'test', key: `request ${request}`, fingerprint: String(request) }, async ({ txid }) => {
       hasRun = true
       for (const { query } of databases) await query(`INSERT INTO bookings (id, txid) VALUES (${request}, '${txid}')`)
       return txid

@@ -108,7 +108,9 @@ export function testDuplicates(servers: Servers, driver: Driver): void {
     expect([await other.book({ key: 'a' }, 1), shop.runs]).toEqual([await result, 1])
 
     const timeout = isPostgres(driver) ? 'SHOW lock_timeout' : 'SELECT @@innodb_lock_wait_timeout'
-    const inCallback = await other.concordat.transaction({ key: 'b' }, () => other.flights.query(timeout))
+    const inCallback = await other.concordat.transaction({ scope: 'test', key: 'b' }, () =>
+      other.flights.query(timeout),
+    )
     expect(inCallback).toEqual(await shop.flights.query(timeout))
   })
 }

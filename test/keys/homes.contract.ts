@@ -1,6 +1,10 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
+import { previousReleaseFolder } from '../../scripts/lib/releases.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import { Concordat, outside, type Transaction } from '../../src/exports/concordat.ts'
 import { joining } from '../../src/exports/joining.ts'
@@ -18,7 +22,9 @@ export function testHomes(servers: Servers): void {
     const shop = await servers.shop('pg')
     const { concordat, hotels, book } = await shop.replica('deciding')
     const call = () =>
-      concordat.transaction({ key: 'a', keyHome: hotels.resource }, ({ txid }) => hotels.book(1).then(() => txid))
+      concordat.transaction({ scope: 'test', key: 'a', keyHome: hotels.resource }, ({ txid }) =>
+        hotels.book(1).then(() => txid),
+      )
     expect(await call()).toBe(await call())
     const tables = await shop.flights.query(`SELECT to_regclass('concordat_key') AS keys`)
     expect(tables).toEqual([{ keys: null }])
@@ -39,7 +45,9 @@ export function testHomes(servers: Servers): void {
     const call = (options: object) => {
       const common = { resources: [home, other], table: `${schema}.decided`, create: true }
       const concordat = new Concordat({ ...common, decideIn: home, keys: { home }, ...options })
-      return concordat.transaction({ key: 'a' }, async ({ txid }) => txid).finally(() => concordat.close())
+      return concordat
+        .transaction({ scope: 'test', key: 'a' }, async ({ txid }) => txid)
+        .finally(() => concordat.close())
     }
     const first = await call({})
     for (const decideIn of [other, [home]]) {
@@ -85,9 +93,11 @@ export function testHomes(servers: Servers): void {
       await accounts.store.add('paid', 40)
       return tx.txid
     }
-    const calls = [1, 2, 3].map(() => concordat.transaction({ key: 'a', attempts: 10 }, pay))
+    const calls = [1, 2, 3].map(() => concordat.transaction({ scope: 'test', key: 'a', attempts: 10 }, pay))
     expect(new Set(await Promise.all(calls)).size).toBe(1)
-    expect(await concordat.transaction({ key: 'b', attempts: 10 }, () => accounts.store.get('paid'))).toBe(40)
+    expect(
+      await concordat.transaction({ scope: 'test', key: 'b', attempts: 10 }, () => accounts.store.get('paid')),
+    ).toBe(40)
     await expect.poll(() => shop.bookings()).toEqual([[], [1]])
     await flights.query('UPDATE concordat_key SET expires_ms = 1')
     await concordat.resolve()
@@ -106,13 +116,13 @@ export function testHomes(servers: Servers): void {
     }
     const waiting = () =>
       admin.query(`SELECT pid, backend_xid AS xid FROM pg_stat_activity WHERE wait_event = 'SyncRep'`)
-    await concordat.transaction({ key: 'a' }, () => 'first')
+    await concordat.transaction({ scope: 'test', key: 'a' }, () => 'first')
 
     // The setting takes effect a moment later. Until then, repeats return at once.
     await requireStandby('absent')
     let isBlocked = false
     const repeats = (async () => {
-      while (!isBlocked) expect(await concordat.transaction({ key: 'a' }, () => 'again')).toBe('first')
+      while (!isBlocked) expect(await concordat.transaction({ scope: 'test', key: 'a' }, () => 'again')).toBe('first')
     })()
     await expect.poll(waiting).toHaveLength(1)
     isBlocked = true
@@ -176,6 +186,55 @@ export function testHomes(servers: Servers): void {
     expect(await idsIn(shop.flights)).toEqual([1, 2, 5])
   })
 
+  test('P11: a repeat takes effect once if the previous release had the first call, or has the repeat', {
+    tags: ['previous-release'],
+  }, async () => {
+    const shop = await servers.shop('pg')
+    const { concordat } = await shop.replica('alone')
+    const load = (name: string) => import(pathToFileURL(join(previousReleaseFolder, `dist/exports/${name}.js`)).href)
+    const { url, schema } = shop.flightsPlace
+    const pool = new pg.Pool({ connectionString: url, options: `-c search_path=${schema}` })
+    onTestFinished(() => pool.end())
+    const decideIn = (await load('postgres')).postgres(pool, { name: 'flights' })
+    const previous = new (await load('concordat')).Concordat({ decideIn, create: true })
+    onTestFinished(() => previous.close())
+    let runs = 0
+    const before = (key: string) => previous.transaction({ key, fingerprint: 'body' }, () => ++runs)
+    const after = (key: string, scope = 'Ann') =>
+      concordat.transaction({ key, scope, fingerprint: 'body' }, () => ++runs)
+    expect([await before('a'), await after('a'), await after('b'), await before('b')]).toEqual([1, 1, 2, 2])
+
+    // No repeat keeps a row without a scope from expiring.
+    await shop.flights.query('UPDATE concordat_key SET expires_ms = 1')
+    await after('a', 'Bob')
+    await concordat.resolve()
+    expect(await after('a', 'Bob')).toBe(3)
+  })
+
+  test('NestJS methods do not share keys, even if their classes inherit them', async () => {
+    const { concordat } = await (await servers.shop('pg')).replica('alone')
+    let runs = 0
+    class Payments {
+      async charge(_key: string): Promise<number> {
+        return ++runs
+      }
+      async refund(_key: string): Promise<number> {
+        return ++runs
+      }
+    }
+    for (const name of ['charge', 'refund'] as const) {
+      const method = { value: Payments.prototype[name] }
+      GlobalTransaction({ key: String, fingerprint: String })(Payments.prototype, name, method)
+      Payments.prototype[name] = method.value
+    }
+    class Donations extends Payments {}
+    const [{ key: injected }] = Reflect.getMetadata('self:properties_metadata', Payments)
+    const services = [new Payments(), new Donations()].map((each) => Object.assign(each, { [injected]: concordat }))
+    const results = []
+    for (const each of [...services, ...services]) results.push(await each.charge('a'), await each.refund('a'))
+    expect(results).toEqual([1, 2, 3, 4, 1, 2, 3, 4])
+  })
+
   test('a process deletes expired keys by itself, and exits without close()', async () => {
     const { url, schema } = await servers.place('pg')
     const program = `
@@ -186,10 +245,10 @@ export function testHomes(servers: Servers): void {
       const pool = new pg.Pool({ connectionString: '${url}', options: '-c search_path=${schema}', allowExitOnIdle: true })
       const decideIn = postgres(pool, { name: 'flights' })
       const concordat = new Concordat({ decideIn, create: true, keys: { keepMs: 1000 } })
-      console.log(await concordat.transaction({ key: 'a' }, () => 'first'))
+      console.log(await concordat.transaction({ scope: 'test', key: 'a' }, () => 'first'))
       while ((await pool.query('SELECT 1 FROM concordat_key')).rowCount > 0) await setTimeout(100)
-      console.log(await concordat.transaction({ key: 'a' }, () => 'second'))
-      console.log(await new Concordat({ decideIn }).transaction({ key: 'b' }, () => 'for a day'))`
+      console.log(await concordat.transaction({ scope: 'test', key: 'a' }, () => 'second'))
+      console.log(await new Concordat({ decideIn }).transaction({ scope: 'test', key: 'b' }, () => 'for a day'))`
     const process = TestProcess.node(['--input-type=module', '--eval', program], { cwd: root })
     expect(await process.outputAt(0)).toBe('first\nsecond\nfor a day\n')
   })

@@ -27,6 +27,21 @@ export function testRepeats(servers: Servers, driver: Driver): void {
     },
   )
 
+  testSome(driver, MODES)(
+    'each scope has its own result, which lasts although the first scope’s key is older',
+    async (mode) => {
+      const shop = await servers.shop(driver)
+      const { concordat, book } = await shop.replica(mode)
+      const call = (scope: string) => book({ key: '1', scope, fingerprint: scope }, scope.length)
+      const ofAnn = await call('Ann')
+      await shop.flights.query('UPDATE concordat_key SET expires_ms = 1')
+      const others = await Promise.all(['Bobby', 'Bobby', 'Cleo'].map(call))
+      await concordat.resolve()
+      expect(await Promise.all(['Ann', 'Bobby', 'Bobby', 'Cleo'].map(call))).toEqual([ofAnn, ...others])
+      expect(await shop.bookings()).toEqual(booked(mode, 3, 4, 5))
+    },
+  )
+
   test('keys are compared byte by byte', async () => {
     const shop = await servers.shop(driver)
     const { concordat } = await shop.replica('alone')
@@ -47,7 +62,7 @@ export function testRepeats(servers: Servers, driver: Driver): void {
       `${long}ab`,
       `${long}ac`,
     ]
-    const call = (key: string, result: string) => concordat.transaction({ key }, () => result)
+    const call = (key: string, result: string) => concordat.transaction({ scope: 'test', key }, () => result)
     for (const key of keys) expect(await call(key, key)).toBe(key)
     for (const key of keys) expect(await call(key, 'again')).toBe(key)
   })
@@ -55,7 +70,8 @@ export function testRepeats(servers: Servers, driver: Driver): void {
   test('the largest result is stored, and one that cannot be stored rolls the work back', async () => {
     const shop = await servers.shop(driver)
     const { concordat, flights } = await shop.replica('deciding')
-    const call = (result: unknown) => concordat.transaction({ key: 'a' }, () => flights.book(1).then(() => result))
+    const call = (result: unknown) =>
+      concordat.transaction({ scope: 'test', key: 'a' }, () => flights.book(1).then(() => result))
     const largest = 'x'.repeat(256 * 1024 - 2)
     for (const result of [`${largest}x`, { rows: [new Map()] }])
       expect(await failure(call(result))).toMatchObject({ code: 'KEY_RESULT_INVALID', retryable: false })
@@ -75,7 +91,7 @@ export function testRepeats(servers: Servers, driver: Driver): void {
       'rolls back': () => flights.rollBack((query) => query('INSERT INTO bookings (id) VALUES (9)')).then(elsewhere),
     }
     for (const [key, callback] of Object.entries(callbacks)) {
-      const call = () => concordat.transaction({ key }, ({ txid }) => callback().then(() => txid))
+      const call = () => concordat.transaction({ scope: 'test', key }, ({ txid }) => callback().then(() => txid))
       expect(await call(), key).toBe(await call())
     }
     expect(await shop.bookings()).toEqual([[], mode === 'alone' ? [] : [1, 1, 1]])
@@ -87,7 +103,7 @@ export function testRepeats(servers: Servers, driver: Driver): void {
     const relay = await Relay.before(shop.hotelsPlace.url)
     const { concordat, flights, hotels } = await shop.replica('deciding', { hotelsUrl: relay.url })
     const holding = relay.hold('COMMIT PREPARED')
-    const call = concordat.transaction({ key: 'a' }, async () => {
+    const call = concordat.transaction({ scope: 'test', key: 'a' }, async () => {
       await flights.query('SELECT id FROM bookings FOR UPDATE')
       await hotels.book(1)
     })
@@ -127,7 +143,7 @@ export function testRepeats(servers: Servers, driver: Driver): void {
     const shop = await servers.shop(driver)
     const relay = await Relay.before(shop.flightsPlace.url)
     const { concordat } = await shop.replica('alone', { flightsUrl: relay.url })
-    await concordat.transaction({ key: 'first use' }, () => {})
+    await concordat.transaction({ scope: 'test', key: 'first use' }, () => {})
     for (const [key, end] of [
       ['committed', 'deliver'],
       ['rolled back', 'lose'],
@@ -136,7 +152,7 @@ export function testRepeats(servers: Servers, driver: Driver): void {
       // A prepared statement of the pipeline is sent by its name.
       const marker = isPostgres(driver) ? Buffer.from('1').toString('base64') : 'ONE PHASE'
       const holding = relay.hold(marker)
-      const call = () => concordat.transaction({ key }, () => ++runs)
+      const call = () => concordat.transaction({ scope: 'test', key }, () => ++runs)
       const first = failure(call())
       const commit = await holding
       commit.cutClient()

@@ -211,7 +211,7 @@ export class Shop {
       : new Concordat({ ...common, decideIn: flights.resource, create: true, ...options }))
     onTestFinished(() => concordat.close())
     const book: Replica['book'] = (call, id, more) =>
-      concordat.transaction(call, async (tx) => {
+      concordat.transaction({ scope: 'test', ...call }, async (tx) => {
         this.runs += 1
         for (const database of used) await database.book(id)
         await more?.(tx)

@@ -50,7 +50,7 @@ export function testTable(servers: Servers, driver: Driver): void {
     const { concordat, hotels, book } = await shop.replica('deciding')
     const kept = await book({ key: 'kept' }, 1)
     await book({ key: 'expired' }, 2)
-    await concordat.transaction({ key: 'expired', keyHome: hotels.resource }, () => {})
+    await concordat.transaction({ scope: 'test', key: 'expired', keyHome: hotels.resource }, () => {})
     const [{ hours } = {}] = await shop.flights.query(
       `SELECT round((min(expires_ms) - ${Date.now()}) / 3600000.0) AS hours FROM concordat_key`,
     )
@@ -102,7 +102,7 @@ export function testTable(servers: Servers, driver: Driver): void {
       await migrate(connect(driver, decoy, 'decoy'), usual.concordat.keySchema(usual.flights.resource))
       for (const mode of ['alone', 'deciding'] as const) {
         const { concordat, flights, hotels } = await shop.replica(mode, { pool: setting })
-        const call = { key: `${RESULT.text} ${mode}` }
+        const call = { scope: 'test', key: `${RESULT.text} ${mode}` }
         const first = await concordat.transaction(call, async () => {
           await flights.query('INSERT INTO bookings (id) VALUES (1)')
           if (mode !== 'alone') await hotels.book(1)

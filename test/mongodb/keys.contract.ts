@@ -19,7 +19,7 @@ export function testKeys(shops: Shops): void {
     const shop = await shops.open()
     const { concordat, order, stay } = shop
     const book = (call: TransactionOptions, more: () => unknown) =>
-      concordat.transaction(call, async ({ txid }) => {
+      concordat.transaction({ scope: 'test', ...call }, async ({ txid }) => {
         await stay(1)
         await order(1)
         await more()
@@ -31,25 +31,29 @@ export function testKeys(shops: Shops): void {
     const first = book({ key: 'a' }, running.pass)
     await running.reached
     const other = alone(shop)
-    const repeat = (call: TransactionOptions = {}) => other.transaction({ key: 'a', ...call }, () => 'again')
+    const repeat = (call: TransactionOptions = {}) =>
+      other.transaction({ scope: 'test', key: 'a', ...call }, () => 'again')
     await expect.poll(() => failure(repeat({ timeoutMs: 100 }))).toMatchObject({ code: 'KEY_PENDING' })
-    const waiting = concordat.transaction({ key: 'a' }, () => 'again')
+    const waiting = concordat.transaction({ scope: 'test', key: 'a' }, () => 'again')
     running.open()
     expect(await waiting).toEqual(await first)
     expect(await failure(repeat({ fingerprint: 'other' }))).toMatchObject({ code: 'KEY_REUSED' })
+    const ofBob = [await repeat({ scope: 'Bob' }), await other.transaction({ scope: 'Bob', key: 'a' }, () => 'twice')]
+    expect([ofBob, await repeat()]).toEqual([['again', 'again'], await first])
     expect(await shop.state()).toEqual(both(1))
   })
 
   test('with MongoDB alone, replicas that race run each key once, and `resolve()` deletes expired keys', async () => {
     const shop = await shops.open()
     const unprepared = alone(shop)
-    const error = await failure<Error>(unprepared.transaction({ key: 'a' }, () => {}))
+    const error = await failure<Error>(unprepared.transaction({ scope: 'test', key: 'a' }, () => {}))
     expect(error).toMatchObject({ code: 'KEY_TABLE_UNUSABLE', message: expect.stringContaining('createIndexes') })
     expect(unprepared.schema).toContain('"createIndexes":"concordat_key"')
 
     const replicas = [1, 2, 3].map(() => alone(shop, { create: true }))
     let runs = 0
-    const race = (key: string) => Promise.all(replicas.map((each) => each.transaction({ key }, () => ++runs)))
+    const race = (key: string) =>
+      Promise.all(replicas.map((each) => each.transaction({ scope: 'test', key }, () => ++runs)))
     for (const results of await Promise.all(['a', 'A', 'a '].map(race))) expect(new Set(results).size).toBe(1)
     expect(runs).toBe(3)
 
@@ -69,7 +73,7 @@ export function testKeys(shops: Shops): void {
     let id = 0
     /** The commands of the branch, without those in the background. */
     const run = async (hasKey: boolean, hasOther: boolean): Promise<CommandStartedEvent[]> => {
-      const call = { key: hasKey ? `k${id}` : undefined }
+      const call = { scope: 'test', key: hasKey ? `k${id}` : undefined }
       await concordat.transaction(call, async () => void (await Promise.all([order(++id), hasOther && stay(id)])))
       const all = events.filter((event) => typeof event !== 'number')
       const own = transactionOf(all.findLast(({ command }) => command.insert === 'bookings')!)
@@ -93,7 +97,7 @@ export function testKeys(shops: Shops): void {
   test('a transaction whose result MongoDB refuses is rolled back', async () => {
     const shop = await shops.open()
     for (const more of [() => {}, () => shop.stay(1)]) {
-      const call = shop.concordat.transaction({ key: 'a' }, async () => {
+      const call = shop.concordat.transaction({ scope: 'test', key: 'a' }, async () => {
         await shop.order(1)
         await more()
         await shop.fail('findAndModify', { errorCode: 2 })

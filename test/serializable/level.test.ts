@@ -67,7 +67,7 @@ test('P12: a transaction in one database takes part, with postgres.js, a key and
     new Concordat({ decideIn: own, resources: [b.resource], create: true, isolation, ...PATIENT }),
   )
   const seen: number[] = []
-  await concordat.transaction({ attempts: 10, key: 'copy' }, async () => {
+  await concordat.transaction({ scope: 'test', attempts: 10, key: 'copy' }, async () => {
     await own.sql`SET LOCAL ROLE clerk`
     seen.push((await own.sql`SELECT n FROM items`)[0]!.n)
     // Plain SERIALIZABLE would commit both, in the opposite order.

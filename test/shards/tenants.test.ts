@@ -199,7 +199,7 @@ describe('tenants', { tags: ['slow'] }, () => {
     const concordat = over([control], { resources: [tenants], keepMs: 1_000 })
     const once = (id: number) =>
       tenants.use(names[0]!, (keyHome) =>
-        concordat.transaction({ key: 'k', keyHome, attempts: 5 }, ({ txid }) =>
+        concordat.transaction({ scope: 'test', key: 'k', keyHome, attempts: 5 }, ({ txid }) =>
           book(tenants, id, names).then(() => txid),
         ),
       )

@@ -79,7 +79,9 @@ work({
   plan: (client, period) => unanswered.get(client) ?? `${prng.chance(0.2) ? prng.below(period) : period}/${client}`,
   async perform(request, client) {
     unanswered.set(client, request)
-    const execution = await concordat.transaction(isControl ? {} : { key: request }, () => execute(request))
+    const execution = await concordat.transaction(isControl ? {} : { scope: 'test', key: request }, () =>
+      execute(request),
+    )
     unanswered.delete(client)
     return execution
   },

@@ -17,12 +17,20 @@ import { votedAbort } from '../commit/abort-errors.ts'
 import { UnsupportedTransactionError } from '../errors.ts'
 import type { TransactionCallback } from '../transaction-runner.ts'
 import type { Home } from './key-homes.ts'
-import { encodeResult } from './stored-values.ts'
+import { encodeResult, parseOthers } from './stored-values.ts'
 
 /** What a call asks for. The key and the fingerprint are digests. */
 export interface KeyRequest extends Omit<KeyRow, 'txid'> {
+  /** As `scopeMarkOf` returns it. */
+  readonly scope: string
+  readonly timeoutMs: number
   readonly home: Home
   readonly callback: TransactionCallback<unknown>
+}
+
+/** A row without a scope answers every scope until it expires, because any call may be the repeat of its request. */
+export function isOfOtherScope(stored: StoredKey, { scope }: KeyRequest): boolean {
+  return (parseOthers(stored).scope ?? scope) !== scope
 }
 
 /**
@@ -48,6 +56,8 @@ export class KeyBusyError extends Error {
  *    prepared, and no savepoint of the callback precedes it.
  * 3. An attempt that finds a committed row writes it again, and its own commit precedes the answer: a commit can be visible before a
  *    synchronous standby has it.
+ * 4. The first scope that uses a key takes the key's own row, which is also where 0.5.0 looks for it. Every other scope finds that row
+ *    first, and then uses a second one. The first row must outlive the second, or a repeat would take it and run again.
  */
 export class KeyAttempt {
   phase: AttemptPhase = 'opening'
@@ -62,7 +72,7 @@ export class KeyAttempt {
   /** Runs as the transaction's callback. @returns the key's row, which counts only when the transaction has committed */
   async run(): Promise<StoredKey> {
     const { tx } = this
-    const { home, id, fingerprint, keepMs, callback } = this.#request
+    const { home, id, scope, fingerprint, keepMs, timeoutMs, callback } = this.#request
     const { resource, store } = home
     const ambient = ambientTransaction()
     assert(ambient !== undefined, 'an attempt runs in its transaction')
@@ -81,14 +91,15 @@ export class KeyAttempt {
     if (reservation === 'busy') throw new KeyBusyError('another transaction holds the idempotency key')
     if (reservation !== 'reserved') {
       this.phase = 'repeating'
+      if (isOfOtherScope(reservation, this.#request))
+        store.store(session, { ...row, keepMs: keepMs + timeoutMs, others: '', result: '' })
       return this.#checked(reservation)
     }
 
     this.phase = 'working'
     const result = encodeResult(await within(ambient, () => callback(tx)))
-    const others = formatNames(
-      databasesIn(tx.branches).flatMap((each) => (each.resource === resource ? [] : each.resource.name)),
-    )
+    const names = databasesIn(tx.branches).flatMap((each) => (each.resource === resource ? [] : each.resource.name))
+    const others = formatNames([scope, ...names])
     store.store(session, { ...row, others, result })
     return { version: KEY_VERSION, txid: tx.txid, fingerprint, others, result }
   }

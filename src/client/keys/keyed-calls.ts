@@ -1,15 +1,15 @@
 import { awake, type Clock, sleep, type Txid, waitAtMost } from '../../base/index.ts'
-import { detached, isRetryable, parseNames, type StoredKey } from '../../databases/sql/index.ts'
+import { detached, isRetryable, type StoredKey } from '../../databases/sql/index.ts'
 import type { ActiveTransaction } from '../active-transaction.ts'
 import { DEFAULTS } from '../defaults.ts'
 import { KeyPendingError, KeyReusedError, OutcomeUnknownError, TransactionAbortedError } from '../errors.ts'
 import type { CheckedTransactionOptions } from '../options.ts'
 import { pause } from '../pause.ts'
 import type { TransactionCallback, TransactionRunner } from '../transaction-runner.ts'
-import { KeyAttempt, KeyBusyError, type KeyRequest } from './key-attempt.ts'
+import { isOfOtherScope, KeyAttempt, KeyBusyError, type KeyRequest } from './key-attempt.ts'
 import type { KeyHomes } from './key-homes.ts'
 import type { CallKey } from './options.ts'
-import { decodeResult, digestOf } from './stored-values.ts'
+import { decodeResult, digestOf, parseOthers, scopeMarkOf } from './stored-values.ts'
 
 /** The pause between two polls doubles from the first value to the second. */
 const POLL_MS_MIN = 5
@@ -44,27 +44,32 @@ export class KeyedCalls {
     const { homes, clock } = this.#parts
     const fingerprint = key.fingerprint === undefined ? '' : digestOf(key.fingerprint)
     const home = homes.homeOf(key.keyHome)
-    const request = { home, id: digestOf(key.key), fingerprint, keepMs: homes.keepMs, callback }
+    const [id, scope, { timeoutMs }] = [digestOf(key.key), scopeMarkOf(key.scope), options]
+    const request = { home, id, scope, fingerprint, keepMs: homes.keepMs, timeoutMs, callback }
     return awake(clock, async () => {
-      const { stored, isRepeat } = await this.#inTurn(request, options)
+      const dueMs = clock.monotonicMs() + timeoutMs
+      const first = await this.#inTurn(request, options, dueMs)
+      // The prefix keeps it apart from the digest of every key.
+      const { stored, isRepeat } = isOfOtherScope(first.stored, request)
+        ? await this.#inTurn({ ...request, id: `s${digestOf(scope + id)}` }, options, dueMs)
+        : first
       if (stored.fingerprint !== fingerprint) throw new KeyReusedError()
-      if (isRepeat && stored.others !== '') await detached(() => this.#awaitOthers(stored))
+      if (isRepeat) await detached(() => this.#awaitOthers(stored))
       return decodeResult(stored.result) as T
     })
   }
 
-  async #inTurn(request: KeyRequest, options: CheckedTransactionOptions): Promise<Committed> {
+  async #inTurn(request: KeyRequest, options: CheckedTransactionOptions, dueMs: number): Promise<Committed> {
     const { homes, clock } = this.#parts
     const { home, id } = request
     const { timeoutMs, signal } = options
-    const dueMs = clock.monotonicMs() + timeoutMs
     const [earlier, ended] = [home.queues.get(id), Promise.withResolvers<void>()]
     const queue = earlier?.then(() => ended.promise) ?? ended.promise
     home.queues.set(id, queue)
     void queue.then(() => home.queues.get(id) === queue && home.queues.delete(id))
     try {
       if (earlier !== undefined) {
-        await pause(clock, timeoutMs, signal, earlier)
+        await pause(clock, Math.max(0, Math.ceil(dueMs - clock.monotonicMs())), signal, earlier)
         if (clock.monotonicMs() >= dueMs) throw new KeyPendingError(home.resource.name, timeoutMs)
       }
       return await this.#poll(request, options, dueMs, earlier !== undefined)
@@ -108,12 +113,13 @@ export class KeyedCalls {
   }
 
   /** The first caller waits as long for phase two, so that it can read its own writes. */
-  async #awaitOthers({ txid, others }: StoredKey): Promise<void> {
+  async #awaitOthers(stored: StoredKey): Promise<void> {
     const { clock, random, uncommitted, onWait } = this.#parts
-    const names = parseNames(others)
+    const names = parseOthers(stored).databases
+    if (names.length === 0) return
     const dueMs = clock.monotonicMs() + DEFAULTS.finishWaitMs
     for (let poll = 0; clock.monotonicMs() < dueMs; poll++) {
-      const asking = uncommitted(txid).catch((error: unknown) => (isRetryable(error) ? names : []))
+      const asking = uncommitted(stored.txid).catch((error: unknown) => (isRetryable(error) ? names : []))
       const left = await waitAtMost(clock, dueMs - clock.monotonicMs(), asking)
       if (left?.some((name) => names.includes(name)) !== true) return
       onWait()

@@ -10,7 +10,9 @@ test.for([
   [{ key: 'a'.repeat(1_025) }, 'but it is 1025 characters long'],
   [{ fingerprint: { a: 1 } }, 'option fingerprint must be a string'],
   [{ keyHome: 'flights' }, 'option keyHome must be a database'],
-  [{ key: 'a' }, 'Name one in the option keys: { home: database }'],
+  [{ key: 'a' }, 'option scope must be a string that says who calls and for what'],
+  [{ key: 'a', scope: '' }, 'option scope must be'],
+  [{ key: 'a', scope: 'test' }, 'Name one in the option keys: { home: database }'],
 ] as const)('a call with bad key options %# is refused before its callback', async ([options, message]) => {
   await using concordat = new Concordat({ coordinators: '127.0.0.1:1' })
   await expect(concordat.transaction(options as object, work)).rejects.toThrow(message)

@@ -33,15 +33,20 @@ export const checkKeyOptions = option.object({
 
 export type KeySettings = ReturnType<typeof checkKeyOptions>
 
+const checkScope = option.text(
+  `a string that says who calls and for what, such as 'refund by user 7', so that a key can't return another request's result`,
+)
+
 /** The checked options of a call that has a key. */
 export interface CallKey {
   readonly key: string
+  readonly scope: string
   readonly fingerprint: string | undefined
   readonly keyHome: AnyResource<unknown> | undefined
 }
 
 /** @returns undefined if the call has no key @throws InvalidOptionsError */
-export function checkCallKey({ key, fingerprint, keyHome }: TransactionOptions): CallKey | undefined {
+export function checkCallKey({ key, scope, fingerprint, keyHome }: TransactionOptions): CallKey | undefined {
   if (fingerprint !== undefined && typeof fingerprint !== 'string')
     throw new InvalidOptionsError('fingerprint', 'a string, for example the body of the request', fingerprint)
   if (keyHome !== undefined) checkHome(keyHome, 'keyHome')
@@ -49,5 +54,5 @@ export function checkCallKey({ key, fingerprint, keyHome }: TransactionOptions):
   const expected = `one string of 1 to ${KEY_LENGTH_MAX} characters, or undefined for no key`
   if (typeof key !== 'string' || key === '') throw new InvalidOptionsError('key', expected, key)
   if (key.length > KEY_LENGTH_MAX) throw new InvalidOptionsError('key', expected, key, `${key.length} characters long`)
-  return { key, fingerprint, keyHome }
+  return { key, scope: checkScope(scope, 'scope'), fingerprint, keyHome }
 }

@@ -1,6 +1,8 @@
 // How keys, fingerprints and results are written in a key's row. A change here needs a new `KEY_VERSION`.
 import { createHash } from 'node:crypto'
 import { types } from 'node:util'
+import { describeValue } from '../../base/index.ts'
+import { parseNames, type StoredKey } from '../../databases/sql/index.ts'
 import { KeyResultError } from '../errors.ts'
 
 const BYTES_MAX = 256 * 1024
@@ -14,6 +16,17 @@ export function digestOf(text: string): string {
   const hash = createHash('sha256')
   // UTF-8 would replace each with U+FFFD.
   return (LONE_SURROGATE.test(text) ? hash.update(UTF16_MARK).update(text, 'utf16le') : hash.update(text)).digest('hex')
+}
+
+/** A row lists its scope among its other databases, where 0.5.0 ignores it. No database has such a name. */
+export function scopeMarkOf(scope: string): string {
+  return `#${digestOf(scope)}`
+}
+
+/** @returns no scope for a row of 0.5.0 */
+export function parseOthers({ others }: StoredKey): { readonly databases: readonly string[]; readonly scope?: string } {
+  const names = parseNames(others)
+  return names[0]?.startsWith('#') ? { scope: names[0], databases: names.slice(1) } : { databases: names }
 }
 
 /** JSON in which an array begins with a tag that names its type. */
@@ -52,7 +65,7 @@ class Encoder {
       case 'object':
         return value === null ? null : this.#encodeObject(value)
       default:
-        throw this.#refuse(`a ${typeof value}`)
+        throw this.#refuse(value)
     }
   }
 
@@ -68,7 +81,7 @@ class Encoder {
       return [name === 'Buffer' ? 'buffer' : 'bytes', Buffer.from(value).toString('base64')]
     }
     if (prototype !== null && (name !== 'Object' || Object.getPrototypeOf(prototype) !== null))
-      throw this.#refuse(name && name !== 'Object' ? `an instance of ${name}` : 'an object with a prototype')
+      throw this.#refuse(value)
     return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, this.#at(key, each)]))
   }
 
@@ -85,11 +98,11 @@ class Encoder {
     if (this.#bytes > BYTES_MAX) throw tooLarge()
   }
 
-  #refuse(what: string): Error {
+  #refuse(value: unknown): Error {
     const path = this.#path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('')
     const advice =
       'return plain objects and arrays of primitive values, Dates and Buffers, such as { id: order.id } or [...rows]'
-    return new KeyResultError(`result${path} is ${what}`, advice)
+    return new KeyResultError(`result${path} is ${describeValue(value)}`, advice)
   }
 }
 

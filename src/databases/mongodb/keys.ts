@@ -21,10 +21,9 @@ const CONFLICTS: ReadonlySet<number> = new Set([CODES.writeConflict, CODES.dupli
 
 /** See `KeyStore.reserve`. In a transaction, MongoDB reports a conflict at once. @param namespace `database.collection` */
 export async function reserveKey(command: Command, namespace: string, row: KeyRow): Promise<Reservation> {
-  const unlessSet = Object.entries(fieldsOf(row)).map(([name, value]) => [name, { $ifNull: [`$${name}`, value] }])
   const asked = { $add: [{ $ifNull: ['$asked', -1] }, 1] }
   try {
-    return reservationOf(await upsert(command, namespace, row, { ...Object.fromEntries(unlessSet), asked }), row.txid)
+    return reservationOf(await upsert(command, namespace, row, { ...unlessSet(fieldsOf(row)), asked }), row.txid)
   } catch (error) {
     if (CONFLICTS.has(codeOf(error))) return 'busy'
     throw error
@@ -32,7 +31,13 @@ export async function reserveKey(command: Command, namespace: string, row: KeyRo
 }
 
 export async function storeResult(command: Command, namespace: string, row: CompleteKeyRow): Promise<void> {
-  await upsert(command, namespace, row, { ...fieldsOf(row), participants: row.others, result: row.result }, { txid: 1 })
+  const fields = unlessSet({ ...fieldsOf(row), participants: row.others, result: row.result })
+  const expiresMs = { $max: ['$expiresMs', fieldsOf(row).expiresMs] }
+  await upsert(command, namespace, row, { ...fields, expiresMs }, { txid: 1 })
+}
+
+function unlessSet(fields: Document): Document {
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, { $ifNull: [`$${name}`, value] }]))
 }
 
 async function upsert(

@@ -62,7 +62,8 @@ export async function reserveKey(
 
 /** XA refuses every statement that would end the branch, so the result can't commit by itself. */
 export function resultStatement(table: string, row: CompleteKeyRow): string {
-  const assignments = ['expires_ms', 'participants', 'result'].map((column) => `${column} = VALUES(${column})`)
+  const merges = Object.entries({ expires_ms: 'GREATEST', participants: 'COALESCE', result: 'COALESCE' })
+  const assignments = merges.map(([column, merge]) => `${column} = ${merge}(${column}, VALUES(${column}))`)
   return `INSERT INTO ${table} (${COLUMNS}, participants, result) VALUES (${valuesOf(row)}, '${row.others}', '${row.result}') ON DUPLICATE KEY UPDATE ${assignments.join(', ')}`
 }
 

@@ -48,8 +48,9 @@ export function reserveKey(
 
 /** @param marker see `IS_OURS`. If the application has ended the branch's transaction, this writes nothing */
 export function resultStatement(marker: Gid | '', table: string, row: CompleteKeyRow): OwnStatement {
-  const text = `INSERT INTO ${table} (${COLUMNS}, participants, result) SELECT ${selectionFrom(2)}, $6::text, $7::text WHERE ${IS_OURS}
-    ON CONFLICT (id) DO UPDATE SET expires_ms = excluded.expires_ms, participants = excluded.participants, result = excluded.result`
+  const text = `INSERT INTO ${table} AS existing (${COLUMNS}, participants, result) SELECT ${selectionFrom(2)}, $6::text, $7::text WHERE ${IS_OURS}
+    ON CONFLICT (id) DO UPDATE SET expires_ms = GREATEST(existing.expires_ms, excluded.expires_ms),
+    participants = COALESCE(existing.participants, excluded.participants), result = COALESCE(existing.result, excluded.result)`
   return { text, values: [marker, ...valuesOf(row), row.others, row.result] }
 }
 

@@ -28,7 +28,7 @@ export interface ClsPluginConcordatOptions extends Pick<ModuleMetadata, 'imports
   readonly connectionName?: string
   /** Enables `@InjectTransaction()`. */
   readonly enableTransactionProxy?: boolean
-  readonly defaultTxOptions?: Omit<TransactionOptions, 'key' | 'fingerprint'>
+  readonly defaultTxOptions?: Omit<TransactionOptions, 'key' | 'scope' | 'fingerprint'>
 }
 
 type Work<R> = (...args: unknown[]) => Promise<R>

@@ -19,17 +19,23 @@ test('a decorated method keeps its name', () => {
   expect(descriptor.value.name).toBe('book')
 })
 
-test('a fixed key or fingerprint is refused, because every call would have it', () => {
-  for (const name of ['key', 'fingerprint'])
+test('a fixed key, scope or fingerprint is refused, because every call would have it', () => {
+  for (const name of ['key', 'scope', 'fingerprint'])
     expect(() => GlobalTransaction({ [name]: 'order' })).toThrow(
       `option ${name} must be a function of the method's arguments`,
     )
 })
 
+test('a key is refused if nothing tells two callers apart', () => {
+  expect(() => GlobalTransaction({ key: String })).toThrow('option scope must be')
+})
+
 test('an unknown propagation is refused, and so is a key for a method that never begins a transaction', () => {
   expect(() => GlobalTransaction({ propagation: 'REQUIRES_NEW' as never })).toThrow('one of "required", "requiresNew"')
   for (const propagation of ['supports', 'notSupported', 'mandatory', 'never'] as const)
-    expect(() => GlobalTransaction({ propagation, key: String })).toThrow('one that begins a transaction')
+    expect(() => GlobalTransaction({ propagation, key: String, scope: String })).toThrow(
+      'one that begins a transaction',
+    )
 })
 
 const observable = () => defer(() => of('booked'))

@@ -7,12 +7,17 @@ import { checkPropagation, type Propagation, propagate } from './propagation.ts'
 // biome-ignore lint/suspicious/noExplicitAny: the parameters are those of the application's method
 type OfCall<T> = (...args: any[]) => T
 
-export interface GlobalTransactionOptions extends Omit<TransactionOptions, 'key' | 'fingerprint'> {
+export interface GlobalTransactionOptions extends Omit<TransactionOptions, 'key' | 'scope' | 'fingerprint'> {
   /**
    * Returns a call's idempotency key from the method's arguments. A call with a key needs a transaction of its own: within another one
    * it throws NestedTransactionError, unless `propagation` is `requiresNew`.
    */
   readonly key?: OfCall<TransactionOptions['key']>
+  /**
+   * Returns who calls, such as the user's id. The names of the class and the method are added to it. A key needs it, unless the key
+   * itself names the caller and the method has a `fingerprint`.
+   */
+  readonly scope?: OfCall<string>
   /** Returns a call's fingerprint from the method's arguments. */
   readonly fingerprint?: OfCall<TransactionOptions['fingerprint']>
   /** How the method relates to its caller's transaction. Default `required`: it joins that one, or else begins its own. */
@@ -25,6 +30,8 @@ const ofCall = option.optional(
     (value) => typeof value === 'function',
   ),
 )
+
+const checkCaller = option.text('a function that returns a string, such as the id of the user')
 
 const BEGINNING: readonly Propagation[] = ['required', 'requiresNew', 'nested']
 
@@ -53,11 +60,19 @@ const NOT_INJECTED =
 export function GlobalTransaction({
   propagation = 'required',
   key,
+  scope,
   fingerprint,
   ...fixed
 }: GlobalTransactionOptions = {}): MethodDecorator {
   ofCall(key, 'key')
+  ofCall(scope, 'scope')
   ofCall(fingerprint, 'fingerprint')
+  if (key !== undefined && (scope ?? fingerprint) === undefined)
+    throw new InvalidOptionsError(
+      'scope',
+      "a function that returns who calls, so that a key can't return another caller's result",
+      scope,
+    )
   checkPropagation(propagation, 'propagation')
   if (key !== undefined && !BEGINNING.includes(propagation))
     throw new InvalidOptionsError(
@@ -71,14 +86,16 @@ export function GlobalTransaction({
     const method = descriptor.value as Method
     const inTransaction = async function (this: { [CONCORDAT]?: Concordat }, ...args: unknown[]): Promise<unknown> {
       const work = (): unknown => method.apply(this, args)
-      const options: TransactionOptions =
-        key === undefined
-          ? fixed
-          : { ...fixed, key: key.apply(this, args), fingerprint: fingerprint?.apply(this, args) }
+      const given = key?.apply(this, args) ?? undefined
+      const caller = given === undefined || scope === undefined ? '' : checkCaller(scope.apply(this, args), 'scope')
+      // The class of the object, because several may inherit the method.
+      const own = `${this.constructor.name}.${String(property)}:${caller}`
+      const options =
+        given === undefined ? fixed : { ...fixed, key: given, scope: own, fingerprint: fingerprint?.apply(this, args) }
       const begin = (): Promise<unknown> =>
         this[CONCORDAT]?.transaction(options, () => runEager(name, work)) ??
         Promise.reject(refuse(`${name} cannot begin a transaction, ${NOT_INJECTED}`))
-      return propagate(propagation, { name, work, begin, hasKey: (options.key ?? undefined) !== undefined })
+      return propagate(propagation, { name, work, begin, hasKey: given !== undefined })
     }
     keepMetadata(method, inTransaction)
     // Guards, interceptors and Swagger read the name of a handler.

@@ -36,7 +36,7 @@ async function moved(interpreter: Interpreter): Promise<void> {
   const call = (decideIn: unknown, keys: object, work: () => unknown): Promise<void> => {
     const options = { decideIn, resources: [a.resource, b.resource], table: `${SCHEMA}.decided` }
     return withConcordat(app, { ...options, keys: { home: a.resource, ...keys } }, (own) =>
-      own.transaction({ key }, work),
+      own.transaction({ scope: 'test', key }, work),
     )
   }
   const onBoth = (sql: string) => Promise.all(SIDES.map((side) => app.databases[side].pool.sql(sql)))

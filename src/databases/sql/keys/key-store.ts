@@ -26,7 +26,10 @@ export interface KeyStore {
    */
   reserve(branch: KeyedSession, row: KeyRow): Promise<Reservation>
 
-  /** Makes the branch write the result when it prepares or commits. If that fails, the branch does not commit. */
+  /**
+   * Makes the branch write the result when it prepares or commits. If that fails, the branch does not commit. A row that has a result
+   * keeps it, and no row expires earlier than before.
+   */
   store(branch: KeyedSession, row: CompleteKeyRow): void
 
   /** Deletes one batch, and never creates the table. @returns the number of expired keys that it found */
@@ -59,7 +62,7 @@ export interface KeyRow {
 }
 
 export interface CompleteKeyRow extends KeyRow {
-  /** The transaction's other databases, as `formatNames` returns them. */
+  /** The call's scope and the transaction's other databases, as `formatNames` returns them. */
   readonly others: string
   readonly result: string
 }
