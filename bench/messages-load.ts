@@ -127,7 +127,7 @@ function outboxLoad(concordat: client.Concordat, shop: Shop) {
 }
 
 function sagaLoad(concordat: client.Concordat, shop: Shop) {
-  const work = sagas(concordat, { database: shop, create: true, concurrency: 200 })
+  const work = sagas(concordat, { name: 'bench', database: shop, create: true, concurrency: 200 })
   const calls = new Counter()
   const calledMs: number[] = []
   let isHeir = false

@@ -16,7 +16,7 @@ export async function openConcordat(
   const pools = urls.map((url) => openDatabase(url, sessions))
   const [left, right] = [postgres(pools[0]!, { name: 'left' }), postgres(pools[1]!, { name: 'right' })]
   const concordat = await Concordat.embedded({ data: join(directory, 'concordat'), resources: [left, right] })
-  const all = sagas(concordat, { database: left, create: true, concurrency: sessions })
+  const all = sagas(concordat, { name: 'bench', database: left, create: true, concurrency: sessions })
 
   const call = async (): Promise<string> => 'done'
   const definitions = {

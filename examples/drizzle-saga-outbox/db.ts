@@ -12,7 +12,7 @@ pool.on('error', (error) => console.error(error.message)) // without this, pg cr
 const shop = postgres(pool, { name: 'shop' })
 export const db = drizzle(shop.pool)
 export const concordat = new Concordat({ decideIn: shop })
-export const workflows = sagas(concordat, { database: shop })
+export const workflows = sagas(concordat, { name: 'shop', database: shop })
 export const events = outbox(concordat, { database: shop, name: 'shop', publish })
 
 /** The order matters: each of these uses the ones after it. */

@@ -29,7 +29,7 @@ async function charge(trip, key) {
 }
 
 const concordat = new Concordat({ decideIn: flights })
-const trips = sagas(concordat, { database: flights, create: true })
+const trips = sagas(concordat, { name: 'travel', database: flights, create: true })
 
 const bookTrip = trips.define('book-trip', async (saga, trip) => {
   await saga.step('seat', () => takeSeat(trip), { compensate: () => freeSeat(trip) })

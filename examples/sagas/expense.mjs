@@ -10,7 +10,7 @@ const [what = 'ask', expense = 'lunch', person = 'Ann'] = process.argv.slice(2)
 const pool = new pg.Pool({ connectionString: process.env.DATABASE ?? 'postgres://postgres@localhost:5432/postgres' })
 const books = postgres(pool, { name: 'books' })
 const concordat = new Concordat({ decideIn: books })
-const expenses = sagas(concordat, { database: books, create: true })
+const expenses = sagas(concordat, { name: 'travel', database: books, create: true })
 
 const pay = expenses.define('expense', async (saga) => {
   const { by } = await saga.event('approved', { timeoutMs: 7 * 86_400_000 })

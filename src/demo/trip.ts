@@ -53,7 +53,7 @@ export function bookings(concordat: Concordat, companies: Companies): Bookings {
     await Promise.all([issueTicket(tx, `/bookings/${booking}`), insure(tx, `/bookings/${booking}?premium=${premium}`)])
   }
 
-  const trips = sagas(concordat, { database: flights, create: true, logger: SILENT })
+  const trips = sagas(concordat, { name: 'demo', database: flights, create: true, logger: SILENT })
   const bookTrip = trips.define('book-trip', async (saga, trip: Trip) => {
     await saga.step('seat', (tx) => takeSeat(tx, trip), { compensate: (_, tx) => freeSeat(tx, trip) })
     await saga.step('room', (tx) => takeRoom(tx, trip), { compensate: (_, tx) => freeRoom(tx, trip) })
@@ -82,7 +82,7 @@ export function databaseBookings(databases: Databases): Bookings & { readonly co
   const { flights, hotels, takeSeat, freeSeat, takeRoom } = seatsAndRooms(databases)
   const concordat = new Concordat({ decideIn: flights, resources: [flights, hotels], create: true })
 
-  const trips = sagas(concordat, { database: flights, create: true, logger: SILENT })
+  const trips = sagas(concordat, { name: 'demo', database: flights, create: true, logger: SILENT })
   const bookTrip = trips.define('book-trip', async (saga, trip: Trip) => {
     await saga.step('seat', (tx) => takeSeat(tx, trip), { compensate: (_, tx) => freeSeat(tx, trip) })
     await saga.step('room', (tx) => takeRoom(tx, trip))

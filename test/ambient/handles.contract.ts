@@ -80,7 +80,7 @@ export function testHandles(setting: () => OwnTransactions & { readonly concorda
       ;({ concordat, transaction } = setting())
       events = outbox(concordat, { database, name: 'shop', table: 'concordat_outbox', create: true })
       billing = inbox(concordat, { database, name: 'billing', create: true })
-      all = sagas(concordat, { database, create: true })
+      all = sagas(concordat, { name: 'test', database, create: true })
       trip = define()
     })
 

@@ -41,7 +41,11 @@ test.each<[string, readonly string[], Call]>([
     (more) => keyValueParticipant({ name: 'a', ...member, data: testFolder(), ...more }),
   ],
   ['postgresJournal', ['localMs', 'rememberMs'], (more, { pool }) => postgresJournal(pool, more)],
-  ['sagas', ['journal', 'retentionMs'], (more, { concordat, database }) => sagas(concordat, { database, ...more })],
+  [
+    'sagas',
+    ['journal', 'retentionMs'],
+    (more, { concordat, database }) => sagas(concordat, { name: 'test', database, ...more }),
+  ],
   ['inbox', ['retentionMs'], (more, { concordat, database }) => inbox(concordat, { database, name: 'a', ...more })],
 ])('%s() refuses the unknown options %j', async (_, keys, call) => {
   for (const key of keys) {

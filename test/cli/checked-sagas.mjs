@@ -7,7 +7,7 @@ import pg from 'pg'
 const flights = postgres(new pg.Pool({ connectionString: process.env.DATABASE }), { name: 'flights' })
 // Nothing connects to it, because a check needs no coordinator.
 const concordat = new Concordat({ coordinators: ['127.0.0.1:1'] })
-const trips = sagas(concordat, { database: flights, create: true })
+const trips = sagas(concordat, { name: 'test', database: flights, create: true })
 
 const refuse = () => {
   throw new Error('a check has no effect')

@@ -20,7 +20,7 @@ test('S13: a deploy is refused whose code no longer reaches what an open saga mu
   pool.on('error', () => {})
   const journal = postgres(pool, { name: 'flights' })
   const concordat = await Concordat.embedded({ data: dataDir, resources: [journal as never] })
-  const trips = sagas(concordat, { database: journal, create: true })
+  const trips = sagas(concordat, { name: 'test', database: journal, create: true })
   onTestFinished(async () => {
     await trips.close()
     await concordat.close()

@@ -54,7 +54,7 @@ async function start(open: (typeof databases)[number]['open']): Promise<{ readon
   const dataDir = mkdtempSync(join(tmpdir(), 'cdt-test-'))
   const { url, journal, close } = await open(servers)
   const concordat = await Concordat.embedded({ data: dataDir, resources: [journal as never] })
-  const trips: Sagas = sagas(concordat, { database: journal, create: true })
+  const trips: Sagas = sagas(concordat, { name: 'test', database: journal, create: true })
   onTestFinished(async () => {
     await trips.close()
     await concordat.close()

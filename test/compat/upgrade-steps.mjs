@@ -2,6 +2,9 @@
 
 /** Returns the module that such a program uses after the upgrade. */
 export function upgrade(importPath, module) {
+  if (importPath === 'concordat') addScope(module.Concordat.prototype)
+  if (importPath === 'concordat/saga')
+    return { ...module, sagas: (concordat, options) => module.sagas(concordat, { name: 'application', ...options }) }
   if (importPath !== 'concordat/messages') return module
   return { ...module, outbox: (concordat, options) => module.outbox(concordat, withName(options)) }
 }
@@ -9,4 +12,16 @@ export function upgrade(importPath, module) {
 /** An outbox without a name gets one, and keeps its tables. */
 function withName(options) {
   return options?.name === undefined ? { table: 'concordat_outbox', ...options, name: 'application' } : options
+}
+
+const scoped = new WeakSet()
+
+/** A call with a key gets a scope. */
+function addScope(prototype) {
+  if (scoped.has(prototype)) return
+  scoped.add(prototype)
+  const { transaction } = prototype
+  prototype.transaction = function (first, ...rest) {
+    return transaction.call(this, first?.key ? { scope: 'application', ...first } : first, ...rest)
+  }
 }

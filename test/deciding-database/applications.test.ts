@@ -30,7 +30,7 @@ eachDialect()('%s decides', (driver) => {
   test('a saga runs its steps in both databases, and compensates them', async () => {
     const app = await servers.deployment(driver)
     const { concordat, flights, hotels } = app.replica()
-    const trips = sagas(concordat, { database: flights.resource, create: true })
+    const trips = sagas(concordat, { name: 'test', database: flights.resource, create: true })
     const book = trips.define('book', async (saga, id: number) => {
       for (const [name, { query }] of Object.entries({ flights, hotels })) {
         const compensate = async () => void (await query(`DELETE FROM bookings WHERE id = ${id}`))

@@ -31,7 +31,7 @@ export function databaseAt(url: string, name: string): Resource<unknown> {
 /** An application with sagas and an outbox. Refunds fail until `fix` is called, and the broker rejects the topic `invoices`. */
 export async function openShop(shop: Resource<unknown>, others: readonly Resource<unknown>[] = []) {
   const concordat = new Concordat({ decideIn: shop, resources: [shop, ...others], create: true, logger })
-  const orders = sagas(concordat, { database: shop, create: true, logger })
+  const orders = sagas(concordat, { name: 'test', database: shop, create: true, logger })
   const publish = async (messages: readonly { readonly topic: string }[]): Promise<void> => {
     if (messages.some(({ topic }) => topic === 'invoices')) throw new Error('the topic invoices does not exist')
   }

@@ -92,7 +92,7 @@ test('P10: a response during the pause prevents the retry', async () => {
 test.for(['step', 'compensation'] as const)('P10: a saga is stuck after such a call in a %s', async (place) => {
   const plain = await plainService()
   const concordat = new Concordat({ coordinators: shop.fleet.addresses })
-  const runner = sagas(concordat, { database: shop.stock, create: true, logger: { ...silentLogger } })
+  const runner = sagas(concordat, { name: 'test', database: shop.stock, create: true, logger: { ...silentLogger } })
   onTestFinished(() => runner.close().then(() => concordat.close()))
   const call = (tx: Transaction) => plain.call(tx).then(() => {})
   const order = runner.define(place, async (saga) => {
@@ -111,7 +111,7 @@ test('P10: a saga is stuck if the response arrives between two attempts', async 
   let respond = () => {}
   // The saga logs a failed attempt before its pause.
   const logger = { ...silentLogger, info: () => respond(), warn: () => respond() }
-  const runner = sagas(concordat, { database: shop.stock, create: true, logger })
+  const runner = sagas(concordat, { name: 'test', database: shop.stock, create: true, logger })
   onTestFinished(() => runner.close().then(() => concordat.close()))
   let attempts = 0
   const order = runner.define('late', (saga) =>

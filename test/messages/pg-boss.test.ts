@@ -83,7 +83,7 @@ describe('a job of pg-boss exists if and only if its transaction has committed',
     await boss.start()
     await boss.createQueue('letters')
     const concordat = await Concordat.embedded({ data: join(folder, 'sagas'), resources: [shop] })
-    const trips = sagas(concordat, { database: shop, create: true })
+    const trips = sagas(concordat, { name: 'test', database: shop, create: true })
     const write = trips.define('write', (saga, { refuse }: { refuse: boolean }) =>
       saga.step('letter', async () => {
         await boss.send('letters', { id: saga.id }, pgBossIn(shop))

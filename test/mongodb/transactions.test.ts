@@ -243,7 +243,7 @@ describe('MongoDB', { tags: ['mongodb'] }, () => {
     test('as the database of sagas, an outbox or an inbox', async () => {
       const { concordat, orders } = await shops.open()
       // @ts-expect-error the types refuse it too
-      expect(() => sagas(concordat, { database: orders })).toThrow('a SQL database')
+      expect(() => sagas(concordat, { name: 'test', database: orders })).toThrow('a SQL database')
       // @ts-expect-error
       expect(() => outbox(concordat, { database: orders, name: 'shop' })).toThrow('a SQL database')
       // @ts-expect-error

@@ -32,7 +32,7 @@ test('sagas and the outbox use providers, start with the application, and stop b
     decideIn: flights,
     create: true,
     closePools: true,
-    sagas: {},
+    sagas: { name: 'test' },
     outbox: {
       imports: [BrokerModule],
       inject: [Broker],
@@ -59,7 +59,7 @@ test('sagas and the outbox use providers, start with the application, and stop b
 })
 
 test('options of workers in the result of useFactory are refused, because they would be ignored', async () => {
-  const useFactory = () => ({ coordinators: '127.0.0.1:1', sagas: {} })
+  const useFactory = () => ({ coordinators: '127.0.0.1:1', sagas: { name: 'test' } })
   const error = await failure(startApplication({ imports: [ConcordatModule.forRootAsync({ useFactory })] }))
   expect(error.message).toContain('beside useFactory')
 })

@@ -30,7 +30,7 @@ async function createDatabase(name: string): Promise<string> {
 /** An application whose journal is in the first of these databases. */
 async function application(...resources: ReturnType<typeof postgres<pg.Pool>>[]) {
   const concordat = await Concordat.embedded({ data: testFolder(), resources, logger: quiet })
-  const trips = new Sagas(concordat, { database: resources[0]!, create: true, logger: quiet })
+  const trips = new Sagas(concordat, { name: 'test', database: resources[0]!, create: true, logger: quiet })
   onTestFinished(() => trips.close().then(() => concordat.close()))
   return trips
 }

@@ -2,7 +2,7 @@
 import { sagas } from 'concordat/saga'
 import { concordat, flights } from './mortal-process.mjs'
 
-const all = sagas(concordat, { database: flights, create: true })
+const all = sagas(concordat, { name: 'test', database: flights, create: true })
 const upload = all.define('upload', (saga) =>
   saga.step('resize', () => process.kill(process.pid, 'SIGKILL'), { attempts: 2 }),
 )

@@ -22,7 +22,9 @@ test('S6, P7: the example is killed while it pays, and its next start books the 
 
   const second = book('Ann', 7)
   await second.ended
-  expect(second.stdout).toBe('paying with the key book-trip/Ann-7/pay\nbooked, with a receipt\n')
+  expect(second.stdout).toBe(
+    `${first.stdout.match(/paying with the key book-trip\/Ann-7\/\w+\/pay\n/)![0]}booked, with a receipt\n`,
+  )
   const declined = book('Bob', 8)
   await declined.ended
   expect(declined.stdout).toContain('freeing seat 8\nnot booked: the card was declined')
@@ -46,6 +48,8 @@ test('an expense waits without a process until somebody approves it', async () =
   }
   expect(await run('approve', 'lunch', 'Ann')).toBe('lunch does not wait for an answer, or has one\n')
   expect(await run('ask', 'lunch')).toBe('lunch waits for an approval\n')
-  expect(await run('approve', 'lunch', 'Ann')).toBe('Ann approved it, and it was paid with the key expense/lunch/pay\n')
+  expect(await run('approve', 'lunch', 'Ann')).toMatch(
+    /^Ann approved it, and it was paid with the key expense\/lunch\/\w+\/pay\n$/,
+  )
   expect(await run('approve', 'lunch', 'Bob')).toBe('lunch does not wait for an answer, or has one\n')
 })

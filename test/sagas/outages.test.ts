@@ -64,7 +64,7 @@ async function prepare(name: string, fleet?: Fleet, token?: string) {
     rmSync(dataDir, { recursive: true, force: true })
   })
   const application = (): Sagas => {
-    const trips = new Sagas(concordat, { database: flights.database, create: true, logger: quiet })
+    const trips = new Sagas(concordat, { name: 'test', database: flights.database, create: true, logger: quiet })
     onTestFinished(() => trips.close())
     return trips
   }

@@ -4,7 +4,7 @@ import { sagas } from 'concordat/saga'
 import { concordat, flights, resources } from './mortal-process.mjs'
 
 const { PAUSE_MS = '0' } = process.env
-const trips = sagas(concordat, { database: flights, create: true })
+const trips = sagas(concordat, { name: 'test', database: flights, create: true })
 
 const trip = trips.define('trip', async (saga) => {
   for (const database of resources) {

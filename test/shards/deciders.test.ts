@@ -171,7 +171,7 @@ describe('a list of deciding databases', { tags: ['slow'] }, () => {
   test('a key needs a named home, which the order of the list does not change', async () => {
     const [a, b, c] = await three('pg')
     const once = (concordat: Concordat, id: number) =>
-      concordat.transaction({ key: 'k' }, async () => {
+      concordat.transaction({ scope: 'test', key: 'k' }, async () => {
         for (const shard of [b!, c!]) await shard.book(id)
         return id
       })
@@ -207,7 +207,7 @@ test('a list refuses a timeout that is not below keepMs, which a single deciding
 test('a saga compensates with a list whose keepMs is below the default timeout of its transactions', async () => {
   const shard = await servers.shard('pg', 'a')
   const concordat = new Concordat({ decideIn: [shard.resource], create: true, keepMs: 30_000, timeoutMs: 20_000 })
-  const trips = sagas(concordat, { database: shard.resource, create: true })
+  const trips = sagas(concordat, { name: 'test', database: shard.resource, create: true })
   onTestFinished(() => trips.close().then(() => concordat.close()))
   const trip = trips.define('trip', async (saga) => {
     const compensate = () => shard.book(2)

@@ -31,7 +31,7 @@ export function testAbandonedWork(servers: TableServers, driver: Driver): void {
     await abandon()
     const events = outbox(servers.concordat, { database, name: 'shop', table: 'concordat_outbox', create: true })
     const billing = inbox(servers.concordat, { database, name: 'billing', create: true })
-    const trips = sagas(servers.concordat, { database, create: true })
+    const trips = sagas(servers.concordat, { name: 'test', database, create: true })
     onTestFinished(() => trips.close().then(() => events.close()))
     const trip = trips.define('trip', (_saga, _input: number) => {})
     const calls: readonly (() => Promise<unknown>)[] = [

@@ -87,7 +87,7 @@ export async function openShop(driver: string) {
     return made
   }
   const deploy = (code: SagaFunction<unknown, unknown>, options?: SagaOptions) => {
-    const all = new Sagas(concordat, { database, table: 'saga' }, { clock })
+    const all = new Sagas(concordat, { name: 'test', database, table: 'saga' }, { clock })
     onTestFinished(() => all.close())
     return Object.assign(all.define('order', code, options), { all })
   }

@@ -9,7 +9,7 @@ export function testFirstUse(servers: TableServers, driver: Driver): void {
     const { concordat } = servers
     const events = outbox(concordat, { database, name: 'shop', table: 'concordat_outbox', create })
     const billing = inbox(concordat, { database, name: 'billing', create })
-    const all = sagas(concordat, { database, create })
+    const all = sagas(concordat, { name: 'test', database, create })
     const trip = all.define('trip', async () => {})
     const callAll = async (options?: { readonly transaction: object }): Promise<void> => {
       await events.send({ topic: 'trips', value: 1 }, options)

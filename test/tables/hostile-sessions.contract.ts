@@ -88,9 +88,9 @@ function testSetting(servers: TableServers, driver: Driver, setting: HostileSett
   test('sagas run, wait, compensate and are deleted', async () => {
     const { concordat } = servers
     const { hostile, usual, changeSession, transaction } = await open(
-      ({ database }) => sagas(concordat, { database }).schema,
+      ({ database }) => sagas(concordat, { name: 'test', database }).schema,
     )
-    const all = sagas(concordat, { database: hostile.database, create: true })
+    const all = sagas(concordat, { name: 'test', database: hostile.database, create: true })
     onTestFinished(() => all.close())
     const calls: unknown[] = []
     const trip = all.define('trip', async (saga, input: typeof VALUE) => {
@@ -115,7 +115,7 @@ function testSetting(servers: TableServers, driver: Driver, setting: HostileSett
     await expect(trip.run(ids[1], VALUE)).rejects.toThrow(TEXT)
     expect(calls.filter((call) => typeof call !== 'string')).toEqual([VALUE])
     expect(calls.filter((call) => call === 'call')).toHaveLength(2)
-    const listed = await sagas(concordat, { database: usual.database }).list()
+    const listed = await sagas(concordat, { name: 'test', database: usual.database }).list()
     expect(listed.map(({ id }) => id).sort()).toEqual(ids)
     expect(await all.deleteEnded(new Date(Date.now() + 60_000))).toBe(2)
     expect(await usual.query('SELECT id FROM concordat_saga_step')).toHaveLength(0)

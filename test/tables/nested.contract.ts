@@ -38,7 +38,7 @@ export function testNested(servers: TableServers, driver: Driver): void {
 
     test('P10: calls beside a nested rollback are stored if and only if the transaction commits', async () => {
       const { pool, concordat, events, billing, count } = await open()
-      const trips = sagas(concordat, { database: pool.database, create: true })
+      const trips = sagas(concordat, { name: 'test', database: pool.database, create: true })
       const trip = trips.define('trip', (_saga, _input: number) => {})
       await trips.open()
       const calls: Record<string, (id: string) => Promise<unknown>> = {
@@ -108,7 +108,10 @@ export function testNested(servers: TableServers, driver: Driver): void {
 
     test('a joined service records its txid through the handle', async () => {
       const { pool, events, count } = await open()
-      const trip = sagas(servers.concordat, { database: pool.database, create: true }).define('trip', ignore)
+      const trip = sagas(servers.concordat, { name: 'test', database: pool.database, create: true }).define(
+        'trip',
+        ignore,
+      )
       const work = new JoinedWork(new VirtualClock(), () => 0, silentLogger)
       const finisher = work.finisher({ ack: ignore, abort: async () => {} } as never)
       const joined = new JoinedTransaction({
@@ -131,7 +134,8 @@ export function testNested(servers: TableServers, driver: Driver): void {
         })
         return [await count('shop_outbox_key'), await count('saga_event')]
       })
-      expect(marks).toEqual([1, 1])
+      // The saga also has the note with the random part of its keys.
+      expect(marks).toEqual([1, 2])
     })
 
     test('P10: a call that outlasts the commit of its nested transaction aborts the transaction', async () => {

@@ -19,7 +19,7 @@ export function testRefusals(servers: TableServers): void {
     const pool = (await servers.schema('pg')).pool()
     const { database } = pool
     const concordat = closing(await Concordat.embedded({ data: testFolder(), resources: [database] }))
-    const trips = closing(sagas(concordat, { database, create: true, logger: silentLogger }))
+    const trips = closing(sagas(concordat, { name: 'test', database, create: true, logger: silentLogger }))
     const outboxWith = (options: Partial<OutboxOptions> = {}, client = concordat) =>
       closing(outbox(client, { database, name: 'shop', create: true, ...options }))
     return { pool, database, concordat, trips, outboxWith }

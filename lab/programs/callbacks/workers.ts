@@ -82,7 +82,7 @@ export class Workers {
   async #define(): Promise<SagaDefinition<null, unknown>> {
     const { concordat, database, logger, load } = this.#parts
     const { sagas, Refused } = await load('saga')
-    this.#runner = sagas(concordat, { database, create: true, logger }) as Sagas
+    this.#runner = sagas(concordat, { name: 'test', database, create: true, logger }) as Sagas
     const run = (saga: Saga): unknown => this.#scripts.get(saga.id)?.(saga, new Refused('the program changed its mind'))
     return this.#runner.define<null, unknown>('script', run)
   }

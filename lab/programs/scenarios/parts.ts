@@ -22,7 +22,13 @@ export function newName(): string {
 
 export async function withSagas(app: Application, given: In<SagasOptions>, use: Use<Sagas>): Promise<void> {
   const { concordat = app.concordat, ...options } = given
-  const defaults = { database: app.databases[SIDE].resource, table: 'scenario_saga', create: true, logger: app.logger }
+  const defaults = {
+    name: 'test',
+    database: app.databases[SIDE].resource,
+    table: 'scenario_saga',
+    create: true,
+    logger: app.logger,
+  }
   await closing<Sagas>((await app.load('saga')).sagas(concordat, { ...defaults, ...options }), use)
 }
 

@@ -75,7 +75,7 @@ export class CodeWorld extends ApplicationWorld {
     this.#processes.push(process)
     const sagas = new (this.#options.Sagas ?? Sagas)(
       concordat,
-      { database: resources[0], logger: quiet, concurrency },
+      { name: 'test', database: resources[0], logger: quiet, concurrency },
       { clock: process.clock, random, journal },
     )
     const add: CodeApplication['add'] = async (tx, word) =>

@@ -36,7 +36,11 @@ export const keyOf = (...parts: readonly string[]): string => parts.join('\n')
  * transactions, takeover.
  */
 export class SimJournal extends SagaJournal {
-  override readonly codes = { announce: async () => {}, stranded: async () => [] } as never
+  override readonly codes = {
+    announce: async () => {},
+    stranded: async () => [],
+    awaitedVersion: async () => 0,
+  } as never
   override readonly events: SimEvents
   override readonly operations: never
   readonly #resource: Resource<SimSession>

@@ -114,7 +114,7 @@ test('a branch of a run that has failed does not repeat a call of the next run',
       runs++ === 0 && Promise.reject(new Error('ECONNRESET')),
     ]),
   )
-  expect(keys).toEqual(['test/1/charge'])
+  expect(keys).toEqual([expect.stringMatching(/^test\/1\/\w+\/charge$/)])
 })
 
 const refuse = (saga: Saga, name: string): Promise<unknown> => saga.call(name, () => Promise.reject(new Refused('no')))

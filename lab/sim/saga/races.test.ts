@@ -50,8 +50,13 @@ describe('during an upgrade or a rollback', { tags: ['previous-release'] }, () =
   async function previous(): Promise<SagaRelease> {
     const { sagas, Refused } = await import(pathToFileURL(join(previousReleaseFolder, 'dist/exports/saga.js')).href)
     // The package does not export the class, whose constructor takes the simulated journal.
-    const { constructor: Sagas } = sagas({ transaction() {} }, { database: { kind: 'postgres', begin() {} } })
-    return { Sagas, Refused }
+    const { constructor: Unnamed } = sagas({ transaction() {} }, { database: { kind: 'postgres', begin() {} } })
+    class Sagas extends Unnamed {
+      constructor(concordat: unknown, { name: _, ...options }: { readonly name: string }, seams: unknown) {
+        super(concordat, options, seams)
+      }
+    }
+    return { Sagas: Sagas as never, Refused }
   }
 
   test('races that the previous release has run keep their winners', async () =>

@@ -85,7 +85,7 @@ export class SagaWorld extends ApplicationWorld {
     const onPoint = (point: SagaPoint): Promise<void> | void => this.onPoint(point, process)
     const sagas = new Sagas(
       concordat,
-      { database: journalDatabase, logger: quiet },
+      { name: 'test', database: journalDatabase, logger: quiet },
       { clock, random, journal, onPoint },
     )
     const saga = sagas.define(NAME, (each) => {

@@ -53,7 +53,11 @@ export function useApplication(
       return parts.concordat
     },
     start(seams) {
-      const made = new Sagas(parts.concordat, { database: parts.ledger.resource, create: true, logger: quiet }, seams)
+      const made = new Sagas(
+        parts.concordat,
+        { name: 'test', database: parts.ledger.resource, create: true, logger: quiet },
+        seams,
+      )
       onTestFinished(() => made.close())
       return made
     },

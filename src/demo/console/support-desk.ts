@@ -23,7 +23,7 @@ export async function startSupportDesk(url: string): Promise<() => Promise<void>
     logger,
     publish: async () => {},
   })
-  const desk = sagas(concordat, { database: support, create: true, logger })
+  const desk = sagas(concordat, { name: 'demo', database: support, create: true, logger })
   const mail = (guest: string, text: string) => mails.send({ topic: 'mails', key: guest, value: { text } })
 
   let isAccountLocked = true

@@ -1,26 +1,20 @@
-import { InvalidOptionsError, type Logger } from '../../base/index.ts'
+import { InvalidOptionsError } from '../../base/index.ts'
 import { currentTransaction } from '../../client/index.ts'
 import { SagaNestedError } from './errors.ts'
-import type { Owned } from './journal/saga-rows.ts'
 import { checkMs, checkName } from './json-values.ts'
 import type { EventOptions, SagaOptions } from './saga.ts'
 
 /** Shorter than a step's name, to leave room for the suffix of the confirmation's receipt. */
 const RESERVATION_NAME_MAX = 90
 
-/** @throws SagaNestedError within the transaction of a step */
+/**
+ * A wait would keep the outer step's transaction open. An inner step would commit by itself, and no replay would declare its
+ * compensation.
+ *
+ * @throws SagaNestedError within the transaction of a step
+ */
 export function assertBetweenSteps(call: string): void {
   if (currentTransaction() !== undefined) throw new SagaNestedError(call)
-}
-
-/**
- * After a crash the outer step is replayed from its receipt, so the function never declares the inner step's
- * compensation.
- */
-export function warnIfNested(logger: Logger, { name, id }: Pick<Owned, 'name' | 'id'>, step: string): void {
-  if (currentTransaction() === undefined) return
-  const risk = "It commits by itself, and can't be compensated after a crash. Begin it before or after that step"
-  logger.warn({ saga: name, id }, `step ${step} began within another step. ${risk}`)
 }
 
 const LIMITS = ['attempts', 'timeoutMs']

@@ -53,7 +53,7 @@ export class SagaOtherInputError extends ConcordatError {
   readonly code = 'SAGA_OTHER_INPUT'
 }
 
-/** A name, an id or a value can't be stored: it is too long, or not serializable as JSON. Nothing was committed. */
+/** A name, an id or a value can't be stored: it is too long, or JSON would lose a part of it. Nothing was committed. */
 export class SagaValueError extends ConcordatError {
   readonly code = 'SAGA_VALUE'
 }
@@ -75,9 +75,7 @@ export class SagaCheckError extends ConcordatError {
   readonly code = 'SAGA_CHECK'
 }
 
-/**
- * `event`, `sleep` or `tcc` was called inside a step, whose transaction would stay open meanwhile. Nothing was done.
- */
+/** A step, a call or a wait began inside a step. Nothing was done. */
 export class SagaNestedError extends ConcordatError {
   readonly code = 'SAGA_NESTED'
 
@@ -86,7 +84,7 @@ export class SagaNestedError extends ConcordatError {
   }
 }
 
-/** The saga tables are missing, have a different version, or are not fully accessible to this user. Nothing was changed. */
+/** The saga tables are missing, have a different version or owner, or are not fully accessible to this user. Nothing was changed. */
 export class SagaTablesError extends ConcordatError {
   readonly code = 'SAGA_TABLES'
 }
@@ -106,6 +104,9 @@ export class SagaDefinedError extends InvalidOptionsError {
  * module.
  */
 export class NotWritten extends Error {}
+
+/** A call has succeeded, but its result can't be stored. Internal to this module. */
+export class UnstoredResult extends Error {}
 
 /** A step's transaction has failed with `cause`, after a call had succeeded without a report. Internal to this module. */
 export class UnreportedCall extends Error {

@@ -37,7 +37,7 @@ async function run(id: string, code: (saga: Saga) => unknown, isRetried = false)
     lines.push(`${message}: ${(details as { err?: Error }).err?.message}`)
   }
   const logger = { debug: () => {}, info: () => {}, warn: hear, error: hear }
-  const trips = new Sagas(concordat, { database: ledger.resource, create: true, logger })
+  const trips = new Sagas(concordat, { name: 'test', database: ledger.resource, create: true, logger })
   await trips.start()
   const definition = trips.define(id, async (saga) => void (await code(saga)))
   if (isRetried) {

@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
+import { toLosslessJson } from '../../base/index.ts'
 import { SagaValueError } from './errors.ts'
 
-/** The type of a value after a JSON round trip: a `Date` is a string, a `Map` is empty, and functions are gone. */
+/** The type of a value after a JSON round trip: a `Date` is a string, and an instance has no methods. */
 export type Stored<T> = T extends { toJSON(): infer Text }
   ? Text
   : T extends string | number | boolean | null | undefined
@@ -11,7 +12,7 @@ export type Stored<T> = T extends { toJSON(): infer Text }
       : T extends readonly unknown[]
         ? { [Index in keyof T]: Stored<T[Index]> }
         : T extends ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
-          ? Record<never, never>
+          ? never
           : T extends object
             ? { [Key in keyof T]: Stored<T[Key]> }
             : unknown
@@ -23,11 +24,11 @@ const NAME = /^[^\p{Cc}#]+$/u
 const NAME_MAX = 100
 const ID = /^\P{Cc}{1,200}$/u
 
-/** @throws SagaValueError if the value is not serializable as JSON, or is larger than 256 KiB */
+/** @throws SagaValueError if JSON would lose a part of the value, or it is larger than 256 KiB */
 export function toStoredJson(value: unknown, what: string): string {
   let text: string | undefined
   try {
-    text = JSON.stringify(value)
+    text = toLosslessJson(value, 'value')
   } catch (cause) {
     throw new SagaValueError(`${what} can't be stored as JSON: ${(cause as Error).message}`, { cause })
   }

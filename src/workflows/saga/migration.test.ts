@@ -104,7 +104,7 @@ eachDriver()('the tables of release 0.3.0 over $driver', ({ open }) => {
     }
     await add('word')
 
-    const uncreating = new Sagas(application.concordat, { database: resource, logger: quiet })
+    const uncreating = new Sagas(application.concordat, { name: 'test', database: resource, logger: quiet })
     const error = await uncreating.start().catch((thrown: Error) => thrown)
     expect(error).toMatchObject({ code: 'SAGA_TABLES', message: expect.stringContaining(uncreating.schema) })
     for (const statement of OLDER[resource.kind]!) expect(uncreating.schema).toContain(`${statement};\n`)

@@ -1,4 +1,5 @@
 // @module-tag slow
+import { inspect } from 'node:util'
 import { defer } from 'rxjs'
 import { expect, onTestFinished, test } from 'vitest'
 import { quiet, useApplication } from '../../../lab/support/saga/application.ts'
@@ -14,6 +15,7 @@ const lazy = () => defer(() => application.ledger.add('lazy'))
 test.each<[string, (saga: Saga) => unknown, string]>([
   ['a bug', () => JSON.parse('{'), 'It is being retried after an error'],
   ['an event in a step', (saga) => saga.step('a', () => saga.event('b')), 'event() was called within a step'],
+  ['a step in a step', (saga) => saga.step('a', () => saga.step('b', () => 1)), 'step b was called within a step'],
   ['a reservation in a step', (saga) => saga.step('a', () => saga.tcc('b', {} as never)), 'tcc() was called within'],
   ['no confirmation', (saga) => saga.tcc('a', { try: () => 1, cancel: () => 1 } as never), 'option confirm must be a'],
   [
@@ -88,7 +90,7 @@ test('options that are unknown, and decisions without an author, are refused at 
 })
 
 test('a forgotten await, start() or function is named', async () => {
-  const options = { database: application.ledger.resource, table: 'unstarted' }
+  const options = { name: 'test', database: application.ledger.resource, table: 'unstarted' }
   expect(() => sagas(Promise.resolve(application.concordat) as never, options)).toThrow('await Concordat.embedded')
   const trips = sagas(application.concordat, options)
   expect(() => trips.define('empty', undefined as never)).toThrow('option code must be a function')
@@ -118,21 +120,40 @@ function warning(clock = systemClock): { readonly trips: Sagas; readonly warning
   const logger = { ...quiet, warn: (_: object, message: string) => void warnings.push(message) }
   const trips = new Sagas(
     application.concordat,
-    { database: application.ledger.resource, create: true, logger },
+    { name: 'test', database: application.ledger.resource, create: true, logger },
     { clock },
   )
   onTestFinished(() => trips.close())
   return { trips, warnings }
 }
 
-test('the log names a step that begins within another one, before a crash makes its saga stuck', async () => {
+test('the credentials and the request of a failed call reach neither the log, the caller nor the journal', async () => {
+  const lines: unknown[] = []
+  const logger = { ...quiet, warn: (...line: unknown[]) => void lines.push(line) }
+  const trips = new Sagas(application.concordat, {
+    name: 'test',
+    database: application.ledger.resource,
+    create: true,
+    logger,
+  })
+  onTestFinished(() => trips.close())
+  const request = { config: { headers: { Authorization: 'Bearer hunter2' } }, status: 503 }
+  const fail = () => Promise.reject(Object.assign(new Error('POST https://pay.test/?api_key=hunter2 failed'), request))
+  const saga = trips.define('leaky', (each, attempts: number) => each.call('pay', fail, { attempts }))
+  await trips.start()
+  await expect.poll(() => saga.run('1', 100, { waitMs: 20 }).catch(inspect)).toContain('status: 503')
+  const errors = [await saga.run('1', 100, { waitMs: 0 }).catch(inspect), await saga.run('2', 1).catch(inspect)]
+  await saga.cancel('1', 'enough')
+  expect(inspect(lines, { depth: 9 })).toContain('status: 503')
+  expect(inspect([lines, errors, await trips.list()], { depth: 9 })).not.toContain('hunter2')
+})
+
+test('a step is not within the transaction around its saga’s caller', async () => {
   const { trips, warnings } = warning()
-  const saga = trips.define('nested', (each) => each.step('outer', () => each.step('inner', () => 1)))
   const plain = trips.define('plain', (each) => each.step('only', () => 1))
   await trips.start()
   await application.concordat.transaction(() => outside(() => plain.run('1', {})))
-  await saga.run('1', {})
-  expect(warnings).toEqual([expect.stringContaining('step inner began within another step')])
+  expect(warnings).toEqual([])
 })
 
 test('everyCrash finds a step whose name changes when the function runs again', async () => {
@@ -177,7 +198,12 @@ test('everyCrash logs none of its own deaths, and loses none to an application t
 })
 
 test('a burst of run() keeps to the option concurrency', async () => {
-  const trips = sagas(application.concordat, { database: application.ledger.resource, create: true, concurrency: 2 })
+  const trips = sagas(application.concordat, {
+    name: 'test',
+    database: application.ledger.resource,
+    create: true,
+    concurrency: 2,
+  })
   onTestFinished(() => trips.close())
   let [running, most] = [0, 0]
   const burst = trips.define('burst', (saga) =>

@@ -1,4 +1,12 @@
-import { awake, type Clock, ConcordatError, InvalidOptionsError, sleep, waitAtMost } from '../../base/index.ts'
+import {
+  awake,
+  type Clock,
+  ConcordatError,
+  InvalidOptionsError,
+  scrubError,
+  sleep,
+  waitAtMost,
+} from '../../base/index.ts'
 import type { Transaction } from '../../client/index.ts'
 import type { Send } from '../../databases/sql/index.ts'
 import { assertOutsideTransaction, type JoinOptions } from '../sql-tables/index.ts'
@@ -11,7 +19,6 @@ import {
   SagaStuckError,
   SagaTablesError,
 } from './errors.ts'
-import { isHeaderValue, plainKey } from './execution/idempotency-keys.ts'
 import { FUNCTION, KEYS_NOTE, type Note, rowOf, stepNoteIn, VERSION_NOTE } from './journal/notes.ts'
 import { assertSameId, type SagaJournal } from './journal/saga-journal.ts'
 import type { SagaEnd, SagaHistory } from './journal/saga-rows.ts'
@@ -33,6 +40,7 @@ export interface DefinitionParts {
   readonly journal: SagaJournal
   readonly runner: SagaRunner
   readonly clock: Clock
+  readonly randomId: () => string
   /** The options of the current code, which `define` may replace. */
   readonly options: () => SagaOptions
 }
@@ -66,11 +74,8 @@ export class SagaDefinition<Input, Result> {
       const { journal, runner } = this.#parts
       const [stored, text] = [this.#checkId(id), this.#checkInput(input)]
       if (Number.isNaN(Number(waitMs))) throw new InvalidOptionsError('waitMs', 'a number of milliseconds', waitMs)
-      await assertOutsideTransaction('run', 'begin')
-      await runner.begin(this.name, stored, (owner) => {
-        const insert = (send: Send): Promise<SagaHistory | undefined> => this.#insert(send, stored, text, owner)
-        return this.#notesOf(stored).length === 0 ? journal.runPlain(insert) : journal.run(insert)
-      })
+      await this.#assertMayWriteAlone('run', 'begin')
+      await runner.begin(this.name, stored, (owner) => journal.run((send) => this.#insert(send, stored, text, owner)))
       return this.#wait(stored, waitMs)
     })
   }
@@ -98,7 +103,7 @@ export class SagaDefinition<Input, Result> {
   async cancel(id: string, reason: string): Promise<boolean> {
     const stored = this.#checkId(id)
     if (typeof reason !== 'string' || reason === '') throw new InvalidOptionsError('reason', 'a string', reason)
-    await assertOutsideTransaction('cancel')
+    await this.#assertMayWriteAlone('cancel')
     const { journal, runner } = this.#parts
     const isCancelled = await journal.runOnce(
       journal.visibly((send) =>
@@ -128,7 +133,7 @@ export class SagaDefinition<Input, Result> {
   /** Resumes a stuck saga, for example after its code was fixed. @returns false if it is not stuck */
   async retry(id: string): Promise<boolean> {
     this.#checkId(id)
-    await assertOutsideTransaction('retry')
+    await this.#assertMayWriteAlone('retry')
     const { journal, runner } = this.#parts
     const isStuck = await journal.runOnce(journal.visibly((send) => journal.operations.retry(send, this.name, id)))
     runner.look()
@@ -146,7 +151,7 @@ export class SagaDefinition<Input, Result> {
   }
 
   /**
-   * Manually sets the result of a stuck saga's step, for example of a call whose response was lost. The saga resumes,
+   * Manually sets the result of a stuck saga's step, for example of a call whose result was lost or can't be stored. The saga resumes,
    * and the step's compensation or confirmation receives the result.
    *
    * @throws SagaOverrideError, SagaValueError
@@ -157,9 +162,14 @@ export class SagaDefinition<Input, Result> {
 
   async #override(id: string, decision: StepOverride, author: OverrideAuthor): Promise<void> {
     this.#checkId(id)
-    await assertOutsideTransaction(decision.action)
+    await this.#assertMayWriteAlone(decision.action)
     await applyOverride(this.#parts.journal, this.name, id, decision, author)
     this.#parts.runner.look()
+  }
+
+  async #assertMayWriteAlone(...call: Parameters<typeof assertOutsideTransaction>): Promise<void> {
+    await assertOutsideTransaction(...call)
+    await this.#parts.journal.assertOwner().catch(explainMissing)
   }
 
   /**
@@ -174,13 +184,15 @@ export class SagaDefinition<Input, Result> {
   ): Promise<boolean> {
     const { journal, runner } = this.#parts
     const joined = async (send: Send, tx: Transaction | undefined): Promise<boolean> => {
+      await journal.assertOwner(send)
       const isWritten = await write(send)
       if (tx === undefined || !isWritten) return isWritten
       journal.commitLast(tx, () => runner.look())
       await journal.noteCommit(tx, await journal.sendForHook(tx, send), { name: this.name, id })
       return true
     }
-    return journal.join({ name, options, joined, alone: () => alone().finally(() => runner.look()) })
+    const owned = (): Promise<boolean> => journal.assertOwner().then(alone)
+    return journal.join({ name, options, joined, alone: () => owned().finally(() => runner.look()) })
   }
 
   /**
@@ -198,11 +210,11 @@ export class SagaDefinition<Input, Result> {
   }
 
   /** The notes with which a new saga begins. */
-  #notesOf(id: string): readonly Note[] {
+  #firstNotes(): readonly Note[] {
     const { version } = this.#parts.options()
     return [
       ...(version === undefined ? [] : [{ note: VERSION_NOTE, number: version }]),
-      ...(isHeaderValue(plainKey(this.name, id, '')) ? [] : [{ note: KEYS_NOTE }]),
+      { note: KEYS_NOTE, data: this.#parts.randomId() },
     ]
   }
 
@@ -211,7 +223,7 @@ export class SagaDefinition<Input, Result> {
     const { journal } = this.#parts
     const begun = await journal.begin(send, this.name, id, text, runner).catch(explainMissing)
     if (begun !== undefined) {
-      const notes = this.#notesOf(id)
+      const notes = this.#firstNotes()
       for (const note of notes) await journal.events.putNote(send, this.name, id, note)
       return { row: begun, steps: [], events: notes.map(rowOf) }
     }
@@ -240,7 +252,7 @@ export class SagaDefinition<Input, Result> {
         })
       }
       if (row?.state === 'stuck') throw new SagaStuckError(`${what} needs an operator: ${row.problem}`)
-      if (clock.monotonicMs() >= untilMs) throw this.#pending(what, id, waitMs, row, cause)
+      if (clock.monotonicMs() >= untilMs) throw await this.#pending(what, id, waitMs, row, cause)
       await sleep(clock, pollMs)
     }
   }
@@ -267,10 +279,14 @@ export class SagaDefinition<Input, Result> {
     return journal.runPlain((send) => journal.find(send, this.name, id)).then((row) => ({ row }), ignoreTransient)
   }
 
-  #pending(what: string, id: string, waitMs: number, row: SagaEnd | undefined, lost: unknown): SagaPendingError {
-    const { runner } = this.#parts
-    const failure = row && runner.failureOf(this.name, id)
-    const now = failure === undefined ? 'It is still running' : `It is being retried after an error: ${failure.message}`
+  async #pending(what: string, id: string, waitMs: number, row: SagaEnd | undefined, lost: unknown): Promise<Error> {
+    const { journal, runner } = this.#parts
+    const thrown = row && runner.failureOf(this.name, id)
+    const failure = thrown && scrubError(thrown)
+    const version =
+      row && (await journal.runPlain((send) => journal.codes.awaitedVersion(send, this.name, id)).catch(() => 0))
+    const active = version ? `It waits for a process with version ${version} or higher` : 'It is still running'
+    const now = failure === undefined ? active : `It is being retried after an error: ${failure.message}`
     const stored = row?.state === 'waiting' ? 'It is waiting for an event or a timer' : now
     const state = row === undefined ? "It can't be found in the journal" : stored
     const hint = runner.isStarted ? '' : '. This process runs no sagas: call start() here, or in another process'

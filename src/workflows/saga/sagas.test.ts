@@ -46,7 +46,7 @@ eachDriver()('sagas over $driver', ({ driver, open }) => {
   }
 
   function application(): Sagas {
-    const made = new Sagas(concordat, { database: ledger.resource, create: true, logger })
+    const made = new Sagas(concordat, { name: 'test', database: ledger.resource, create: true, logger })
     onTestFinished(() => made.close())
     return made
   }
@@ -292,7 +292,7 @@ test.for([4, 5, 6, 8, 9, 10])('P7: when one answer in %i is lost, every step sti
   pool.on('error', () => {})
   const database = postgres(pool, { name: 'forgetful' })
   const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
-  const trips = new Sagas(concordat, { database, create: true, logger })
+  const trips = new Sagas(concordat, { name: 'test', database, create: true, logger })
   onTestFinished(async () => {
     LosesAnswers.every = Number.POSITIVE_INFINITY
     await trips.close()
@@ -334,7 +334,7 @@ test('a call is not repeated when its receipt turns out to be written', async ()
   const pool = new pg.Pool({ connectionString: (await servers.startPostgres()).url() })
   const database = postgres(pool, { name: 'forgetful' })
   const journal = new SagaJournal(concordat, database, 'concordat_saga')
-  const trips = new Sagas(concordat, { database, create: true, logger: silentLogger }, { journal })
+  const trips = new Sagas(concordat, { name: 'test', database, create: true, logger: silentLogger }, { journal })
   onTestFinished(() => trips.close().then(() => pool.end()))
   let calls = 0
   const trip = trips.define('pay', (saga) =>

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto'
 import {
   awake,
   type Clock,
@@ -43,6 +44,11 @@ export interface SagasOptions {
    */
   // biome-ignore lint/suspicious/noExplicitAny: the session is the driver's own
   readonly database: Resource<any>
+  /**
+   * The application that owns the sagas, the same in all of its processes. Up to 30 lowercase letters, digits, `_` and `-`. Another
+   * application in the same database is refused until it has its own `table`.
+   */
+  readonly name: string
   /** Create missing tables at the start. Default false: create them in a migration (see `schema`). */
   readonly create?: boolean
   /**
@@ -66,10 +72,14 @@ export interface SagasOptions {
 
 const checkOptions = option.object({
   database: databaseOption,
+  name: option.text(
+    'the name of your application, so that no other one runs its sagas: at most 30 lowercase letters, digits, _ and -',
+    (name) => /^[a-z0-9_-]{1,30}$/.test(name),
+  ),
   ...tableOptions(DEFAULT_SAGA_TABLE),
   concurrency: option.withDefault(option.whole(1, Number.POSITIVE_INFINITY, 'a whole number from 1'), 50),
   keepMs: retentionOption,
-  logger: option.withDefault(option.passedOn<Logger>(), consoleLogger),
+  logger: option.logger(consoleLogger),
 } satisfies option.ChecksOf<SagasOptions>)
 const CLOSE_MS = 10_000
 
@@ -81,7 +91,7 @@ const CLOSE_MS = 10_000
  * import { sagas } from 'concordat/saga'
  * import { charge, refund } from './payments.js'
  *
- * const trips = sagas(concordat, { database: flights, create: true })
+ * const trips = sagas(concordat, { name: 'travel', database: flights, create: true })
  * const bookTrip = trips.define('book-trip', async (saga, { guest, seat }: { guest: string; seat: number }) => {
  *   const takeSeat = async () => void (await flights.query('insert into seats values ($1, $2)', [seat, guest]))
  *   await saga.step('seat', takeSeat, { compensate: () => flights.query('delete from seats where id = $1', [seat]) })
@@ -123,15 +133,15 @@ export class Sagas {
   readonly #retention: Retention | undefined
 
   constructor(concordat: Concordat, options: SagasOptions, seams: SagaSeams = {}) {
-    const { clock = systemClock, random = Math.random, onPoint, onTaken } = seams
-    const { database, table, concurrency, keepMs, logger } = checkOptions(options)
+    const { clock = systemClock, random = randomFraction, onPoint, onTaken } = seams
+    const { name, database, table, concurrency, keepMs, logger } = checkOptions(options)
     checkMode()?.made.push(this)
     this.#concordat = concordat
     this.#options = options
     this.clock = clock
     this.random = random
     this.logger = logger
-    this.#journal = seams.journal ?? new SagaJournal(concordat, database, table)
+    this.#journal = seams.journal ?? new SagaJournal(concordat, database, table, name)
     this.#journal.allowCreate(options.create === true)
     if (keepMs !== undefined) this.#retention = sagaRetention(this.#journal.cleanUp, keepMs, clock, logger)
     this.#runner = new SagaRunner({
@@ -141,7 +151,7 @@ export class Sagas {
       random,
       logger,
       failures: new FailureLog(clock, logger),
-      runner: randomRunnerName(random),
+      runner: `${randomId(random)}${RUNNER_MARK}`,
       concurrency,
       codeOf: (name) => this.#codes.get(name),
       names: () => [...this.#codes.keys()].filter((name) => !this.underTest.has(name)),
@@ -187,8 +197,9 @@ export class Sagas {
   }
 
   /** @internal Checks the tables, and creates them if the option `create` is set. */
-  open(): Promise<void> {
-    return this.#journal.open(this.#options.create === true)
+  async open(): Promise<void> {
+    await this.#journal.open(this.#options.create === true)
+    await this.#journal.assertOwner()
   }
 
   /** Lists at most `limit` sagas (default 100), newest first. */
@@ -230,6 +241,7 @@ export class Sagas {
     assertNotInCheckMode()
     const beforeMs = before instanceof Date ? before.getTime() : Number.NaN
     if (Number.isNaN(beforeMs)) throw new InvalidOptionsError('before', 'a valid Date', before)
+    await this.#journal.assertOwner()
     let deleted = 0
     for await (const count of this.#journal.cleanUp.batches(beforeMs)) deleted += count
     return deleted
@@ -267,6 +279,7 @@ export class Sagas {
       journal: this.#journal,
       runner: this.#runner,
       clock: this.clock,
+      randomId: () => randomId(this.random),
       options: () => this.#codes.get(name)!.options,
     })
   }
@@ -281,10 +294,16 @@ export class Sagas {
   }
 }
 
-function randomRunnerName(random: () => number): string {
+/** Not `Math.random`, whose sequence repeats in processes that start from one snapshot or with one seed. */
+function randomFraction(): number {
+  return randomInt(2 ** 32) / 2 ** 32
+}
+
+/** 64 bits. */
+function randomId(random: () => number): string {
   const word = (): string =>
     Math.floor(random() * 2 ** 32)
       .toString(16)
       .padStart(8, '0')
-  return `${word()}${word()}${RUNNER_MARK}`
+  return `${word()}${word()}`
 }

@@ -19,7 +19,11 @@ test('sagas take time and randomness from their parameters: an attempt of an hou
     after: (delayMs, task) => systemClock.after(delayMs >= 3_600_000 ? 0 : delayMs, task),
   }
   const logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} }
-  const trips = new Sagas(concordat, { database: resource, create: true, logger }, { clock, random: () => 0.5 })
+  const trips = new Sagas(
+    concordat,
+    { name: 'test', database: resource, create: true, logger },
+    { clock, random: () => 0.5 },
+  )
   onTestFinished(async () => {
     await trips.close()
     await concordat.close()

@@ -6,7 +6,7 @@ import './libraries.js'
 
 async function main() {
   const { concordat, resources } = connect()
-  await sagas(concordat, { database: resources[0] }).close()
+  await sagas(concordat, { name: 'test', database: resources[0] }).close()
   await book({ concordat, resources }, 'deciding')
   await concordat.close()
 

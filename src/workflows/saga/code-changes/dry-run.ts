@@ -2,7 +2,7 @@ import { type Clock, sleep, toError } from '../../../base/index.ts'
 import { supervised } from '../../../databases/sql/index.ts'
 import { Refused } from '../errors.ts'
 import { refusalMessageOf } from '../execution/refusal.ts'
-import { stepNoteIn } from '../journal/notes.ts'
+import { FUNCTION, stepNoteIn } from '../journal/notes.ts'
 import type { EventRow, SagaHistory, SagaRow } from '../journal/saga-rows.ts'
 import { fromStoredJson, type Stored, wellFormed } from '../json-values.ts'
 import { confirmationOf, isDueAfterReturn, mustBeUndone, Receipts } from '../replay/receipts.ts'
@@ -120,6 +120,7 @@ class DryRun implements Saga {
           refusalMessageOf(error) === undefined ? `throws ${String(toError(error))}` : 'compensates',
       )
     const end = await Promise.race([ended, this.#succeeded.fired.then(() => undefined), this.#idle()])
+    this.#order.requested(FUNCTION)
     // Steps that the function did not await may follow.
     if (!this.#hasReachedAll) await sleep(this.#clock, 0)
     if (this.#doubt !== undefined) return this.#doubt.message
@@ -184,6 +185,7 @@ class DryRun implements Saga {
     const step = this.#receipts.begin(name)
     try {
       this.#requests += 1
+      this.#order.requested(step)
       if (hasUndo) this.#undeclared.delete(step)
       if (hasConfirmation) this.#undeclared.delete(confirmationOf(step))
       const row = this.#receipts.find(step)
@@ -205,6 +207,7 @@ class DryRun implements Saga {
     const name = storedEvent(asked, this.#events, this.#code.options)
     this.#requests += 1
     this.#asked.add(name)
+    this.#order.requested(eventOrderName(name))
     const event = this.#events.get(name)
     // A loop may request the same event forever.
     const isLooping = this.#requests > this.#events.size + this.#steps + 100 * GUESSES_MAX

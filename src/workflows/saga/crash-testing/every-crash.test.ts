@@ -42,7 +42,11 @@ async function walk(seed: number, Journal: typeof SagaJournal): Promise<void> {
   const plan = drawPlan(new Prng(seed))
   const { concordat, ledger } = application
   const journal = new Journal(concordat, ledger.resource, 'concordat_saga')
-  const sagas = new Sagas(concordat, { database: ledger.resource, create: true, logger: quiet }, { journal })
+  const sagas = new Sagas(
+    concordat,
+    { name: 'test', database: ledger.resource, create: true, logger: quiet },
+    { journal },
+  )
   const check = async (run: CrashedSaga): Promise<void> => {
     const problems = await world.problems(plan, run)
     if (problems.length > 0) throw new Error(`${problems.join('; ')}. Seed ${seed}: ${JSON.stringify(plan)}`)

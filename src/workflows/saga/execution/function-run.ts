@@ -1,6 +1,6 @@
-import { type Clock, type Logger, sleep } from '../../../base/index.ts'
+import { type Clock, sleep } from '../../../base/index.ts'
 import { awaitEager, type Transaction } from '../../../client/index.ts'
-import { assertBetweenSteps, checkReservation, checkWork, eventTimeoutOf, warnIfNested } from '../argument-checks.ts'
+import { assertBetweenSteps, checkReservation, checkWork, eventTimeoutOf } from '../argument-checks.ts'
 import { DivergenceCheck } from '../code-changes/divergence-check.ts'
 import { Refused } from '../errors.ts'
 import { FUNCTION } from '../journal/notes.ts'
@@ -38,7 +38,6 @@ const REFUSED_MAX = 10
 
 export interface FunctionRunParts {
   readonly clock: Clock
-  readonly logger: Logger
   readonly saga: OwnedSaga
   readonly history: SagaHistory
   readonly code: SagaCode
@@ -192,6 +191,7 @@ export class FunctionRun implements Saga {
   async #end(): Promise<void> {
     if (this.#parts.waits.isTooLate()) await never()
     this.#hasEnded = true
+    this.order.requested(FUNCTION)
     if (this.#doubt !== undefined) throw this.#doubt
   }
 
@@ -237,14 +237,14 @@ export class FunctionRun implements Saga {
     { undo, confirmed }: { readonly undo: FollowUp | undefined; readonly confirmed?: (step: string) => FollowUp },
     run: (step: string) => Promise<void>,
   ): Promise<unknown> {
-    const { logger, compensator, code, rejections } = this.#parts
+    const { compensator, code, rejections } = this.#parts
     const saga = this.#saga
     let step: string | undefined
     this.#futile += 1
     try {
       checkName('step', name)
+      assertBetweenSteps(`step ${name}`)
       step = saga.receipts.begin(name)
-      warnIfNested(logger, saga, step)
       if (undo !== undefined) compensator.declare(step, undo)
       if (confirmed !== undefined) compensator.declare(confirmationOf(step), confirmed(step))
       // Many steps may start at once, and only one that fails without a receipt is futile.

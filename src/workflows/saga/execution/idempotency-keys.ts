@@ -21,8 +21,12 @@ function encodeKey(key: string): string {
   return isHeaderValue(key) ? key : withHash(key, key)
 }
 
-/** As `encodeKey`. An id may contain slashes, so a plain key is unique only if the two names contain none. */
-export function uniqueKey(name: string, id: string, step: string): string {
+/**
+ * As `encodeKey`. Another journal may have a saga with the same name and id, and so may this one later, so the key includes the saga's
+ * random `salt`. A saga of 0.5.0 has none. Its id may contain slashes, so its plain key is unique only if the two names contain none.
+ */
+export function uniqueKey(name: string, id: string, step: string, salt: string | undefined): string {
+  if (salt) return encodeKey(plainKey(name, `${id}/${salt}`, step))
   const key = plainKey(name, id, step)
   return `${name}${step}`.includes('/') ? withHash(key, JSON.stringify([name, id, step])) : encodeKey(key)
 }

@@ -3,7 +3,7 @@ import { CoordinatorUnavailableError, RequestRefusedError, TransactionAbortedErr
 import type { Send } from '../../../databases/sql/index.ts'
 import { isOutcomeUnknown } from '../../sql-tables/index.ts'
 import { NotWritten, Refused, SagaTablesError, UnreportedCall } from '../errors.ts'
-import { type Note, rowOf, type StepNote, stepNote, stepNoteIn } from '../journal/notes.ts'
+import { FUNCTION, type Note, rowOf, type StepNote, stepNote, stepNoteIn } from '../journal/notes.ts'
 import type { EventRow } from '../journal/saga-rows.ts'
 import {
   type Owned,
@@ -53,12 +53,12 @@ export class OwnedSaga {
     this.name = row.name
     this.id = row.id
     this.#epoch = row.epoch
+    this.#remember(events)
     // A running saga has a problem only if it was cancelled.
-    this.#reason = withoutObstacle(row.problem) ?? (row.state === 'turning' ? 'it is compensating' : undefined)
+    this.#reason = row.state === 'turning' ? (this.noteOf(FUNCTION).reason ?? olderReason(row.problem)) : row.problem
     this.#returned = row.hasReturned ? row.result : undefined
     this.receipts = new Receipts(steps, changes)
     this.commits = new CommitBarrier(parts, pacer)
-    this.#remember(events)
   }
 
   /** The fencing token for writes. */
@@ -130,7 +130,10 @@ export class OwnedSaga {
   }
 
   async change(state: SagaState | typeof UNCONFIRMED, result: string, problem?: string): Promise<void> {
-    await this.#write((send) => this.#parts.journal.change(send, this.owned, state, result, problem))
+    // While the saga is stuck, `problem` also says what it is stuck on.
+    const reason = state === 'turning' || state === 'stuck' ? this.#reason : undefined
+    const note = reason === undefined ? undefined : stepNote({ ...this.noteOf(FUNCTION), reason })
+    await this.#write((send) => this.#parts.journal.change(send, this.owned, state, result, problem), { note })
     if (state === 'done' || state === 'compensated') this.outcome = { state, result, problem }
   }
 
@@ -159,7 +162,7 @@ export class OwnedSaga {
   async stuck(problem: string): Promise<void> {
     this.#logStuck(problem)
     if (this.#returned !== undefined) return this.change(UNCONFIRMED, this.#returned, problem)
-    await this.change('stuck', '', this.#reason === undefined ? problem : withObstacle(this.#reason, problem))
+    await this.change('stuck', '', this.#reason === undefined ? problem : `${this.#reason}; but ${problem}`)
   }
 
   /**
@@ -334,15 +337,7 @@ function isWritten(write: Promise<void>): Promise<boolean> {
   )
 }
 
-const SEPARATOR = '; but '
-const OBSTACLE = /; but (?:step .+? can't be compensated: |its code no longer reaches )[\s\S]*$/
-
-/** The `problem` of a stuck saga: why it is compensating, and why compensation can't proceed. */
-function withObstacle(reason: string, obstacle: string): string {
-  return `${reason}${SEPARATOR}${obstacle}`
-}
-
-/** The inverse of `withObstacle`: only the reason why the saga is compensating. */
-function withoutObstacle(problem: string | undefined): string | undefined {
-  return problem?.replace(OBSTACLE, '')
+/** Up to 0.5.0, the reason for compensating was stored only in `problem`, where it precedes what the saga was stuck on. */
+function olderReason(problem = 'it is compensating'): string {
+  return problem.replace(/; but (?:step .+? can't be compensated: |its code no longer reaches )[\s\S]*$/, '')
 }

@@ -99,12 +99,11 @@ export class SagaRun {
   }
 
   async #finish(): Promise<void> {
-    const { clock, logger } = this.#parts
+    const { clock } = this.#parts
     const saga = this.#saga
     const parts: FunctionRunParts = {
       ...{
         clock,
-        logger,
         saga,
         history: this.#history,
         code: this.#code,

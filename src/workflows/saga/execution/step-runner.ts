@@ -2,7 +2,7 @@ import { toError } from '../../../base/index.ts'
 import { awaitEager, hasUnreportedCall, type Transaction } from '../../../client/index.ts'
 import { detached, escapeIn, outside } from '../../../databases/sql/index.ts'
 import { defaultTimeoutMs } from '../default-timeout.ts'
-import { NotWritten, Refused, UnreportedCall } from '../errors.ts'
+import { NotWritten, Refused, UnreportedCall, UnstoredResult } from '../errors.ts'
 import { KEYS_NOTE, type StepNote } from '../journal/notes.ts'
 import type { StepRow, StepState } from '../journal/saga-rows.ts'
 import { toReason, toStoredJson } from '../json-values.ts'
@@ -108,7 +108,7 @@ export class StepRunner {
         const result = await this.#callOnce(step, limits, (signal) =>
           awaitEager(`call ${step}`, work({ key: this.#keyOf(step), signal })),
         )
-        await this.#recordCall(step, row, 'done', toStoredJson(result, `the result of call ${step}`))
+        await this.#recordCall(step, row, 'done', storedResultOf(step, result))
       },
       refuse: (reason, note, isCertain) => saga.changeReceipt(row, isCertain ? 'refused' : 'gaveUp', reason, note),
     })
@@ -199,8 +199,12 @@ export class StepRunner {
         if (escaped !== undefined) return this.#stopAfterEscape(step, escaped, `BRANCH_ESCAPED: ${escaped.message}`)
         if (thrown instanceof UnreportedCall)
           return this.#stopAfterEscape(step, thrown, `TXN_ABORTED: ${thrown.message}`)
+        // A retry would repeat the call's effect, and fail in the same way.
+        if (thrown instanceof UnstoredResult && saga.reason === undefined)
+          return saga.diverge(truncated(thrown.message), false)
         const reason = refusalMessageOf(thrown)
-        if (reason !== undefined) return refuse(reason, attempt === 1, thrown)
+        // A call may violate a constraint after it has taken effect. Only its own `Refused` says that it had none.
+        if (reason !== undefined) return refuse(reason, attempt === 1 && thrown instanceof Refused, thrown)
         const counts = !(Number.isFinite(limit) && (await attempts.isOutage?.(thrown)))
         if (counts && attempt >= limit)
           return refuse(`${step} failed ${attempt} times: ${toError(thrown).message}`, false, thrown)
@@ -254,14 +258,14 @@ export class StepRunner {
   }
 
   /**
-   * The note for a new call whose key must be encoded. Earlier releases know only plain keys. So the key stays plain if
+   * The note with the key of a new call. Releases before 0.4.0 know only plain keys. So the key stays plain if
    * such a release began the saga with an id that needs encoding, or while one of its runners is alive and could retry
    * the call.
    */
   #keyNote(step: string): Partial<StepNote> | undefined {
     const { name, id, events } = this.#saga
     const plain = plainKey(name, id, step)
-    const key = uniqueKey(name, id, step)
+    const key = uniqueKey(name, id, step, events.get(KEYS_NOTE)?.data)
     const isOlder = !isHeaderValue(plainKey(name, id, '')) && !events.has(KEYS_NOTE)
     return key === plain || isOlder || this.#parts.hasOlderRunners() ? undefined : { key }
   }
@@ -288,5 +292,16 @@ export class StepRunner {
     } finally {
       clock.cancel(timer)
     }
+  }
+}
+
+/** @throws UnstoredResult */
+function storedResultOf(call: string, result: unknown): string {
+  try {
+    return toStoredJson(result, `the result of call ${call}`)
+  } catch (error) {
+    const advice =
+      'The call has taken effect: supply its result with saga answer, or fix the code and repeat it with saga retry'
+    throw new UnstoredResult(`${toError(error).message}. ${advice}`)
   }
 }

@@ -57,6 +57,15 @@ export class CodeRegistry {
     })
   }
 
+  /** The version that a saga needs, if it should be running and has no live runner. Otherwise 0. Unlike `stranded`, it answers at once. */
+  async awaitedVersion(send: Send, name: string, id: string): Promise<number> {
+    const { saga, runner, now } = this.#tables
+    const text = `SELECT ${this.#version} FROM ${saga} s LEFT JOIN ${runner} r ON r.id = s.runner WHERE s.name = ? AND s.id = ?
+      AND s.state IN (${OPEN}) AND (r.id IS NULL OR r.seen_ms < ${now} - ${ANNOUNCE_MS})`
+    const [row] = await unlessMissing(send(text, name, id).then(({ rows }) => rows))
+    return Number(row?.[0] ?? 0)
+  }
+
   async #overdue(send: Send, only: { readonly name: string; readonly id: string } | undefined) {
     const { saga, runner, event, now } = this.#tables
     const [own, values] = only === undefined ? ['', []] : ['AND s.name = ? AND s.id = ?', [only.name, only.id]]

@@ -7,7 +7,10 @@ import type { EventRow } from './saga-rows.ts'
 
 /** `due_ms` holds the highest version of the code that has run the saga. */
 export const VERSION_NOTE = '##version'
-/** The saga's name or id is not valid in an HTTP header, and its calls use encoded keys. */
+/**
+ * Holds the random part of the keys of the saga's calls. 0.5.0 wrote it without data, and only if the saga's name or id is not valid in an
+ * HTTP header.
+ */
 export const KEYS_NOTE = '##keys'
 /**
  * Followed by the txid of a transaction that wrote to the saga and had other branches, which may commit later. `due_ms`
@@ -17,7 +20,7 @@ const COMMIT_NOTE = '##commit:'
 
 /**
  * Followed by a sequence number. Holds the names of steps and events, in the order in which the function received their
- * results.
+ * results, and the requests with which it reacted to them.
  */
 const ORDER_NOTE = '##order:'
 
@@ -55,8 +58,10 @@ export interface StepNote {
   readonly attempts?: number
   /** How many attempts to compensate or confirm it have started. */
   readonly followUps?: number
-  /** The idempotency key of a call, if it is encoded. */
+  /** The idempotency key of a call, unless it is the plain one. */
   readonly key?: string
+  /** In the note of the function: why the saga compensates. */
+  readonly reason?: string
   readonly refusal?: { readonly message: string; readonly cause?: StoredError | undefined }
 }
 
@@ -84,21 +89,30 @@ export function stepNote(note: StepNote): Note {
   return { note: stepNoteName(note.step), data: JSON.stringify(note) }
 }
 
-/** @param from the position from which `names` replace those of earlier notes */
-export function orderNote(number: number, from: number, names: readonly string[]): Note {
-  return { note: ORDER_NOTE + number, data: JSON.stringify({ from, names }), number }
+/** The function made `request` after it had received `result`, and before any later one. Null revokes an earlier entry. */
+export type Reaction = readonly [request: string, result: string | null]
+
+interface OrderPart {
+  /** The position from which `names` replace those of earlier notes. */
+  readonly from: number
+  readonly names: readonly string[]
+  readonly reactions?: readonly Reaction[]
+}
+
+export function orderNote(number: number, part: OrderPart): Note {
+  return { note: ORDER_NOTE + number, data: JSON.stringify(part), number }
 }
 
 /** The result order recorded by the order notes among `rows`, and the number of those notes. */
-export function orderOf(rows: Iterable<EventRow>): { readonly names: readonly string[]; readonly notes: number } {
+export function orderOf(rows: Iterable<EventRow>): Required<Omit<OrderPart, 'from'>> & { readonly notes: number } {
   const notes = [...rows].filter(({ event }) => event.startsWith(ORDER_NOTE)).sort((a, b) => a.dueMs! - b.dueMs!)
   const order: string[] = []
-  for (const { data } of notes) {
-    const { from, names } = JSON.parse(data) as { readonly from: number; readonly names: readonly string[] }
+  const parts = notes.map(({ data }) => JSON.parse(data) as OrderPart)
+  for (const { from, names } of parts) {
     order.splice(from)
     for (const name of names) order.push(name)
   }
-  return { names: order, notes: notes.length }
+  return { names: order, reactions: parts.flatMap(({ reactions = [] }) => reactions), notes: notes.length }
 }
 
 export function commitNote(txid: string): Note {

@@ -11,6 +11,7 @@ import { frequentStatements } from './frequent-statements.ts'
 import { commitNote, VERSION_NOTE } from './notes.ts'
 import { Operations } from './operations.ts'
 import { OverrideTable } from './override-table.ts'
+import { Ownership } from './ownership.ts'
 import {
   DIVERGED,
   type Owned,
@@ -51,13 +52,16 @@ export class SagaJournal extends ApplicationTables {
   readonly #concordat: Transactions
   readonly #resource: Resource<unknown>
   readonly #tables: SagaTables
+  readonly #ownership: Ownership | undefined
   readonly #sql: ReturnType<typeof frequentStatements>
 
-  constructor(concordat: Transactions, resource: Resource<unknown>, table: string) {
+  /** @param owner the application's name; undefined for an operator's tools, which may use any journal */
+  constructor(concordat: Transactions, resource: Resource<unknown>, table: string, owner?: string) {
     const tables = sagaTables(resource.kind, table)
+    const ownership = owner === undefined ? undefined : new Ownership(tables, owner)
     super(concordat, resource, {
       what: 'sagas',
-      schema: tables.schema,
+      schema: ownership === undefined ? tables.schema : [...tables.schema, ownership.claim],
       tables: [tables.saga, tables.step, tables.event, tables.runner, tables.override, tables.meta],
       meta: tables.meta,
       version: TABLES_VERSION,
@@ -67,12 +71,18 @@ export class SagaJournal extends ApplicationTables {
     this.#concordat = concordat
     this.#resource = resource
     this.#tables = tables
+    this.#ownership = ownership
     this.#sql = frequentStatements(resource.kind, tables)
     this.cleanUp = new CleanUp(this, resource.kind, tables)
     this.codes = new CodeRegistry(tables)
     this.events = new EventTable(tables)
     this.operations = new Operations(tables)
     this.overrides = new OverrideTable(tables)
+  }
+
+  /** See `Ownership.verify`. */
+  async assertOwner(caller?: Send): Promise<void> {
+    await this.#ownership?.verify(this, caller)
   }
 
   /**

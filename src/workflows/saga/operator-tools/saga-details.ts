@@ -54,6 +54,8 @@ export interface SagaDetails
   readonly isGoingForward: boolean
   /** Defined if it is due, and no running process can continue it. */
   readonly stranded: StrandedSagas | undefined
+  /** The lowest version of the code that may continue it, while it waits for a process. Otherwise 0. */
+  readonly awaitedVersion: number
   /** In the order in which they began. */
   readonly steps: readonly StepDetails[]
   /** The number of earlier steps that were not read. */
@@ -105,6 +107,7 @@ export async function readSagaDetails(
     isGoingForward:
       hasDiverged || ((state === 'running' || state === 'waiting') && problem === undefined && !hasReturned),
     stranded: (await new CodeRegistry(tables).stranded(send, saga))[0],
+    awaitedVersion: await new CodeRegistry(tables).awaitedVersion(send, name, id),
     steps: describeSteps(saga, stepRows.map(stepOf).reverse(), notes),
     stepsOmitted: Math.max(0, Number(counted![0]) - ROWS_MAX),
     events: events
@@ -122,7 +125,7 @@ function describeSteps(
 ): readonly StepDetails[] {
   const { state, hasReturned, hasDiverged, problem } = saga
   const isEnding = state !== 'done' && state !== 'compensated' && !hasDiverged && (hasReturned || problem !== undefined)
-  const allowed = state === 'stuck' && !hasDiverged ? overridableSteps(hasReturned, rows) : { skip: [], answer: [] }
+  const allowed = state === 'stuck' ? overridableSteps(saga, rows) : { skip: [], answer: [] }
   return rows.map((row) => {
     const { attempts, followUps } = stepNoteIn(notes, row.step)
     const isRefusal = row.state === 'refused' || row.state === 'gaveUp' || (!isCut(row.result) && !isValue(row.result))

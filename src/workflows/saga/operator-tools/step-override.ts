@@ -39,21 +39,22 @@ export function planOverride(
   if (saga.state !== 'stuck') {
     throw new SagaOverrideError(`${what} is ${saga.state}, and only the steps of a stuck saga can be overridden`)
   }
-  if (saga.hasDiverged === true) {
+  const choice = overridableSteps(saga, steps)[override.action]
+  const row = choice.find(({ step }) => step === override.step)
+  if (saga.hasDiverged === true && row === undefined) {
     throw new SagaOverrideError(
-      `${what} is not stuck in a compensation or confirmation, so no step can be overridden; fix the problem that it reports, or cancel it`,
+      `${what} is not stuck in a compensation or confirmation, so only an unfinished call can be answered; fix the problem that it reports, or cancel it`,
     )
   }
   const { hasReturned } = saga
-  const choice = overridableSteps(hasReturned, steps)[override.action]
-  const row = choice.find(({ step }) => step === override.step)
   if (row === undefined) {
     const names = choice.map(({ step }) => step).join(', ') || 'none'
     const verb = hasReturned ? 'confirmed' : 'compensated'
     throw new SagaOverrideError(`${what} has no step ${override.step} that must still be ${verb}. There is: ${names}`)
   }
   if (override.action === 'answer') {
-    const effect = `the ${hasReturned ? 'confirmation' : 'compensation'} of ${row.step} gets the result ${override.result || 'undefined'}`
+    const receiver = saga.hasDiverged ? 'caller' : hasReturned ? 'confirmation' : 'compensation'
+    const effect = `the ${receiver} of ${row.step} gets the result ${override.result || 'undefined'}`
     return { after: { ...row, state: 'done', result: override.result }, effect }
   }
   if (row.state === 'due') return { after: { ...row, state: 'done' }, effect: `${row.step} does not run` }
@@ -62,9 +63,10 @@ export function planOverride(
 
 /** The steps of a stuck saga to which each override applies. */
 export function overridableSteps(
-  hasReturned: boolean,
+  { hasReturned, hasDiverged }: Pick<SagaRow, 'hasReturned'> & { readonly hasDiverged?: boolean },
   steps: readonly StepRow[],
 ): Readonly<Record<StepOverride['action'], readonly StepRow[]>> {
+  if (hasDiverged) return { skip: [], answer: steps.filter(({ state }) => state === 'begun') }
   const skip = steps.filter(hasReturned ? isDueAfterReturn : mustBeUndone)
   const answer = hasReturned ? steps.filter(({ step }) => skip.some((due) => due.step === confirmationOf(step))) : skip
   return { skip, answer }

@@ -107,7 +107,7 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     expect((await declared.trips.check()).stopping).toEqual([])
     await declared.retry('1')
     await expect(declared.run('1', {})).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
-    expect(log).toEqual(['charge renamed/1/pay', 'refund renamed/1/pay'])
+    expect(log).toEqual([expect.stringMatching(/^charge renamed\/1\/\w+\/pay$/), log[0]!.replace('charge', 'refund')])
   })
 
   test('S23: a process leaves the sagas of a newer version alone', async () => {
@@ -121,6 +121,7 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     expect((await older.trips.check()).stopping).toMatchObject([
       { id: '1', problem: 'it needs version 2, and this code has 1' },
     ])
+    await expect(older.run('1', {}, { waitMs: 0 })).rejects.toThrow('It waits for a process with version 2 or higher')
     expect(await (await deploy('versions', () => 3, { version: 3 })).run('1', {})).toBe(3)
   })
 
@@ -136,7 +137,7 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     }
     const saga = await deploy('keys', code)
     for (const id of ['plain', '注文 1', '注残 1']) await saga.run(id, {}).catch(() => {})
-    expect([keys[0], new Set(keys).size]).toEqual(['keys/plain/pay', 12])
+    expect([keys[0], new Set(keys).size]).toEqual([expect.stringMatching(/^keys\/plain\/\w{16}\/pay$/), 12])
     for (const key of keys) expect(new Headers({ key }).get('key')).toBe(key)
 
     // A saga that an earlier release began has no notes.
@@ -154,6 +155,137 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
     expect(await mixed.run('Zoë 2', {})).toBe('keys/Zoë 2/pay')
   })
 
+  test('sagas with the same name and id have different keys in two journals, and after the first was deleted', async () => {
+    const keys = new Set<string>()
+    for (const table of ['shard_a', 'shard_b', 'shard_a']) {
+      const options = { name: 'test', database: application.ledger.resource, create: true, logger: quiet, table }
+      const trips = new Sagas(application.concordat, options)
+      onTestFinished(() => trips.close())
+      const checkout = trips.define('checkout', (saga) => saga.call('pay', ({ key }) => key))
+      await trips.start()
+      keys.add(await checkout.run('1001', {}))
+      await trips.deleteEnded(new Date(Date.now() + 60_000))
+      await trips.close()
+    }
+    expect(keys.size).toBe(3)
+  })
+
+  test.for(['the schema', 'the first use'])(
+    'another application can’t use a journal that %s has claimed',
+    async (how) => {
+      const table = how.replaceAll(' ', '_')
+      const named = (name: string) => {
+        const trips = new Sagas(application.concordat, { name, database: application.ledger.resource, table })
+        onTestFinished(() => trips.close())
+        return Object.assign(
+          trips.define('refund', () => name),
+          { trips },
+        )
+      }
+      const [shop, billing] = [named('shop'), named('billing')]
+      for (const statement of shop.trips.schema.split(';\n').filter(Boolean)) await send(statement)
+      if (how === 'the first use') {
+        // As 0.5.0 has left it. A claim that is rolled back must be made again.
+        await send(`DELETE FROM ${table}_meta WHERE one = 2`)
+        const twice = () => shop.begin('1', {}).then(() => shop.begin('2', {}))
+        await application.concordat.transaction((tx) => twice().then(() => tx.abort(new Error('no')))).catch(() => {})
+        await application.concordat.transaction(twice)
+      }
+      for (const use of [
+        () => billing.trips.start(),
+        () => billing.trips.deleteEnded(new Date()),
+        () => billing.run('1', {}),
+        () => billing.cancel('1', 'no'),
+        () => outside(() => billing.tell('1', 'paid')),
+        () => application.concordat.transaction(() => billing.begin('3', {})),
+      ])
+        await expect(use()).rejects.toThrow('belong to an application that is not named "billing"')
+      await shop.trips.start()
+      expect(await shop.run('1', {})).toBe('shop')
+      expect(() => named(undefined as never)).toThrow('option name must be the name of your application')
+    },
+  )
+
+  test('a call that violates a constraint is compensated, and one that throws Refused is not', async () => {
+    const refunds: string[] = []
+    const works = {
+      stored: () => application.ledger.add('receipt').then(() => application.ledger.add('receipt')),
+      wrapped: () => Promise.reject(new Error('no receipt', { cause: new Refused('no printer') })),
+      declined: () => Promise.reject(new Declined('402')),
+    }
+    const saga = await deploy('charged', (each) =>
+      each.call<unknown>('pay', works[each.id as 'stored'], { compensate: () => refunds.push(each.id) }),
+    )
+    for (const id of Object.keys(works))
+      await expect(saga.run(id, {})).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
+    expect(refunds).toEqual(['stored', 'wrapped'])
+  })
+
+  test('a call whose result can’t be stored is not repeated, and an operator can supply the result', async () => {
+    const circular: Record<string, unknown> = {}
+    circular.self = circular
+    const results = { circular, response: { response: new Response('sent') }, large: 'x'.repeat(300_000) }
+    const sent: string[] = []
+    const saga = await deploy('unstorable', (each) =>
+      each.call('mail', () => sent.push(each.id) && results[each.id as 'large']),
+    )
+    for (const id of Object.keys(results)) {
+      const stuck = { code: 'SAGA_STUCK', message: expect.stringContaining('the result of call mail') }
+      await expect(saga.run(id, {}, { waitMs: 5_000 })).rejects.toMatchObject(stuck)
+      await saga.answer(id, 'mail', 'sent', { by: 'Ann', reason: 'it has arrived' })
+      expect(await saga.run(id, {})).toBe('sent')
+    }
+    expect(sent).toEqual(Object.keys(results))
+  })
+
+  test.each(['call', 'event', 'end'])(
+    'a branch that yields wins its race in every run, before the next %s',
+    async (next) => {
+      const verdicts = new Set<string>()
+      let isDeployed = false
+      const pause = (): Promise<void> | undefined => (isDeployed ? undefined : Promise.reject(new Error('not yet')))
+      const code = async (saga: Saga): Promise<void> => {
+        await saga.step('reserve', () => {}, { compensate: pause })
+        const approved = saga.event('approved').then(() => sleep(systemClock, 5).then(() => 'approved'))
+        verdicts.add(await Promise.race([approved, saga.event('withdrawn').then(() => 'withdrawn')]))
+        if (next === 'call') await saga.call('bank', pause)
+        if (next === 'event') await saga.event('go')
+        throw new Refused('over')
+      }
+      const name = `race before ${next}`
+      const rowsOf = async (event: string) =>
+        (await send('SELECT 1 FROM concordat_saga_event WHERE name = ? AND event = ?', name, event)).rows
+      const old = await deploy(name, code)
+      await outside(() => old.tell('1', 'approved'))
+      await outside(() => old.begin('1', {}))
+      await expect.poll(() => rowsOf('##order:0')).toHaveLength(1)
+      await old.trips.close()
+      // As `tell` does, which a compensating saga no longer accepts.
+      await send("UPDATE concordat_saga_event SET state = 'told' WHERE name = ? AND event = 'withdrawn'", name)
+      await outside(() => old.tell('1', 'go'))
+      isDeployed = true
+      await expect((await deploy(name, code)).run('1', {})).rejects.toMatchObject({ code: 'SAGA_COMPENSATED' })
+      expect([...verdicts]).toEqual(['approved'])
+    },
+  )
+
+  test('the reason for compensating is kept whatever its words, and is still read from an older row', async () => {
+    let isBroken = true
+    const compensate = () => (isBroken ? Promise.reject(new Refused('locked')) : undefined)
+    const reasons = { new: "the inner saga failed; but step a can't be compensated: locked", older: 'declined' }
+    const saga = await deploy('reasons', async (each) => {
+      await each.step('seat', () => {}, { compensate })
+      throw new Refused(reasons[each.id as 'new'])
+    })
+    for (const id of Object.keys(reasons)) await expect(saga.run(id, {})).rejects.toMatchObject({ code: 'SAGA_STUCK' })
+    await send("DELETE FROM concordat_saga_event WHERE name = 'reasons' AND id = 'older'")
+    isBroken = false
+    for (const [id, message] of Object.entries(reasons)) {
+      await saga.retry(id)
+      await expect(saga.run(id, {})).rejects.toMatchObject({ cause: { message } })
+    }
+  })
+
   test('a slash in a name does not give two calls the same key', async () => {
     const trips = application.start()
     const define = (name: string) =>
@@ -165,7 +297,22 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
       await short.run('b', { step: 'c/d' }),
       await long.run('c', { step: 'd' }),
     ]
-    expect([keys[0], new Set(keys).size]).toEqual(['a/b/c/d', 3])
+    expect(new Set(keys).size).toBe(3)
+
+    // The sagas of 0.5.0 have no random part in their keys.
+    const older = []
+    for (const [id, step] of [
+      ['x/y', 'z'],
+      ['x', 'y/z'],
+    ] as const) {
+      await send(
+        "INSERT INTO concordat_saga VALUES ('a', ?, 'running', ?, NULL, NULL, 1, NULL, 0, 0)",
+        id,
+        JSON.stringify({ step }),
+      )
+      older.push(await short.run(id, { step }))
+    }
+    expect(older).toEqual(['a/x/y/z', expect.stringMatching(/^a\/x\/y\/z~/)])
   })
 
   test('a call that was made with a plain key keeps it, although its name has a slash', async () => {
@@ -263,7 +410,14 @@ eachDialect()('sagas in ordinary application code over $driver', ({ open }) => {
   })
 
   test('keepMs deletes ended sagas and events without a saga, and keeps open ones', async () => {
-    const options = { database: application.ledger.resource, create: true, logger: quiet, table: 'kept', keepMs: 1 }
+    const options = {
+      name: 'test',
+      database: application.ledger.resource,
+      create: true,
+      logger: quiet,
+      table: 'kept',
+      keepMs: 1,
+    }
     const trips = new Sagas(application.concordat, options)
     onTestFinished(() => trips.close())
     const saga = trips.define('kept', (each, waits: boolean) =>

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../base/index.ts'
-import { type Note, orderNote, orderOf } from '../journal/notes.ts'
+import { type Note, orderNote, orderOf, type Reaction } from '../journal/notes.ts'
 import type { EventRow } from '../journal/saga-rows.ts'
 import type { CodeChanges } from '../saga.ts'
 import { Signal } from '../signal.ts'
@@ -24,6 +24,8 @@ const OVERTAKES_MAX = 3
  *    saga records nothing.
  * 3. Recorded results come first, in their order. The others follow the rules of the releases that did not record them:
  *    first a result that was ready before any other was requested, then steps, then events.
+ * 4. A branch may yield to the event loop before it reacts to its result. So the requests that follow an overlapping
+ *    result are recorded too, and a replay delivers no later result until the function has made them again.
  */
 export class ResultOrder {
   readonly #clock: Clock
@@ -39,6 +41,10 @@ export class ResultOrder {
   readonly #ready = new Map<string, Signal>()
   /** The requests that have no result yet. */
   readonly #open = new Set<string>()
+  /** The recorded requests that this run has not made yet, each with the result that it follows. */
+  readonly #expected: Map<string, string | null>
+  readonly #unstoredReactions: Reaction[] = []
+  #last: { readonly name: string; readonly hasOverlapped: boolean } | undefined
   #isDelivering = false
   #stall: Timer | undefined
   #overtakes = 0
@@ -46,7 +52,9 @@ export class ResultOrder {
   constructor(clock: Clock, rows: Iterable<EventRow>, { removed = [] }: CodeChanges) {
     const recorded = orderOf(rows)
     this.#clock = clock
-    this.#order = recorded.names.filter((name) => !removed.includes(nameInCode(name.replace(eventOrderName(''), ''))))
+    const isKept = (name: string): boolean => !removed.includes(nameInCode(name.replace(eventOrderName(''), '')))
+    this.#order = recorded.names.filter(isKept)
+    this.#expected = new Map(recorded.reactions.filter(([request]) => isKept(request)))
     this.#ordered = new Set(this.#order)
     this.#notes = recorded.notes
     this.#stored = this.#order.length === recorded.names.length ? this.#order.length : 0
@@ -55,6 +63,7 @@ export class ResultOrder {
 
   /** Resolves or rejects like `result`, but not before the turn of this step or event. Call it once for each name. */
   async inTurn<T>(name: string, result: Promise<T>): Promise<T> {
+    this.requested(name)
     this.#open.add(name)
     try {
       return await result
@@ -64,6 +73,12 @@ export class ResultOrder {
     }
   }
 
+  /** Call it when the function requests a step or an event, and with `FUNCTION` when it ends. */
+  requested(name: string): void {
+    if (this.#expected.delete(name)) this.#continue()
+    else if (this.#last?.hasOverlapped) this.#unstoredReactions.push([name, this.#last.name])
+  }
+
   /** Whether a result is waiting for its turn. */
   get isHolding(): boolean {
     return this.#ready.size > 0
@@ -71,8 +86,10 @@ export class ResultOrder {
 
   /** The part of the order that must be stored before the next effect, if any. */
   takeUnstored(): Note | undefined {
-    if (this.#needed === this.#stored) return undefined
-    const note = orderNote(this.#notes++, this.#stored, this.#order.slice(this.#stored, this.#needed))
+    const reactions = this.#unstoredReactions.splice(0)
+    if (this.#needed === this.#stored && reactions.length === 0) return undefined
+    const names = this.#order.slice(this.#stored, this.#needed)
+    const note = orderNote(this.#notes++, { from: this.#stored, names, reactions })
     this.#stored = this.#needed
     return note
   }
@@ -94,7 +111,8 @@ export class ResultOrder {
   #deliver(name: string): void {
     this.#append(name)
     this.#delivered += 1
-    if (this.#open.size + this.#ready.size > 1) this.#needed = Math.max(this.#needed, this.#delivered)
+    this.#last = { name, hasOverlapped: this.#open.size + this.#ready.size > 1 }
+    if (this.#last.hasOverlapped) this.#needed = Math.max(this.#needed, this.#delivered)
     this.#ready.get(name)!.fire()
     this.#ready.delete(name)
   }
@@ -113,7 +131,7 @@ export class ResultOrder {
     this.#isDelivering = false
     if (this.#ready.size === 0) return
     const next = this.#order[this.#delivered] ?? this.#unrecorded()!
-    if (!this.#ready.has(next)) {
+    if (!this.#ready.has(next) || this.#missingReactions().length > 0) {
       this.#stall ??= this.#clock.after(STALL_MS, () => this.#adapt())
       return
     }
@@ -124,6 +142,12 @@ export class ResultOrder {
     this.#stall = undefined
     this.#deliver(next)
     this.#continue()
+  }
+
+  #missingReactions(): readonly string[] {
+    const missing: string[] = []
+    for (const [request, result] of this.#expected) if (result === this.#last?.name) missing.push(request)
+    return missing
   }
 
   /** The next ready result that is not in the recorded order. */
@@ -138,11 +162,17 @@ export class ResultOrder {
   }
 
   /**
-   * Lets a ready result overtake recorded ones that the function does not request. The new order is stored, so that
-   * later runs don't stall.
+   * Gives up on a reaction that the function no longer has, or lets a ready result overtake recorded ones that it does
+   * not request. The change is stored, so that later runs don't stall.
    */
   #adapt(): void {
     this.#stall = undefined
+    const missing = this.#missingReactions()
+    for (const request of missing) {
+      this.#expected.delete(request)
+      this.#unstoredReactions.push([request, null])
+    }
+    if (missing.length > 0) return this.#continue()
     const name = this.#unrecorded() ?? this.#order.find((each) => this.#ready.has(each))
     if (name === undefined) return
     const rest = this.#order.splice(this.#delivered).filter((each) => each !== name)

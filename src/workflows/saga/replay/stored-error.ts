@@ -1,3 +1,4 @@
+import { scrubText } from '../../../base/index.ts'
 import { Refused } from '../errors.ts'
 import type { StepNote, StoredError } from '../journal/notes.ts'
 import { wellFormed } from '../json-values.ts'
@@ -20,8 +21,9 @@ export function storeRefusal(message: string, thrown: unknown, options: SagaOpti
   return { message: truncated(message), cause: thrown === undefined ? undefined : storeError(thrown, options) }
 }
 
-/** Truncates a message. It may quote a whole response, which the database would reject as too large. */
-export function truncated(message: string): string {
+/** A message as the journal stores it. It may quote credentials, or a whole response that the database would reject as too large. */
+export function truncated(text: string): string {
+  const message = scrubText(text)
   return message.length <= MESSAGE_MAX ? message : wellFormed(`${message.slice(0, MESSAGE_MAX)}…`)
 }
 

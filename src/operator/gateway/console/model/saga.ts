@@ -38,7 +38,7 @@ export interface SagaView extends Aged {
 
 export interface ShownSaga
   extends Pick<SagaDetails, 'state' | 'problem' | 'begunMs' | 'changedMs' | 'hasDiverged' | 'isGoingForward'>,
-    Pick<SagaDetails, 'stepsOmitted' | 'hasMoreEvents' | 'overrides'> {
+    Pick<SagaDetails, 'stepsOmitted' | 'hasMoreEvents' | 'overrides' | 'awaitedVersion'> {
   /** Defined if it is due, and no running process can continue it. */
   readonly stranded: { readonly cause: string; readonly advice: string } | undefined
   readonly input: Payload | undefined
@@ -93,6 +93,7 @@ export function shownSaga(details: SagaDetails, showsPayloads: boolean): ShownSa
   return {
     ...{ state, problem, begunMs, changedMs, hasDiverged, isGoingForward, stepsOmitted, hasMoreEvents, overrides },
     stranded: details.stranded && explainStranded(details.stranded),
+    awaitedVersion: details.awaitedVersion,
     input: payloadOf(details.input, showsPayloads),
     result: payloadOf(details.result, showsPayloads),
     timeline: [

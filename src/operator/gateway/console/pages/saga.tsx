@@ -52,6 +52,11 @@ export function Saga(view: SagaView) {
           </p>
         </Notice>
       )}
+      {saga !== undefined && saga.awaitedVersion > 0 && saga.stranded === undefined && (
+        <Notice tone="warn" title="No process is running this saga.">
+          <p>It waits for a process with version {saga.awaitedVersion} or higher.</p>
+        </Notice>
+      )}
       {saga !== undefined && (
         <div class="split">
           <Card title="Timeline">
