@@ -1,12 +1,13 @@
 // The suites of this folder also run with the oldest supported versions, and with CONCORDAT_DRIVER_INTERNALS=off. So they cover the code
 // that depends on a driver's version or on its private members, and they need nothing but their server.
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { joinedBranchContract } from '../../lab/contracts/joined-branch.contract.ts'
 import { type ContractWorld, resourceContract } from '../../lab/contracts/resource.contract.ts'
 import { Concordat, runNested } from '../../src/client/index.ts'
 import { mysqlFromUrl } from '../../src/databases/mysql/index.ts'
 import { postgresFromUrl } from '../../src/databases/postgres/index.ts'
 import { expectStopped } from '../interruptions/cancel.contract.ts'
-import { connect, isPostgres, open, Servers } from '../interruptions/drivers.support.ts'
+import { connect, isPostgres, joinedWorld, open, Servers } from '../interruptions/drivers.support.ts'
 import { testStalls } from '../interruptions/stalls.contract.ts'
 import { testAgainstDriver } from './differential.contract.ts'
 
@@ -19,6 +20,7 @@ export function sqlDriverContract(driver: Driver): Servers {
   afterAll(() => servers.close())
 
   resourceContract('a resource', () => contractWorld(driver, servers))
+  joinedBranchContract(driver === 'MySQL' ? driver : 'PostgreSQL', () => joinedWorld(servers, driver))
 
   describe('as the deciding database', () => {
     async function deciding() {

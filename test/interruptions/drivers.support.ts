@@ -6,6 +6,7 @@ import mysql2 from 'mysql2/promise'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { expect, onTestFinished } from 'vitest'
+import type { JoinedWorld } from '../../lab/contracts/joined-branch.contract.ts'
 import { describeEach, needsOf } from '../../lab/support/base/tags.ts'
 import type { VirtualClock } from '../../lab/support/base/virtual-clock.ts'
 import { pemFile } from '../../lab/support/certificates/index.ts'
@@ -196,4 +197,13 @@ async function empty({ query }: Database): Promise<void> {
 
 export function withPort(url: string, port: number): string {
   return Object.assign(new URL(url), { port: String(port) }).href
+}
+
+export async function joinedWorld(servers: Servers, driver: Driver): Promise<JoinedWorld> {
+  const [{ url, waiting }, server] = [await servers.shop(driver), await servers.server(driver)]
+  return {
+    connect: (max) => connect(driver, url, { max, witness: true }),
+    waiting,
+    crash: () => server.kill().then(() => server.restart()),
+  }
 }

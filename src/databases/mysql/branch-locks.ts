@@ -75,6 +75,8 @@ interface Parts {
   readonly held: Pick<MysqlPooledSession<unknown>, 'run' | 'lost' | 'reportedChanges'>
   readonly isSerializable: boolean
   readonly hasWitness: boolean
+  /** Whether `wroteNothing` is asked even if no lock is at risk. */
+  readonly detaches?: boolean | undefined
 }
 
 /** Follows the statements of a branch, to find out whether it can keep its locks by staying unprepared. */
@@ -82,6 +84,7 @@ export class BranchLocks implements UnpreparedLocks {
   readonly #server: ServerLocks
   readonly #held: Parts['held']
   readonly #isAtRisk: boolean
+  readonly #countsWrites: boolean
   /** The session's reported changes that precede the branch, or that it may have undone. */
   #earlierChanges: number
   /** The counters before the first statement, unless that is a write. */
@@ -92,15 +95,16 @@ export class BranchLocks implements UnpreparedLocks {
   #hasWrite = false
   #hasChange = false
 
-  constructor({ server, held, isSerializable, hasWitness }: Parts) {
+  constructor({ server, held, isSerializable, hasWitness, detaches = false }: Parts) {
     this.#server = server
     this.#held = held
     this.#earlierChanges = held.reportedChanges
     this.#isAtRisk = server.isMariadb ? !isSerializable : !hasWitness
+    this.#countsWrites = this.#isAtRisk || detaches
   }
 
   get areLostAtPrepare(): boolean {
-    if (!this.#hasLock) return false
+    if (!this.#hasLock || !this.#isAtRisk) return false
     if (this.#server.isMariadb) return !this.#hasWrite
     // In MySQL, a write that changes no row keeps no lock.
     return !this.#hasChange && this.#held.reportedChanges === this.#earlierChanges
@@ -115,12 +119,12 @@ export class BranchLocks implements UnpreparedLocks {
    * one runs.
    */
   observe(text: string | undefined): void {
-    if (!this.#isAtRisk) return
+    if (!this.#countsWrites) return
     if (text !== undefined && !text.startsWith(`SELECT ${NO_GUARD}`)) {
       const { statements, executed } = classify(text, MYSQL_SYNTAX)
       this.#hasWrite ||= WRITES.has(statements[0]?.verb ?? '')
       this.#hasLock ||= executed.some(({ code }) => ROW_LOCK.test(code))
-      this.#hasShareLock ||= executed.some(({ code }) => SHARE_LOCK.test(code))
+      this.#hasShareLock ||= this.#isAtRisk && executed.some(({ code }) => SHARE_LOCK.test(code))
       if (statements[0]?.verb === 'rollback') this.#earlierChanges = this.#held.reportedChanges
     }
     if (!this.#hasWrite) this.#before ??= this.#counters()

@@ -26,10 +26,14 @@ import { insertCommitRow } from './decisions.ts'
 import type { MysqlPooledSession } from './driver.ts'
 import { isDenied, isRecoverable } from './errors.ts'
 import { asOneString, type KeyServer, reserveKey, resultStatement, runTogether } from './keys.ts'
+import type { Row } from './shapes.ts'
 import { unusableTable, type WitnessRow } from './witness.ts'
-import { DETACH_MS, endPrepared, findHidden, isListed, xaRecover, xidLiteral } from './xa.ts'
+import { DETACH_MS, endPrepared, findHidden, isListed, prepareAndDetach, xaRecover, xidLiteral } from './xa.ts'
 
 export const MYSQL_STATEMENTS: StatementRules = { syntax: MYSQL_SYNTAX, isRecoverable }
+
+const NO_EVIDENCE =
+  'it has no witness table, so nothing would show how the branch ends. Set the option witness to true.'
 
 interface Parts extends KeyServer {
   readonly held: MysqlPooledSession<unknown>
@@ -41,6 +45,9 @@ interface Parts extends KeyServer {
   /** Called when the witness row could not be written. */
   readonly onNoWitness: () => void
   readonly locks: BranchLocks
+  /** Then every read takes locks. */
+  readonly isSerializable: boolean
+  readonly detaches: boolean | undefined
   /** Set if the server would not keep a prepared branch. */
   readonly whyNotPrepare: string | undefined
 }
@@ -50,10 +57,12 @@ interface Parts extends KeyServer {
  *
  * The preparing session is held until phase two: MariaDB accepts XA COMMIT from no other session while that one is
  * open. A branch that sent statements never votes readOnly, even when all were SELECTs: a function in them may have
- * written.
+ * written. Neither holds with the option `detaches`.
  */
 export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
-  readonly sessionOwnsBranch = true
+  sessionOwnsBranch = true
+  hasHiddenWrite = false
+  readonly closingMs: number | undefined
   readonly #parts: Parts
   readonly #xid: string
   #hasRow = false
@@ -65,17 +74,26 @@ export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
   constructor(parts: Parts) {
     this.#parts = parts
     this.#xid = xidLiteral(parts.identity)
+    this.closingMs = parts.detaches ? DETACH_MS : undefined
   }
 
-  async prepare(held: MysqlPooledSession<unknown>): Promise<PrepareResult> {
-    const { whyNotPrepare, queue, identity, isMariadb, hasServerSessionId } = this.#parts
+  async prepare(held: MysqlPooledSession<unknown>, leavesEvidence: boolean): Promise<PrepareResult> {
+    const { queue, identity, isMariadb, hasServerSessionId, witness, locks, detaches, isSerializable } = this.#parts
+    const whyNotPrepare =
+      this.#parts.whyNotPrepare ?? (leavesEvidence && witness === undefined ? NO_EVIDENCE : undefined)
     if (whyNotPrepare !== undefined)
       return { kind: 'abort', cause: new ResourceMisconfiguredError(queue.resource, whyNotPrepare) }
     const hidden = held.hiddenRollbacks && (await held.hiddenRollbacks.find(this.#parts.queue))
     if (hidden !== undefined) return { kind: 'abort', cause: hidden }
     const prepare = `XA PREPARE ${this.#xid}`
+    const { effect } = queue.work
+    if (effect === 'calls') this.hasHiddenWrite = !(await locks.wroteNothing())
+    // Nothing shows the locks of a function. A view may call one that writes.
+    if (effect === 'reads' && !isSerializable && !leavesEvidence && (await locks.wroteNothing()))
+      return this.rollBack(held).then(() => ({ kind: 'readOnly' }))
     // A proxy may take MariaDB's compound statement for the beginning of a transaction.
-    if (held.allowsMultipleStatements || (isMariadb && hasServerSessionId)) {
+    if (detaches && isMariadb && hasServerSessionId && witness !== undefined) await this.#prepareAndDetach(held)
+    else if (held.allowsMultipleStatements || (isMariadb && hasServerSessionId)) {
       // The server stops at the first error, so a prepared branch has its witness row.
       const statements = [this.#witnessInsertion('prepared'), this.#result, `XA END ${this.#xid}`, prepare]
       const text = asOneString(held, statements.filter(Boolean) as string[])
@@ -86,7 +104,9 @@ export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
       if (failure !== undefined) return { kind: 'abort', cause: failure }
       await this.#endThen('prepare', prepare)
     }
-    this.#parts.locks.warnIfReleased()
+    // MySQL detaches unless `xa_detach_on_prepare` is off.
+    if (detaches) this.sessionOwnsBranch = held.isInTransaction !== false
+    locks.warnIfReleased()
     return this.#voteCommit()
   }
 
@@ -167,6 +187,15 @@ export class MysqlSteps implements BranchSteps<MysqlPooledSession<unknown>> {
     } catch (error) {
       return this.#explainNoRow(error)
     }
+  }
+
+  /** Only with a witness row: a branch that has changed nothing must stay attached, so that the server notices that when it detaches. */
+  async #prepareAndDetach(held: MysqlPooledSession<unknown>): Promise<void> {
+    const statements = [this.#witnessInsertion('prepared'), this.#result, ...prepareAndDetach(this.#xid)]
+    const send = () => held.run(`BEGIN NOT ATOMIC ${statements.filter(Boolean).join('; ')}; END`)
+    const [rows] = await withCrashPoints('prepare', this.#parts.identity.txid, this.#parts.queue.resource, send)
+    // Without the privilege BINLOG REPLAY this fails, and the session is closed.
+    if (String((rows?.[0] as Row | undefined)?.id) !== held.id) held.beforeRelease(`SET pseudo_thread_id = ${held.id}`)
   }
 
   /** Undefined if the branch has its row, or writes none. */

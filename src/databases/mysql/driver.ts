@@ -1,11 +1,12 @@
 import { type Clock, systemClock, withinTime } from '../../base/index.ts'
-import type { ApplicationSession, Lendable, StatementQueue, Syntax } from '../sql/index.ts'
+import type { ApplicationSession, Lendable, SparePool, StatementQueue, Syntax } from '../sql/index.ts'
 import {
   assertPool,
   CALL_MS_MAX,
   detached,
   isRetryable,
   mayCancel,
+  poolLike,
   releaseAfter,
   takeRelease,
   warnOfAbandonedWork,
@@ -46,6 +47,7 @@ export interface MysqlPooledSession<Client> extends ApplicationSession<Client> {
   readonly syntax: Syntax
   /** See `SessionStatus`. */
   readonly reportedChanges: number
+  readonly isInTransaction: boolean | undefined
   /** Defined once the transaction has called a procedure. */
   readonly hiddenRollbacks: HiddenRollbacks | undefined
   /** See `StatementSender`. */
@@ -65,6 +67,7 @@ export interface MysqlPooledSession<Client> extends ApplicationSession<Client> {
 /** What Concordat needs of a MySQL driver. */
 export interface MysqlDriver<Client> {
   acquire(): Promise<MysqlPooledSession<Client>>
+  openSpare?(): Promise<SparePool<MysqlPooledSession<Client>>>
 }
 
 const ROLLBACK = /^(?:XA )?ROLLBACK\b/
@@ -102,7 +105,12 @@ export function mysqlDriver<Client>(pool: unknown, clock = systemClock): MysqlDr
       }
     }
   }
-  return { acquire }
+  const openSpare = async () => {
+    const core = watched.core as { readonly config: object; end(done: () => void): void }
+    const spare = poolLike(core, { config: core.config }, 'connection')
+    return { ...mysqlDriver<Client>(spare, clock), close: () => new Promise<void>((resolve) => spare.end(resolve)) }
+  }
+  return { acquire, openSpare }
 }
 
 export function isPromisePool(pool: unknown): pool is PromisePoolShape {
@@ -165,6 +173,10 @@ class Mysql2Session<Client> implements MysqlPooledSession<Client> {
 
   get reportedChanges(): number {
     return this.#watched.status.reportedChanges
+  }
+
+  get isInTransaction(): boolean | undefined {
+    return this.#watched.status.isInTransaction
   }
 
   get hiddenRollbacks(): HiddenRollbacks | undefined {

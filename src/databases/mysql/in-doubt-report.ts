@@ -44,7 +44,9 @@ export async function mysqlBlockers(run: Run, clock: Clock): Promise<readonly Bl
   const rows = await xaRecover(run)
   if (rows.length === 0) return []
   const sessions = (await innodbBlocking(run, await isMariadb(run)))?.waiters
-  return rows.map((row) => {
+  // The holder may have been prepared since the first list.
+  const later = sessions?.length ? await xaRecover(run) : []
+  return [...new Map([...rows, ...later].map((row) => [String(row.data), row])).values()].map((row) => {
     const gid = gidOf(row) ?? ''
     const txid = parseGid(gid)?.txid
     if (txid === undefined) return { gid: JSON.stringify(String(row.data)), ageMs: Number.MAX_SAFE_INTEGER, sessions }

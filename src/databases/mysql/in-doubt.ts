@@ -19,6 +19,8 @@ import { DETACH_MS, endPrepared, findHidden, isListed, ownBranches, xaRecover } 
 
 /** PreparedBranches over XA RECOVER and the witness table. */
 export class MysqlInDoubt implements PreparedBranches {
+  /** False once the server is known to be MySQL, which hides no branches; see xa.ts. */
+  mayHideBranches = true
   readonly witnesses: WitnessRows | undefined
   readonly #access: Access<MysqlPooledSession<unknown>>
   readonly #witness: Witness | undefined
@@ -108,9 +110,16 @@ export class MysqlInDoubt implements PreparedBranches {
     const { resource, clock } = this.#access
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     if (this.#attached.has(gid)) await sleep(clock, DETACH_MS)
-    const result = await this.#run((run) => endPrepared(run, verb, identity, resource))
+    const table = this.mayHideBranches ? this.#witness?.table : undefined
+    const [result, hidden] = await this.#run(async (run) => {
+      const ended = await endPrepared(run, verb, identity, resource)
+      return [
+        ended,
+        ended.kind === 'done' && table ? await findHidden(run, resource, table, [identity]) : undefined,
+      ] as const
+    })
     if (result.kind === 'busy') this.#attached.add(gid)
-    if (result.kind === 'done') await this.confirmEnded([identity])
+    if (hidden !== undefined) throw hidden
     return result
   }
 

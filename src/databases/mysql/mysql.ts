@@ -9,6 +9,7 @@ import {
   overSequelize,
   PoolWatch,
   type PreparedSlots,
+  ResourceMisconfiguredError,
   type SequelizeShape,
   type SharedPool,
   SqlResource,
@@ -180,7 +181,7 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
       },
     )
     this.#witness = witness
-    this.inDoubt = new MysqlInDoubt(access, witness, close)
+    this.inDoubt = new MysqlInDoubt(this.direct, witness, close)
     this.ordering = new RestartFence(name, clock)
     const ask = <T>(work: (run: Run) => Promise<T>) => withSession(access, LOCK_QUERY_MS_MAX, ({ run }) => work(run))
     this.lockWaits = {
@@ -204,10 +205,12 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
   }
 
   protected async open(held: HeldSession<Client>, identity: BranchIdentity, options: BeginOptions) {
-    const { isolation, ordering, signal } = options
+    const { isolation, ordering, signal, detaches } = options
     const { hasServerSessionId, server, whyNotPrepare } = await this.#setUp(held)
     const { isMariadb } = server
     this.#isMariadb = isMariadb
+    this.inDoubt.mayHideBranches = isMariadb
+    if (detaches && whyNotPrepare !== undefined) throw new ResourceMisconfiguredError(this.name, whyNotPrepare)
     const witness = await this.#witness?.rowFor(held.run)
     if (ordering !== undefined) await this.ordering.pass(held, witness, hasServerSessionId)
     if (this.slots !== undefined) await this.slots.admit(() => countSlots(held), signal)
@@ -218,7 +221,7 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
     const { resource, clock } = this.access
     const gid = makeGid(identity.cluster, identity.txid, identity.branch)
     const isSerializable = server.isSerializable(isolation)
-    const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined })
+    const locks = new BranchLocks({ server, held, isSerializable, hasWitness: witness !== undefined, detaches })
     const queue = new StatementQueue({
       gid,
       resource,
@@ -229,8 +232,8 @@ export class MysqlResource<Client> extends SqlResource<Client, HeldSession<Clien
     })
     queue.observe((facts) => locks.observe(facts?.text))
     const facts = { isMariadb, hasServerSessionId, whyNotPrepare, onNoWitness: () => this.#witness?.invalidate() }
-    const steps = new MysqlSteps({ held, queue, identity, clock, witness, locks, ...facts })
-    const branch = this.branchOf(held, queue, steps, hasServerSessionId)
+    const steps = new MysqlSteps({ held, queue, identity, clock, witness, locks, isSerializable, detaches, ...facts })
+    const branch = this.branchOf(held, queue, steps, hasServerSessionId, detaches)
     // MariaDB identifies the holder of a share lock only if it has written, and at SERIALIZABLE every read takes one. With `ordering`, a
     // rollback to a savepoint that precedes InnoDB's first statement would release the read locks. After a failure, the commit tries again.
     if ((isMariadb && isSerializable) || ordering !== undefined) await steps.writeWitness('either')

@@ -98,6 +98,22 @@ export function gidOf({ formatID, gtrid_length: length, data }: RecoverRow): str
 /** How long a session that may be closing gets for both steps. They follow each other at once, unless its thread is descheduled. */
 export const DETACH_MS = 100
 
+/**
+ * For MariaDB: statements that end and prepare a branch, detach it from the session as a replica does, and select the session's `id`. The
+ * binary log gets the usual events. A session that may have a temporary table stays attached, because dropping a table that a detached
+ * branch has written crashes the server (MDEV-35046). The versions that fix this set the session's id to 0.
+ */
+export function prepareAndDetach(xid: string): readonly string[] {
+  const noTemporaryTable = `SELECT COUNT(*) FROM information_schema.session_status
+    WHERE variable_name = 'COM_CREATE_TEMPORARY_TABLE' AND variable_value = '0'`
+  return [
+    `SET @concordat_detaches = (${noTemporaryTable})`,
+    `XA END ${xid}`,
+    `SET STATEMENT pseudo_slave_mode = @concordat_detaches FOR XA PREPARE ${xid}`,
+    'SELECT CONNECTION_ID() AS id LIMIT 1',
+  ]
+}
+
 /** ER_WRONG_DB_NAME, ER_INVALID_CHARACTER_STRING: a tenant may have a name that no database can have. */
 const INVALID_NAME: ReadonlySet<number | undefined> = new Set([1102, 1300])
 

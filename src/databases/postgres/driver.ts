@@ -1,4 +1,4 @@
-import type { ApplicationSession } from '../sql/index.ts'
+import type { ApplicationSession, SparePool } from '../sql/index.ts'
 
 export type Row = Readonly<Record<string, unknown>>
 
@@ -56,6 +56,7 @@ export interface DriverSession<Client> extends ApplicationSession<Client> {
 export interface PostgresDriver<Client> {
   /** Takes a session out of the pool. */
   acquire(): Promise<DriverSession<Client>>
+  openSpare?(): Promise<SparePool<DriverSession<Client>>>
 }
 
 /** The name of a schema may contain `$1`. */

@@ -76,7 +76,7 @@ export function explainPrepare(resource: string, gid: Gid, thrown: unknown): Err
     case '0A000':
       return new BranchNotPreparableError(
         gid,
-        `PostgreSQL says "${cause.message}". Keep temporary tables, foreign tables, LISTEN, NOTIFY, WITH HOLD cursors and exported snapshots out of it.`,
+        `PostgreSQL says "${cause.message}". Keep temporary tables, foreign tables, LISTEN, NOTIFY, WITH HOLD cursors and exported snapshots out of it.${/NOTIFY/.test(cause.message) ? ' Send notifications through the outbox.' : ''}`,
         { cause },
       )
     default:

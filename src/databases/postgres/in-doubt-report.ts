@@ -131,9 +131,12 @@ export async function postgresBlockers(run: Run): Promise<readonly Blocker[]> {
   const waiters = (await run(WAITING_HERE)).rows.map(toWaiter)
   const wanted = new Set(waiters.map(({ tag }) => tag))
   const held = heldBy(prepared, (await run(HELD)).rows).filter(({ tag }) => wanted.has(tag))
+  // Only the first waiter for a row waits for its holder. The others wait for the first one's lock on the tuple.
+  const queued = waiters.filter(({ blockers, tag }) => blockers.includes(0) || tag.startsWith('tuple/'))
   return prepared.map(({ gid, age, xid }) => {
     const own = held.filter((lock) => lock.xid === xid)
-    return { gid: String(gid), ageMs: Number(age), sessions: sessionsBehind(own, waiters).map(({ id }) => String(id)) }
+    const behind = (some: readonly Waiter[]) => sessionsBehind(own, some).map(({ id }) => String(id))
+    return { gid: String(gid), ageMs: Number(age), sessions: behind(waiters), direct: behind(queued) }
   })
 }
 

@@ -16,7 +16,7 @@ import type { DriverSession, Row, Run } from './driver.ts'
 import { sqlStateOf } from './errors.ts'
 import { ABANDONED_MS, isAbandonedHelper, retireOlder } from './ordering/retirement.ts'
 import { firstRowIfAllowed } from './privileges.ts'
-import { readDurably, readProbe } from './standby-wait.ts'
+import { PROBE, ProbeSchedule, readDurably } from './standby-wait.ts'
 import { isOfThisServer, WITH_POSITION, WITH_START_TIME } from './wal-position.ts'
 import type { PostgresWitness } from './witness.ts'
 
@@ -27,6 +27,7 @@ export class PostgresInDoubt implements PreparedBranches {
   readonly #access: Access<DriverSession<unknown>>
   readonly #close: () => Promise<void>
   readonly #callMs: number
+  readonly #probes: ProbeSchedule
 
   /** @param callMs timeout, after which a session counts as lost */
   constructor(
@@ -38,6 +39,7 @@ export class PostgresInDoubt implements PreparedBranches {
     this.#access = access
     this.#close = close
     this.#callMs = callMs
+    this.#probes = new ProbeSchedule(access.clock)
     this.#witness = witness
     this.witnesses = witness?.rows((work) => this.#run(work))
   }
@@ -118,9 +120,10 @@ export class PostgresInDoubt implements PreparedBranches {
   }
 
   #settle(verb: PhaseTwoVerb, { cluster, txid, branch }: BranchIdentity): Promise<SettleResult> {
-    return withSession(this.#access, this.#callMs, async (session) =>
-      endPrepared(session, verb, makeGid(cluster, txid, branch), this.#access.resource, await readProbe(session)),
-    )
+    return withSession(this.#access, this.#callMs, async (session) => {
+      const probe = this.#probes.isDue(session) ? (await session.run(`SELECT ${PROBE.always}`)).rows[0] : undefined
+      return endPrepared(session, verb, makeGid(cluster, txid, branch), this.#access.resource, this.#probes.note(probe))
+    })
   }
 
   #readDurably<T>(read: (run: Run) => Promise<T | undefined>): Promise<T | undefined> {

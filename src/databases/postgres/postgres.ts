@@ -242,7 +242,7 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
 
   protected open(held: DriverSession<Client>, identity: BranchIdentity, options: BeginOptions) {
     // The first branch may stay the only one, and then commits without PREPARE.
-    const mustPrepare = identity.branch > 0 && options.mayStayUnprepared !== true
+    const mustPrepare = options.detaches === true || (identity.branch > 0 && options.mayStayUnprepared !== true)
     const admit = (): Promise<void> | undefined => this.slots?.admit(() => countSlots(held.run), options.signal)
     const { seesForeignWrites, canPrepare, catalog } = this.#statements ?? {}
     const isStale = catalog?.survey.claimRefresh() !== false
@@ -267,7 +267,7 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
   #begin(
     held: DriverSession<Client>,
     identity: BranchIdentity,
-    { isolation, mayDeferBegin, ordering }: BeginOptions,
+    { isolation, mayDeferBegin, ordering, detaches }: BeginOptions,
   ): BranchSession<Client> | Promise<BranchSession<Client>> {
     const { resource, clock } = this.access
     const statements = this.#statements!
@@ -285,7 +285,7 @@ export class PostgresResource<Client> extends SqlResource<Client, DriverSession<
     const queue = new StatementQueue({ gid, resource, rules, clock, opening, hasServerEnded, checks, readModes })
     const ordered = ordering && new PostgresOrderedBranch(this.ordering, held, queue)
     const steps = new PostgresSteps({ held, queue, statements, checks, opening, ordered, slots: this.slots })
-    const branch = this.branchOf(held, queue, steps, hasServerSessionId)
+    const branch = this.branchOf(held, queue, steps, hasServerSessionId, detaches)
     if (ordered !== undefined) Object.assign(branch, { ordered })
     if (defers) return branch
     return held

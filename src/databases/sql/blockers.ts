@@ -1,4 +1,4 @@
-import { type Clock, waitAtMost } from '../../base/index.ts'
+import { type Clock, sleep, waitAtMost } from '../../base/index.ts'
 import { detached } from './context/context.ts'
 
 /** The longest delay of a timeout's error. An abort first waits for the running statement, which usually takes longer than the search. */
@@ -8,12 +8,17 @@ const SEARCH_MS_MAX = 1_500
 const SUSPECT_MS = 1_000
 const NAMED_MAX = 3
 
+/** InnoDB refreshes its tables of lock waits only when nobody has read them for 100 ms. */
+const PAUSE_MS = 110
+
 /** A prepared transaction, also of another transaction manager. */
 export interface Blocker {
   readonly gid: string
   readonly ageMs: number
   /** The sessions that wait for it, directly or not. Undefined if the server hides them. InnoDB gives all branches the same. */
   readonly sessions: readonly string[] | undefined
+  /** Those of them that want one of its own locks, if there may be others. */
+  readonly direct?: readonly string[]
 }
 
 /** Finds the prepared branches that a statement waits for. Transactions behind one row time out together, so they share a search. */
@@ -22,6 +27,9 @@ export class BlockerSearch {
   readonly #clock: Clock
   readonly #list: () => Promise<readonly Blocker[]>
   #listing: Promise<readonly Blocker[]> | undefined
+  /** The search for `awaitedBy` that has not begun yet, and the pause before it. */
+  #next: Promise<readonly Blocker[]> | undefined
+  #pause: Promise<void> = Promise.resolve()
 
   constructor(resource: string, clock: Clock, list: () => Promise<readonly Blocker[]>) {
     this.#resource = resource
@@ -41,6 +49,17 @@ export class BlockerSearch {
       })
     const blockers = await waitAtMost(this.#clock, SEARCH_MS_MAX, this.#listing)
     return describeBlockers(this.#resource, blockers ?? [], waiter())
+  }
+
+  /** See `BranchSession.preparedBlockers`. Callers share the next search, because a running one may show an earlier wait of `session`. */
+  async awaitedBy(session: string): Promise<readonly string[]> {
+    this.#next ??= this.#pause.then(() => {
+      const listing = detached(this.#list).catch(() => [])
+      this.#next = undefined
+      this.#pause = listing.then(() => sleep(this.#clock, PAUSE_MS))
+      return listing
+    })
+    return (await this.#next).filter((each) => (each.direct ?? each.sessions)?.includes(session)).map(({ gid }) => gid)
   }
 }
 

@@ -5,6 +5,7 @@ import type { StatementQueue } from './branch/statement-queue.ts'
 import { ResourceMisconfiguredError } from './errors.ts'
 import type { SetupProblem } from './resource.ts'
 import type { SharedPool } from './session-allocator.ts'
+import type { SparePool } from './spare-sessions.ts'
 
 /** A resolver's call normally takes milliseconds. After this timeout its session counts as lost. */
 export const CALL_MS_MAX = 15_000
@@ -115,7 +116,7 @@ export interface ErrorClassifier {
 export interface Access<Session extends PooledSession> {
   /** The name by which the coordinators know this database. */
   readonly resource: string
-  readonly driver: { acquire(): Promise<Session> }
+  readonly driver: { acquire(): Promise<Session>; openSpare?(): Promise<SparePool<Session>> }
   readonly errors: ErrorClassifier
   /** For timeouts. */
   readonly clock: Clock

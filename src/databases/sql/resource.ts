@@ -38,8 +38,8 @@ export interface Resource<Session, Kind extends string = ResourceKind> {
   /** Keeps one session of its pool free of transactions, until the returned function is called. */
   reserveSession?(): (() => void) | undefined
   /**
-   * Keeps one session checked out for `inDoubt`, until the returned function is called. Plain queries that wait for a prepared branch may
-   * take all others. No effect on a pool with a single session.
+   * As `reserveSession`. Plain queries that wait for a prepared branch may still fill the pool, so `inDoubt` and `preparedBlockers` then
+   * use a brief connection outside of it.
    */
   keepSpareSession?(): () => void
 
@@ -209,7 +209,13 @@ interface WatchedSession {
   noteBlocked(): void
   /** Names the prepared branches that its running statement waits for, as a clause for an error message. Never rejects. */
   describeWait(): Promise<string | undefined> | undefined
-  /** The gids of the prepared branches of which its running statement is seen to wait for one. Never rejects. */
+  /**
+   * The gids of the prepared branches of which its running statement is seen to wait for one. Never rejects.
+   *
+   * PostgreSQL is exact. InnoDB only shows that the holder of a row is prepared, so the result is every prepared branch of the server, and
+   * the wait may be an earlier one if other clients poll InnoDB's tables. It is empty for a metadata lock, behind a proxy, and without the
+   * privilege PROCESS (in MySQL also SELECT on performance_schema). Then only `lockWaitMs` ends the wait.
+   */
   preparedBlockers(): Promise<readonly string[]>
 }
 
@@ -224,7 +230,7 @@ interface LockingSession {
 interface VoteForecast {
   /** True if a statement was not a SELECT or the like. */
   readonly mayHaveWritten: boolean
-  /** After `prepare`: as `mayHaveWritten`, and also true if a SELECT is known to have written. */
+  /** After `prepare`, with `detaches`: whether it has sent a write, or a function is known to have written. Reads and locks don't count. */
   readonly hasWritten: boolean
   /** Whether it has sent only reads. Their functions may still have taken locks or sent notifications, which its database does not reveal. */
   readonly seemsReader: boolean

@@ -19,6 +19,7 @@ import type { BeginOptions, BranchSession, SetupProblem } from './resource.ts'
 import { databaseNames } from './resource.ts'
 import { sessionAllocator } from './session-allocator.ts'
 import { beginInSession } from './session-request.ts'
+import { SpareSessions } from './spare-sessions.ts'
 
 /** The queries and tables that differ between the SQL databases, apart from those of branches. */
 export interface ResourceDialect<Session> {
@@ -58,6 +59,7 @@ export abstract class SqlResource<Client, Session extends ApplicationSession<Cli
   readonly #phaseTwo: Parts<Session>['phaseTwo']
   readonly #dialect: ResourceDialect<Session>
   readonly #blockers: BlockerSearch
+  readonly #spares: SpareSessions<Session>
 
   /** @throws ResourceMisconfiguredError unless `preparedMax` is a positive integer */
   constructor({ access, phaseTwo, admission, preparedMax }: Parts<Session>, dialect: ResourceDialect<Session>) {
@@ -69,7 +71,8 @@ export abstract class SqlResource<Client, Session extends ApplicationSession<Cli
     this.name = name
     databaseNames.add(name)
     this.access = access
-    this.direct = { ...access, driver: phaseTwo ?? driver }
+    this.#spares = new SpareSessions(access)
+    this.direct = { ...access, driver: phaseTwo ?? this.#spares }
     this.slots = admission ? new PreparedSlotGate(name, clock, preparedMax) : undefined
     this.#phaseTwo = phaseTwo
     this.#dialect = dialect
@@ -105,6 +108,15 @@ export abstract class SqlResource<Client, Session extends ApplicationSession<Cli
     return this.access.pool && sessionAllocator.reserve(this.access.pool)
   }
 
+  keepSpareSession(): () => void {
+    const endReservation = this.reserveSession()
+    this.#spares.users += 1
+    return () => {
+      this.#spares.users -= 1
+      endReservation?.()
+    }
+  }
+
   begin(identity: BranchIdentity, options: BeginOptions = {}): Promise<BranchSession<Client>> {
     const access = options.mayUseReserved === true ? { ...this.access, pool: undefined } : this.access
     return beginInSession(access, identity.txid, options.signal, (held) => this.open(held, identity, options))
@@ -132,7 +144,14 @@ export abstract class SqlResource<Client, Session extends ApplicationSession<Cli
   ): BranchSession<Client> | Promise<BranchSession<Client>>
 
   /** @param hasServerSessionId see `BranchParts` */
-  protected branchOf(held: Session, queue: StatementQueue, steps: BranchSteps<Session>, hasServerSessionId: boolean) {
+  protected branchOf(
+    held: Session,
+    queue: StatementQueue,
+    steps: BranchSteps<Session>,
+    hasServerSessionId: boolean,
+    detaches = false,
+  ) {
+    if (detaches) queue.work.effect = 'reads'
     const lendable = held.lend(queue)
     return new BranchLifecycle({
       gid: queue.gid,
@@ -143,7 +162,8 @@ export abstract class SqlResource<Client, Session extends ApplicationSession<Cli
       held,
       steps,
       hasServerSessionId,
-      slots: this.slots,
+      // This process would never learn that the branch has ended.
+      slots: detaches ? undefined : this.slots,
       phaseTwo: this.#phaseTwo,
       blockers: this.#blockers,
     })

@@ -23,6 +23,23 @@ export const IDENTIFY_READER: OwnStatement = {
   text: `SELECT CASE WHEN ${HAS_FOREIGN_WRITE} THEN pg_current_xact_id() ELSE pg_current_xact_id_if_assigned() END::text AS xid, ${BRANCH}`,
 }
 
+const HAS_XID = 'pg_current_xact_id_if_assigned() IS NOT NULL'
+
+/**
+ * Selects what the functions of a branch did: `writes`, and `holds` if it has anything to keep until the decision. A row lock assigns an
+ * xid too, but only a write locks its table in ROW EXCLUSIVE mode.
+ */
+export const EXAMINE: OwnStatement = {
+  text: `SELECT pg_is_in_recovery() AS standby, ${HAS_XID} AND bool_or(mode = 'RowExclusiveLock') AS writes,
+    ${HAS_XID} OR bool_or(locktype <> 'virtualxid' AND mode NOT IN ('AccessShareLock', 'SIReadLock')) AS holds
+    FROM pg_catalog.pg_lock_status() WHERE pid = pg_backend_pid()`,
+}
+
+/** The same if the role may not read the locks. */
+export const EXAMINE_XID: OwnStatement = {
+  text: `SELECT pg_is_in_recovery() AS standby, ${HAS_XID} AS writes, true AS holds`,
+}
+
 /**
  * All databases of the server share its slots for prepared transactions. The view pg_prepared_xacts would lock pg_authid and pg_database
  * until the branch ends, and a VACUUM FULL that waits for those blocks every login.
@@ -43,6 +60,8 @@ interface PrepareOptions {
   /** See `SLOTS`. */
   readonly countsSlots: boolean
   readonly probes: boolean
+  /** Whether the branch is known to hold nothing. It gets no witness row, so its transaction may be READ ONLY. */
+  readonly isEmpty?: boolean
 }
 
 /** The statements that end the branches of one database. Those that every branch sends are built once. */
@@ -87,13 +106,14 @@ export class BranchStatements {
    * Selects the xid and the server's WAL position, and prepares. The role that is current at PREPARE owns the branch, and
    * only it may end it.
    */
-  prepare(gid: Gid, { hasMarker, assignsXid, countsSlots, probes }: PrepareOptions): readonly OwnStatement[] {
+  prepare(gid: Gid, { hasMarker, assignsXid, countsSlots, probes, isEmpty }: PrepareOptions): readonly OwnStatement[] {
     const more = `${hasMarker ? `, ${BRANCH}` : ''}${countsSlots ? `, ${SLOTS}` : ''}${probes ? `, ${PROBE.beforePrepare}` : ''}`
     const identify =
       assignsXid || more !== ''
         ? { text: `SELECT ${assignsXid ? ASSIGNED_XID : XID}${more}${this.#beforePrepare}` }
         : this.#identify
-    const witness = this.witness === undefined ? [] : [{ text: this.witness.insertion(gid), isUnnamed: true }]
+    const witness =
+      this.witness === undefined || isEmpty ? [] : [{ text: this.witness.insertion(gid), isUnnamed: true }]
     return [identify, ...this.#resetRole, ...witness, { text: `PREPARE TRANSACTION '${gid}'`, isUnnamed: true }]
   }
 

@@ -23,7 +23,7 @@ import { reserveKey, resultStatement } from '../keys.ts'
 import type { PostgresOrderedBranch } from '../ordering/ordered-branch.ts'
 import { confirmWait, readDurably, readProbe } from '../standby-wait.ts'
 import { cachedPosition, readPosition } from '../wal-position.ts'
-import { type BranchStatements, IDENTIFY, IDENTIFY_READER, slotsOf } from './branch-statements.ts'
+import { type BranchStatements, EXAMINE, EXAMINE_XID, IDENTIFY, IDENTIFY_READER, slotsOf } from './branch-statements.ts'
 import { explainForeignCheck } from './foreign-writes.ts'
 import type { Opening } from './opening.ts'
 import { endPrepared } from './phase-two.ts'
@@ -63,6 +63,7 @@ type RowState = { readonly kind: 'none' } | { readonly kind: 'inserted'; readonl
  */
 export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   readonly sessionOwnsBranch = false
+  hasHiddenWrite = false
   readonly #parts: Parts
   /** The gid with which the branch began (see `openingSql`), or nothing if it needs no marker. */
   readonly #marker: Gid | ''
@@ -75,6 +76,8 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
   #hasPromisedWitness = false
   /** Whether a SELECT is known to have written. */
   #hasXid = false
+  /** What a branch that detaches must keep until the decision, whether or not it has an xid. */
+  #holds: 'something' | 'nothing' | undefined
   /** Stores the result of the branch's idempotency key. */
   #result: OwnStatement | undefined
   #row: RowState = { kind: 'none' }
@@ -88,8 +91,12 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     this.#seesForeignWrites = parts.statements.seesForeignWrites
   }
 
-  prepare(): Promise<PrepareResult> {
-    const prepare = () => (this.#mustPrepare ? this.#prepareNow() : this.#prepareUnlessRead())
+  prepare(_held: unknown, leavesEvidence: boolean): Promise<PrepareResult> {
+    if (leavesEvidence) this.#holds = 'something'
+    const prepare = () => {
+      if (this.#parts.queue.work.effect !== undefined) return this.#prepareDetached()
+      return this.#mustPrepare || leavesEvidence ? this.#prepareNow() : this.#prepareUnlessRead()
+    }
     return this.#inTransaction(prepare, async (cause) => aborted(cause))
   }
 
@@ -210,10 +217,24 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return mayHaveWritten || affectsOthers || this.#hasXid || this.#hasOwnWrites
   }
 
+  /** P10: a reader can't wait for the decision, and its COMMIT would deliver the notifications of its functions. Only PREPARE reveals them. */
+  async #prepareDetached(): Promise<PrepareResult> {
+    const { effect } = this.#parts.queue.work
+    if (effect === 'locks' || effect === 'writes' || this.#hasOwnWrites) this.#holds = 'something'
+    if (effect === 'calls') {
+      const [row] = (await this.#send([this.#seesForeignWrites ? EXAMINE : EXAMINE_XID])).rows
+      this.hasHiddenWrite = row?.writes === true
+      // On a standby, no function can write or notify, and no lock excludes a writer.
+      if (row?.standby !== true) this.#holds ??= row?.holds === false ? 'nothing' : 'something'
+    }
+    return this.#holds === undefined ? this.#prepareUnlessRead() : this.#prepareNow()
+  }
+
   /** Only SELECTs so far: most of these branches end here with a plain COMMIT. */
   async #prepareUnlessRead(): Promise<PrepareResult> {
     const { xid, isOurs } = await this.#identifyReader()
     if (!isOurs) return aborted(this.#parts.queue.escape())
+    this.hasHiddenWrite ||= xid !== undefined
     if (xid !== undefined) return await this.#prepareNow()
     const { command } = await this.#parts.held.run('COMMIT')
     return command === 'COMMIT' ? READ_ONLY : aborted(new BranchAbortedError(this.#gid))
@@ -238,16 +259,26 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     }
     // In a failed transaction PREPARE raises no error: it answers ROLLBACK.
     if (!isPrepared) return aborted(new BranchAbortedError(this.#gid))
-    // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can be rolled back.
-    if (xid === undefined) return (await this.#dropPrepared()) ? READ_ONLY : { kind: 'commit', evidence: undefined }
+    // No xid: nothing was written (an UPDATE of no rows), so the empty prepared transaction can end. At SERIALIZABLE, only a commit keeps
+    // later writers from invalidating a reader's results.
+    const verb = this.#holds === 'nothing' ? 'COMMIT' : 'ROLLBACK'
+    if (xid === undefined) return (await this.#dropPrepared(verb)) ? READ_ONLY : { kind: 'commit', evidence: undefined }
     if (!statements.cachesPosition) return this.#voteCommit(xid, row?.place)
     return this.#voteCommit(xid, cachedPosition(held, row?.lsn) ?? (await readPosition(held)))
   }
 
   #sendPrepare(countsSlots: boolean): Promise<PostgresResult> {
     const { held, statements, queue, ordered } = this.#parts
-    const assignsXid = queue.work.affectsOthers || this.#hasPromisedWitness || ordered !== undefined
-    const options = { hasMarker: this.#marker !== '', assignsXid, countsSlots, probes: statements.probes.isDue(held) }
+    const holds = queue.work.affectsOthers || this.#holds === 'something'
+    const assignsXid = holds || this.#hasPromisedWitness || ordered !== undefined
+    const isEmpty = this.#holds === 'nothing' && !assignsXid
+    const options = {
+      hasMarker: this.#marker !== '',
+      assignsXid,
+      countsSlots,
+      probes: statements.probes.isDue(held),
+      isEmpty,
+    }
     return this.#send(this.#ending(statements.prepare(this.#gid, options)))
   }
 
@@ -257,8 +288,8 @@ export class PostgresSteps implements BranchSteps<DriverSession<unknown>> {
     return { kind: 'commit', evidence: hasWitness ? withWitnessMark(evidence) : evidence }
   }
 
-  async #dropPrepared(): Promise<boolean> {
-    const result = await this.finish(this.#parts.held, 'ROLLBACK').catch(() => undefined)
+  async #dropPrepared(verb: PhaseTwoVerb = 'ROLLBACK'): Promise<boolean> {
+    const result = await this.finish(this.#parts.held, verb).catch(() => undefined)
     return result?.kind === 'done'
   }
 

@@ -6,6 +6,7 @@ import {
   detached,
   type Lendable,
   mayCancel,
+  poolLike,
   type StatementQueue,
   takeRelease,
   warnOfAbandonedWork,
@@ -38,7 +39,17 @@ export function pgDriver<Client>(pool: PgPoolShape, clock = systemClock): Postgr
     pool.prependListener?.('connect', (client) => watchClient(client, pool).tracker.end())
     pool.prependListener?.('acquire', (client) => watchClient(client, pool))
   }
-  return { acquire: () => detached(() => acquire(pool, clock)) }
+  const openSpare = async () => {
+    const { options } = pool as { readonly options?: { readonly password?: unknown } }
+    // The password is not enumerable.
+    const spare = poolLike(
+      pool as PgPoolShape & { end(): Promise<void> },
+      { ...options, password: options!.password },
+      'connect',
+    )
+    return { ...pgDriver<Client>(spare, clock), close: () => spare.end() }
+  }
+  return { acquire: () => detached(() => acquire(pool, clock)), openSpare }
 }
 
 /**

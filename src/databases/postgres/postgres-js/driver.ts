@@ -13,6 +13,14 @@ export function postgresJsDriver<Client>(sql: JsSqlShape, clock = systemClock): 
       if (tracker?.isOpen === true) await assertNoPoolTransaction(sql as unknown as JsFunction, tracker)
       return new JsSession<Client>(await detached(() => sql.reserve()), sql, clock)
     },
+    async openSpare() {
+      const { default: open } = await import(/* webpackIgnore: true */ 'postgres')
+      const spare = open({ ...sql.options, max: 1 } as object)
+      return {
+        ...postgresJsDriver<Client>(spare as unknown as JsSqlShape, clock),
+        close: () => spare.end({ timeout: 1 }),
+      }
+    },
   }
 }
 

@@ -6,6 +6,7 @@ import {
   makeGid,
   parseGid,
   silentLogger,
+  sleep,
   toError,
   unreachable,
   waitAtMost,
@@ -58,6 +59,7 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
   #client: Client | undefined
   #state: BranchState = { kind: 'open' }
   #closesAtEnd = false
+  #leavesEvidence = false
   #abortWaitMs = ABORT_WAIT_MS
 
   constructor(parts: BranchParts<Client, Session>) {
@@ -102,6 +104,11 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     return this.#parts.queue.work.mayHaveWritten
   }
 
+  get hasWritten(): boolean {
+    const { effect, mayHaveWritten } = this.#parts.queue.work
+    return (effect === undefined ? mayHaveWritten : effect === 'writes') || this.#parts.steps.hasHiddenWrite === true
+  }
+
   get seemsReader(): boolean {
     const { steps, queue } = this.#parts
     return steps.isReadOnly !== undefined && queue.statements > 0 && !this.mayHaveWritten && !this.hasLocks
@@ -125,6 +132,17 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     // Deferred constraints may wait in Concordat's own statements.
     if (!queue.isBusy && kind !== 'preparing' && kind !== 'inserting') return undefined
     return blockers?.describe(() => (this.#held === held && !queue.isStopped ? this.sessionId : undefined))
+  }
+
+  async preparedBlockers(): Promise<readonly string[]> {
+    const { sessionId, underWay } = this
+    if (sessionId === undefined || underWay === undefined) return []
+    const gids = await this.#parts.blockers?.awaitedBy(sessionId)
+    return gids !== undefined && this.underWay === underWay ? gids : []
+  }
+
+  leaveEvidence(): void {
+    this.#leavesEvidence = true
   }
 
   seal(): void {
@@ -237,9 +255,12 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     const state = this.#state
     if (state.kind === 'open' || state.kind === 'inserting') await this.abort()
     if ('pending' in state) await state.pending.promise
+    const { steps, access } = this.#parts
+    const isInDoubt = this.#state.kind === 'inDoubt'
     // A session in which a command still runs must not return to its pool.
-    if (this.#parts.steps.sessionOwnsBranch || this.#state.kind !== 'inDoubt') this.#discard()
-    else this.#release()
+    if (isInDoubt && !steps.sessionOwnsBranch) return this.#release()
+    this.#discard()
+    if (isInDoubt && steps.closingMs !== undefined) await sleep(access.clock, steps.closingMs)
   }
 
   #apply(event: BranchEvent): void {
@@ -343,7 +364,7 @@ export class BranchLifecycle<Client, Session extends PooledSession> implements B
     if (running !== undefined) return running.then(() => this.#sendPrepare())
     const obstacle = this.#obstacle
     if (obstacle !== undefined) return Promise.resolve({ kind: 'abort', cause: obstacle })
-    if (queue.statements > 0) return steps.prepare(held)
+    if (queue.statements > 0 || this.#leavesEvidence) return steps.prepare(held, this.#leavesEvidence)
     // The application sent nothing, so the branch needs no PREPARE.
     return this.#rollBack().then(() => ({ kind: 'readOnly' }))
   }

@@ -22,12 +22,17 @@ export interface BranchSteps<Session extends PooledSession> {
    * worth keeping for the next attempt: one that found the branch after a connection loss, or that received `busy`.
    */
   readonly sessionOwnsBranch: boolean
+  /** How long after that session was closed another one may safely end the branch. Absent if nobody is about to. */
+  readonly closingMs?: number | undefined
+  /** Whether `prepare` has found that a function wrote. */
+  readonly hasHiddenWrite?: boolean
   /**
    * Phase one. On `abort` the branch is rolled back afterwards; on `readOnly` it has been ended already.
    *
+   * @param leavesEvidence see `BranchSession.leaveEvidence`
    * @throws what the driver threw: a refusal is an abort, anything else leaves open whether the branch is prepared
    */
-  prepare(held: Session): Promise<PrepareResult>
+  prepare(held: Session, leavesEvidence: boolean): Promise<PrepareResult>
   /**
    * Whether `prepare` would vote read-only although the branch sent statements. Default: false. @throws what the driver
    * threw

@@ -4,6 +4,7 @@ import { refuse } from '../context/refuse.ts'
 import { type BranchEscapedError, BranchStatementRefusedError, UnsafeCallError } from '../errors.ts'
 import { sayRetryable } from '../retryable.ts'
 import type { SavepointEvent, SqlFacts } from '../text/classify.ts'
+import type { Effect } from '../text/effects.ts'
 import type { Syntax } from '../text/lexer.ts'
 import { factsOf, mayHideEnd, type StatementRules } from '../text/statement-rules.ts'
 import { SavepointOwners } from './savepoint-owners.ts'
@@ -25,6 +26,8 @@ export class BranchWork {
   #affectsOthers = false
   #changesSession = false
   #changesSyntax = false
+  /** What the text of its statements shows. Followed only if it is set before the first one. */
+  effect: Effect | undefined
   /** The number of errors so far, including cleared ones. */
   errors = 0
   /** The number of partial and full rollbacks. */

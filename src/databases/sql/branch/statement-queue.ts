@@ -9,6 +9,7 @@ import {
   NestedTransactionOpenError,
 } from '../errors.ts'
 import type { SqlFacts } from '../text/classify.ts'
+import { effectAfter } from '../text/effects.ts'
 import type { Syntax } from '../text/lexer.ts'
 import type { StatementRules } from '../text/statement-rules.ts'
 import { BranchWork } from './branch-work.ts'
@@ -349,6 +350,7 @@ export class StatementQueue {
     if (obstacle !== undefined) throw obstacle
     if (this.#observers !== undefined) for (const observer of this.#observers) observer(facts, isInternal)
     if (isInternal) return
+    this.work.effect &&= effectAfter(this.work.effect, facts)
     const read = (this.#owner ?? sender) === sender ? 'read' : 'guestRead'
     this.work.owners?.noteStatement(sender, facts?.isPlainRead === true ? read : 'write')
     const conflict = nesting === undefined ? this.#session.admit(statement, connection, facts) : undefined

@@ -21,13 +21,16 @@ export interface ConnectionSource {
   releaseConnection(connection: Connection): void
   destroyConnection(connection: Connection): Promise<void>
   close(): Promise<void>
+  /** The same, but with a new connection for each request, outside of the ORM's pool. */
+  unpooled(): ConnectionSource
 }
 
 /** A driver's pool that hands out the connections of `source`. Its `end()` closes `source`. */
 export function poolOver(database: SqlKind, source: ConnectionSource): EventEmitter {
   const end = (callback?: Method): unknown =>
     callback === undefined ? source.close() : void source.close().then(() => callback(), callback)
-  return Object.assign((database === 'postgres' ? pgPool : mysqlPool)(source), { end })
+  const unpooled = () => poolOver(database, source.unpooled())
+  return Object.assign((database === 'postgres' ? pgPool : mysqlPool)(source), { end, unpooled })
 }
 
 /** A pg Pool that hands out the ORM's connections, and opens none itself. */

@@ -26,7 +26,7 @@ interface Library {
   readonly Transaction: new (sequelize: object) => object
 }
 
-interface Connections extends Omit<ConnectionSource, 'driver' | 'connectionsMax' | 'address'> {
+interface Connections extends Omit<ConnectionSource, 'driver' | 'connectionsMax' | 'address' | 'unpooled'> {
   connect(config: object): Promise<Connection>
 }
 
@@ -39,6 +39,9 @@ interface ConnectionManager extends Connections {
     readonly pool: { readonly max: number }
     readonly replication?: { readonly write?: Server }
   }
+  /** These also run the application's hooks. */
+  _connect(config: object): Promise<Connection>
+  _disconnect(connection: Connection): Promise<void>
   readonly dialect: { supports: { readonly EXCEPTION?: boolean } }
 }
 
@@ -139,6 +142,17 @@ export function connectionsOf(sequelize: SequelizeShape): Connections & Connecti
     releaseConnection: manager.releaseConnection.bind(manager),
     destroyConnection: manager.destroyConnection.bind(manager),
     close: () => manager.close(),
+    unpooled() {
+      const disconnect = (connection: Connection) => manager._disconnect(connection).catch(() => {})
+      const getConnection = () => manager._connect(manager.config.replication?.write ?? manager.config)
+      return {
+        ...this,
+        getConnection,
+        releaseConnection: disconnect,
+        destroyConnection: disconnect,
+        close: async () => {},
+      }
+    },
   }
 }
 

@@ -63,8 +63,11 @@ export function isQuery({ verb, code }: SqlStatement): boolean {
 
 /** Whether it is a query without locks or unknown functions, which a rollback does not affect. */
 export function isPlainRead(statement: SqlStatement): boolean {
+  return isQuery(statement) && !ROW_LOCK.test(statement.code) && callsOnlyHarmless(statement)
+}
+
+export function callsOnlyHarmless(statement: SqlStatement): boolean {
   const { code } = statement
-  if (!isQuery(statement) || ROW_LOCK.test(code)) return false
   const { calls } = /\bwith\b/i.test(code) ? statement.with(code.replace(CTE_COLUMNS, 'as ')) : statement
   return calls.every((name) => HARMLESS.has(name))
 }
