@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { basename } from 'node:path'
-import { BROKER_CLIENTS, fetchedKafka, fetchKafka } from './brokers.ts'
+import { BROKER_CLIENTS, buildConfluentClient, fetchedKafka, fetchKafka, hasConfluentClient } from './brokers.ts'
 import { condaProgram, installFromConda } from './conda.ts'
 import { findProgram, hasProgram, installPackages, unpackedProgram, unpackPackage } from './debian.ts'
 import { fetchEtcd, fetchedEtcd } from './etcd.mjs'
@@ -140,6 +140,12 @@ export const NEEDS: Needs = {
     isMet: () => hasPackages('broker-clients', BROKER_CLIENTS),
     install: () => installedPackages('broker-clients', BROKER_CLIENTS),
     hint: 'Check that npm can reach its registry',
+  },
+  'confluent-client': {
+    what: 'Confluent’s client of Kafka',
+    isMet: hasConfluentClient,
+    install: buildConfluentClient,
+    hint: 'Install g++ and make, and put micromamba on PATH',
   },
   'sequelize-7': {
     what: 'Sequelize 7',

@@ -1,8 +1,8 @@
 // Packages that only some commands need, such as the clients of message brokers: they are installed when such a command runs, beside
 // the project's own ones.
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { root } from './prepare.ts'
 
 /** Exact versions, by package. */
@@ -43,4 +43,14 @@ export function installedPackages(name: string, versions: Versions, env = proces
   if (status !== 0) throw new Error(`npm install failed in ${folder}`)
   writeFileSync(join(folder, STAMP), manifestOf(versions))
   return folder
+}
+
+/** Compiles the native part of a package in a folder of `installedPackages`. @throws when that fails */
+export function compilePackage(cwd: string, name: string, variables: NodeJS.ProcessEnv = {}): void {
+  // Otherwise node-gyp would download the headers.
+  const prefix = dirname(dirname(realpathSync(process.execPath)))
+  const headers = existsSync(join(prefix, 'include/node/node.h')) ? [`--nodedir=${prefix}`] : []
+  const env = { ...process.env, JOBS: 'max', npm_config_build_from_source: 'true', ...variables }
+  const { status, stderr } = spawnSync('npm', ['rebuild', name, '--prefix', cwd, ...headers], { cwd, env })
+  if (status !== 0) throw new Error(`${name} could not be compiled: ${stderr}`)
 }

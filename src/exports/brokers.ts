@@ -1,8 +1,8 @@
 /** `concordat/brokers`: publishes an outbox to RabbitMQ, Kafka, NATS or BullMQ, and lets pg-boss join a transaction. */
 export {
   type BullMqQueue,
+  type ConfluentProducer,
   type JetStreamClient,
-  type KafkaJsProducer,
   type PgBossDatabase,
   type PgBossOptions,
   type PlatformaticProducer,

@@ -9,6 +9,7 @@ import { describeEach } from '../../lab/support/base/tags.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { postgres } from '../../src/databases/postgres/index.ts'
 import { freePorts, type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
+import { toKafka } from '../../src/integrations/brokers/index.ts'
 import { inbox, type Publish, type WaitingMessage } from '../../src/workflows/messages/index.ts'
 import { testFolder, testServers } from '../support/fixtures.support.ts'
 import { program, root } from '../support/program.support.ts'
@@ -16,6 +17,7 @@ import { TestProcess } from '../support/test-process.support.ts'
 import { until } from '../support/waiting.support.ts'
 import {
   type Broker,
+  type BrokerName,
   brokerNames,
   brokerOf,
   clients,
@@ -25,7 +27,12 @@ import {
 } from './brokers/broker.support.ts'
 import { buildNestApplication } from './brokers/nestjs-guide.support.ts'
 
-type Connector = (load: NodeJS.Require, url: string, onClose: typeof onTestFinished) => Publish | Promise<Publish>
+type Connector = (
+  load: NodeJS.Require,
+  url: string,
+  onClose: typeof onTestFinished,
+  settings?: object,
+) => Publish | Promise<Publish>
 
 const { connectors } = (await import('./brokers/connectors.mjs' as string)) as {
   readonly connectors: Readonly<Record<string, Connector>>
@@ -44,7 +51,11 @@ function message(parts: Partial<WaitingMessage>): WaitingMessage {
   return { id: randomUUID(), topic: 'sales', key: 'ann', body: '{}', headers: {}, ...parts }
 }
 
-describeEach(brokerNames, (name) => ['slow', 'broker-clients', SERVER_OF[name]])('messages through %s', (name) => {
+function tagsOf(name: BrokerName): string[] {
+  return ['slow', 'broker-clients', SERVER_OF[name], ...(name === 'confluent' ? ['confluent-client'] : [])]
+}
+
+describeEach(brokerNames, tagsOf)('messages through %s', (name) => {
   const servers = new LocalServers()
   let folder = ''
   let broker: Broker
@@ -186,7 +197,15 @@ describeEach(brokerNames, (name) => ['slow', 'broker-clients', SERVER_OF[name]])
       await expect(publish([message({ topic: 'nowhere' })])).rejects.toThrow()
     })
 
-  if (name === 'nats')
+  if (name === 'confluent')
+    test('a producer that does not wait for all replicas is refused, and so is one of kafkajs', async () => {
+      for (const settings of [{ acks: 1 }, { kafkaJS: { acks: 0 } }])
+        await expect(connectors[name]!(load, broker.url, onTestFinished, settings)).rejects.toThrow(/setting acks/)
+      const { Kafka } = load('kafkajs')
+      expect(() => toKafka(new Kafka({ brokers: [broker.url], logLevel: 0 }).producer())).toThrow(/kafkajs/)
+    })
+
+  if (name === 'nats' || name === 'bullmq')
     test('a message keeps its headers, which cannot replace its id', async () => {
       const publish = await connectors[name]!(load, broker.url, onTestFinished)
       const sent = message({ headers: { tenant: 'Zoë', 'Nats-Msg-Id': 'other' } })

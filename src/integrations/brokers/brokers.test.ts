@@ -1,5 +1,5 @@
 import * as fc from 'fast-check'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import type { WaitingMessage } from '../../workflows/messages/index.ts'
 import { pgBossIn, toBullMq, toKafka, toNats, toRabbitMq } from './index.ts'
 import { requestsOf } from './key-order.ts'
@@ -30,19 +30,70 @@ test('a message shares a request with an earlier one of its key only if the brok
   )
 })
 
-test.each([
-  ['toNats', toNats({ publish: async () => {}, jetstreamManager() {} })],
-  ['toBullMq', toBullMq({ addBulk: async () => {} })],
-])('%s warns once if it cannot send headers', async (name, publish) => {
-  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warning.mockRestore())
-  const send = (headers: Record<string, string>) =>
-    publish([{ id: '1', topic: 'x', key: undefined, body: '1', headers }])
-  await send({})
-  expect(warning).not.toHaveBeenCalled()
-  await Promise.all([send({ tenant: 'a' }), send({ tenant: 'b' })])
-  expect(warning.mock.calls.map(([message]) => message)).toEqual([expect.stringContaining(name)])
+function messageOf(id: string, parts: Partial<WaitingMessage> = {}): WaitingMessage {
+  return { id, topic: 'sales', key: 'ann', body: '1', headers: {}, ...parts }
+}
+
+test('toBullMq passes the headers in the options of a job', async () => {
+  const addBulk = vi.fn()
+  await toBullMq({ addBulk })([messageOf('1', { headers: { tenant: 'a' } }), messageOf('2', { key: 'bob' })])
+  expect(addBulk).toHaveBeenCalledExactlyOnceWith([
+    { name: 'sales', data: 1, opts: { jobId: '1', headers: { tenant: 'a' } } },
+    { name: 'sales', data: 1, opts: { jobId: '2' } },
+  ])
 })
+
+test('without the option headers, toNats publishes no message that has headers', async () => {
+  const stream = { publish: vi.fn(async () => ({ seq: 1 })), jetstreamManager() {} }
+  await expect(toNats(stream)([messageOf('1', { headers: { tenant: 'a' } })])).rejects.toThrow(/option headers/)
+  expect(stream.publish).not.toHaveBeenCalled()
+})
+
+test('an acknowledgement of NATS confirms a message only if it has a sequence number', async () => {
+  const publishWith = (seq: number) =>
+    toNats({ publish: async () => ({ duplicate: true, seq }), jetstreamManager() {} })([messageOf('1')])
+  await expect(publishWith(0)).rejects.toThrow(/has not stored/)
+  await publishWith(7)
+})
+
+test('toKafka refuses kafkajs, and names its replacement', () => {
+  const producer = { send() {}, sendBatch() {}, isIdempotent: () => false, events: {} }
+  expect(() => toKafka(producer as never)).toThrow(/@confluentinc\/kafka-javascript.*kafkajs/)
+})
+
+/** A producer of `@confluentinc/kafka-javascript` that has its configuration once it is connected. */
+function confluentProducer(globalConfig: object) {
+  let client: object | null = null
+  const connect = (): void => {
+    client = { globalConfig }
+  }
+  return { send: vi.fn(), sendBatch: vi.fn(), flush: vi.fn(), _getInternalClient: () => client, connect }
+}
+
+test.each([{}, { acks: -1 }, { 'request.required.acks': 'all' }])(
+  'a producer of Confluent with %j gets no acks, and one message of a key at a time',
+  async (config) => {
+    const producer = confluentProducer(config)
+    producer.connect()
+    await toKafka(producer)([messageOf('1'), messageOf('2')])
+    const requestOf = (id: string) => [
+      { topic: 'sales', messages: [{ topic: 'sales', key: 'ann', value: '1', headers: { 'message-id': id } }] },
+    ]
+    expect(producer.send.mock.calls).toEqual([requestOf('1'), requestOf('2')])
+  },
+)
+
+test.each([{ acks: 0 }, { acks: '1' }, { 'request.required.acks': 1 }, { 'transactional.id': 'shop' }])(
+  'a producer of Confluent with %j is refused, also if it connects later',
+  async (config) => {
+    const producer = confluentProducer(config)
+    const publish = toKafka(producer)
+    producer.connect()
+    expect(() => toKafka(producer)).toThrow(Object.keys(config)[0])
+    await expect(publish([messageOf('1')])).rejects.toMatchObject({ code: 'INVALID_OPTIONS' })
+    expect(producer.send).not.toHaveBeenCalled()
+  },
+)
 
 test('toNats refuses an option headers that is not a function', () => {
   const stream = { publish: async () => {}, jetstreamManager() {} }

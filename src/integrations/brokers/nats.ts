@@ -1,6 +1,5 @@
 import { InvalidOptionsError } from '../../base/index.ts'
-import type { Publish, WaitingMessage } from '../../workflows/messages/index.ts'
-import { warnOfHeaders } from './dropped-headers.ts'
+import { MessageValueError, type Publish, type WaitingMessage } from '../../workflows/messages/index.ts'
 import { inKeyOrder } from './key-order.ts'
 import { requireMethod } from './require-method.ts'
 
@@ -12,7 +11,7 @@ export interface JetStreamClient {
 }
 
 interface NatsOptions {
-  /** The function `headers` of `@nats-io/transport-node`. Without it, a message's headers are not sent. */
+  /** The function `headers` of `@nats-io/transport-node`. Without it, a message with headers is refused. */
   readonly headers?: (() => { set(name: string, value: string): void }) | undefined
 }
 
@@ -32,14 +31,24 @@ export function toNats(stream: JetStreamClient, { headers: newHeaders }: NatsOpt
   requireMethod(stream, 'jetstreamManager', 'stream', 'the result of jetstream(connection) of @nats-io/jetstream')
   if (newHeaders !== undefined && typeof newHeaders !== 'function')
     throw new InvalidOptionsError('headers', 'the function headers of @nats-io/transport-node', newHeaders)
-  const publishOne = ({ id, topic, body, headers }: WaitingMessage): Promise<unknown> => {
+  const check = ({ topic, headers }: WaitingMessage): void => {
+    if (newHeaders !== undefined || Object.keys(headers).length === 0) return
+    throw new MessageValueError(
+      `a message to ${topic} has headers, which toNats() would drop; pass the function headers of @nats-io/transport-node as its option headers`,
+    )
+  }
+  const publishOne = async (message: WaitingMessage): Promise<void> => {
+    // Another process may have stored the message.
+    check(message)
+    const { id, topic, body, headers } = message
     const own = newHeaders?.()
     if (own !== undefined) for (const [name, value] of Object.entries(headers)) own.set(name, value)
-    return stream.publish(topic, body, { msgID: id, ...(own && { headers: own }) })
+    const acknowledgement = await stream.publish(topic, body, { msgID: id, ...(own && { headers: own }) })
+    // A replicated stream of NATS 2.10 remembers the id of a message that it has rejected, and calls the retry a duplicate.
+    if ((acknowledgement as { readonly seq?: number } | undefined)?.seq === 0)
+      throw new Error(
+        'NATS has not stored the message, and rejects its id until the stream’s duplicate_window has passed',
+      )
   }
-  return (messages) => {
-    if (newHeaders === undefined)
-      warnOfHeaders(messages, 'toNats', "Pass the client's function headers as the option headers.")
-    return inKeyOrder(messages, publishOne)
-  }
+  return Object.assign((messages: readonly WaitingMessage[]) => inKeyOrder(messages, publishOne), { check })
 }

@@ -1,6 +1,6 @@
 import { ConcordatError } from '../../base/index.ts'
 
-/** A message or an id can't be stored: it is too long, or not serializable as JSON. Nothing was written. */
+/** A message or an id can't be stored: it is too long, or JSON or the broker's adapter would lose a part. Nothing was written. */
 export class MessageValueError extends ConcordatError {
   readonly code = 'MESSAGE_VALUE'
 }

@@ -21,6 +21,7 @@ import { postgres } from '../../databases/postgres/index.ts'
 import type { Resource } from '../../databases/sql/index.ts'
 import { nowOf, outside } from '../../databases/sql/index.ts'
 import { LocalServers } from '../../demo/local-databases/index.ts'
+import { toNats } from '../../integrations/brokers/index.ts'
 import { inbox, type Outbox, type OutboxOptions, outbox } from './index.ts'
 import type { Publish } from './publishing/delivery.ts'
 import { OutboxTable } from './storage/outbox-table.ts'
@@ -469,6 +470,15 @@ describeEach(drivers, ({ driver }) => tagsOf(driver, driver === 'pg' || driver =
     })
   },
 )
+
+test('send() and sendAll() refuse a message that the broker’s adapter cannot publish', async () => {
+  const publish = toNats({ publish: async () => ({ seq: 1 }), jetstreamManager() {} })
+  const events = outbox(concordat, { database: other.resource, name: 'missing', publish })
+  const message = { topic: 'a', value: 1, headers: { tenant: 'a' } }
+  const refusal = { code: 'MESSAGE_VALUE', message: expect.stringContaining('option headers') }
+  await expect(outside(() => events.send(message))).rejects.toMatchObject(refusal)
+  await expect(outside(() => events.sendAll([message]))).rejects.toMatchObject(refusal)
+})
 
 test('bad input is refused before anything is stored, with what to do', async () => {
   const database = other.resource

@@ -9,6 +9,7 @@ import { MissingPublisher } from './missing-publisher.ts'
 import { checkOutboxOptions, DEFAULT_OUTBOX_TABLE, type OutboxOptions } from './outbox-options.ts'
 import { OutboxWriter } from './outbox-writer.ts'
 import { Ownership } from './ownership.ts'
+import type { Publish } from './publishing/delivery.ts'
 import { otherBranches } from './publishing/other-branches.ts'
 import { Publisher } from './publishing/publisher.ts'
 import { OutboxTable } from './storage/outbox-table.ts'
@@ -60,6 +61,7 @@ export class Outbox {
   readonly #create: boolean
   readonly #clock: Clock
   readonly #newId: () => string
+  readonly #check: Publish['check']
   readonly #writer: OutboxWriter
   readonly #ownership: Ownership
   readonly #missingPublisher: MissingPublisher
@@ -77,6 +79,7 @@ export class Outbox {
     this.#create = create
     this.#clock = clock
     this.#newId = newId
+    this.#check = publish?.check
     this.#ownership = new Ownership(table, settings)
     const remedy = 'call start() of an outbox with the option publish, in this process or in another one'
     this.#missingPublisher = new MissingPublisher({ table, name: settings.table, remedy, clock, logger })
@@ -123,7 +126,7 @@ export class Outbox {
    * @throws MessageValueError, MessageTablesError, UnsafeCallError
    */
   async send(message: Message, options?: JoinOptions): Promise<string> {
-    const row = toWaiting(this.#newId(), message)
+    const row = this.#toWaiting(message)
     await this.#writer.store('send', [row], options)
     return row.id
   }
@@ -137,7 +140,7 @@ export class Outbox {
   async sendAll(messages: readonly Message[], options?: JoinOptions): Promise<string[]> {
     if (!Array.isArray(messages))
       throw new MessageValueError('sendAll() takes a list of messages; give a single one to send()')
-    const rows = Array.from(messages, (message) => toWaiting(this.#newId(), message))
+    const rows = Array.from(messages, (message) => this.#toWaiting(message))
     if (rows.length > 0) await this.#writer.store('sendAll', rows, options)
     return rows.map(({ id }) => id)
   }
@@ -207,6 +210,12 @@ export class Outbox {
   async delete(id: string): Promise<boolean> {
     await assertOutsideTransaction('delete')
     return this.#change(id, async (send, number) => (await this.#table.remove(send, [{ number, id }])) === 1)
+  }
+
+  #toWaiting(message: Message): WaitingMessage {
+    const row = toWaiting(this.#newId(), message)
+    this.#check?.(row)
+    return row
   }
 
   /** Reads outside of a transaction, where InnoDB locks no rows at any isolation level. */

@@ -12,7 +12,7 @@ import { RabbitMq } from './rabbitmq.support.ts'
 export interface Received {
   readonly id: string
   readonly body: { readonly customer: string; readonly number: number }
-  /** The header `tenant`, only with NATS. */
+  /** The header `tenant`, only with NATS and BullMQ. */
   readonly tenant?: string
 }
 
@@ -40,11 +40,17 @@ export interface BrokerSetting {
   readonly load: NodeJS.Require
 }
 
-const KINDS = { rabbitmq: RabbitMq, nats: Nats, bullmq: BullMqOnRedis, kafka: Kafka, platformatic: Kafka }
+const KINDS = { rabbitmq: RabbitMq, nats: Nats, bullmq: BullMqOnRedis, confluent: Kafka, platformatic: Kafka }
 export type BrokerName = keyof typeof KINDS
 
 /** The need that brings each one's server. */
-export const SERVER_OF = { rabbitmq: 'rabbitmq', nats: 'nats', bullmq: 'redis', kafka: 'kafka', platformatic: 'kafka' }
+export const SERVER_OF = {
+  rabbitmq: 'rabbitmq',
+  nats: 'nats',
+  bullmq: 'redis',
+  confluent: 'kafka',
+  platformatic: 'kafka',
+}
 export const brokerNames = Object.keys(KINDS) as BrokerName[]
 
 /** The folder with the clients of all brokers. */

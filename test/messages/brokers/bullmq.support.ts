@@ -15,6 +15,7 @@ interface Queue {
 interface Job {
   readonly id: string
   readonly data: Received['body']
+  readonly opts: { readonly headers?: { readonly tenant?: string } }
 }
 
 /** The part of `ioredis` that is used here. */
@@ -67,6 +68,6 @@ export class BullMqOnRedis implements Broker {
     const queue = new Queue('sales', { connection: { url: this.url } })
     const jobs = await queue.getJobs(['wait'], 0, -1, true)
     await queue.close()
-    return jobs.map(({ id, data }) => ({ id, body: data }))
+    return jobs.map(({ id, data, opts }) => ({ id, body: data, ...opts.headers }))
   }
 }

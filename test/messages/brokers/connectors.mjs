@@ -1,6 +1,13 @@
 // The adapters, each with the client that it needs.
 import { toBullMq, toKafka, toNats, toRabbitMq } from 'concordat/brokers'
 
+/** By default, librdkafka pauses for up to half a minute after an outage. */
+const QUICK_RECOVERY = {
+  'reconnect.backoff.max.ms': 500,
+  'retry.backoff.max.ms': 500,
+  'topic.metadata.propagation.max.ms': 500,
+}
+
 /** Each returns `publish`, and may pass a function that closes its client to `onClose`. */
 export const connectors = {
   rabbitmq: (load, url, onClose) => {
@@ -19,9 +26,12 @@ export const connectors = {
     onClose?.(() => queue.close())
     return toBullMq(queue)
   },
-  kafka: async (load, url, onClose) => {
-    const { Kafka } = load('kafkajs')
-    const producer = new Kafka({ brokers: [url], logLevel: 0 }).producer()
+  confluent: async (load, url, onClose, settings = {}) => {
+    const { Kafka } = load('@confluentinc/kafka-javascript').KafkaJS
+    const producer = new Kafka({ kafkaJS: { brokers: [url], logLevel: 0 } }).producer({
+      ...QUICK_RECOVERY,
+      ...settings,
+    })
     await producer.connect()
     onClose?.(() => producer.disconnect())
     return toKafka(producer)

@@ -2,7 +2,6 @@
 import type * as Brokers from '../../../../src/exports/brokers.ts'
 import type { OutboxOptions } from '../../../../src/exports/messages.ts'
 import type { Interpreter } from '../../interpreter.ts'
-import { expectWarning } from '../../process-warnings.ts'
 import { newName, withOutbox } from '../parts.ts'
 import { consumerOf, publishAll, type Receive } from './consumer.ts'
 
@@ -28,16 +27,25 @@ function nats(interpreter: Interpreter): Promise<void> {
   })
 }
 
+/** The message is refused, so it causes no row. */
 async function natsWithoutHeaders(interpreter: Interpreter): Promise<void> {
-  await publishOne(interpreter, ({ toNats }, publish) => toNats({ publish, jetstreamManager() {} }))
-  await expectWarning(interpreter, /toNats/)
+  const { app, tag } = interpreter
+  const publish = (await app.load('brokers')).toNats({ publish: async () => {}, jetstreamManager() {} })
+  await withOutbox(app, { name: 'broker', publish }, async (outbox) => {
+    const send = () => outbox.send({ topic: newName(), value: null, headers: { tenant: tag } })
+    const code = await app.concordat.transaction(send).catch((error: { code?: string }) => error.code)
+    interpreter.expect(code === 'MESSAGE_VALUE', 'wrong-answer', 'send() has accepted headers that toNats() would drop')
+  })
 }
 
-async function bullmq(interpreter: Interpreter): Promise<void> {
-  await publishOne(interpreter, ({ toBullMq }, receive) =>
-    toBullMq({ addBulk: (jobs) => Promise.all(jobs.map(({ name }) => receive(name))) }),
+/** The worker takes only the jobs of its tenant. */
+function bullmq(interpreter: Interpreter): Promise<void> {
+  return publishOne(interpreter, ({ toBullMq }, receive) =>
+    toBullMq({
+      addBulk: (jobs) =>
+        Promise.all(jobs.map(({ name, opts }) => opts?.headers?.tenant === interpreter.tag && receive(name))),
+    }),
   )
-  await expectWarning(interpreter, /toBullMq/)
 }
 
 export const BROKER = { nats, 'nats-without-headers': natsWithoutHeaders, bullmq }

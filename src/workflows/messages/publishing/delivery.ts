@@ -11,7 +11,11 @@ import type { Retries } from './retries.ts'
  * Delivers messages to a broker in the given order. Resolves when the broker has confirmed all of them. A batch has up
  * to 200 messages or 512 KiB. A call that hangs delays every message for a minute, so give it a timeout.
  */
-export type Publish = (messages: readonly WaitingMessage[]) => Promise<unknown>
+export interface Publish {
+  (messages: readonly WaitingMessage[]): Promise<unknown>
+  /** Throws for a message that this function can never publish. `send()` calls it before the message is stored. */
+  readonly check?: (message: WaitingMessage) => void
+}
 
 export interface DeliveryParts {
   readonly backlog: Backlog
