@@ -63,7 +63,7 @@ export async function startOwnService(side: Side, { setup, url, load, options }:
       branches.get(gid)?.[handler](sql)
   const { coordinators, ...common } = options
   const journalIn = (its: Untyped): Untyped =>
-    isPostgres ? postgresJournal(its, { create: true }) : mysqlJournal(its, { create: true })
+    isPostgres ? postgresJournal(its, { create: true }) : mysqlJournal(its, { create: true, allowUnflushed: true })
   const shared = {
     ...common,
     name,

@@ -121,6 +121,21 @@ eachProduct(
         await expect(startWithStatementFormat()).resolves.toBeInstanceOf(ContractInstance)
       })
 
+    test('a server that does not flush each commit is refused, unless that is allowed', async () => {
+      await admin.query('SET GLOBAL innodb_flush_log_at_trx_commit = 2')
+      const pool = world.makePool(2)
+      onTestFinished(async () => {
+        await Promise.all([pool.end(), admin.query('SET GLOBAL innodb_flush_log_at_trx_commit = 1')])
+      })
+      const start = (options?: object) =>
+        ContractInstance.start(new SqlWorld(mysqlJournal(pool, options), world.send, look))
+      await expect(start()).rejects.toMatchObject({
+        code: 'JOURNAL_UNUSABLE',
+        message: expect.stringContaining('innodb_flush_log_at_trx_commit'),
+      })
+      await start({ allowUnflushed: true })
+    })
+
     test('a table that is not of InnoDB is refused', async () => {
       await admin.query('CREATE TABLE quick_journal LIKE concordat_journal')
       await admin.query('ALTER TABLE quick_journal ENGINE=MyISAM')

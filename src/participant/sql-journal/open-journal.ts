@@ -34,6 +34,11 @@ export interface SqlJournalOptions {
    * How long to remember ended branches, in ms, at least one hour. Longer transactions are refused. Default one day.
    */
   readonly keepMs?: number
+  /**
+   * For tests with MySQL and MariaDB: accept an `innodb_flush_log_at_trx_commit` other than 1, with which a crash can lose votes.
+   * Default false.
+   */
+  readonly allowUnflushed?: boolean
 }
 
 /** The tables of a service's journal are missing or unsuitable. Nothing was changed. */
@@ -106,11 +111,12 @@ const checkOptions = option.object({
   ...tableOptions(JOURNAL_TABLE),
   timeoutMs: option.withDefault(option.milliseconds(1_000, MS_MAX), LOCAL_MS),
   keepMs: option.withDefault(option.milliseconds(HOUR_MS, MS_MAX), DAY_MS),
+  allowUnflushed: option.withDefault(option.flag, false),
 } satisfies option.ChecksOf<SqlJournalOptions>)
 
 function serviceJournal<Sql>(
   dialectOf: (table: string, names?: TableNames) => Dialect,
-  { table, create, timeoutMs: localMs, keepMs }: ReturnType<typeof checkOptions>,
+  { table, create, timeoutMs: localMs, keepMs, allowUnflushed }: ReturnType<typeof checkOptions>,
   driver: LocalDriver<Sql>,
 ): ServiceJournal<Sql> {
   const dialect = dialectOf(table)
@@ -120,7 +126,8 @@ function serviceJournal<Sql>(
     // Only if they are missing: CREATE INDEX IF NOT EXISTS in PostgreSQL takes a lock that waits for writers and blocks
     // new ones.
     if (create && (await versionIn(dialect, run).catch(noneIfUnusable)).length === 0) await run(...dialect.create)
-    await check(dialect, owner, run)
+    await check(dialect, run)
+    if (!allowUnflushed) await checkSettings(driver.kind, dialect, owner, run)
     const names = await qualifiedNames(driver.kind, dialect.names, run)
     return SqlJournal.open({ database, dialect: dialectOf(table, names), owner, localMs, keepMs })
   }
@@ -138,7 +145,7 @@ async function qualifiedNames(kind: SqlKind, names: TableNames, run: Run): Promi
   return { ...names, table: location.qualifyText(names.table), meta: location.qualifyText(names.meta) }
 }
 
-async function check(dialect: Dialect, owner: JournalOwner, run: Run): Promise<void> {
+async function check(dialect: Dialect, run: Run): Promise<void> {
   const version = Number((await versionIn(dialect, run))[0]?.version)
   if (version !== SCHEMA_VERSION) {
     throw new JournalUnusableError(
@@ -154,9 +161,17 @@ async function check(dialect: Dialect, owner: JournalOwner, run: Run): Promise<v
       `${names} can lose votes in a crash; change it to a logged table (PostgreSQL) or to InnoDB (MySQL, MariaDB)`,
     )
   }
+}
+
+/** PostgreSQL's settings are not refused, because test containers and Neon turn them off. */
+async function checkSettings(kind: SqlKind, dialect: Dialect, owner: JournalOwner, run: Run): Promise<void> {
   for (const { name, value } of await run(dialect.settings.sql)) {
     const wanted = dialect.settings.wanted[String(name)]
     if (wanted === value) continue
+    if (kind === 'mysql')
+      throw new JournalUnusableError(
+        `${name} is ${value}, so a crash can lose votes; set it to ${wanted}, or in tests set the option allowUnflushed`,
+      )
     owner.logger.warn(
       { setting: name, value, wanted },
       'with this setting, the journal’s database can lose votes when its machine crashes; change it to the wanted value',

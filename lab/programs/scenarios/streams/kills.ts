@@ -98,7 +98,11 @@ async function withService(
   use: (call: () => Promise<unknown>) => Promise<unknown>,
 ): Promise<void> {
   const [name, cluster] = ['killing', 'scenarios' as ClusterId]
-  const journal = (await app.load('participant')).mysqlJournal(pools[SIDE], { table: name, create: true })
+  const journal = (await app.load('participant')).mysqlJournal(pools[SIDE], {
+    table: name,
+    create: true,
+    allowUnflushed: true,
+  })
   const handlers = { prepare: ignore, commit: ignore, abort: ignore }
   const options = { name, cluster, journal, credentials: 'none', logger: app.logger, ...handlers }
   const service = await (await app.load('http')).httpParticipant(options)
