@@ -3,6 +3,7 @@ import { type BranchIdentity, ResourceUnavailableError } from '../../databases/s
 import type { Decision } from '../../protocol/index.ts'
 import type { Coordinator, ParticipantMessage, RemoteParticipant } from '../commit/index.ts'
 import { CallQueue } from './call-queue.ts'
+import { messageForStatus } from './http/http-caller.ts'
 import type { Instance, ParticipantRegistry } from './participant-registry.ts'
 
 export interface ConfiguredInstanceParts {
@@ -119,9 +120,9 @@ export class ConfiguredInstance implements Instance {
     try {
       answer = await ask()
     } catch (thrown) {
-      const { message } = toError(thrown instanceof ResourceUnavailableError ? (thrown.cause ?? thrown) : thrown)
-      this.#failed(message)
-      refused?.(message)
+      const error = toError(thrown instanceof ResourceUnavailableError ? (thrown.cause ?? thrown) : thrown)
+      this.#failed(error.message)
+      refused?.(messageForStatus(error))
       return
     }
     this.#answered()

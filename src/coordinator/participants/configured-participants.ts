@@ -4,6 +4,7 @@ import { ResourceUnavailableError } from '../../databases/sql/index.ts'
 import { type RemoteParticipant, remoteDatabase } from '../commit/index.ts'
 import { ConfiguredInstance, type ConfiguredInstanceParts } from './configured-instance.ts'
 import { databaseParticipantName } from './database-participants.ts'
+import { messageForStatus } from './http/http-caller.ts'
 import type { HttpService } from './http/http-service.ts'
 import type { OpenedService } from './http/open-http-services.ts'
 import { type InDoubtSource, inDoubtSourceOf } from './in-doubt-source.ts'
@@ -66,13 +67,16 @@ export class ConfiguredParticipants {
  * @param service the caller closes it
  */
 function remoteService(name: string, service: HttpService): RemoteParticipant {
-  const unavailable = (cause: unknown): never => {
-    throw new ResourceUnavailableError(service.name, toError(cause).message, { cause, kind: 'service' })
+  const unavailable = (cause: unknown, message = toError(cause).message): never => {
+    throw new ResourceUnavailableError(service.name, message, { cause, kind: 'service' })
   }
   return {
     name,
     vote: ({ txid, branch }, limitMs, trace) => service.prepare(txid, branch, limitMs, trace).catch(unavailable),
-    decide: ({ txid, branch }, decision, trace) => service.decide(txid, branch, decision, trace).catch(unavailable),
+    decide: ({ txid, branch }, decision, trace) =>
+      service
+        .decide(txid, branch, decision, trace)
+        .catch((cause) => unavailable(cause, messageForStatus(toError(cause)))),
     inDoubt: () => service.inDoubt().catch(unavailable),
     isVote: (gid, proof) => service.isVote(gid, proof),
   }

@@ -34,14 +34,25 @@ export interface HttpAnswer {
   readonly body: unknown
 }
 
-/** The status is neither 200 nor 409, so the response is not a valid answer. */
+/** The response is not a valid answer. The message has the service's own, if its body has one. */
 export class HttpStatusError extends Error {
   readonly status: number
+  /** Without the service's message, which may quote its users' data. */
+  readonly summary: string
 
-  constructor(status: number, detail: string) {
-    super(`it answered ${status}${detail}`)
+  constructor(status: number, body: unknown) {
+    const { code, message } = Object(body) as { readonly code?: unknown; readonly message?: unknown }
+    const describe = (detail: string): string =>
+      `it answered ${status}${typeof code === 'string' ? ` (${short(code + detail)})` : ''}`
+    super(describe(`: ${String(message)}`))
     this.status = status
+    this.summary = describe('')
   }
+}
+
+/** The message of a failed decision for a coordinator's status, which viewers can read. */
+export function messageForStatus(error: Error): string {
+  return error instanceof HttpStatusError ? error.summary : error.message
 }
 
 /** Calls one URL and accepts only valid answers. Does not follow redirects. */
@@ -95,7 +106,7 @@ function read({ status, headers, text }: HttpResponse): HttpAnswer {
       `it answered ${status}, a redirect, which coordinators don't follow; configure the URL that it leads to`,
     )
   }
-  if (status !== 200 && status !== 409) throw new HttpStatusError(status, problemIn(headers, text))
+  if (status !== 200 && status !== 409) throw new HttpStatusError(status, errorBodyOf(headers, text))
   if (!isJson(headers)) {
     const type = headers['content-type']
     throw new Error(
@@ -114,20 +125,12 @@ function isJson(headers: HttpResponse['headers']): boolean {
   return encoding === 'identity' && /^application\/json\s*(;|$)/i.test(String(headers['content-type'] ?? ''))
 }
 
-/** The service's own error message, if its answer has one. */
-function problemIn(headers: HttpResponse['headers'], text: string): string {
-  if (!isJson(headers)) return ''
+function errorBodyOf(headers: HttpResponse['headers'], text: string): unknown {
   try {
-    return problemOf(parseJson(text))
+    return isJson(headers) ? parseJson(text) : undefined
   } catch {
-    return ''
+    return undefined
   }
-}
-
-/** ` (CODE: message)` from a body with an error code; otherwise an empty string. */
-export function problemOf(body: unknown): string {
-  const { code, message } = Object(body) as { readonly code?: unknown; readonly message?: unknown }
-  return typeof code === 'string' ? ` (${short(`${code}: ${String(message)}`)})` : ''
 }
 
 /** Truncates an untrusted string and removes control characters, so that it is safe in logs and on terminals. */

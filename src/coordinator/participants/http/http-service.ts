@@ -24,7 +24,7 @@ import {
   voteAnswer,
 } from '../../../protocol/http/index.ts'
 import { type CastVote, type Decision, ESCAPED_VOTE, voteToAbort } from '../../../protocol/index.ts'
-import { type HttpAnswer, HttpCaller, type HttpCallerOptions, problemOf } from './http-caller.ts'
+import { type HttpAnswer, HttpCaller, type HttpCallerOptions, HttpStatusError } from './http-caller.ts'
 
 /** The service's answer to a decision. */
 export type DecisionResult =
@@ -151,7 +151,7 @@ function contradiction(request: DecisionRequest, { body }: HttpAnswer, decision:
   // An unknown branch contradicts a commit only: after an abort, nothing should be left anyway.
   const isContradiction = outcome === 'unknown' ? decision === 'commit' : outcome !== ENDS[decision]
   if (!parsed.success || outcome === undefined || !isContradiction) {
-    throw new Error(`it answered 409${problemOf(body)}`)
+    throw new HttpStatusError(409, body)
   }
   expectSame(request, parsed.data)
   return { kind: 'endedOtherwise', found: outcome === 'unknown' ? 'none' : outcome }

@@ -236,16 +236,18 @@ test('"committed" does not acknowledge an abort, nor "aborted" a commit', async 
   expect(service.count('/v1/abort')).toBe(2)
 })
 
-test('a decision that a service does not acknowledge is shown in the status, with its answer, until it does', async () => {
+test('a decision that a service does not acknowledge is shown in the status, with the code of its answer, until it does', async () => {
   await startCoordinator()
   const lost: Answerer = (response) => send(response, { code: 'BRANCH_UNKNOWN', message: 'no such branch' }, 404)
   service.script.push(right, ...Array<Answerer>(50).fill(lost))
   const txid = newTxid()
   await commit(20_000, txid)
   const error = () => server.status().resources.find(({ name }) => name === 'payments')?.error
-  // It answers the question for its list all the while.
-  const words = `it does not acknowledge the commit of ${txid}: it answered 404 (BRANCH_UNKNOWN: no such branch)`
-  await expect.poll(error).toBe(words)
+  // It answers the question for its list all the while. Viewers read the status, so only the log has the message.
+  const words = `it does not acknowledge the commit of ${txid}: it answered 404 (BRANCH_UNKNOWN)`
+  await expect.poll(error).toBeDefined()
+  expect(error()).toBe(words)
+  expect(warnings.join()).toContain('no such branch')
   service.script.length = 0
   await expect.poll(finished).toBe(true)
   expect(error()).toBeUndefined()

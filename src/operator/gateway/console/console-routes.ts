@@ -58,9 +58,9 @@ export function consoleRoutes(parts: ConsoleParts): readonly GatewayRoute[] {
     },
   })
   return [
-    page('/', async ({ query }) => {
+    page('/', async ({ query }, showsPayloads) => {
       const tables = await databases.find()
-      return overviewView(transactions.summary(query.get('range')), tables, clock.wallMs())
+      return overviewView(transactions.summary(query.get('range')), tables, clock.wallMs(), showsPayloads)
     }),
     page('/transactions', ({ query }) => {
       const [txid, show, reason] = [query.get('txid'), query.get('show'), query.get('reason')]
@@ -72,7 +72,9 @@ export function consoleRoutes(parts: ConsoleParts): readonly GatewayRoute[] {
       transactions.transaction(txidIn(parameters.txid ?? ''), mayOperate),
     ),
     page('/in-doubt', (_, mayOperate) => transactions.inDoubt(mayOperate)),
-    page('/sagas', async ({ query }) => sagasView(await databases.find(), databases.names, sagaFilterIn(query))),
+    page('/sagas', async ({ query }, showsPayloads) =>
+      sagasView(await databases.find(), databases.names, sagaFilterIn(query), showsPayloads),
+    ),
     page('/saga', ({ query }, mayOperate) => readSaga(databases, query, mayOperate)),
     page('/messages', async (_, showsPayloads) =>
       messagesView(await databases.find(), databases.names, { nowMs: clock.wallMs(), showsPayloads }),

@@ -54,3 +54,8 @@ export function describeResult({ branch, found, standing }: Settlement): string 
   const how = standing === 'against' ? ', against the decision' : standing === 'asDecided' ? ', as decided' : ''
   return `Branch ${branch} is ${FOUND[found]}${how}.`
 }
+
+/** An error message of the application's. It may quote a payload, as in "Duplicate entry 'ann@example.com'". */
+export function errorOf<Message extends string | undefined>(message: Message, isAllowed: boolean): Message | string {
+  return message === undefined || isAllowed ? message : 'Only operators can see this message.'
+}

@@ -6,6 +6,7 @@ import {
 } from '../../../../workflows/messages/index.ts'
 import type { FoundTables, Unread } from '../sources/application-databases.ts'
 import { type Aged, oldestOf } from './aged.ts'
+import { errorOf } from './format.ts'
 import { type Payload, payloadOf } from './saga.ts'
 
 export interface ShownMessage extends Pick<StoredMessage, 'id' | 'topic' | 'sentAtMs' | 'txid'> {
@@ -50,7 +51,8 @@ export async function messagesView(
     const { pendingCount, setAsideCount, publisher, lastError, blocking } = found
     return [
       {
-        ...{ database, table, pendingCount, setAsideCount, publisher, lastError },
+        ...{ database, table, pendingCount, setAsideCount, publisher },
+        lastError: lastError && { ...lastError, message: errorOf(lastError.message, showsPayloads) },
         state: outboxState(found, nowMs),
         blocking: blocking && { message: show(blocking.message), behind: blocking.behind },
         pending: found.pending.map(show),

@@ -13,7 +13,7 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
     /still connected/,
     'Wait if its application is working, because it is about to end the branch. If the application hangs, stop it, or end that session with KILL CONNECTION.',
   ],
-  [/does not acknowledge/, 'Read what the service says, and fix it. Until then the transaction is half done.'],
+  [/does not acknowledge/, 'Fix the error that the leader has logged. Until then the transaction is half done.'],
   [/no instance is connected/, 'Start it, and check that it reaches the coordinators.'],
   [
     /not available|did not answer|ECONNREFUSED|ENOTFOUND/,

@@ -14,12 +14,13 @@ export async function overviewView(
   summary: Promise<TransactionSummary>,
   tables: FoundTables,
   nowMs: number,
+  showsPayloads: boolean,
 ): Promise<OverviewView> {
   const [transactions, sagas, stranded, { outboxes, unread }] = await Promise.all([
     summary,
     sagaSummary(tables),
     strandedFindings(tables),
-    messagesView(tables, [], { nowMs, showsPayloads: false }),
+    messagesView(tables, [], { nowMs, showsPayloads }),
   ])
   const findings = ranked([
     ...transactions.findings,

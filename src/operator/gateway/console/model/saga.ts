@@ -5,6 +5,7 @@ import {
   type StoredValue,
 } from '../../../../workflows/saga/index.ts'
 import type { Aged } from './aged.ts'
+import { errorOf } from './format.ts'
 
 /** A value of the application's, as indented JSON. `hidden`: the caller is a viewer. */
 export type Payload = { readonly text: string; readonly isCut: boolean } | 'hidden'
@@ -91,7 +92,8 @@ export function shownSaga(details: SagaDetails, showsPayloads: boolean): ShownSa
   // The step at which the saga is stuck comes first.
   const inTurn = details.hasReturned ? steps : steps.toReversed()
   return {
-    ...{ state, problem, begunMs, changedMs, hasDiverged, isGoingForward, stepsOmitted, hasMoreEvents, overrides },
+    problem: errorOf(problem, showsPayloads),
+    ...{ state, begunMs, changedMs, hasDiverged, isGoingForward, stepsOmitted, hasMoreEvents, overrides },
     stranded: details.stranded && explainStranded(details.stranded),
     awaitedVersion: details.awaitedVersion,
     input: payloadOf(details.input, showsPayloads),
@@ -122,7 +124,8 @@ function stepEntry(
     return refusal === undefined ? ['done', 'ok'] : ['failed', 'bad']
   })()
   const payload = payloadOf(result, showsPayloads)
-  return { key: `step ${step}`, name: step, kind: 'step', status, tone, attempts, error: refusal, payload }
+  const error = errorOf(refusal, showsPayloads)
+  return { key: `step ${step}`, name: step, kind: 'step', status, tone, attempts, error, payload }
 }
 
 /** Compensations run in reverse order, and confirmations after them. */

@@ -2,6 +2,7 @@ import type { SagaCursor, SagaHead, SagaQuery, SagaState, StateCount } from '../
 import type { FoundTables, Unread } from '../sources/application-databases.ts'
 import type { ObservedJournal } from '../sources/observed-journal.ts'
 import { type Aged, oldestOf } from './aged.ts'
+import { errorOf } from './format.ts'
 
 /** In the order in which pages show them. */
 export const SAGA_STATES = ['stuck', 'running', 'waiting', 'turning', 'done', 'compensated'] as const
@@ -47,6 +48,7 @@ export async function sagasView(
   { journals, unread }: FoundTables,
   databases: readonly string[],
   filter: SagaFilter,
+  showsPayloads: boolean,
 ): Promise<SagasView> {
   const { name, state, id, after } = filter
   const isPlain = state === undefined && id === undefined
@@ -63,7 +65,11 @@ export async function sagasView(
       journals.map(async (each) => {
         const read = each.list(query)
         reads.push(read)
-        return orNote(each, await read.get())?.map((saga) => ({ ...saga, journal: each.key }))
+        return orNote(each, await read.get())?.map((saga) => ({
+          ...saga,
+          problem: errorOf(saga.problem, showsPayloads),
+          journal: each.key,
+        }))
       }),
     )
     if (lists.every((each) => each === undefined)) return undefined

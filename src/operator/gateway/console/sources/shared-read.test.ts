@@ -45,7 +45,7 @@ test('a page says since when its figures are stale', async () => {
   const tables = { journals: [journal], outboxes: [], decisionTables: [], unread: [] }
   const filter = { name: undefined, state: undefined, id: undefined, after: undefined }
   const staleAfter = async (ms: number) =>
-    (await Promise.all([sagasView(tables, [], filter), clock.advance(ms)]))[0].staleSinceMs
+    (await Promise.all([sagasView(tables, [], filter, true), clock.advance(ms)]))[0].staleSinceMs
   const readMs = clock.wallMs()
   expect(await staleAfter(30_000)).toBeUndefined()
   expect(await staleAfter(15_000)).toBe(readMs)
