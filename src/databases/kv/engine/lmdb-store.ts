@@ -1,4 +1,4 @@
-import { mkdir } from 'node:fs/promises'
+import { chmod, mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { RootDatabase } from 'lmdb'
@@ -37,9 +37,12 @@ export class LmdbStore implements KvStore {
       // Loaded on use, so that other processes need not install it.
       const { open } = await import(/* webpackIgnore: true */ 'lmdb')
       await mkdir(directory, { recursive: true })
+      // Only for the owner, like the log. The directory may exist with wider permissions.
+      await chmod(directory, 0o700)
       // Without overlappingSync, a write is on disk when its promise resolves.
       const options = { path: file, noSubdir: true, overlappingSync: false, maxReaders: 16 } as const
       const db = open<Buffer, Buffer>({ ...options, encoding: 'binary', keyEncoding: 'binary' })
+      await chmod(file, 0o600)
       return new LmdbStore(db, file)
     } catch (error) {
       throw new KvStoreFailedError(

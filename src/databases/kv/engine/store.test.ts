@@ -1,7 +1,7 @@
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { storeContract } from '../../../../lab/contracts/store.contract.ts'
 import { DiskStore } from '../../../../lab/fakes/disk-store.ts'
 import { MemoryDisk } from '../../../../lab/fakes/memory-disk.ts'
@@ -16,6 +16,19 @@ storeContract('LMDB', async () => {
 storeContract('on a simulated disk', async () => {
   const disk = new MemoryDisk()
   return { open: () => DiskStore.open(disk), remove: async () => {} }
+})
+
+test('only the owner can read the data, also if an earlier release has created it', async () => {
+  const parent = await mkdtemp(join(tmpdir(), 'concordat-kv-'))
+  onTestFinished(() => rm(parent, { recursive: true }))
+  const [directory, file] = [join(parent, 'data'), join(parent, 'data/data.mdb')]
+  const modesAfterOpening = async (): Promise<readonly number[]> => {
+    await (await LmdbStore.open(directory)).close()
+    return Promise.all([directory, file].map(async (path) => (await stat(path)).mode & 0o777))
+  }
+  expect(await modesAfterOpening()).toEqual([0o700, 0o600])
+  await Promise.all([chmod(directory, 0o755), chmod(file, 0o644)])
+  expect(await modesAfterOpening()).toEqual([0o700, 0o600])
 })
 
 test('a value of which a bit has changed is not read', async () => {
