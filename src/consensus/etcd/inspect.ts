@@ -4,6 +4,7 @@ import { EtcdClient } from './client/client.ts'
 import { type FailureReason, failedWith, GrpcError } from './client/grpc-error.ts'
 import type { EtcdMemberStatus } from './client/messages.ts'
 import { Keys } from './keys.ts'
+import { hasOtherApplications } from './other-applications.ts'
 
 /** The result of probing one member of etcd with a coordinator's credentials. */
 export type EtcdMember = {
@@ -16,7 +17,7 @@ export type EtcdMember = {
       readonly kind: 'working'
       /** The duration of a linearizable read. */
       readonly readMs: number
-      /** The log is configured to compact, but its user lacks the privilege. */
+      /** The log is configured to compact, but its user lacks the privilege, or other applications use etcd. */
       readonly isCompactionDenied: boolean
     }
 )
@@ -45,7 +46,7 @@ export async function inspectMember(endpoint: string, inspection: Inspection): P
     await client.transact({ success: [{ kind: 'range', ...keys.all, limit: 1 }] })
     const readMs = clock.monotonicMs() - askedMs
     await client.transact({ success: [{ kind: 'delete', key: keys.unused }] })
-    return { kind: 'working', endpoint, status, readMs, isCompactionDenied: compacts && (await isDenied(client)) }
+    return { kind: 'working', endpoint, status, readMs, isCompactionDenied: compacts && (await isDenied(client, keys)) }
   } catch (error) {
     if (!(error instanceof GrpcError)) throw error
     return { kind: 'failed', endpoint, status, reason: error.reason, message: error.message }
@@ -54,10 +55,13 @@ export async function inspectMember(endpoint: string, inspection: Inspection): P
   }
 }
 
-/** etcd checks the privilege first, and then refuses to compact a revision that does not exist. */
-function isDenied(client: EtcdClient): Promise<boolean> {
-  return client.compact(Number.MAX_SAFE_INTEGER).then(
-    () => false,
-    (error: unknown) => failedWith(error, 'denied'),
-  )
+async function isDenied(client: EtcdClient, keys: Keys): Promise<boolean> {
+  try {
+    if (await hasOtherApplications(client, keys)) return true
+    // etcd checks the privilege first, and then refuses to compact a revision that does not exist.
+    await client.compact(Number.MAX_SAFE_INTEGER)
+    return false
+  } catch (error) {
+    return failedWith(error, 'denied')
+  }
 }

@@ -10,7 +10,7 @@ export interface EtcdLogOptions extends EtcdEndpoints {
    * The time to live of the lease: how long failover takes after the leader's machine has crashed. etcd may grant more.
    */
   readonly leaseSeconds: number
-  /** Whether to drop etcd's history before the previous snapshot. */
+  /** Whether to drop etcd's history before the previous snapshot, unless other applications use it. */
   readonly compacts: boolean
   /** A snapshot is taken when the log in etcd has this many bytes. */
   readonly snapshotBytes: number

@@ -6,6 +6,7 @@ import type { Operation } from './client/messages.ts'
 import { type FencedLeadership, LeadershipOverError } from './fenced-leadership.ts'
 import type { Keys } from './keys.ts'
 import type { EtcdLogOptions } from './options.ts'
+import { hasOtherApplications } from './other-applications.ts'
 import type { SnapshotManifest } from './values.ts'
 
 /** One transaction deletes the batches of at most this many entries, because etcd does nothing else meanwhile. */
@@ -15,8 +16,8 @@ const LOG_TO_SNAPSHOT_RATIO_MIN = 0.5
 /** The pause after a snapshot failed. */
 const RETRY_MS = 10_000
 
-const COMPACTION_DENIED =
-  'Only the role root may compact, and without compaction the store fills up. Start etcd with --auto-compaction-retention and set log.compact to false (docs/operating/etcd.md#privileges)'
+const COMPACT_ITSELF =
+  'Without compaction the store fills up, so start etcd with --auto-compaction-retention and set log.compact to false (docs/operating/etcd.md)'
 
 /** The newest snapshot, and the revision at which it was completed. */
 export interface NewestSnapshot {
@@ -147,14 +148,22 @@ export class EtcdSnapshotTaker {
   }
 
   async #compact(revision: number): Promise<void> {
-    const { client, compacts, logger } = this.#parts
+    const { client, keys, compacts, logger } = this.#parts
     if (!compacts) return
-    await client.compact(revision).catch((error: unknown) => {
+    try {
+      if (!(await hasOtherApplications(client, keys))) return await client.compact(revision)
+      logger.warn(
+        { revision },
+        `etcd did not compact its history, because other applications use it. ${COMPACT_ITSELF}`,
+      )
+    } catch (error) {
       // Another program has already compacted beyond this revision.
       if (failedWith(error, 'noRevision')) return
-      const advice = failedWith(error, 'denied') ? COMPACTION_DENIED : 'The next snapshot tries again'
+      const advice = failedWith(error, 'denied')
+        ? `That needs the role root. ${COMPACT_ITSELF}`
+        : 'The next snapshot tries again'
       logger.warn({ err: error, revision }, `etcd did not compact its history: ${toError(error).message}. ${advice}`)
-    })
+    }
   }
 
   async #failed(error: unknown): Promise<void> {

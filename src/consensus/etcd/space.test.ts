@@ -2,7 +2,7 @@ import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { openClient, openLog, SHORT_LEASE, SharedEtcd } from '../../../lab/support/etcd/etcd-group.ts'
 import { Recorder } from '../../../lab/support/replica/recorder.ts'
 import { eventually } from '../../../lab/support/replica/replica-group.ts'
-import { systemClock } from '../../base/index.ts'
+import { silentLogger, systemClock } from '../../base/index.ts'
 import { LocalEtcd } from '../../demo/local-databases/index.ts'
 import { EtcdClient } from './client/client.ts'
 import { GrpcConnection } from './client/grpc-connection.ts'
@@ -73,6 +73,33 @@ describe('the store of etcd', { tags: ['etcd'] }, () => {
     expect(late.recorder.applied).toEqual(one.recorder.applied)
     await eventually('the follower has everything', () => follower.recorder.applied.length === 110)
     expect(follower.recorder.applied).toEqual(one.recorder.applied)
+  })
+
+  test('is compacted only while no other application has keys in it', async () => {
+    const own = await LocalEtcd.start()
+    onTestFinished(() => own.stop())
+    const client = openClient(own)
+    const put = (key: string) => client.transact({ success: [{ kind: 'put', key, value: 'x' }] })
+    const { revision } = await put('/concordat/another-fleet/head')
+    const readHistory = () => client.transact({ success: [{ kind: 'range', key: 'any', revision }] })
+    const logger = { ...silentLogger, info: vi.fn() }
+    const snapshots = () => logger.info.mock.calls.filter(([, line]) => line.includes('wrote a snapshot')).length
+    const place = { endpoints: own.endpoints, prefix: '/concordat/trips/' }
+    const leader = await run(1, place, { snapshotBatches: 2, compacts: true, logger })
+    await leads(leader)
+    const takeSnapshots = async (): Promise<void> => {
+      for (const before = snapshots(); snapshots() < before + 3;) await append(leader, 1)
+    }
+    // The first sorts before the log's keys, and the second after them.
+    await put('/calico/node')
+    await takeSnapshots()
+    await put('/registry/pod')
+    await client.transact({ success: [{ kind: 'delete', key: '/calico/node' }] })
+    await takeSnapshots()
+    await readHistory()
+    await client.transact({ success: [{ kind: 'delete', key: '/registry/pod' }] })
+    await takeSnapshots()
+    await expect(readHistory()).rejects.toMatchObject({ reason: 'noRevision' })
   })
 
   test('may have been compacted while a follower was cut off: it reads the log again', async () => {

@@ -28,7 +28,7 @@ export function checkEtcd(members: readonly EtcdMember[]): readonly Finding[] {
   if (working.some(({ isCompactionDenied }) => isCompactionDenied))
     findings.warning(
       'etcdCompactionDenied',
-      'log.compact is true, but only the role root may compact this etcd. Without compaction its store fills up, and then nothing can be decided.',
+      'log.compact is true, but other applications use this etcd, or the coordinators lack the role root. Without compaction its store fills up, and then nothing can be decided.',
       'Start etcd with --auto-compaction-retention, and set log.compact to false (docs/operating/etcd.md#privileges).',
     )
   // One working member proves that there is a majority, even if it is not listed.
