@@ -11,6 +11,6 @@ resources:
   - { name: flights, kind: postgres, url: "${FLIGHTS_URL}" }
   - { name: hotels, kind: postgres, url: "${HOTELS_URL}" }
 tls: { key: "/tls/node${NODE}.key", cert: "/tls/node${NODE}.crt", ca: /tls/fleet-ca.crt }
-access: { coordinator: ["node*"], operator: [admin] }
+access: { coordinator: ["node*"], application: [shop], operator: [admin] }
 metrics: { listen: 0.0.0.0:7481 }
 http: { listen: 0.0.0.0:7480 }

@@ -28,7 +28,12 @@ data:
       - { name: flights, kind: postgres, url: "${FLIGHTS_URL}" }
       - { name: hotels, kind: postgres, url: "${HOTELS_URL}" }
     tls: { key: "/tls/${HOSTNAME}.key", cert: "/tls/${HOSTNAME}.crt", ca: /tls/fleet-ca.crt }
-    access: { coordinator: ["concordat-*"], operator: [admin] }
+    access:
+      coordinator: ["concordat-*"]
+      application: ["shop"]
+      participant: []
+      viewer: []
+      operator: ["admin"]
     metrics: { listen: 0.0.0.0:7481 }
     http:
       listen: 0.0.0.0:7480

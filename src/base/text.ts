@@ -35,3 +35,12 @@ export function listSome(items: readonly string[]): string {
 export function truncate(text: string, charactersMax: number): string {
   return text.length <= charactersMax ? text : `${text.slice(0, charactersMax - 1)}…`
 }
+
+/**
+ * Parses a number that a person or a template has written, where a whole one is expected. Returns NaN for `250.000`, because
+ * the point may separate thousands.
+ */
+export function parseNumber(text: string): number {
+  const plain = text.trim().replace(/(?<=\d)_(?=\d)/g, '')
+  return plain === '' || /\.\d{2,}$/.test(plain) ? Number.NaN : Number(plain)
+}

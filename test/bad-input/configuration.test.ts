@@ -76,7 +76,7 @@ const MISTAKES: readonly (readonly [string, string, readonly string[], readonly 
     'an address that all the world reaches, without TLS',
     GOOD.replace('127.0.0.1', '0.0.0.0'),
     [],
-    [/without TLS a coordinator listens on loopback only/],
+    [/without mutual TLS a coordinator listens on loopback only/],
   ],
   [
     'a certificate that is not there',

@@ -40,6 +40,7 @@ test('over HTTP, certificates and tokens have the roles that they have over the 
   const { fleet, urls } = await gatewayFleet(1, {
     tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
     access: {
+      coordinator: 'node-1',
       operator: 'anna',
       tokens: [
         { name: 'python', role: 'application', sha256: hash('for-python') },

@@ -152,7 +152,7 @@ describe('in a browser', { tags: ['chromium'] }, () => {
     const database = (await testServers().startPostgres()).url()
     const { fleet, urls } = await gatewayFleet(1, {
       tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
-      access: { approvals: 'againstDecision', tokens },
+      access: { coordinator: 'node-1', approvals: 'againstDecision', tokens },
       resources: [{ name: 'flights', kind: 'postgres', url: database }],
       resolver: NO_RECOVERY,
     })
@@ -232,7 +232,7 @@ describe('in a browser', { tags: ['chromium'] }, () => {
       flights: /the user may not do this.*GRANT/,
       hotels: /still connected.*KILL CONNECTION/,
       cars: /not available.*Bring it back/,
-      savings: /does not acknowledge.*Read what the service says/,
+      savings: /does not acknowledge.*the leader has logged/,
       payments: /no instance is connected.*Start it/,
       boats: /Add it to resources/,
     })) {

@@ -24,7 +24,7 @@ test('an order against a decision, or a forced change of members, needs two oper
     size: 1,
     config: {
       tls: { key: file('node1.key'), cert: file('node1.crt'), ca: file('fleet-ca.crt') },
-      access: { operator: ['anna', 'ben'], approvals: 'againstDecision' },
+      access: { coordinator: 'node1', application: 'shop', operator: ['anna', 'ben'], approvals: 'againstDecision' },
       resources: [{ name: 'flights', kind: 'postgres', url: database.url() }],
       resolver: { scanMs: 500, graceMs: 3_600_000 },
     },

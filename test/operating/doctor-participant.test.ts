@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { pemFile } from '../../lab/support/certificates/index.ts'
+import { MUTUAL_TLS, pemFile } from '../../lab/support/certificates/index.ts'
 import { freePorts } from '../../src/demo/local-databases/index.ts'
 import type { DoctorReport } from '../../src/operator/doctor/index.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
@@ -24,8 +24,8 @@ const worse = ({ findings }: DoctorReport): readonly string[] =>
     .map(({ level, what, subject }) => `${level} ${what} (${subject})`)
 
 test('the doctor examines a key-value store by its own configuration, on every address that it may listen on', async () => {
-  const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
-  const fleet = await Fleet.prepare({ config: { tls } })
+  const { tls } = MUTUAL_TLS
+  const fleet = await Fleet.prepare({ config: MUTUAL_TLS })
   fleet.startAll()
   const flags = ['--tls-ca', tls.ca, '--tls-cert', tls.cert, '--tls-key', tls.key]
   const stock = await KvProcess.start(fleet, 'stock', { tls }, flags)

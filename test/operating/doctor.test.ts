@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { has } from '../../lab/support/base/tags.ts'
-import { pemFile } from '../../lab/support/certificates/index.ts'
+import { MUTUAL_TLS } from '../../lab/support/certificates/index.ts'
 import { type LocalServer, LocalServers } from '../../src/demo/local-databases/index.ts'
 import type { DoctorReport } from '../../src/operator/doctor/index.ts'
 import { newTxid } from '../support/decisions.support.ts'
@@ -144,8 +144,7 @@ test('branches that the configured user may not end are an error', async () => {
 })
 
 test('over mutual TLS the doctor comes with its own certificate', async () => {
-  const tls = { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') }
-  const fleet = await Fleet.prepare({ config: { tls, resources: resources().slice(0, 1) } })
+  const fleet = await Fleet.prepare({ config: { ...MUTUAL_TLS, resources: resources().slice(0, 1) } })
   fleet.startAll()
   await expect
     .poll(async () => worse((await examine(fleet)).found).filter((each) => each.startsWith('error')))
@@ -155,7 +154,6 @@ test('over mutual TLS the doctor comes with its own certificate', async () => {
     found.findings.filter(({ what }) => what === 'certificate'),
     'two files, and what each coordinator shows',
   ).toHaveLength(5)
-  expect(worse(found)).toContain('warning operatorsUnnamed (access)')
   expect(found.findings.filter(({ what }) => what === 'answers')).toHaveLength(3)
 })
 

@@ -81,7 +81,7 @@ const ADMITTED = { status: 409 }
 const DENIED = { code: 'ACCESS_DENIED' }
 
 test('SIGHUP revokes roles, tokens and certificates, also from open connections and signed-in browsers', async () => {
-  const access = { operator: ['anna', 'ben', 'carl'], approvals: 'againstDecision' } as const
+  const access = { coordinator: 'node', operator: ['anna', 'ben', 'carl'], approvals: 'againstDecision' } as const
   const { directory, ca, fleet, filesOf, leader, hangUp, reload, httpAs, browserOf } = await start(1, access)
   await leader()
   const [address = ''] = fleet.addresses
@@ -111,7 +111,7 @@ test('SIGHUP revokes roles, tokens and certificates, also from open connections 
   for (const each of operators) expect(await each(...ACKNOWLEDGE)).toMatchObject(ADMITTED)
   for (const each of viewers) expect(await each('/fleet')).toMatchObject({ status: 200 })
 
-  await reload(1, { ...access, operator: ['anna', 'carl'], viewer: [], revoked })
+  await reload(1, { ...access, operator: ['anna', 'carl'], application: ['ben'], revoked })
   await expect.poll(() => grafana('/fleet')).toMatchObject(DENIED)
   for (const each of operators) expect(await each(...ACKNOWLEDGE)).toMatchObject(DENIED)
   for (const each of viewers) expect(await each('/fleet')).toMatchObject(DENIED)
@@ -121,9 +121,7 @@ test('SIGHUP revokes roles, tokens and certificates, also from open connections 
   await expect(approvals('old')).rejects.toThrow(/access\.revoked/)
   expect(await approvals('carl'), 'the new certificate works, and Ben’s command is gone').toEqual({ orders: [] })
 
-  expect(await reload(1, { ...access, viewer: [], coordinator: ['other'] })).toMatch(
-    /old access rules stay.*own certificate/,
-  )
+  expect(await reload(1, { ...access, coordinator: ['other'] })).toMatch(/old access rules stay.*own certificate/)
   appendFileSync(fleet.configOf(1), 'access: [')
   await expect.poll(() => hangUp(1)).toMatch(/old access rules stay.*yaml/)
   expect(await ben(...ACKNOWLEDGE)).toMatchObject(DENIED)
@@ -131,7 +129,12 @@ test('SIGHUP revokes roles, tokens and certificates, also from open connections 
 
 test('the leader checks commands from a follower’s gateway by its own rules, and approves them', async () => {
   const tokens = [tokenOf('dora', 'operator')]
-  const access = { operator: ['anna', 'ben', 'carl'], tokens, approvals: 'againstDecision' } as const
+  const access = {
+    coordinator: 'node',
+    operator: ['anna', 'ben', 'carl'],
+    tokens,
+    approvals: 'againstDecision',
+  } as const
   const { fleet, filesOf, leader, httpAs } = await start(3, access)
   const follower = ((await leader()) % 3) + 1
   const removed = [httpAs(follower, 'ben'), httpAs(follower, undefined, { authorization: 'Bearer dora' })]

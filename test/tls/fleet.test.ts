@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import pg from 'pg'
 import { expect, test } from 'vitest'
-import { pemFile } from '../../lab/support/certificates/index.ts'
+import { MUTUAL_TLS, pemFile } from '../../lab/support/certificates/index.ts'
 import { type BranchId, makeGid } from '../../src/base/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import type { ForceAnswer } from '../../src/coordinator/admin-api/index.ts'
@@ -15,9 +15,7 @@ import { until } from '../support/waiting.support.ts'
 const pem = (name: string): Buffer => readFileSync(pemFile(name))
 
 test('a fleet under mutual TLS elects, decides and answers clients with a certificate of its authority, and no others', async () => {
-  const fleet = await Fleet.prepare({
-    config: { tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') } },
-  })
+  const fleet = await Fleet.prepare({ config: MUTUAL_TLS })
   fleet.startAll()
   const flags = ['--tls-ca', pemFile('authority'), '--tls-cert', pemFile('client'), '--tls-key', pemFile('client-key')]
   const ask = (...args: readonly string[]) => concordat([...args, '--coordinators', fleet.addresses.join(',')])
@@ -49,7 +47,7 @@ test('under mutual TLS a branch is ended by hand: the others say over TLS what t
   const database = await servers.startPostgres()
   const fleet = await Fleet.prepare({
     config: {
-      tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
+      ...MUTUAL_TLS,
       resources: [{ name: 'flights', kind: 'postgres', url: database.url() }],
       resolver: { scanMs: 500, graceMs: 3_600_000 },
     },

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { pemFile } from '../../lab/support/certificates/index.ts'
+import { MUTUAL_TLS, pemFile } from '../../lab/support/certificates/index.ts'
 import { Concordat } from '../../src/client/index.ts'
 import { type KeyValueStore, kv } from '../../src/databases/kv/index.ts'
 import { KvProcess } from '../participants/key-value.support.ts'
@@ -13,12 +13,11 @@ const pem = (name: string): Buffer => readFileSync(pemFile(name))
 test('under mutual TLS a participant works for clients with a certificate of the fleet’s authority, and for no others', {
   tags: ['slow'],
 }, async () => {
-  const config = { tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') } }
-  const fleet = await Fleet.prepare({ config: { ...config, participants: ['accounts'] } })
+  const fleet = await Fleet.prepare({ config: { ...MUTUAL_TLS, participants: ['accounts'] } })
   fleet.startAll()
   const flags = ['ca', 'authority', 'cert', 'client', 'key', 'client-key']
   const signed = [0, 2, 4].flatMap((at) => [`--tls-${flags[at]}`, pemFile(`${flags[at + 1]}.pem`)])
-  const accounts = await KvProcess.start(fleet, 'accounts', config, signed)
+  const accounts = await KvProcess.start(fleet, 'accounts', { tls: MUTUAL_TLS.tls }, signed)
   const tls = { ca: pem('authority.pem'), cert: pem('client.pem'), key: pem('client-key.pem') }
   const coordinators = ['status', '--coordinators', fleet.addresses.join(','), ...signed]
   await until('the leader knows it', async () => /accounts +1/.test((await concordat(coordinators)).stdout))

@@ -1,6 +1,6 @@
 # helm install concordat examples/deployment/chart --set image=YOUR_REGISTRY/concordat:0.5.0
 # First make the two secrets, as the first lines of ../kubernetes.yaml say.
-# After a change of `databases` or `operators`: `kubectl rollout restart statefulset concordat`.
+# After a change of `databases` or of a role: `kubectl rollout restart statefulset concordat`.
 
 # The fleet's name: part of every branch's name in the databases, so never change it.
 cluster: shop
@@ -20,7 +20,10 @@ databaseSecret: concordat-databases
 tlsSecret: concordat-tls
 # The DNS domain of the Kubernetes cluster, for the HTTP gateway's names.
 clusterDomain: cluster.local
-# Whose certificates may change the fleet.
+# The names of the certificates that have each role. Others are refused.
+applications: [shop]
+participants: []
+viewers: []
 operators: [admin]
 # The size of each volume. An upgrade does not resize volumes: it keeps the old size, and prints the commands that resize them.
 storage: 5Gi

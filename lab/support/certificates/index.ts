@@ -4,3 +4,9 @@ import { fileURLToPath } from 'node:url'
 export function pemFile(name: string): string {
   return fileURLToPath(new URL(`${name.replace(/\.pem$/, '')}.pem`, import.meta.url))
 }
+
+/** The keys of a coordinator's configuration for mutual TLS. The certificate `client` has every role but `coordinator`. */
+export const MUTUAL_TLS = {
+  tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
+  access: { coordinator: 'node-1', application: 'app-1', participant: '*', operator: 'app-1' },
+}

@@ -68,7 +68,6 @@ test.each([
   ['is empty', '', /cluster: is missing/],
   ['is not YAML', `${BASE}access: [`, /concordat\.yaml/],
   ['has lost `access`', BASE, /access: is missing/],
-  ['has lost a role', `${BASE}access: { viewer: [x] }`, /access\.operator: is missing/],
   ['is gone', undefined, /ENOENT/],
 ])('a file that %s keeps the old rules, is reported once, and can be fixed', async (_, text, reason) => {
   const { file, publish, settle, applied, lines } = start(BOTH)
@@ -83,22 +82,20 @@ test.each([
   expect(applied).toHaveLength(1)
 })
 
-test('removing the last token of a role gives that role to nobody, not to everyone', () => {
+test('without TLS, the last token can be removed, but not the rules', () => {
   const token = `{ name: ben, role: operator, sha256: ${'a'.repeat(64)} }`
   const { publish, reloader, applied, lines } = start(`${PLAIN}access: { tokens: [${token}] }`)
   publish(`${PLAIN}access: { tokens: [] }`)
   reloader.reload()
+  publish(PLAIN)
   reloader.reload()
-  expect(applied).toEqual([{ operator: [], tokens: [] }])
-  expect(lines.at(-1)).toMatch(/^warn: .*write access\.operator: \[\]/)
-  publish(`${PLAIN}access: { operator: [] }`)
-  reloader.reload()
-  expect(lines.at(-1)).toMatch(/^info: .*unchanged/)
+  expect(applied).toEqual([{ tokens: [] }])
+  expect(lines.at(-1)).toMatch(/^error: .*access: is missing/)
 })
 
 test('changes that need a restart are named, and rules that depend on them are refused', () => {
   const { publish, reloader, applied, lines } = start(PLAIN)
-  publish(BASE)
+  publish(`${PLAIN}tls: { key: /k, cert: /c }\n`)
   reloader.reload()
   expect(lines.at(-1)).toBe('warn: changes of tls take effect only after a restart')
   publish(ANNA)

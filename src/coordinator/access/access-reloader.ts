@@ -3,7 +3,7 @@ import { stat } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, toError } from '../../base/index.ts'
 import type { AccessConfig, ServerConfig } from '../config/index.ts'
-import { accessDigest, changeAccess } from './access-change.ts'
+import { accessDigest, checkAccessChange } from './access-change.ts'
 
 const POLL_MS = 2_000
 
@@ -59,7 +59,8 @@ export class AccessReloader {
       // Reading a pipe again would block this thread.
       if (!statSync(file).isFile()) throw new Error('it is not a regular file')
       const loaded = load()
-      const { access, emptied } = changeAccess({ ...config, access: this.#access }, loaded.access)
+      const { access } = loaded
+      checkAccessChange({ ...config, access: this.#access }, access)
       const digest = accessDigest(access)
       if (digest === accessDigest(this.#access)) logger[unchanged]({ digest }, `reloaded ${file}: access is unchanged`)
       else {
@@ -67,11 +68,6 @@ export class AccessReloader {
         this.#access = access
         logger.info({ digest }, `reloaded ${file}: the new access rules are in force`)
       }
-      for (const role of emptied)
-        logger.warn(
-          { role },
-          `no caller has the role ${role} now, but after a restart everyone would. To prevent that, write access.${role}: []`,
-        )
       const keys = keysToRestartFor(config, loaded)
       if (keys.length > 0) logger.warn({ keys }, `changes of ${keys.join(', ')} take effect only after a restart`)
     } catch (error) {

@@ -36,7 +36,7 @@ beforeAll(async () => {
     members: [{ id: 1, address: '127.0.0.1:7400' }],
     listen: '127.0.0.1:0',
     tls: { key: pemFile('node-key'), cert: pemFile('node'), ca },
-    access: { operator: 'node-*', tokens: [{ name: 'grafana', role: 'viewer', sha256 }] },
+    access: { operator: 'node-*', application: 'app-1', tokens: [{ name: 'grafana', role: 'viewer', sha256 }] },
   })
   server = await CoordinatorServer.start(config, logger, { disk: new MemoryDisk() })
   while (!server.status().serving) await sleep(systemClock, 5)
@@ -58,9 +58,9 @@ async function ask(method: string, question: object, options: Omit<AskOptions, '
 
 const ADD = { node: 9, address: '127.0.0.1:7409' }
 
-test('if operators are named, other certificates keep all roles except that one', async () => {
-  expect(await ask('status', {}, { tls: application })).toBe('done')
-  expect(await ask('members.list', {}, { tls: application })).toBe('done')
+test('a certificate has only the roles that list its name', async () => {
+  expect(await ask('status', {}, { tls: application })).toBe('ACCESS_DENIED')
+  expect(await ask('members.list', {}, { tls: application })).toBe('ACCESS_DENIED')
   expect(await ask('leader.missed', { node: 2 }, { tls: application })).toBe('done')
   expect(await ask('tenants.servers', {}, { tls: application })).toBe('done')
   expect(await ask('databases', {}, { tls: application })).toBe('done')
@@ -87,17 +87,26 @@ test('a token gives its own role and no other, without a certificate, and stands
   expect(lines.join('\n')).not.toMatch(/another one|a-token-for/)
 })
 
-test('a peer whose certificate is not for the address of the node that it claims to be is refused', async () => {
-  const access = new Authorizer({ access: { tokens: [] }, tls: { ca } })
-  const connection = await connectAs(application)
+test('a peer needs a certificate that access.coordinator lists, even if it is valid for a member’s address', async () => {
   const hello = { ...HELLO, role: 'peer', node: { nodeId: 2, storeId: 's', durableIndex: 0 } } as never
-  const remote = { address: '10.0.0.9:5000', certificate: connection.certificate! }
-  expect(access.denialOfHello(hello, remote, () => '10.0.0.2:7400')?.message).toMatch(
-    /"node-1".*not valid for 10\.0\.0\.2/,
-  )
-  expect(access.denialOfHello(hello, remote, () => '127.0.0.1:7400')).toBeUndefined()
-  const named = new Authorizer({ access: { coordinator: ['node2'], tokens: [] }, tls: { ca } })
-  expect(named.denialOfHello(hello, remote, () => '127.0.0.1:7400')).toMatchObject({ code: 'ACCESS_DENIED' })
+  const remote = { address: '127.0.0.1:5000', certificate: (await connectAs(application)).certificate! }
+  const denialWith = (coordinator?: string[]) =>
+    new Authorizer({ access: { coordinator, tokens: [] }, tls: { ca } }).denialOfHello(hello, remote)?.code
+  expect([undefined, ['node2'], ['node-1']].map(denialWith)).toEqual(['ACCESS_DENIED', 'ACCESS_DENIED', undefined])
+})
+
+test('without TLS, an omitted role is granted to no one, except that coordinators recognize each other', () => {
+  const access = new Authorizer({ access: { tokens: [{ name: 'shop', role: 'application', sha256 }] } })
+  const rolesOf = (token?: string) => [...access.callerOf({ address: '127.0.0.1:5000' }, token).roles]
+  expect([rolesOf(), rolesOf(TOKEN)]).toEqual([['coordinator'], ['coordinator', 'application']])
+})
+
+test('TLS without an authority does not let a coordinator listen beyond loopback', async () => {
+  const tls = { key: pemFile('node-key'), cert: pemFile('node') }
+  const members = [{ id: 1, address: '0.0.0.0:0' }]
+  const config = configSchema.parse({ cluster: 'trips', node: 1, data: '/data', members, tls })
+  const started = CoordinatorServer.start(config, logger, { disk: new MemoryDisk() })
+  await expect(started.then((open) => open.stop())).rejects.toThrow(/loopback only.*tls\.ca/)
 })
 
 test("an operator's certificate keeps its name beside a token of another role", async () => {

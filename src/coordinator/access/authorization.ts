@@ -1,10 +1,9 @@
-import { timingSafeEqual, type X509Certificate } from 'node:crypto'
-import { type NodeId, truncate } from '../../base/index.ts'
+import { timingSafeEqual } from 'node:crypto'
+import { truncate } from '../../base/index.ts'
 import { resourceOfJoined } from '../../protocol/index.ts'
 import type { Connection, Hello, RemoteParty } from '../../protocol/wire/index.ts'
-import { parseEndpoint } from '../../protocol/wire/index.ts'
-import { type AccessConfig, type AccessKeys, type CallerRole, isReserved, ROLES } from '../config/index.ts'
-import { type Credentials, callerCredentials, isValidForHost, matchesName } from './credentials.ts'
+import { type AccessConfig, type AccessKeys, type CallerRole, ROLES } from '../config/index.ts'
+import { type Credentials, callerCredentials, matchesName } from './credentials.ts'
 
 /** The authenticated identity of a connection's remote end. */
 export interface Caller {
@@ -82,14 +81,10 @@ const EVERY_ROLE: ReadonlySet<CallerRole> = new Set(ROLES)
 /** Authorizes every connection, message and admin request. */
 export class Authorizer {
   #config: AccessConfig | undefined
-  /** Under mutual TLS, a caller without a certificate has only the role of its token. */
   readonly #isMutual: boolean
-  readonly #fleet: () => readonly string[]
 
-  /** @param fleet the hosts of this fleet's coordinators */
-  constructor({ access, tls }: AccessKeys, fleet: () => readonly string[] = () => []) {
+  constructor({ access, tls }: AccessKeys) {
     this.#config = access
-    this.#fleet = fleet
     this.#isMutual = tls?.ca !== undefined
   }
 
@@ -108,31 +103,27 @@ export class Authorizer {
   }
 
   callerOf({ address, certificate }: RemoteParty, secret: string | undefined): Caller {
-    const hasFleetHost = certificate !== undefined && this.#fleet().some((host) => isValidForHost(certificate, host))
-    return this.callerWith(address, callerCredentials(certificate, secret), hasFleetHost)
+    return this.callerWith(address, callerCredentials(certificate, secret))
   }
 
-  /**
-   * Identifies a caller by credentials that were verified earlier, or by another coordinator's gateway.
-   * @param hasFleetHost its certificate is valid for a coordinator's address
-   */
-  callerWith(address: string, credentials: Credentials, hasFleetHost = false): Caller {
+  /** Identifies a caller by credentials that were verified earlier, or by another coordinator's gateway. */
+  callerWith(address: string, credentials: Credentials): Caller {
     const { certificate, tokenSha256 } = credentials
     const config = this.#config
     const names = certificate?.names ?? []
     const token = tokenSha256 === undefined ? undefined : this.#tokenOf(tokenSha256)
-    const isFree = (role: CallerRole): boolean =>
-      !isReserved(config, role) && (!this.#isMutual || certificate !== undefined)
     const isNamed = (role: CallerRole): boolean => names.some((each) => matchesName(config?.[role], each))
     // An operator is identified by the credential that grants the role. Otherwise one person could use any token as a
     // second name, and approve their own override.
-    const isOperator = token?.role !== 'operator' && (isNamed('operator') || isFree('operator'))
+    const isOperator = token?.role !== 'operator' && isNamed('operator')
     const known = { address, credentials, name: isOperator ? (names[0] ?? token?.name) : (token?.name ?? names[0]) }
     if (certificate !== undefined && config?.revoked?.includes(certificate.serial))
       return { ...known, roles: new Set(), isCoordinator: false, isRevoked: true }
-    // The same rule as in `#denialOfPeer`.
-    const isCoordinator = isReserved(config, 'coordinator') ? isNamed('coordinator') : hasFleetHost
+    const isCoordinator = isNamed('coordinator')
     if (config === undefined) return { ...known, roles: EVERY_ROLE, isCoordinator }
+    // Without mutual TLS the port is on loopback, and coordinators have no credentials to show each other.
+    const isFree = (role: CallerRole): boolean =>
+      role === 'coordinator' && !this.#isMutual && config.coordinator === undefined
     // A coordinator is also an application, because its gateway commits on behalf of the HTTP callers that it has
     // authorized. This grants nothing new: as a peer it can write any decision.
     const roles = ROLES.filter(
@@ -150,40 +141,10 @@ export class Authorizer {
     return { code: 'ACCESS_DENIED', message: explain(caller, action, needed) }
   }
 
-  /**
-   * Checks whether a connection may have the role in its hello.
-   * @param addressOf a coordinator's address in the fleet
-   */
-  denialOfHello(
-    hello: Hello,
-    remote: RemoteParty,
-    addressOf: (node: NodeId) => string | undefined,
-  ): Denial | undefined {
-    const caller = this.callerOf(remote, hello.token)
-    if (hello.role !== 'peer') {
-      const isJoined = hello.role === 'participant' && resourceOfJoined(hello.name) !== undefined
-      return this.denialOf(caller, isJoined ? 'as joined participant' : `as ${hello.role}`)
-    }
-    const address = hello.node === undefined ? undefined : addressOf(hello.node.nodeId)
-    const host = address === undefined ? undefined : parseEndpoint(address).host
-    return this.#denialOfPeer(caller, remote.certificate, host)
-  }
-
-  /**
-   * A peer votes on the fleet's log, so it must prove which node it is: its certificate is listed in
-   * `access.coordinator` or, without that list, is valid for the node's address in the fleet. A node that is unknown
-   * here has no address yet, so only the list keeps it out.
-   */
-  #denialOfPeer(
-    caller: Caller,
-    certificate: X509Certificate | undefined,
-    host: string | undefined,
-  ): Denial | undefined {
-    const denial = this.denialOf(caller, 'as peer')
-    if (denial !== undefined || this.#config === undefined || isReserved(this.#config, 'coordinator')) return denial
-    if (certificate === undefined || host === undefined || isValidForHost(certificate, host)) return undefined
-    const message = `the certificate of ${JSON.stringify(caller.name)} at ${caller.address} is not valid for ${host}, the address of that coordinator in this fleet. Issue a certificate for that address, or add the name to access.coordinator`
-    return { code: 'ACCESS_DENIED', message }
+  /** Checks whether a connection may have the role in its hello. */
+  denialOfHello(hello: Hello, remote: RemoteParty): Denial | undefined {
+    const isJoined = hello.role === 'participant' && resourceOfJoined(hello.name) !== undefined
+    return this.denialOf(this.callerOf(remote, hello.token), isJoined ? 'as joined participant' : `as ${hello.role}`)
   }
 
   /** Compares the hash with every token in constant time. */

@@ -1,5 +1,4 @@
 import { createHash, type X509Certificate } from 'node:crypto'
-import { isIP } from 'node:net'
 import { normalSerial } from '../config/index.ts'
 
 /**
@@ -18,11 +17,6 @@ export function callerCredentials(certificate: X509Certificate | undefined, toke
     certificate: certificate && { names: namesIn(certificate), serial: normalSerial(certificate.serialNumber) },
     tokenSha256: token === undefined ? undefined : createHash('sha256').update(token).digest('hex'),
   }
-}
-
-/** Whether a certificate is valid for a host name or IP address. */
-export function isValidForHost(certificate: X509Certificate, host: string): boolean {
-  return (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined
 }
 
 /** A certificate's common name and DNS names. */

@@ -10,8 +10,8 @@ import { configSchema } from '../config/config.ts'
 import { CoordinatorServer } from '../server/server.ts'
 
 const members = (await freePorts(3)).map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` }))
-const tokens = ['anna', 'ben'].map((name) => {
-  return { name, role: 'operator', sha256: createHash('sha256').update(name).digest('hex') }
+const tokens = Object.entries({ anna: 'operator', ben: 'operator', shop: 'application' }).map(([name, role]) => {
+  return { name, role, sha256: createHash('sha256').update(name).digest('hex') }
 })
 const servers: CoordinatorServer[] = []
 
@@ -83,7 +83,8 @@ test.each(Object.entries(REQUESTS).map(([method, row]) => [row[0], method as Adm
   'a follower %s %s',
   async (behaviour, method, parameters) => {
     const { leader, follower } = await roles()
-    const answer = await ask(follower, 'anna', method, parameters)
+    const caller = method === 'leader.missed' || method === 'tenants.servers' ? 'shop' : 'anna'
+    const answer = await ask(follower, caller, method, parameters)
     if (behaviour === 'answers') expect(answer).not.toBeInstanceOf(Error)
     else expect(answer).toMatchObject({ refusal: 'NOT_LEADER', leader })
   },

@@ -36,7 +36,7 @@ export function normalSerial(text: string): string {
     .replace(/^(SERIAL=|0X)?0*(?=.)/, '')
 }
 
-/** Certificate names and tokens for each role. A role that lists none is granted to every certificate. */
+/** Certificate names and tokens for each role. A role that lists none is granted to no one. */
 export const accessSchema = z.strictObject({
   coordinator: names.optional(),
   application: names.optional(),
@@ -61,21 +61,28 @@ export interface AccessKeys {
   readonly tls?: { readonly ca?: string | undefined } | undefined
 }
 
-/** Whether only some callers have a role, because the configuration lists names or tokens for it. */
-export function isReserved(access: AccessConfig | undefined, role: CallerRole): boolean {
-  return access?.[role] !== undefined || access?.tokens.some((token) => token.role === role) === true
+interface FleetKeys extends AccessKeys {
+  readonly members: readonly unknown[]
+  readonly join: boolean
+  readonly http?: object | undefined
 }
 
-export function checkAccessConfig({ access, tls }: AccessKeys, report: ReportIssue): void {
-  for (const role of ROLES)
-    if ((access?.[role]?.length ?? 0) > 0 && tls?.ca === undefined)
-      report(`access.${role}`, 'lists certificate names, which need mutual TLS; set tls.ca, or use tokens')
-  if ((access?.revoked?.length ?? 0) > 0 && tls?.ca === undefined)
-    report('access.revoked', 'lists certificates, which need mutual TLS; set tls.ca')
-  // Unless operators are named, the owner of any certificate could approve an override.
-  if (access?.approvals === 'againstDecision' && !isReserved(access, 'operator'))
+export function checkAccessConfig({ access, tls, members, join, http }: FleetKeys, report: ReportIssue): void {
+  if (tls?.ca === undefined) {
+    for (const role of ROLES)
+      if ((access?.[role]?.length ?? 0) > 0)
+        report(`access.${role}`, 'lists certificate names, which need mutual TLS; set tls.ca, or use tokens')
+    if ((access?.revoked?.length ?? 0) > 0)
+      report('access.revoked', 'lists certificates, which need mutual TLS; set tls.ca')
+  } else if (access === undefined) {
     report(
-      'access.approvals',
-      'needs operators with names: list their certificates in access.operator, or their tokens',
+      'access',
+      'is missing; with tls.ca, list the certificate names of each role, as in { coordinator: ["node*"], application: [shop], operator: [anna] }',
     )
+  } else if (access.coordinator === undefined && (members.length > 1 || join || http !== undefined)) {
+    report(
+      'access.coordinator',
+      'is missing, so the coordinators would refuse each other and the gateway; list the names of their certificates',
+    )
+  }
 }

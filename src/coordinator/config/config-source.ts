@@ -41,7 +41,7 @@ export class ConfigSource {
     return this.#value
   }
 
-  /** A value's source text, because YAML reads `007` as a number. Undefined for flags, lists and maps. */
+  /** A value's source text, because YAML reads `True` as a boolean. Undefined for flags, lists and maps. */
   sourceText(path: Path): string | undefined {
     const node = this.#document.getIn(path, true)
     return isScalar(node) && !this.#flags.has(path.join('.')) ? node.source : undefined
@@ -50,7 +50,7 @@ export class ConfigSource {
   error(issues: readonly ConfigIssue[]): ConfigError {
     const lines = issues.flatMap((issue) => {
       if (issue.keys === undefined) return [this.#describe(issue.path, rewordZodMessage(issue.message))]
-      return issue.keys.map((key) => this.#describe([...issue.path, key], 'is an unknown key; check its spelling'))
+      return issue.keys.map((key) => this.#describe([...issue.path, key], explainUnknownKey(key)))
     })
     const head = `the configuration has ${lines.length === 1 ? 'a mistake' : `${lines.length} mistakes`}:`
     return new ConfigError([head, ...lines.map((line) => `  ${line}`)].join('\n'))
@@ -87,6 +87,15 @@ export class ConfigSource {
     const node = this.#document.getIn(path, true)
     return isNode(node) ? node.range?.[0] : undefined
   }
+}
+
+export const DIGITS_ONLY = 'write digits only, without separators or a unit'
+
+/** In `{ keepCount: 250,000 }`, the comma ends the value, and `000` is another key. */
+function explainUnknownKey(key: string): string {
+  return /^\d/.test(key)
+    ? `follows a comma, which ends a number; ${DIGITS_ONLY}`
+    : 'is an unknown key; check its spelling'
 }
 
 /** zod's message for a missing key. */

@@ -1,5 +1,5 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { homedir, tmpdir } from 'node:os'
+import { homedir, hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { loadConfig } from './load-config.ts'
@@ -51,6 +51,47 @@ resources: [{ name: hotels, kind: mysql, url: mysql://h/d, witness: "\${WITNESS}
   expect(load(good.replace('trips', '007')).cluster).toBe('007')
 })
 
+test.each([
+  ['250000', 250_000],
+  ['250_000', 250_000],
+  ['250000.0', 250_000],
+  ['2.5e+05', 250_000],
+  ['0x10', 16],
+  ['010', 10],
+])('%s is the same number in a file, in YAML 1.1 and in a variable', (written, keepCount) => {
+  const text = (value: string): string => `${good}transactions: { keepCount: ${value} }\n`
+  const variable = load(text(`"\${COUNT}"`), { COUNT: written })
+  for (const config of [load(text(written)), load(`%YAML 1.1\n---\n${text(written)}`), variable])
+    expect(config.transactions).toMatchObject({ keepCount })
+})
+
+test.each(['250.000', '1.000.000', '250,000', '250 000', "250'000", '1.00', '1:30', '5s'])(
+  '%s is refused as a number, wherever it is written',
+  (written) => {
+    const advice = /digits only/
+    const flag = { path: ['transactions', 'keepCount'], value: written, flag: '--keep-count' }
+    expect(() => load(`${good}transactions:\n  keepCount: ${written}\n`)).toThrow(/:7:3: .*keepCount: .*digits only/)
+    expect(() => load(`%YAML 1.1\n---\n${good}transactions: { keepCount: ${written} }\n`)).toThrow(advice)
+    expect(() => load(`${good}stop: { waitMs: "\${WAIT}" }\n`, { WAIT: written })).toThrow(advice)
+    expect(() => loadConfig(undefined, [flag], {})).toThrow(advice)
+  },
+)
+
+test('a node’s id with a separator is refused in a map of hosts, and in members that are one string', () => {
+  expect(() => load(good.replace('node: 1', `node: { "${hostname()}": 1.000 }`))).toThrow(/node: /)
+  expect(() => load('cluster: a\nnode: 1\ndata: d\nmembers: 1.000=127.0.0.1:1\n')).toThrow(/members\[0\]\.id: /)
+})
+
+test.each([
+  ['mariadb', 'mysql'],
+  ['MariaDB', 'mysql'],
+  ['PostgreSQL', 'postgres'],
+])('the kind %s is %s', (written, kind) => {
+  expect(load(`${good}resources: [{ name: a, kind: ${written}, url: "${kind}://h/d" }]\n`).resources).toMatchObject([
+    { kind },
+  ])
+})
+
 test('members may be one text, as their flag takes them', () => {
   const members = `\${MEMBERS}`
   const text = `cluster: trips\nnode: 1\ndata: d\nmembers: ${members}\n`
@@ -61,7 +102,9 @@ test('members may be one text, as their flag takes them', () => {
 })
 
 test('a path may begin with the home directory', () => {
-  const config = load(`${good.replace('./data', '~/data')}tls: { key: ~/a.key, cert: /b.crt, ca: ca.crt }\n`)
+  const config = load(
+    `${good.replace('./data', '~/data')}tls: { key: ~/a.key, cert: /b.crt, ca: ca.crt }\naccess: {}\n`,
+  )
   expect(config.data).toBe(join(homedir(), 'data'))
   expect(config.tls).toEqual({ key: join(homedir(), 'a.key'), cert: '/b.crt', ca: join(directory, 'ca.crt') })
 })

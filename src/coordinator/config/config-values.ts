@@ -1,4 +1,5 @@
-import type { ConfigIssue, ConfigSource, Path } from './config-source.ts'
+import { parseNumber, truncate } from '../../base/index.ts'
+import { type ConfigIssue, type ConfigSource, DIGITS_ONLY, type Path } from './config-source.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
@@ -42,8 +43,8 @@ function interpolateString(text: string, environment: Environment, report: (mess
 }
 
 /**
- * Converts values to the types that the schema expects: variables and quotes turn numbers and booleans into strings,
- * and YAML reads `cluster: 007` as a number.
+ * Converts values to the types that the schema expects: numbers are read as strings, variables and quotes turn booleans
+ * into strings, and YAML reads `cluster: true` as a boolean.
  *
  * @returns whether a value changed, so that the schema must check again
  */
@@ -73,13 +74,17 @@ function childOf(value: unknown, key: PropertyKey): unknown {
 
 /** Undefined if the value can't be converted or already has the type. */
 function convert(value: unknown, expected: string | undefined, sourceText: () => string | undefined): unknown {
-  if (expected === 'string') return typeof value === 'number' || typeof value === 'boolean' ? sourceText() : undefined
-  // A single item needs no brackets, even if it looks like a number.
-  if (expected === 'array' && typeof value === 'number') return sourceText()
+  if (expected === 'string') return typeof value === 'boolean' ? sourceText() : undefined
   if (typeof value !== 'string') return undefined
   if (expected === 'boolean') return parseBoolean(value)
-  if (expected !== 'number' && expected !== 'int') return undefined
-  return value.trim() === '' || Number.isNaN(Number(value)) ? undefined : Number(value)
+  return expected !== 'number' || Number.isNaN(parseNumber(value)) ? undefined : parseNumber(value)
+}
+
+/** Adds advice to an issue that a number with separators or a unit has caused. */
+export function explainNumber(input: unknown, issue: ConfigIssue & { readonly expected?: unknown }): ConfigIssue {
+  const value = issue.path.reduce(childOf, input)
+  if (issue.expected !== 'number' || typeof value !== 'string' || !/^\d/.test(value)) return issue
+  return { ...issue, message: `${issue.message}, but it is ${JSON.stringify(truncate(value, 30))}; ${DIGITS_ONLY}` }
 }
 
 /** Parses `yes`, `off` and the like; undefined for other strings. */

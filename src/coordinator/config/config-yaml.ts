@@ -23,13 +23,23 @@ export function parseYaml(name: string, text: string, lines: LineCounter): { doc
   try {
     const document = parseDocument(text, { lineCounter: lines, prettyErrors: false, logLevel: 'error' })
     problem = syntaxProblem(document) ?? structureProblem(document)
-    if (problem === undefined) return { document, value: document.toJS() }
+    if (problem === undefined) return { document, value: withNumbersAsText(document).toJS() }
   } catch (cause) {
     // The library throws when one of its limits is exceeded, for example by nested aliases.
     throw new ConfigError(`${name}: can't be read as YAML: ${toError(cause).message}`, { cause })
   }
   const { line, col } = lines.linePos(problem.offset)
   throw new ConfigError(`${name}:${line}:${col}: ${problem.message}${pastingHint(text, line)}`)
+}
+
+/** YAML reads `250.000` as 250 and `007` as 7. The schema knows where a number belongs, and converts the text there. */
+function withNumbersAsText(document: Document): Document {
+  visit(document, {
+    Scalar: (_, scalar) => {
+      if (typeof scalar.value === 'number') scalar.value = scalar.source
+    },
+  })
+  return document
 }
 
 function syntaxProblem({ errors, warnings }: Document): YamlProblem | undefined {

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import * as z from 'zod'
-import { isParticipantName, PARTICIPANT_NAME_RULE, parseClusterId, parseNodeId } from '../../base/index.ts'
+import { isParticipantName, PARTICIPANT_NAME_RULE, parseClusterId, parseNodeId, parseNumber } from '../../base/index.ts'
 import { tracesSchema } from '../../protocol/http/index.ts'
 import { accessSchema, checkAccessConfig } from './access-config.ts'
 import { parseBoolean } from './config-values.ts'
@@ -29,7 +29,7 @@ function readMembers(given: readonly z.input<typeof member>[] | string): unknown
   if (typeof given !== 'string') return given
   return given.split(',').map((each) => {
     const [id = '', location = ''] = each.trim().split('=')
-    return { id: Number(id), address: location }
+    return { id: parseNumber(id), address: location }
   })
 }
 
@@ -47,7 +47,11 @@ const participantName = z.string().refine(isParticipantName, `expected ${PARTICI
 
 const resource = z.strictObject({
   name: participantName,
-  kind: z.enum(['postgres', 'mysql']),
+  kind: z
+    .string()
+    .toLowerCase()
+    .pipe(z.enum(['postgres', 'postgresql', 'mysql', 'mariadb']))
+    .transform((kind): 'postgres' | 'mysql' => (kind.startsWith('postgres') ? 'postgres' : 'mysql')),
   /** Connection URL; take secrets from the environment: `url: ${FLIGHTS_URL}`. */
   url: z.string().transform((text, context): string => {
     const url = readDatabaseUrl(text)
@@ -222,7 +226,7 @@ export const configSchema = z
 function ofThisHost(given: number | Readonly<Record<string, number>>, context: z.RefinementCtx): unknown {
   if (typeof given !== 'object' || given === null) return given
   const host = hostname()
-  if (Object.hasOwn(given, host)) return Number(given[host])
+  if (Object.hasOwn(given, host)) return parseNumber(String(given[host]))
   const hosts = Object.keys(given).join(', ')
   const message = `has numbers for ${hosts}, and this machine is called ${host}; add it with a number that was never used`
   context.addIssue({ code: 'custom', message })

@@ -1,6 +1,6 @@
 /** The configuration file: its schema, and how it is loaded. */
 export type { AccessConfig, AccessKeys, CallerRole } from './access-config.ts'
-export { checkAccessConfig, isReserved, normalSerial, ROLES } from './access-config.ts'
+export { checkAccessConfig, normalSerial, ROLES } from './access-config.ts'
 export type { ServerConfig, ServerConfigInput } from './config.ts'
 export type { FlagOverride } from './config-source.ts'
 export { configuredWitnessTable, databaseLocationOf, readDatabaseUrl } from './database-url.ts'

@@ -155,6 +155,8 @@ test('services are named alone, or with their URLs; the certificate authority is
 
 test.each([
   ['{ name: mail, url: "http://10.0.0.5:80" }', /url: without TLS a service must be on loopback/],
+  ['{ name: mail, url: "https://10.0.0.5" }', /url: .*needs a secret or a token/],
+  ['{ name: mail, url: ["http://localhost", "http://mail"], plainHttp: true }', /url: .*needs a secret or a token/],
   ['{ name: mail, url: "https://user:word@10.0.0.5" }', /url\[0\]: expected a URL such as .* without user/],
   ['{ name: mail, url: "https://10.0.0.5/?a=b" }', /url\[0\]: expected a URL/],
   ['{ name: mail, url: "ftp://10.0.0.5" }', /url\[0\]: expected a URL/],
@@ -179,7 +181,7 @@ test('a service may not have the name of a database, nor be named twice', () => 
 })
 
 test('plain HTTP to other machines is there for who asks for it', () => {
-  const text = `${good}participants:\n  - { name: mail, url: "http://mail:8080", plainHttp: true }\n`
+  const text = `${good}participants:\n  - { name: mail, url: "http://mail:8080", plainHttp: true, token: 0123456789abcdef }\n`
   expect(loadConfig(file(text)).participants[0]?.url).toEqual(['http://mail:8080'])
 })
 
@@ -196,6 +198,21 @@ test('a log in etcd needs its endpoints, and no data directory; its keys mean no
   expect(mistakeIn(onEtcd)).toMatch(/data: is missing/)
   const tls = loadConfig(file(`${onEtcd}${log.replaceAll('http:', 'https:')}  tls: { ca: ./etcd.crt }\n`)).log.tls
   expect(tls?.ca).toBe(join(directory, 'etcd.crt'))
+})
+
+test('etcd on another machine needs https, or plainHttp', () => {
+  const log = `${good}log:\n  kind: etcd\n  endpoints: [http://127.0.0.1:2379, http://10.0.1.2:2379]\n`
+  expect(mistakeIn(log)).toMatch(/log\.endpoints: .*10\.0\.1\.2.*log\.plainHttp/)
+  expect(loadConfig(file(`${log}  plainHttp: true\n`)).log.endpoints).toHaveLength(2)
+})
+
+test('mutual TLS needs access rules, which name the coordinators if there are several, or a gateway', () => {
+  const tls = 'tls: { key: k, cert: c, ca: a }\n'
+  expect(mistakeIn(`${good}${tls}`)).toMatch(/access: is missing/)
+  const rules = `${tls}access: { operator: anna }\n`
+  expect(loadConfig(file(`${good}${rules}`)).access).toMatchObject({ operator: ['anna'] })
+  for (const more of ['  - { id: 2, address: 127.0.0.1:7401 }\n', 'http: { listen: 127.0.0.1:7480 }\n'])
+    expect(mistakeIn(`${good}${more}${rules}`)).toMatch(/access\.coordinator: is missing/)
 })
 
 test('a malformed address of the gateway is named with its line, beside the other mistakes', () => {

@@ -4,7 +4,7 @@ import type * as z from 'zod'
 import { ConfigError, decodeText, resolveUserPath, toError } from '../../base/index.ts'
 import { configSchema, type ServerConfig } from './config.ts'
 import { type ConfigIssue, ConfigSource, type FlagOverride } from './config-source.ts'
-import { convertTypes, interpolate, mapStrings } from './config-values.ts'
+import { convertTypes, explainNumber, interpolate, mapStrings } from './config-values.ts'
 import { NO_DATA } from './log-config.ts'
 
 const FILE_BYTES_MAX = 4 * 1024 * 1024
@@ -40,7 +40,7 @@ export function loadConfigAs<Config>(
   const input = interpolate(source.value(), environment, source)
   let result = schema.safeParse(input)
   while (!result.success && convertTypes(input, result.error.issues, source)) result = schema.safeParse(input)
-  if (!result.success) throw source.error(result.error.issues)
+  if (!result.success) throw source.error(result.error.issues.map((issue) => explainNumber(input, issue)))
   return withAbsolutePaths(result.data, file === undefined ? process.cwd() : dirname(resolve(file)), source)
 }
 

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import type { ReportIssue } from './schema-helpers.ts'
+import { isRemote, type ReportIssue } from './schema-helpers.ts'
 
 /** The value of `data` if no data directory is configured. */
 export const NO_DATA = ''
@@ -27,6 +27,8 @@ export const logSchema = z
     tls: z
       .strictObject({ ca: z.string().optional(), cert: z.string().optional(), key: z.string().optional() })
       .optional(),
+    /** Allows http:// endpoints on other machines, for a trusted network. */
+    plainHttp: z.boolean('expected true or false').optional(),
     leaseSeconds: z.int('expected whole seconds').min(1).max(60).optional(),
     compact: z.boolean('expected true or false').optional(),
   })
@@ -48,8 +50,15 @@ export function checkLog({ log, join }: Configured, report: ReportIssue): void {
     return
   }
   if (log.endpoints === undefined) report('log.endpoints', `is missing; ${URL_RULE}`)
-  const isPlain = log.endpoints?.some((url) => url.startsWith('http:')) === true
-  if (log.tls !== undefined && isPlain) report('log.tls', 'needs https:// in all of log.endpoints')
+  const plain =
+    log.endpoints?.flatMap((url) => URL.parse(url) ?? []).filter(({ protocol }) => protocol === 'http:') ?? []
+  if (log.tls !== undefined && plain.length > 0) report('log.tls', 'needs https:// in all of log.endpoints')
+  const exposed = plain.find(isRemote)
+  if (exposed !== undefined && log.plainHttp !== true)
+    report(
+      'log.endpoints',
+      `without TLS etcd must be on loopback, but its host is ${exposed.host}; use https, or set log.plainHttp if you trust the network`,
+    )
   if ((log.tls?.cert === undefined) !== (log.tls?.key === undefined)) {
     report('log.tls', 'has only one of cert and key; they belong together')
   }

@@ -1,5 +1,5 @@
 import * as z from 'zod'
-import { MalformedIdError } from '../../base/index.ts'
+import { isLoopback, MalformedIdError } from '../../base/index.ts'
 
 /**
  * `host:port`, with IPv6 hosts in brackets. An invalid address aborts the validation, because later checks parse it.
@@ -11,6 +11,11 @@ export const address = z
     abort: true,
   })
   .refine((text) => Number(text.split(':').at(-1)) <= 65_535, { error: 'a port is at most 65535', abort: true })
+
+/** Whether a URL leads to another machine. */
+export function isRemote({ hostname }: URL): boolean {
+  return !isLoopback(hostname.replace(/^\[|\]$/g, ''))
+}
 
 /** A list of strings; a single one needs no brackets. */
 export function oneOrMore<List extends z.ZodType>(list: List) {

@@ -1,6 +1,5 @@
 import * as z from 'zod'
-import { isLoopback } from '../../base/index.ts'
-import type { ReportIssue } from './schema-helpers.ts'
+import { isRemote, type ReportIssue } from './schema-helpers.ts'
 
 /** A service's URL: scheme, host, port and path only. */
 export const serviceUrl = z.string().transform((text, context): string => {
@@ -35,7 +34,13 @@ export function checkServiceConfig({ url, secret, token, ca, plainHttp }: HttpKe
   if (new Set(url).size < url.length) report('url', 'lists the same URL twice')
   for (const each of url.map((text) => new URL(text))) {
     if (each.protocol === 'http:' && ca !== undefined) report('ca', 'is only for https URLs')
-    if (each.protocol !== 'http:' || plainHttp || isLoopback(each.hostname.replace(/^\[|\]$/g, ''))) continue
+    if (!isRemote(each)) continue
+    if (secret === undefined && token === undefined)
+      report(
+        'url',
+        `a service at ${each.host} needs a secret or a token, or any client could decide its branches; set one here and in the service`,
+      )
+    if (each.protocol !== 'http:' || plainHttp) continue
     report(
       'url',
       `without TLS a service must be on loopback, but its host is ${each.host}; use https, or set plainHttp if you trust the network`,

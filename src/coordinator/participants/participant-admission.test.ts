@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { MemoryDisk } from '../../../lab/fakes/memory-disk.ts'
-import { pemFile } from '../../../lab/support/certificates/index.ts'
+import { MUTUAL_TLS, pemFile } from '../../../lab/support/certificates/index.ts'
 import { silentLogger, sleep, systemClock } from '../../base/index.ts'
 import { type Connection, dial, PROTOCOL_MAJOR, PROTOCOL_MINOR, tcpNetwork } from '../../protocol/wire/index.ts'
 import { configSchema } from '../config/config.ts'
@@ -16,7 +16,7 @@ test('a name is spoken for by those certificates that the configuration gives it
     data: '/data',
     members: [{ id: 1, address: '127.0.0.1:7400' }],
     listen: '127.0.0.1:0',
-    tls: { key: pemFile('node-key'), cert: pemFile('node'), ca: pemFile('authority') },
+    ...MUTUAL_TLS,
     participants: [
       { name: 'payments', certificateNames: 'payments-1' },
       { name: 'mail', certificateNames: ['mail-1', 'app-1'] },

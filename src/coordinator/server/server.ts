@@ -23,7 +23,6 @@ import {
   Authorizer,
   accessDigest,
   checkOwnCertificate,
-  type Denial,
   hasTokens,
   refuseViewer,
   tlsOptionsOf,
@@ -129,7 +128,7 @@ export class CoordinatorServer {
     this.#config = config
     this.#logger = logger
     this.#seams = seams
-    const access = new Authorizer(config, () => this.#hosts())
+    const access = new Authorizer(config)
     this.#access = access
     this.#accessDigest = accessDigest(config.access)
     this.#callerLog = new CallerLog(logger, clock)
@@ -311,7 +310,7 @@ export class CoordinatorServer {
     for (const session of this.#clients()) session.identifyAgain()
     for (const connection of this.#listener?.connections ?? []) {
       const { remote, remoteAddress: address, certificate } = connection
-      const denial = this.#denialOf(remote as Hello, { address, certificate })
+      const denial = this.#access.denialOfHello(remote as Hello, { address, certificate })
       if (denial === undefined) continue
       this.#logger.warn({ remoteAddress: address, code: denial.code }, `closed a connection: ${denial.message}`)
       connection.close('its access was revoked')
@@ -373,7 +372,7 @@ export class CoordinatorServer {
 
   #greet(hello: Hello, remote: RemoteParty): Welcome | Rejected {
     if (hello.role === 'kv') return noStore(hello.name)
-    const denial = this.#denialOf(hello, remote)
+    const denial = this.#access.denialOfHello(hello, remote)
     if (denial !== undefined) {
       this.#coordinator.noteRefusal(denial.code)
       return { kind: 'rejected', ...denial }
@@ -396,10 +395,6 @@ export class CoordinatorServer {
       node: this.#replica.identity(),
       leader: this.#hint(this.#coordinator.status().leader),
     })
-  }
-
-  #denialOf(hello: Hello, remote: RemoteParty): Denial | undefined {
-    return this.#access.denialOfHello(hello, remote, (nodeId) => this.#replica.addressOf(nodeId))
   }
 
   #clients(): readonly ClientSession[] {
@@ -469,12 +464,6 @@ export class CoordinatorServer {
     return leader === undefined || address === undefined ? undefined : { nodeId: leader, address }
   }
 
-  /** The hosts of this fleet's coordinators. */
-  #hosts(): readonly string[] {
-    const { members } = this.#replica.members()
-    return members.flatMap(({ address }) => (address === undefined ? [] : [parseEndpoint(address).host]))
-  }
-
   #announceLeader(leader: NodeId | undefined): void {
     const hint = this.#hint(leader)
     for (const session of this.#sessions) session.announce(hint)
@@ -482,16 +471,16 @@ export class CoordinatorServer {
 }
 
 /**
- * The address to listen on. Without TLS it must be loopback, because every client that reaches the port can decide
- * transactions.
+ * The address to listen on. Without mutual TLS it must be loopback, because every client that reaches the port can
+ * decide transactions.
  */
 function listenEndpoint(config: ServerConfig, isExposed: boolean): Endpoint {
   const own = config.members.find(({ id }) => id === config.node)
   const address = config.listen ?? own?.address ?? ''
   const endpoint = parseEndpoint(address)
-  if (isExposed && config.tls === undefined && !isLoopback(endpoint.host)) {
+  if (isExposed && config.tls?.ca === undefined && !isLoopback(endpoint.host)) {
     throw new ConfigError(
-      `without TLS a coordinator listens on loopback only, but its address is ${address}; set tls.key, tls.cert and tls.ca, or listen on 127.0.0.1`,
+      `without mutual TLS a coordinator listens on loopback only, but its address is ${address}; set tls.key, tls.cert and tls.ca, or listen on 127.0.0.1`,
     )
   }
   return endpoint

@@ -5,6 +5,7 @@ import {
   ConfigError,
   decodeText,
   parseGid,
+  parseNumber,
   parseTxid,
   resolveUserPath,
   type Txid,
@@ -31,7 +32,7 @@ export const oneAddress = flagValue((text): string => {
 
 /** Parses a whole number of at least 1. */
 export function wholeNumber(text: string): number {
-  const value = Number(text)
+  const value = parseNumber(text)
   if (Number.isInteger(value) && value >= 1) return value
   throw new InvalidArgumentError('It must be a whole number, at least 1.')
 }

@@ -1,7 +1,6 @@
 import type { ServerConfig } from '../../coordinator/config/index.ts'
 import type { KvConfig } from '../../participant/index.ts'
 import type { Deployment } from '../direct-databases/index.ts'
-import { checkOperatorRole } from './access-checks.ts'
 import { askCoordinators } from './ask-coordinators.ts'
 import { checkServedCertificates } from './certificate-checks.ts'
 import { checkCoordinator, checkReached } from './coordinator-checks.ts'
@@ -53,7 +52,6 @@ export async function runDoctor(config: ServerConfig, { timeoutMs }: DoctorOptio
   return summarize([
     ...machine,
     ...checkEtcd(etcd),
-    ...checkOperatorRole(config),
     ...resources,
     ...workflows,
     ...(await checkOrphans(config, answers, timeoutMs)),

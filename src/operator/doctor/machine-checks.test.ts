@@ -6,7 +6,6 @@ import { expect, onTestFinished, test } from 'vitest'
 import { pemFile } from '../../../lab/support/certificates/index.ts'
 import { worse } from '../../../lab/support/doctor/statuses.ts'
 import type { ServerConfig } from '../../coordinator/config/index.ts'
-import { checkOperatorRole } from './access-checks.ts'
 import { timeDurableWrites } from './disk-probe.ts'
 import { checkMachine } from './machine-checks.ts'
 
@@ -94,15 +93,4 @@ test('a certificate is judged by the time that it is valid', async () => {
   expect(await at(Date.parse(validFrom) + DAY_MS)).toBe('certificate')
   expect(await at(Date.parse(validTo) - 10 * DAY_MS)).toBe('certificateEnds')
   expect(await at(Date.parse(validTo) + DAY_MS)).toBe('certificateExpired')
-})
-
-test('under mutual TLS the doctor warns while every certificate may operate the fleet', () => {
-  const tls = { key: 'k', cert: 'c', ca: 'a' }
-  const of = (access?: ServerConfig['access']) => checkOperatorRole({ tls, access }).map(({ what }) => what)
-  expect([of(), of({ tokens: [] }), of({ tokens: [], operator: ['anna'] })]).toEqual([
-    ['operatorsUnnamed'],
-    ['operatorsUnnamed'],
-    ['operators'],
-  ])
-  expect(checkOperatorRole({ tls: undefined, access: undefined }), 'only this machine comes').toEqual([])
 })

@@ -17,6 +17,8 @@ export type ExpressHandler = (
 /** The part of Hono's context that is used. */
 export interface HonoContext {
   readonly req: { readonly raw: Request }
+  /** `@hono/node-server` passes Node's request as `incoming`. */
+  readonly env?: unknown
 }
 
 /** The part of a Fastify instance that is used. */
@@ -40,6 +42,7 @@ export interface FastifyRequest {
   readonly url: string
   readonly headers: IncomingMessage['headers']
   readonly body: unknown
+  readonly socket?: { readonly remoteAddress?: string | undefined }
 }
 
 /** The part of a Fastify reply that is used. */
@@ -76,7 +79,8 @@ export function fastifyPlugin(handler: ServiceRequestHandler): (instance: Fastif
     const answerRoute = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
       const { method, url, headers } = request
       const body = Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0)
-      const answer = await handler.answer({ method, url, body, header: (name) => headerOf(headers, name) })
+      const peer = request.socket?.remoteAddress
+      const answer = await handler.answer({ method, url, body, peer, header: (name) => headerOf(headers, name) })
       return reply
         .code(answer.status)
         .headers({ ...ANSWER_HEADERS })
@@ -86,10 +90,11 @@ export function fastifyPlugin(handler: ServiceRequestHandler): (instance: Fastif
   }
 }
 
-/** For Hono, and for every framework with `Request` and `Response`. */
-export function fetchHandler(handler: ServiceRequestHandler): (request: Request) => Promise<Response> {
-  return async (request) => {
-    const answer = await answerFetch(handler, request)
+/** For Hono. */
+export function honoHandler(handler: ServiceRequestHandler): (context: HonoContext) => Promise<Response> {
+  return async ({ req, env }) => {
+    const peer = (env as { readonly incoming?: IncomingMessage } | undefined)?.incoming?.socket?.remoteAddress
+    const answer = await answerFetch(handler, req.raw, peer)
     return new Response(JSON.stringify(answer.body), { status: answer.status, headers: ANSWER_HEADERS })
   }
 }
@@ -97,10 +102,11 @@ export function fetchHandler(handler: ServiceRequestHandler): (request: Request)
 async function answerFetch(
   handler: ServiceRequestHandler,
   { method, url, headers, body: given }: Request,
+  peer: string | undefined,
 ): Promise<ServiceResponse> {
   const body = await readAll(given ?? [], headers.get('content-length'))
   if (body === undefined) return errorResponse(400, 'SERVICE_BAD_REQUEST', TOO_LONG)
-  return handler.answer({ method, url, body, header: (name) => headers.get(name) ?? undefined })
+  return handler.answer({ method, url, body, peer, header: (name) => headers.get(name) ?? undefined })
 }
 
 async function answerNode(
@@ -122,7 +128,8 @@ async function answerIncoming(handler: ServiceRequestHandler, request: IncomingM
   }
   const body = Buffer.isBuffer(rawBody) ? rawBody : await readAll(request, headers['content-length'])
   if (body === undefined) return errorResponse(400, 'SERVICE_BAD_REQUEST', TOO_LONG)
-  return handler.answer({ method, url, body, header: (name) => headerOf(headers, name) })
+  const peer = request.socket?.remoteAddress
+  return handler.answer({ method, url, body, peer, header: (name) => headerOf(headers, name) })
 }
 
 /**

@@ -424,3 +424,26 @@ test('with a journal in the service’s database any instance answers for a bran
   expect(await two.caller.prepare(newTxid())).toMatchObject({ status: 200, body: { vote: 'abort' } })
   expect(await two.caller.decide('commit', newTxid())).toMatchObject({ status: 409, body: { outcome: 'unknown' } })
 })
+
+describe('without credentials', () => {
+  const PATH = '/v1/in-doubt?cluster=trips'
+  beforeEach(async () => {
+    await mail.close()
+    mail = await httpParticipant({ ...options(), credentials: 'none' })
+  })
+
+  test.each(['node', 'Express', 'Fastify'])('%s answers on loopback, but not through a proxy', async (name) => {
+    const fetch = await FRAMEWORKS[name]!()
+    const statusWith = async (headers: Record<string, string>) => (await fetch(PATH, { headers })).status
+    const headers = [{}, { 'x-forwarded-for': '10.0.0.9' }, { forwarded: 'for=10.0.0.9' }]
+    expect(await Promise.all(headers.map(statusWith))).toEqual([200, 401, 401])
+  })
+
+  test('a caller at another address, or at an unknown one, is refused', async () => {
+    const app = new Hono().all('/*', mail.hono())
+    const statusFrom = async (remoteAddress?: string) =>
+      (await app.request(PATH, {}, remoteAddress && { incoming: { socket: { remoteAddress } } })).status
+    const addresses = ['::1', '::ffff:127.0.0.1', '10.0.0.9', '::ffff:10.0.0.9', undefined]
+    expect(await Promise.all(addresses.map(statusFrom))).toEqual([200, 200, 401, 401, 401])
+  })
+})

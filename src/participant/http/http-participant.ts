@@ -9,8 +9,8 @@ import {
   expressHandler,
   type FastifyInstance,
   fastifyPlugin,
-  fetchHandler,
   type HonoContext,
+  honoHandler,
   type NodeHandler,
   nodeHandler,
 } from './frameworks.ts'
@@ -21,8 +21,8 @@ import { ServiceRequestHandler } from './service-request-handler.ts'
 export interface HttpParticipantOptions<Sql = undefined> extends InstanceOptions<Sql> {
   /**
    * How the coordinators prove their identity: `{ secret }` signs each request, `{ token }` is a bearer token. Use the
-   * same value as in their configuration, with at least 16 characters. Use `'none'` only if no other client can reach
-   * the port, because any client that does can decide the service's branches.
+   * same value as in their configuration, with at least 16 characters. With `'none'`, the service answers only
+   * coordinators that call it directly on loopback.
    */
   readonly credentials: ServiceCredentials
 }
@@ -89,8 +89,7 @@ export class HttpParticipant<Sql = undefined> extends ServiceInstance<Sql> {
 
   /** For Hono: `app.all('/concordat/*', payments.hono())`. */
   hono(): (context: HonoContext) => Promise<Response> {
-    const handle = fetchHandler(this.#handler)
-    return ({ req }) => handle(req.raw)
+    return honoHandler(this.#handler)
   }
 }
 

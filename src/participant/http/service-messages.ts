@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
+import { isLoopback } from '../../base/index.ts'
 import { SERVICE_PATHS, type ServiceOperation } from '../../protocol/http/index.ts'
 
 /** A request, independent of the framework. */
@@ -9,6 +10,14 @@ export interface ServiceRequest {
   readonly body: Uint8Array
   /** @param name in lower case */
   readonly header: (name: string) => string | undefined
+  /** The IP address at the other end of the connection, if the framework reveals it. */
+  readonly peer?: string | undefined
+}
+
+/** Whether a request began on this machine. A local proxy that forwards a request says so in a header. */
+export function isLocal({ peer = '', header }: ServiceRequest): boolean {
+  const isForwarded = ['forwarded', 'x-forwarded-for', 'x-real-ip'].some((name) => header(name) !== undefined)
+  return isLoopback(peer.replace(/^::ffff:/, '')) && !isForwarded
 }
 
 const TARGET = /\/v1\/[a-z-]+(\?.*)?$/

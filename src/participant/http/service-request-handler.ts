@@ -30,6 +30,7 @@ import type { OpenBranch } from '../service/branch-table.ts'
 import type { BranchManagerParts } from '../service/options.ts'
 import {
   errorResponse,
+  isLocal,
   okResponse,
   operationOf,
   type ServiceRequest,
@@ -39,6 +40,8 @@ import {
 
 /** Below the coordinators' timeout of 5 s, so that they get the answer "not yet" instead of none. */
 const WAIT_MS = 4_000
+const LOCAL_ONLY =
+  "with credentials 'none', this service answers only on loopback; give it and the coordinators a secret"
 
 /**
  * A participant's endpoint behind HTTP. Votes and acknowledgements are sent only after the manager has them on disk.
@@ -84,6 +87,7 @@ export class ServiceRequestHandler {
     if (target === undefined || operation === undefined) {
       return errorResponse(404, 'SERVICE_PATH_UNKNOWN', `unknown path: ${request.method} ${request.url.slice(0, 200)}`)
     }
+    if (credentials === 'none' && !isLocal(request)) return errorResponse(401, 'SERVICE_UNAUTHORIZED', LOCAL_ONLY)
     const signed = { method: request.method, target, body: request.body }
     const failure = checkCredentials(credentials, clock.wallMs() / 1_000, signed, request.header)
     if (failure !== undefined) return errorResponse(401, 'SERVICE_UNAUTHORIZED', failure)

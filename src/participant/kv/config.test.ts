@@ -53,9 +53,9 @@ test('every mistake is named with file, line and key', () => {
     expect(several).toMatch(new RegExp(` ${key}: `))
 })
 
-test('without TLS it listens on loopback only', () => {
-  expect(mistakeIn(good.replace('127.0.0.1:7500', '10.0.0.5:7500'))).toMatch(
-    /:4:1: listen: without TLS .*loopback only/,
+test.each(['', 'tls: { key: k, cert: c }\n'])('without mutual TLS it listens on loopback only (%j)', (tls) => {
+  expect(mistakeIn(good.replace('127.0.0.1:7500', '10.0.0.5:7500') + tls)).toMatch(
+    /:4:1: listen: without mutual TLS .*loopback only/,
   )
 })
 
@@ -71,6 +71,7 @@ test('options in a program are checked as well, and the message names the key', 
     [{ ...right, name: '' }, /option name/],
     [{ ...right, data: '' }, /option data/],
     [{ ...right, listen: '10.0.0.5:7500' }, /option listen must be a loopback address/],
+    [{ ...right, listen: '10.0.0.5:7500', tls: { key: 'k', cert: 'c' } }, /option listen must be a loopback address/],
     [{ ...right, listen: 'here' }, /option listen/],
     [{ ...right, dir: 'x' }, /option dir must be left out/],
     [{ ...right, limits: { lockTimeout: 5 } }, /option limits\.lockTimeout must be left out/],

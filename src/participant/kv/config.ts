@@ -59,9 +59,9 @@ export const kvConfigSchema = z
   })
   .superRefine(({ listen, tls }, context) => {
     const host = parseAddress(listen)?.host
-    if (tls !== undefined || host === undefined || isLoopback(host)) return
+    if (tls?.ca !== undefined || host === undefined || isLoopback(host)) return
     const message =
-      'without TLS a participant listens on loopback only; set tls.key, tls.cert and tls.ca, or listen on 127.0.0.1'
+      'without mutual TLS a participant listens on loopback only; set tls.key, tls.cert and tls.ca, or listen on 127.0.0.1'
     context.addIssue({ code: 'custom', path: ['listen'], message })
   })
 

@@ -33,7 +33,7 @@ export interface KeyValueParticipantOptions {
   readonly cluster: string
   /** Its own directory for log and data, on a durable disk, the same after each restart. */
   readonly data: string
-  /** `host:port` for applications; without TLS on loopback only. Default: no port, only `store` in this process. */
+  /** `host:port` for applications; without `tls.ca` on loopback only. Default: no port, only `store` in this process. */
   readonly listen?: string
   /** TLS to the coordinators and on its own port; mutual with `ca`. */
   readonly tls?: ConcordatOptions['tls']
@@ -98,20 +98,23 @@ export type CheckedKeyValueOptions = Omit<ReturnType<typeof storeOptions>, 'list
 /** @throws InvalidOptionsError that names the key and what was expected */
 export function checkKeyValueOptions(options: KeyValueParticipantOptions): CheckedKeyValueOptions {
   const { listen, ...checked } = storeOptions(options)
-  return { ...checked, listen: listen === undefined ? undefined : listenEndpoint(listen, checked.tls !== undefined) }
+  return {
+    ...checked,
+    listen: listen === undefined ? undefined : listenEndpoint(listen, checked.tls?.ca !== undefined),
+  }
 }
 
 /** Parses and checks `listen`. @throws InvalidOptionsError */
-function listenEndpoint(listen: string, hasTls: boolean): Address {
+function listenEndpoint(listen: string, hasMutualTls: boolean): Address {
   // Port 0 means any free port.
   const isAnyPort = /:0$/.test(listen)
   const endpoint = parseAddress(isAnyPort ? listen.replace(/:0$/, ':1') : listen)
   if (endpoint === undefined)
     throw new InvalidOptionsError('listen', '"host:port", for example "127.0.0.1:7500"', listen)
-  if (!hasTls && !isLoopback(endpoint.host)) {
+  if (!hasMutualTls && !isLoopback(endpoint.host)) {
     throw new InvalidOptionsError(
       'listen',
-      'a loopback address, because without tls every client that reaches the port can change the data',
+      'a loopback address, because without tls.ca every client that reaches the port can change the data',
       listen,
     )
   }

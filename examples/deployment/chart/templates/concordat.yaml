@@ -20,7 +20,12 @@ data:
       - { name: {{ .name }}, kind: {{ .kind }}, url: "${{ "{" }}{{ .url }}}" }
       {{- end }}
     tls: { key: "/tls/${HOSTNAME}.key", cert: "/tls/${HOSTNAME}.crt", ca: /tls/fleet-ca.crt }
-    access: { coordinator: ["{{ .Release.Name }}-*"], operator: [{{ join ", " .Values.operators }}] }
+    access:
+      coordinator: ["{{ .Release.Name }}-*"]
+      application: {{ toJson .Values.applications }}
+      participant: {{ toJson .Values.participants }}
+      viewer: {{ toJson .Values.viewers }}
+      operator: {{ toJson .Values.operators }}
     metrics: { listen: 0.0.0.0:7481 }
     http:
       listen: 0.0.0.0:7480

@@ -50,6 +50,7 @@ const CONFIG_FLAGS: readonly (readonly [flag: string, key: string, help: string]
   ],
   ['--log-kind <kind>', 'log.kind', 'where decisions are kept: raft or etcd'],
   ['--log-endpoints <url,…>', 'log.endpoints', 'client ports of etcd, with --log-kind etcd'],
+  ['--log-plain-http', 'log.plainHttp', 'allow http:// endpoints of etcd on other machines, in a trusted network'],
   ['--log-prefix <prefix>', 'log.prefix', 'what all keys in etcd begin with'],
   ['--log-level <level>', 'log.level', 'debug, info, warn, error or silent'],
 ]
